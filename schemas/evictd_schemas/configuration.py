@@ -8,6 +8,7 @@ from typing import Literal
 
 from msgspec import field
 
+from evictd_schemas.integrations import HomeAssistant, Notifications
 from evictd_schemas.observation import DeclaredResponder
 from evictd_schemas.reclaim import Reclaim
 from evictd_schemas.section import Section
@@ -341,3 +342,7 @@ class Configuration(NodeSettings, frozen=True, kw_only=True):
     """
     nodes: tuple[NodeOverride, ...] = ()
     """Per-node overrides. The first matching entry applies. Default: none."""
+    notifications: Notifications = Notifications()
+    """Notifications about evictions, restores and problems. Default: none."""
+    home_assistant: HomeAssistant = HomeAssistant()
+    """Home Assistant MQTT discovery. Default: disabled."""

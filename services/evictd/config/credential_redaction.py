@@ -6,15 +6,24 @@ from msgspec.structs import replace
 
 from evictd.core.redaction import REDACTED, redact_arguments, redact_url
 from evictd_schemas.configuration import Configuration, ConfiguredResponder
+from evictd_schemas.integrations import HomeAssistant
+
+_DEFAULTS = Configuration()
+"""msgspec omits a section only if it is the default object itself."""
 
 
 def redact_for_display(configuration: Configuration) -> Configuration:
     """Hide credentials but keep URLs and commands recognizable to the operator."""
+    notifications, home_assistant = configuration.notifications, configuration.home_assistant
+    # Any part of an Apprise URL can be a token, even the host.
+    urls = tuple(f"{url.partition('://')[0]}://{REDACTED}" for url in notifications.urls)
     return replace(
         configuration,
         broker=configuration.broker and redact_url(configuration.broker),
         broker_password=None if configuration.broker_password is None else REDACTED,
         responders=_redact_responders(configuration, redact_url, redact_arguments),
+        notifications=replace(notifications, urls=urls) if urls else notifications,
+        home_assistant=_redact_home_assistant(home_assistant),
     )
 
 
@@ -29,6 +38,8 @@ def redact_for_export(configuration: Configuration) -> Configuration:
         broker_user=None,
         broker_password=None,
         state_folder=None,
+        notifications=_DEFAULTS.notifications,
+        home_assistant=_DEFAULTS.home_assistant,
         responders=_redact_responders(configuration, lambda _: REDACTED, lambda _: [REDACTED]),
     )
 
@@ -47,3 +58,12 @@ def _redact_responders(
         )
         for responder in configuration.responders
     )
+
+
+def _redact_home_assistant(settings: HomeAssistant) -> HomeAssistant:
+    redacted = replace(
+        settings,
+        broker=settings.broker and redact_url(settings.broker),
+        password=settings.password and REDACTED,
+    )
+    return settings if redacted == settings else redacted

@@ -25,6 +25,7 @@ from evictd.config.errors import (
     did_you_mean,
     nearest_location,
 )
+from evictd.config.integration_validation import validate_home_assistant, validate_notifications
 from evictd.config.named_thresholds import list_values
 from evictd.config.profiles import (
     OWNED,
@@ -492,6 +493,10 @@ def _collect_errors(configuration: Configuration, *, kubelet: bool) -> Iterator[
     yield from section_validation.validate_budgets(configuration)
     yield from section_validation.validate_responders(configuration)
     yield from section_validation.validate_reclaim(configuration)
+    yield from validate_notifications(configuration.notifications)
+    yield from validate_home_assistant(configuration.home_assistant)
+    if (broker := configuration.home_assistant.broker) and (text := _address_problem(broker)):
+        yield ("homeAssistant", "broker"), text
     for base, settings in _list_scopes(configuration):
         fractions = () if kubelet else _validate_threshold_sizes(settings)
         for path, text in (*_validate_node_settings(settings), *fractions):

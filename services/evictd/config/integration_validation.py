@@ -1,0 +1,49 @@
+"""Validate the `notifications` and `homeAssistant` sections."""
+
+import re
+from collections.abc import Iterator
+
+from evictd.config.errors import KeyPath, Note
+from evictd.config.profiles import seconds_of
+from evictd_schemas.integrations import HomeAssistant, Notifications
+from evictd_schemas.topics import segment_problem
+
+URLS_MAX = 10
+DURATION_DAYS_MAX = 30
+APPRISE_URL = re.compile(r"[A-Za-z0-9]+://.*")
+"""Only Apprise knows each service's syntax, and it is too large to import in every worker."""
+
+
+def validate_notifications(settings: Notifications) -> Iterator[Note]:
+    """Yield the section's errors. They never quote a URL, since any part of one may be a secret."""
+    if len(settings.urls) > URLS_MAX:
+        yield (
+            ("notifications", "urls"),
+            f"has {len(settings.urls)} entries; keep {URLS_MAX} at most",
+        )
+    for index, url in enumerate(settings.urls):
+        if not APPRISE_URL.fullmatch(url):
+            yield (
+                ("notifications", "urls", index),
+                "is not an Apprise URL; start it with the service, as in ntfys://HOST/TOPIC",
+            )
+    yield from _validate_duration(("notifications", "repeatInterval"), settings.repeat_interval)
+
+
+def validate_home_assistant(settings: HomeAssistant) -> Iterator[Note]:
+    """Yield the section's errors, except for `broker`, which is checked with the other brokers."""
+    if any(map(segment_problem, settings.discovery_prefix.split("/"))):
+        yield (
+            ("homeAssistant", "discoveryPrefix"),
+            f"{settings.discovery_prefix!r} is not a topic prefix; use one such as homeassistant",
+        )
+    yield from _validate_duration(("homeAssistant", "holdDuration"), settings.hold_duration)
+
+
+def _validate_duration(path: KeyPath, text: str) -> Iterator[Note]:
+    seconds = seconds_of(text)
+    if seconds is None or not 0 <= seconds <= DURATION_DAYS_MAX * 86_400:
+        yield (
+            path,
+            f"{text!r} is not a duration of up to {DURATION_DAYS_MAX} days, such as 30m or 1h",
+        )
