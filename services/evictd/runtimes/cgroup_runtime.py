@@ -349,6 +349,18 @@ class CgroupRuntime:
         """List every child cgroup that contains a process."""
         return await self._run_blocking(self._read_listing)
 
+    async def find(self, pod: PodReference) -> Pod | None:
+        """Read one child cgroup."""
+        if pod.namespace != self.namespace or segment_problem(pod.name) is not None:
+            return None
+        workload = await self._run_blocking(partial(self._read_unmanaged, pod.name))
+        return workload.pod if workload is not None and workload.reference == pod else None
+
+    def _read_unmanaged(self, name: str) -> Workload | None:
+        if find_owner(f"{self._parent}/{name}", systemd_booted=is_systemd_booted(self._paths.run)):
+            return None
+        return self._read_workload(cgroup_mounts.locate(self._paths.cgroup), name)
+
     async def watch(self) -> AsyncIterator[Change]:
         """Yield an event whenever a child cgroup starts or stops running, polling once a second."""
         previous = {item.pod.uid: item.pod.runtime_id for item in (await self.list()).workloads}

@@ -196,6 +196,15 @@ class Runtime(Protocol):
 
 
 @runtime_checkable
+class WorkloadFinder(Protocol):
+    """A runtime that can look up one workload without listing the others."""
+
+    async def find(self, pod: PodReference) -> Pod | None:
+        """Return the instance as `list` would, or None if it is not running. Raises like `list`."""
+        ...
+
+
+@runtime_checkable
 class Reclaimer(Protocol):
     """A runtime that can reclaim disk space without stopping workloads.
 

@@ -9,6 +9,7 @@ before the container is stopped, and continues even if the caller stops waiting.
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any
 
 import anyio
@@ -27,6 +28,7 @@ from evictd.responder.builtin.policy.state import (
     StopEnded,
 )
 from evictd.runtimes import DetachedWorkloads, Listing, NetworkSharer, Runtime, StoppedLister
+from evictd.runtimes.interface import WorkloadFinder
 from evictd_schemas import Pod, PodReference, PodStatistics
 
 LIST_TIMEOUT_SECONDS = 10.0
@@ -76,7 +78,7 @@ class RuntimeExecutor:
         matches: list[Pod] = []
 
         async def query(runtime: Runtime) -> None:
-            listed = _find(await self._list_runtime(runtime), pod)
+            listed = await self._find(runtime, pod)
             if listed is not None:
                 self._remember(pod.uid, runtime)
                 matches.append(listed)
@@ -165,6 +167,12 @@ class RuntimeExecutor:
             pods=tuple(dependent for result in results for dependent in result.pods),
             problems=tuple(problem for result in results for problem in result.problems),
         )
+
+    async def _find(self, runtime: Runtime, pod: PodReference) -> Pod | None:
+        if isinstance(runtime, WorkloadFinder):
+            with suppress(EvictdError), anyio.move_on_after(LIST_TIMEOUT_SECONDS):
+                return await runtime.find(pod)
+        return _find(await self._list_runtime(runtime), pod)
 
     async def _list_runtime(self, runtime: Runtime) -> Listing:
         """List one runtime. On failure, return an incomplete listing and log the error if new."""
