@@ -179,12 +179,12 @@ async def time_restart(count: int, folder: Path) -> float:
 
 def main() -> None:
     raise_gc_threshold()
-    print("| active Evictions | heartbeat, ms | p90, ms ", end="")  # noqa: T201
-    print("| CPU, ms | request, ms | restart, s |")  # noqa: T201
-    print("|---|---|---|---|---|---|")  # noqa: T201
+    print("| active Evictions | heartbeat, ms | p90, ms ", end="")
+    print("| CPU, ms | request, ms | restart, s |")
+    print("|---|---|---|---|---|---|")
     for count in COUNTS:
         with tempfile.TemporaryDirectory() as folder:
-            print(asyncio.run(measure(count, Path(folder))), flush=True)  # noqa: T201
+            print(asyncio.run(measure(count, Path(folder))), flush=True)
 
 
 if __name__ == "__main__":

@@ -1,65 +1,44 @@
-"""Measure evictd's memory and CPU usage on an idle host at the default sampling intervals.
+"""Measure evictd's idle CPU and memory usage: `python -m benchmarks.footprint`, as root."""
 
-Run `python -m benchmarks.footprint [SECONDS]` from the repository root.
-"""
-
-from __future__ import annotations
-
-import os
-import sys
-import tempfile
-import threading
+import ctypes
 import time
 from pathlib import Path
 
-from tests.lab.node import Node
+from benchmarks.deployment import build_parser, prepare_host, run_evictd
 
-SECONDS = 60.0
 SETTLE_SECONDS = 5.0
 """Delay that excludes start-up from the measurement."""
-KIB = 1024
-SETTINGS = {"mode": "observe", "sources": {"runtimes": {"docker": {"enabled": False}}}}
+MEMORY_FIELDS = ("Pss", "Rss", "Anonymous", "Locked")
 
 
-def memory_mib(process: int) -> tuple[float, float]:
-    """Return the process's RSS and PSS in MiB."""
-    lines = Path(f"/proc/{process}/smaps_rollup").read_text().splitlines()[1:]
-    sizes = {line.split(":")[0]: int(line.split()[1]) for line in lines}
-    return sizes["Rss"] / KIB, sizes["Pss"] / KIB
+def read_memory_mib(pid: int) -> dict[str, float]:
+    lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()[1:]
+    return {line.split(":")[0]: int(line.split()[1]) / 1024 for line in lines}
 
 
-def cpu_seconds(process: int) -> float:
-    """Return the process's total user and system CPU time."""
-    fields = Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+def read_cpu_seconds(pid: int) -> float:
+    """Return the CPU time of a process, including its finished threads."""
+    clock = ctypes.c_int()
+    if ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)) != 0:
+        raise ProcessLookupError(pid)
+    return time.clock_gettime(clock.value)
 
 
-def measure_idle(node: Node, kind: str, seconds: float) -> None:
-    """Measure for `seconds` and print a table row per process."""
-    processes = {name: process.pid for name, process in node.processes.items()}
-    if node.mosquitto is not None:
-        processes["mosquitto"] = node.mosquitto.pid
-    threading.Event().wait(SETTLE_SECONDS)
-    began = time.monotonic()
-    before = {name: cpu_seconds(process) for name, process in processes.items()}
-    threading.Event().wait(seconds)
-    passed = time.monotonic() - began
-    for name, process in processes.items():
-        resident, proportional = memory_mib(process)
-        share = 100 * (cpu_seconds(process) - before[name]) / passed
-        print(f"| {kind} | {name} | {resident:.0f} | {proportional:.0f} | {share:.2f} |")  # noqa: T201
-
-
-def measure(seconds: float) -> None:
-    """Print results with separate workers and with a single process."""
-    print("| layout | process | resident, MiB | proportional, MiB | % of one core |")  # noqa: T201
-    print("|---|---|---|---|---|")  # noqa: T201
-    for kind in ("separate", "single"):
-        with tempfile.TemporaryDirectory() as folder:
-            node = Node(folder=Path(folder), settings=dict(SETTINGS))
-            with node.run_separate_workers() if kind == "separate" else node.run_single_process():
-                measure_idle(node, kind, seconds)
+def main() -> None:
+    parser = build_parser(__doc__)
+    parser.add_argument("--seconds", type=float, default=60, help="duration (default 60)")
+    options = parser.parse_args()
+    with run_evictd(prepare_host(options), options) as evictd:
+        pids = {name: process.pid for name, process in evictd.processes.items()}
+        time.sleep(SETTLE_SECONDS)
+        before = {pid: read_cpu_seconds(pid) for pid in pids.values()}
+        time.sleep(options.seconds)
+        for name, pid in pids.items():
+            share = (read_cpu_seconds(pid) - before[pid]) / options.seconds
+            memory = read_memory_mib(pid)
+            sizes = ", ".join(f"{field} {memory[field]:.1f}" for field in MEMORY_FIELDS)
+            print(f"{name:11}{share:.2%} of a core; MiB: {sizes}")
 
 
 if __name__ == "__main__":
-    measure(float(sys.argv[1]) if len(sys.argv) > 1 else SECONDS)
+    main()

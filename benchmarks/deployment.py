@@ -1,0 +1,93 @@
+"""The evictd deployment that the reaction and footprint benchmarks measure."""
+
+import argparse
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Any
+
+import yaml
+from tests.integration.conftest import Mosquitto
+from tests.worker_processes import ROLES, TIMEOUT_SECONDS, WorkerProcesses
+
+from benchmarks.sandbox import enter_sandbox
+from benchmarks.workloads import CgroupLauncher, DockerLauncher, Launcher
+from evictd_schemas.configuration import Configuration
+
+THRESHOLD_MIB = 200
+STREAM_URL = "http://127.0.0.1:18880/api/v1/stream"
+
+
+def build_parser(description: str | None) -> argparse.ArgumentParser:
+    """Return a parser for the options that describe the host and the deployment."""
+    parser = argparse.ArgumentParser(description=description)
+    add = parser.add_argument
+    add("--memory", type=int, default=1024, metavar="MIB", help="host memory (default 1024)")
+    add("--runtime", choices=("cgroup", "docker"), default="cgroup")
+    add("--workloads", type=int, default=50, help="idle workloads (default 50)")
+    add("--separate", action="store_true", help="one process per worker instead of `evictd up`")
+    add("--dashboards", type=int, metavar="N", help="enable the gateway and open N event streams")
+    add("--settings", type=yaml.safe_load, default={}, metavar="YAML", help="override settings")
+    add("--logs", action="store_true", help="print evictd's logs")
+    return parser
+
+
+def prepare_host(options: argparse.Namespace) -> Launcher:
+    """Enter the sandbox and start the idle workloads."""
+    parent = enter_sandbox(options.memory)
+    launcher = DockerLauncher(parent) if options.runtime == "docker" else CgroupLauncher(parent)
+    for number in range(options.workloads):
+        launcher.start_idle(f"idle-{number}")
+    return launcher
+
+
+@contextmanager
+def run_in_background(*command: str, **options: Any) -> Iterator[subprocess.Popen[bytes]]:
+    """Run a command, by default discarding its standard output, and kill it on exit."""
+    options.setdefault("stdout", subprocess.DEVNULL)
+    with subprocess.Popen(command, **options) as process:
+        try:
+            yield process
+            if process.poll() is not None:
+                raise subprocess.CalledProcessError(process.returncode, command)
+        finally:
+            process.kill()
+
+
+@contextmanager
+def run_evictd(launcher: Launcher, options: argparse.Namespace) -> Iterator[WorkerProcesses]:
+    """Start evictd, wait for its first Decision and open the dashboards."""
+    has_gateway = options.dashboards is not None
+    settings = {
+        "mode": "act",
+        "evictionHard": {"memory.available": f"{THRESHOLD_MIB}Mi"},
+        # Otherwise each run would benefit from the faster sampling that the previous one caused.
+        "evictionPressureTransitionPeriod": "1s",
+        "sources": {"runtimes": launcher.settings},
+        "workloads": {"hog-*": {"priority": -10, "restore": "never"}},
+        **({"gateway": {"enabled": has_gateway}} if hasattr(Configuration, "gateway") else {}),
+        **options.settings,
+    }
+    evictd = WorkerProcesses(folder=Path(tempfile.mkdtemp()), settings=settings, node="bench")
+    workers = ["up"]
+    with ExitStack() as stack:
+        if options.separate:
+            workers = [*ROLES, "gateway"] if has_gateway else [*ROLES]
+            broker = Mosquitto(evictd.folder)
+            broker.start()
+            stack.callback(broker.kill)
+            evictd.broker = broker.url
+        stack.enter_context(evictd.started(*workers))
+        if options.logs:
+            stack.callback(lambda: print(*map(evictd.log, workers)))
+        subprocess.check_output(
+            [*evictd.subscribe_command, "-C", "1", "-t", f"{evictd.root}/decision"],
+            env=evictd.environment,
+            timeout=TIMEOUT_SECONDS,
+        )
+        curl = ("curl", "-fsS", "--noproxy", "*", "--retry", "5", "--retry-connrefused")
+        for _ in range(options.dashboards or 0):
+            stack.enter_context(run_in_background(*curl, STREAM_URL))
+        yield evictd
