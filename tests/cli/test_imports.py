@@ -11,6 +11,8 @@ import pytest
     [
         ("help", {"asyncio", "yaml", "evictd.client", "evictd.config"}),
         ("run", {"aiodocker", "evictd.cli.startup_checks", "evictd.views.formatting"}),
+        ("run", {"evictd.collector.service", "evictd.evictor.service"}),
+        ("startup_checks", {"aiohttp", "evictd.runtimes.systemd"}),
         ("startup_checks", {"evictd.operations", "evictd.views.ranking"}),
     ],
 )

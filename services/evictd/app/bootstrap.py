@@ -1,33 +1,25 @@
 """Build and run the workers of one evictd process from the configuration."""
 
+# ruff: noqa: PLC0415 - a process imports only the workers that it runs, to save memory
+
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import dataclass
 from functools import cache, partial
-from importlib import import_module
 from importlib.metadata import version
 from pathlib import Path
 
 from evictd.app.broker_address_and_credentials import state_directory_of
 from evictd.app.host_discovery import boot_id, engine_address, host_identity, local_node_name
 from evictd.app.liveness_files import runtime_directory
-from evictd.collector.service import Collector
 from evictd.config import rules_for, served_patterns
-from evictd.controller.service import Controller
-from evictd.controller.state import TargetState
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import ControllerEffect
 from evictd.core.errors import HostError
 from evictd.core.signals.filesystems import filesystem_paths
-from evictd.evaluator.service import Evaluator
-from evictd.evictor.service import Evictor
 from evictd.infra import logs
 from evictd.infra.bus.address import Address
 from evictd.infra.worker_supervisor import Process, WorkerSpec, run_workers
-from evictd.responder.builtin.disk_reclaim import Disks
-from evictd.responder.builtin.hold_file import HOLD_FILE_NAME
-from evictd.responder.builtin.policy.state import ResponderEffect, ResponderState
-from evictd.responder.builtin.service import DefaultResponder
 from evictd.runtimes import Runtime
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ALL, Role
@@ -64,9 +56,8 @@ class Application:
             )
 
     def _run_responders(self, broker: Address) -> AbstractAsyncContextManager[None]:
-        # Imported on demand, so that other workers do not load the HTTP and engine clients.
-        from evictd.responder.from_config import build_responders  # noqa: PLC0415
-        from evictd.responder.in_process_supervisor import run_embedded  # noqa: PLC0415
+        from evictd.responder.from_config import build_responders
+        from evictd.responder.in_process_supervisor import run_embedded
 
         engine = engine_address(self.configuration)
         responders = build_responders(self.configuration.responders, engine)
@@ -79,8 +70,9 @@ class Application:
         """
         if RUNTIME_ROLES.isdisjoint(self.roles):
             return ()
-        module = import_module("evictd.app.runtimes")
-        return tuple(module.runtimes(self.configuration))
+        from evictd.app.runtimes import runtimes
+
+        return tuple(runtimes(self.configuration))
 
     def _build_process(self, broker: Address) -> Process:
         return Process(
@@ -105,21 +97,39 @@ class Application:
 
     def _build_worker_specs(self, runtimes: Sequence[Runtime]) -> Iterator[WorkerSpec]:
         sources = self.configuration.sources
-        specs = (
-            WorkerSpec(
+        if Role.COLLECTOR in self.roles:
+            from evictd.collector.service import Collector
+
+            yield WorkerSpec(
                 role=Role.COLLECTOR,
                 build=lambda context: Collector(context, sources, runtimes),
                 home_only=True,
-            ),
-            WorkerSpec(role=Role.EVALUATOR, build=Evaluator),
-            WorkerSpec(role=Role.EVICTOR, build=Evictor),
-            WorkerSpec(
+            )
+        if Role.EVALUATOR in self.roles:
+            from evictd.evaluator.service import Evaluator
+
+            yield WorkerSpec(role=Role.EVALUATOR, build=Evaluator)
+        if Role.EVICTOR in self.roles:
+            from evictd.evictor.service import Evictor
+
+            yield WorkerSpec(role=Role.EVICTOR, build=Evictor)
+        if Role.CONTROLLER in self.roles:
+            from evictd.controller.service import Controller
+            from evictd.controller.state import TargetState
+
+            yield WorkerSpec(
                 role=Role.CONTROLLER,
                 build=partial(Controller, boot_id=boot_id()),
                 state=TargetState,
                 effects=ControllerEffect,
-            ),
-            WorkerSpec(
+            )
+        if Role.RESPONDER in self.roles:
+            from evictd.responder.builtin.disk_reclaim import Disks
+            from evictd.responder.builtin.hold_file import HOLD_FILE_NAME
+            from evictd.responder.builtin.policy.state import ResponderEffect, ResponderState
+            from evictd.responder.builtin.service import DefaultResponder
+
+            yield WorkerSpec(
                 role=Role.RESPONDER,
                 build=lambda context: DefaultResponder(
                     context,
@@ -130,9 +140,7 @@ class Application:
                 state=ResponderState,
                 effects=ResponderEffect,
                 home_only=True,
-            ),
-        )
-        return (spec for spec in specs if spec.role in self.roles)
+            )
 
 
 def build_application(configuration: Configuration, roles: Sequence[Role] = ROLES) -> Application:

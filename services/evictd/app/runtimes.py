@@ -1,5 +1,7 @@
 """Create the configured workload runtimes, and sample the host once without a broker."""
 
+# ruff: noqa: PLC0415 - a runtime is imported only if it is configured, to save memory
+
 import asyncio
 import os
 from collections.abc import Iterator, Sequence
@@ -24,13 +26,7 @@ from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Runtime
 from evictd.runtimes.cgroup_runtime import CgroupPaths, CgroupRuntime
-from evictd.runtimes.docker import DockerRuntime, Engine
-from evictd.runtimes.docker.image_usage import FILE_NAME as IMAGE_USAGE_FILE
-from evictd.runtimes.docker.runtime import DockerPaths
 from evictd.runtimes.settings import build_settings_lookup, compile_reclaim_settings
-from evictd.runtimes.systemd import Manager, Selection, Systemctl, SystemdPaths, SystemdRuntime
-from evictd.runtimes.systemd.dependents import FILE_NAME as DEPENDENTS_FILE
-from evictd.runtimes.systemd.protected_units import BROKERS
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
 
@@ -43,37 +39,49 @@ RETRY_SECONDS = 0.05
 def runtimes(configuration: Configuration) -> Iterator[Runtime]:
     """Create the configured backends that list and stop workloads: Docker, cgroup, then systemd."""
     sources = configuration.sources
-    cgroup, proc = Path(sources.cgroup_path), Path(sources.proc_path)
-    settings_for = build_settings_lookup(configuration)
     if (address := engine_address(configuration)) is not None:
-        paths = DockerPaths(cgroup=cgroup, proc=proc)
-        yield DockerRuntime(
-            Engine(address),
-            own_names=broker_container_names(configuration),
-            broker=None if is_owned(configuration.broker) else configuration.broker,
-            systemd=Manager(Systemctl(of_user=os.geteuid() != 0)),
-            places=paths,
-            settings_for=settings_for,
-            reclaims=compile_reclaim_settings(configuration),
-            image_memory=state_directory_of(configuration) / IMAGE_USAGE_FILE,
-        )
+        yield _create_docker_runtime(configuration, address)
     if (parent := sources.runtimes.cgroup.parent) is not None:
         yield CgroupRuntime(
             parent,
             own_process_id=os.getpid(),
-            places=CgroupPaths(cgroup=cgroup, proc=proc),
-            settings_for=settings_for,
+            places=CgroupPaths(cgroup=Path(sources.cgroup_path), proc=Path(sources.proc_path)),
+            settings_for=build_settings_lookup(configuration),
         )
-    if (selection := Selection(sources.runtimes.systemd)).patterns:
-        yield SystemdRuntime(
-            selection,
-            own_units=broker_units(configuration),
-            engine_listed=address is not None,
-            places=SystemdPaths(
-                cgroup=cgroup, memory=state_directory_of(configuration) / DEPENDENTS_FILE
-            ),
-            settings_for=settings_for,
-        )
+    if sources.runtimes.systemd.units or sources.runtimes.systemd.slices:
+        yield _create_systemd_runtime(configuration, engine_listed=address is not None)
+
+
+def _create_docker_runtime(configuration: Configuration, address: str) -> Runtime:
+    from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine, image_usage
+    from evictd.runtimes.systemd import Manager, Systemctl
+
+    sources = configuration.sources
+    return DockerRuntime(
+        Engine(address),
+        own_names=broker_container_names(configuration),
+        broker=None if is_owned(configuration.broker) else configuration.broker,
+        systemd=Manager(Systemctl(of_user=os.geteuid() != 0)),
+        places=DockerPaths(cgroup=Path(sources.cgroup_path), proc=Path(sources.proc_path)),
+        settings_for=build_settings_lookup(configuration),
+        reclaims=compile_reclaim_settings(configuration),
+        image_memory=state_directory_of(configuration) / image_usage.FILE_NAME,
+    )
+
+
+def _create_systemd_runtime(configuration: Configuration, *, engine_listed: bool) -> Runtime:
+    from evictd.runtimes.systemd import Selection, SystemdPaths, SystemdRuntime, dependents
+
+    return SystemdRuntime(
+        Selection(configuration.sources.runtimes.systemd),
+        own_units=broker_units(configuration),
+        engine_listed=engine_listed,
+        places=SystemdPaths(
+            cgroup=Path(configuration.sources.cgroup_path),
+            memory=state_directory_of(configuration) / dependents.FILE_NAME,
+        ),
+        settings_for=build_settings_lookup(configuration),
+    )
 
 
 def broker_units(configuration: Configuration) -> tuple[str, ...]:
@@ -81,6 +89,8 @@ def broker_units(configuration: Configuration) -> tuple[str, ...]:
 
     Only a local, external broker needs this: the managed broker runs inside evictd's unit.
     """
+    from evictd.runtimes.systemd.protected_units import BROKERS
+
     if is_owned(configuration.broker):
         return ()
     host = urlsplit(configuration.broker or "").hostname or ""

@@ -11,12 +11,28 @@ worker, 130 interrupted.
 import io
 import sys
 import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from evictd.cli.commands import evictd
 from evictd.core.errors import Bug, EvictdError
 from evictd.core.redaction import redact
 
 __all__ = ["evictd", "main"]
+
+UNUSED_MODULES = frozenset(("rich", "greenlet"))
+"""structlog imports these if they are installed, which takes about 5 MiB per process."""
+
+
+@contextmanager
+def _block_unused_imports() -> Iterator[None]:
+    blocked = UNUSED_MODULES - sys.modules.keys()
+    sys.modules.update(dict.fromkeys(blocked))  # type: ignore[arg-type]  # None fails the import
+    try:
+        yield
+    finally:
+        for name in blocked:
+            del sys.modules[name]
 
 
 def main() -> None:
@@ -28,7 +44,8 @@ def main() -> None:
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="backslashreplace")
     try:
-        evictd()
+        with _block_unused_imports():
+            evictd()
     except EvictdError as error:
         if isinstance(error, Bug):
             sys.stderr.write(redact("".join(traceback.format_exception(error.__cause__ or error))))
