@@ -33,7 +33,7 @@ PLAIN = Boot(
         "tests/guest/scenario_pressure.py",
         "tests/guest/scenario_docker.py",
     ),
-    seconds_max=600,
+    seconds_max=1500,
 )
 SYSTEMD = Boot(
     name="systemd",
@@ -45,6 +45,6 @@ SYSTEMD = Boot(
         "tests/guest/scenario_podman.py",
         "tests/guest/scenario_quadlet.py",
     ),
-    seconds_max=600,
+    seconds_max=1500,
 )
 BOOTS = {boot.name: boot for boot in (PLAIN, SYSTEMD)}

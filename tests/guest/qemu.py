@@ -36,6 +36,7 @@ END_SECONDS = 20
 KERNEL_ARGUMENTS = (
     "console=ttyS0 quiet psi=1 panic=-1 mitigations=off systemd.show_status=no"
     " no_timer_check"  # on a busy host the emulated timer is late, causing a panic
+    " norandmaps"  # lets QEMU reuse translated code across processes
 )
 CONSOLE_LINES = 60
 BOOT_MARKER = "guest: up"
@@ -138,7 +139,8 @@ class Guest:
         _write_job(scenarios, job)
         command = [
             *("setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64"),  # never outlives the tests
-            *("-accel", "tcg,thread=multi", "-cpu", "max", "-smp", "2", "-m", str(boot.memory_mib)),
+            *("-accel", "tcg,thread=multi", "-smp", "2", "-m", str(boot.memory_mib)),
+            *("-cpu", "Westmere"),  # AVX and five-level paging are slow to emulate
             *("-nodefaults", "-no-reboot", "-display", "none"),
             *("-serial", f"file:{self._console}", "-serial", f"file:{self._results}"),
             *("-kernel", str(parts / "kernel"), "-initrd", str(parts / "initrd")),
