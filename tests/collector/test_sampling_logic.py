@@ -89,12 +89,14 @@ def memory(available_mib: int, **views: int) -> SignalReading:
     )
 
 
-@pytest.mark.parametrize(("mebibytes", "expected"), [(500, 0.1), (10 << 10, 0.5), (1 << 20, 1)])
-def test_memory_is_polled_more_often_when_less_is_available(
-    mebibytes: int, expected: float
+@pytest.mark.parametrize(
+    ("headroom_mib", "decline_mib", "expected"),
+    [(1 << 20, 0, 1), (768, 0, 0.25), (1, 0, 0.1), (1, -50, 0.1), (20, 200, 0.05), (0, 200, 0.002)],
+)
+def test_memory_is_polled_more_often_as_a_threshold_nears(
+    headroom_mib: int, decline_mib: int, expected: float
 ) -> None:
-    assert schedule.memory_poll_interval(memory(mebibytes)) == expected
-    assert schedule.memory_poll_interval(None) == 1
+    assert schedule.memory_poll_interval(headroom_mib << 20, decline_mib << 20) == expected
 
 
 def test_ten_percent_memory_drop_is_detected() -> None:

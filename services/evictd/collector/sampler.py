@@ -6,6 +6,7 @@ incomplete.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
+from heapq import nlargest
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -13,7 +14,7 @@ import anyio
 from anyio.abc import TaskGroup
 from msgspec import Struct, structs
 
-from evictd.collector import failure_and_oom_events, observation
+from evictd.collector import failure_and_oom_events, observation, partial_sample
 from evictd.collector.background_reader import DEADLINE_SECONDS, Probe
 from evictd.collector.disk_usage import DiskScanner, LayerSizes
 from evictd.collector.observation import Readings
@@ -29,7 +30,7 @@ from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes import Listing, Runtime, Workload
 from evictd.runtimes.cgroup_mounts import Hierarchies, locate
-from evictd_schemas import Layout, Pod, SignalReading
+from evictd_schemas import Layout, MemoryStatistics, Pod, SignalReading
 from evictd_schemas.sources import Sources
 
 ENDED_PHASE = "Succeeded"
@@ -46,6 +47,11 @@ SOURCE_WAIT_SECONDS = 0.1
 
 UNRESPONSIVE_SECONDS = 2.0
 """A source is reported as unresponsive after this time, well before it counts as failed."""
+
+REUSE_SECONDS = 2.0
+"""How long partial samples can build on a full one. Near a threshold, one is due each second."""
+GROWING_MAX = 8
+"""A partial sample measures this many workloads at most: those that grew most."""
 
 T = TypeVar("T")
 Signals = dict[str, SignalReading]
@@ -225,6 +231,10 @@ class Sampler:
         self._usage: Probe[tuple[MeasuredWorkload, ...]] = self._make_probe(
             "workload usage", self._measure
         )
+        self._latest: Sample | None = None
+        self._is_listing_outdated = True
+        self._growing: frozenset[str] = frozenset()
+        self._partial = Probe("partial sample", lambda: run_blocking(self._read_partial), clock)
 
     @property
     def workloads(self) -> tuple[Workload, ...]:
@@ -234,11 +244,6 @@ class Sampler:
     def hierarchies(self) -> Hierarchies:
         """Locate the mounted cgroup hierarchies. Blocking."""
         return locate(Path(self._sources.cgroup_path))
-
-    def memory(self) -> SignalReading:
-        """Read only `memory.available`. Blocking; raises `HostError`."""
-        signals = memory.read(self._proc, self.hierarchies(), self._sources.memory.cgroup)
-        return signals[memory.MEMORY]
 
     def _read_psi(self) -> Signals:
         return psi.read(self._proc, self.hierarchies(), self._sources.memory.cgroup)
@@ -253,12 +258,18 @@ class Sampler:
         sources.
         """
         now = self._clock.now()
+        self._is_listing_outdated = False
         await self._read(tasks, [*self._host_probes(), *self._listings.probes])
         coverage, problems = self._listings.take()
         before = self._memory_by_uid()
         await self._read(tasks, [self._usage])
         self._take_usage()
         after = self._memory_by_uid()
+        growth = {uid: used - before.get(uid, 0) for uid, used in after.items()}
+        # Ties go to the largest workloads, one of which may only have paused.
+        self._growing = frozenset(
+            nlargest(GROWING_MAX, after, lambda uid: (growth[uid], after[uid]))
+        )
         # A workload that exits after it was listed shows only as a drop in its usage.
         if any(uid not in after or after[uid] < used / 2 for uid, used in before.items()):
             await self._reread_signals(tasks)
@@ -271,7 +282,7 @@ class Sampler:
         )
         unreadable = [item.problem for item in self._measured if item.problem is not None]
         self._kills.consume()
-        return Sample(
+        self._latest = Sample(
             readings=Readings(
                 now=now,
                 signals=signals,
@@ -294,6 +305,44 @@ class Sampler:
                 *filter(None, [self._pid_warning]),
             ),
         )
+        return self._latest
+
+    def can_sample_partially(self) -> bool:
+        """Return whether the last full sample is recent enough for `sample_partially`."""
+        if self._is_listing_outdated or self._usage.taken is None:
+            return False
+        return self._clock.now().boot_seconds - self._usage.taken.boot_seconds <= REUSE_SECONDS
+
+    def invalidate(self) -> None:
+        """Require a full sample next, because workloads may have started or exited."""
+        self._is_listing_outdated = True
+
+    async def sample_partially(self, tasks: TaskGroup) -> Sample | None:
+        """Update the last full sample with memory, PSI and the workloads that were growing.
+
+        Returns None if a full sample is needed to choose the right victim.
+        """
+        latest, now = self._latest, self._clock.now()
+        if latest is None or not self.can_sample_partially() or self._partial.waiting_seconds:
+            return None
+        self._partial.consume()  # Discard a result that came too late for an earlier breach.
+        await self._read(tasks, [self._partial])
+        if not self._partial.consume() or self._partial.value is None:
+            return None
+        readings = partial_sample.update_readings(latest.readings, now, *self._partial.value)
+        if readings is None:
+            return None
+        return structs.replace(latest, readings=readings, coverage=Coverage())
+
+    def _read_partial(self) -> tuple[dict[str, MemoryStatistics | None], Signals]:
+        """Read the signals last, so that they include what an exiting workload has released."""
+        proc, hierarchies, scope = self._proc, self.hierarchies(), self._sources.memory.cgroup
+        usage = {
+            workload.pod.uid: workloads.read_memory_statistics(workload.whereabouts, proc)
+            for workload in self._listings.workloads
+            if workload.pod.uid in self._growing
+        }
+        return usage, memory.read(proc, hierarchies, scope) | psi.read(proc, hierarchies, scope)
 
     async def wait_for_usage(self, tasks: TaskGroup) -> None:
         """Measure the listed workloads for the next sample, even if that is slow."""
@@ -407,7 +456,12 @@ class Sampler:
 
     def _measure(self) -> tuple[MeasuredWorkload, ...]:
         self._accounted = self.hierarchies().memory is not None
-        return workloads.measure(self._listings.workloads, self._proc)
+        listed = self._listings.workloads
+        # Growing workloads come first, so that their usage matches the signals just read.
+        ordered = sorted(listed, key=lambda workload: workload.pod.uid not in self._growing)
+        positions = {workload.pod.uid: index for index, workload in enumerate(listed)}
+        measured = workloads.measure(ordered, self._proc)
+        return tuple(sorted(measured, key=lambda item: positions[item.pod.uid]))
 
     def _host_probes(self) -> list[Probe[Any]]:
         return [*self._gauges, *self._filesystems.values(), self._mounts, self._kills]

@@ -29,10 +29,11 @@ DROP_FRACTION = 0.1
 """A drop of this fraction in available memory triggers an early sample."""
 DROP_CAPACITY_FRACTION = 1 / 256
 """Drops below this fraction of memory capacity are ignored as noise, even on a nearly full host."""
-FILL_BYTES_PER_SECOND = 2 << 30
+FILL_BYTES_PER_SECOND = 3 << 30
 """The assumed rate at which processes can consume memory. Measured rates were 1 to 3 GiB/s."""
-MEMORY_POLL_SECONDS_MIN = 0.1
-"""A memory poll takes about 0.3 ms, so polling at this interval uses 0.3% of one core."""
+MEMORY_POLL_SECONDS_MIN = 0.002
+STEADY_POLL_SECONDS_MIN = 0.1
+"""Bounds the cost of polling on a host that stays just above a threshold."""
 MEMORY_POLL_SECONDS_MAX = 1.0
 
 STALL_MICROSECONDS = 150_000
@@ -79,23 +80,20 @@ def delay_after_pressure(latest: Pressure, intervals: SamplingIntervals) -> floa
     return max(intervals.minimum_seconds, delay)
 
 
-def memory_poll_interval(memory: SignalReading | None) -> float:
-    """Return the seconds until available memory is checked again; shorter when less is left.
+def memory_poll_interval(headroom_bytes: float, decline_per_second: float = 0.0) -> float:
+    """Return the seconds until available memory is checked again.
 
-    This is the time that a fast allocator needs to consume 10% of the available memory.
+    This is the time that a fast allocator needs to reach the next threshold, or half the time that
+    the current decline needs if that is shorter.
     """
-    if memory is None:
-        return MEMORY_POLL_SECONDS_MAX
-    seconds = float(memory.available) * DROP_FRACTION / FILL_BYTES_PER_SECOND
+    seconds = max(STEADY_POLL_SECONDS_MIN, headroom_bytes / FILL_BYTES_PER_SECOND)
+    if decline_per_second > 0:
+        seconds = min(seconds, headroom_bytes / decline_per_second / 2)
     return min(MEMORY_POLL_SECONDS_MAX, max(MEMORY_POLL_SECONDS_MIN, seconds))
 
 
 def has_memory_dropped(sampled: SignalReading, polled: SignalReading) -> bool:
-    """Return whether available memory has dropped enough to justify an early sample.
-
-    Checks both `working_set` and `mem_available`, since the collector does not know which the
-    profile uses.
-    """
+    """Return whether any view of available memory has dropped enough for an early sample."""
     minimum = float(sampled.capacity) * DROP_CAPACITY_FRACTION
     drops = (
         (view, view - polled.views[name])

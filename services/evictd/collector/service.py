@@ -1,6 +1,6 @@
 """The collector worker, which samples the host and publishes observations.
 
-`sampler` takes the samples and `schedule` decides when. Thresholds are the evaluator's concern.
+`sampler` takes the samples, and `schedule` and `memory_watcher` decide when.
 """
 
 from collections.abc import Sequence
@@ -16,6 +16,7 @@ from msgspec import Struct, structs
 from evictd.collector import failure_and_oom_events, observation, schedule
 from evictd.collector.failure_and_oom_events import OomCounters
 from evictd.collector.host_processes import ProcessScanner
+from evictd.collector.memory_watcher import MemoryWatcher
 from evictd.collector.sampler import Sample, Sampler, TerminationTracker
 from evictd.collector.schedule import KernelPsiTrigger, PsiTrigger, SamplingIntervals
 from evictd.collector.sources import kernel_files, memory
@@ -28,7 +29,7 @@ from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.publish_and_decode import MessageDecoder, Publisher
 from evictd.infra.worker_loop import WorkerContext
 from evictd.runtimes import Change, Runtime
-from evictd_schemas import HostProcess, Observation, OrderStatus, Pressure, SignalReading, topics
+from evictd_schemas import HostProcess, Observation, OrderStatus, Pressure, topics
 from evictd_schemas.sources import Sources
 from evictd_schemas.topics import Place, Role
 
@@ -38,6 +39,8 @@ WATCH_RETRY_SECONDS = 10.0
 """Delay before reopening a runtime's event stream after an error."""
 TIMER_SLACK_SECONDS = 0.001
 """Event loop timers can fire this much too early without being rescheduled."""
+BREACH_WAIT_SECONDS_MAX = 0.3
+"""How long past the minimum interval a full sample may wait for an imminent breach."""
 TOO_MANY_PODS = (
     "the observation exceeds the 1 MiB message limit; the workloads that use the least "
     "memory are omitted"
@@ -97,7 +100,15 @@ class Collector:
         self._last_seconds: float | None = None
         self._planned_seconds: float | None = None
         self._arm_seconds = 0.0
-        self._memory: SignalReading | None = None
+        self._watcher = MemoryWatcher(
+            sources,
+            outside.clock,
+            outside.run_blocking,
+            on_breach=lambda: self._request_sample("available memory is below a threshold"),
+            on_drop=lambda: self._request_sample("available memory dropped"),
+        )
+        self._recent_breaches: dict[int, float] = {}
+        self._sample_cost_seconds = 0.0
         self._processes = ProcessScanner(sources, outside.clock, outside.run_blocking)
         self._oom_counters = OomCounters()
         self._terminations = TerminationTracker()
@@ -128,6 +139,7 @@ class Collector:
             case OrderStatus(state=state) if not decoded.listed and state != OrderState.RUNNING:
                 self._request_sample("an order finished")
             case _ if decoded.place.kind is topics.EVICTION and not decoded.listed:
+                self.sight.invalidate()
                 self._request_sample("an Eviction has changed")
 
     def listed(self, listing: RetainedSnapshot) -> None:
@@ -149,7 +161,7 @@ class Collector:
         async with anyio.create_task_group() as tasks:
             for runtime in self._runtimes:
                 tasks.start_soon(self._watch_runtime, runtime)
-            tasks.start_soon(self._poll_memory)
+            tasks.start_soon(self._watcher.run)
             self._request_sample("start")
             async for _ in self._context.inbox:
                 await self._sample_or_defer(tasks)
@@ -162,6 +174,8 @@ class Collector:
             "looks": self.looks,
             "pods cut": self.pods_cut,
             "stall trigger": float(self._psi_trigger.armed),
+            "memcg notification": float(self._watcher.notifier.is_armed),
+            "memory polls": self._watcher.polls,
         }
 
     def troubles(self) -> Sequence[str]:
@@ -169,24 +183,58 @@ class Collector:
         return self.sight.troubles()
 
     async def _sample_or_defer(self, tasks: TaskGroup) -> None:
-        """Take and publish a sample, or defer it until the minimum interval has passed."""
-        now_seconds = self._context.clock.now().boot_seconds
-        last_seconds = self._last_seconds
-        if last_seconds is not None:
-            earliest_seconds = last_seconds + self._intervals.minimum_seconds
-            if last_seconds <= now_seconds < earliest_seconds - TIMER_SLACK_SECONDS:
-                self._planned_seconds = None
-                self._schedule_sample(earliest_seconds)
-                return
-        self._last_seconds = now_seconds
+        """Take and publish a sample, or defer it if it is too early and reports no new breach."""
+        clock = self._context.clock
+        now_seconds, last_seconds = clock.now().boot_seconds, self._last_seconds
+        is_breach = self._admit_breach(now_seconds)
         self._planned_seconds = None
-        sample = await self.sight.sample(tasks)
-        self._memory = sample.readings.signals.get(memory.MEMORY)
+        if not is_breach and (later_seconds := self._find_deferral(now_seconds)) is not None:
+            self._schedule_sample(later_seconds)
+            return
+        self._last_seconds = now_seconds
+        partial = await self.sight.sample_partially(tasks) if is_breach else None
+        sample = partial or await self.sight.sample(tasks)
+        self._watcher.on_sample(sample.readings.signals.get(memory.MEMORY), self._sequence)
         processes = self._processes.take(tasks, self.sight.workloads)
         self._publish_events(sample, self._publish(sample, processes))
+        if partial is not None:
+            self._schedule_sample(clock.now().boot_seconds + self._intervals.minimum_seconds)
+            return
+        self._sample_cost_seconds = clock.now().boot_seconds - now_seconds
         elapsed = None if last_seconds is None else now_seconds - last_seconds
         self._schedule_sample(now_seconds + schedule.delay_after_sample(elapsed, self._intervals))
         await self._arm_psi_trigger(now_seconds)
+
+    def _admit_breach(self, now_seconds: float) -> bool:
+        """Return whether to sample a breach at once: once per threshold and minimum interval."""
+        self._recent_breaches = {
+            threshold: seconds
+            for threshold, seconds in self._recent_breaches.items()
+            if now_seconds - seconds < self._intervals.minimum_seconds
+        }
+        breached = self._watcher.breached
+        if breached is None or breached in self._recent_breaches:
+            return False
+        self._recent_breaches[breached] = now_seconds
+        return True
+
+    def _find_deferral(self, now_seconds: float) -> float | None:
+        """Return the boot time until which a full sample must wait, or None if it can start.
+
+        Besides the minimum interval, it waits for a breach that would occur while the sample is
+        being taken and evaluated, because it would delay the report of that breach.
+        """
+        if self._last_seconds is None or now_seconds < self._last_seconds:
+            return None
+        earliest_seconds = self._last_seconds + self._intervals.minimum_seconds
+        margin_seconds = 2 * self._sample_cost_seconds
+        is_imminent = abs(self._watcher.breach_expected_seconds - now_seconds) < margin_seconds
+        if is_imminent and self.sight.can_sample_partially():
+            limit_seconds = earliest_seconds + BREACH_WAIT_SECONDS_MAX
+            earliest_seconds = max(
+                earliest_seconds, min(limit_seconds, now_seconds + margin_seconds)
+            )
+        return earliest_seconds if now_seconds < earliest_seconds - TIMER_SLACK_SECONDS else None
 
     def _publish(self, sample: Sample, processes: tuple[HostProcess, ...]) -> tuple[str, ...]:
         """Publish a sample as an observation, and return warnings about any omitted pods."""
@@ -234,6 +282,7 @@ class Collector:
             self.publisher.emit(effect.topic, effect.event)
 
     def _on_pressure(self, pressure: Pressure) -> None:
+        self._watcher.on_pressure(pressure)
         self._processes.on_pressure(pressure)
         if self._last_seconds is not None:
             wait = schedule.delay_after_pressure(pressure, self._intervals)
@@ -247,21 +296,6 @@ class Collector:
 
     def _request_sample(self, cause: str) -> None:
         self._context.inbox.feed(self._context.node, SampleRequest(cause=cause))
-
-    async def _poll_memory(self) -> None:
-        """Poll memory between full samples, because it can run out within a second.
-
-        Read errors are left for the next full sample to report.
-        """
-        while True:
-            await anyio.sleep(schedule.memory_poll_interval(self._memory))
-            try:
-                polled = await self._context.run_blocking(self.sight.memory)
-            except (EvictdError, OSError):
-                self._memory = None
-                continue
-            if self._memory is not None and schedule.has_memory_dropped(self._memory, polled):
-                self._request_sample("available memory dropped")
 
     async def _watch_runtime(self, runtime: Runtime) -> None:
         """Sample early whenever the runtime reports a change.
@@ -280,6 +314,7 @@ class Collector:
 
     def _on_runtime_change(self, change: Change) -> None:
         del change  # The next sample lists all workloads anyway.
+        self.sight.invalidate()
         self._schedule_sample(
             self._context.clock.now().boot_seconds + schedule.RUNTIME_CHANGE_DELAY_SECONDS
         )

@@ -4,7 +4,8 @@ The evaluator, evictor, controller and responder share these functions so that t
 observations are valid and which workloads exist.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from itertools import islice
 from math import isfinite
 from typing import Any
 
@@ -146,7 +147,7 @@ def _validate_observation(
     yield from _validate_time(observation)
     yield from _validate_signals(observation.signals)
     yield from _validate_pods(observation.pods or ())
-    yield from _validate_value("", observation)
+    yield from _validate_value("", msgspec.structs.replace(observation, pods=None))
 
 
 def check_collector_conflict(
@@ -199,29 +200,59 @@ def _validate_signals(signals: dict[str, SignalReading]) -> Iterator[Problem]:
             )
 
 
-def _validate_pods(pods: tuple[Pod, ...]) -> Iterator[Problem]:
-    if len(pods) > PODS_MAX:
-        yield too_many("pods", len(pods), PODS_MAX)
-    index_by_name: dict[tuple[str, str], int] = {}
-    index_by_uid: dict[str, int] = {}
-    for index, pod in enumerate(pods):
-        path = f"pods[{index}]"
-        for field, name in (("namespace", pod.namespace), ("name", pod.name)):
-            if (problem := segment_problem(name)) is not None:
-                yield Problem(field=f"{path}.{field}", reason=f"{name[:80]!r}: {problem}")
-        for invalid in fields.uid_problems(f"{path}.uid", pod.uid):
-            reason = f"{invalid.reason}; omit it to have one generated"
-            yield msgspec.structs.replace(invalid, reason=reason)
-        field = f"{path}.evictionResponders"
-        yield from declared_responder_problems(pod.eviction_responders, None, field=field)
-        if not -PRIORITY_MAX - 1 <= (pod.priority or 0) <= PRIORITY_MAX:
-            yield Problem(field=f"{path}.priority", reason="must fit in a signed 32-bit integer")
-        first = index_by_name.setdefault((pod.namespace, pod.name), index)
-        if first != index:
-            reason = f"{qualified_name(pod)} is listed twice, first as pods[{first}]"
-            yield Problem(field=f"{path}.name", reason=reason)
-        if (same := index_by_uid.setdefault(pod.uid, index)) != index:
-            yield Problem(field=f"{path}.uid", reason=f"duplicates the UID of pods[{same}]")
+class _PodValidator:
+    """Validates pod lists, skipping what is equal to the last valid list.
+
+    Every worker validates every observation, and from one to the next only some statistics change.
+    The memo affects only the cost, never the result.
+    """
+
+    def __init__(self) -> None:
+        self._valid: tuple[Pod, ...] = ()
+
+    def __call__(self, pods: tuple[Pod, ...]) -> Sequence[Problem]:
+        if pods is self._valid or not pods:
+            return ()
+        problems = () if pods == self._valid else tuple(islice(self._check(pods), PROBLEMS_MAX))
+        if not problems:
+            self._valid = pods
+        return problems
+
+    def _check(self, pods: tuple[Pod, ...]) -> Iterator[Problem]:
+        if len(pods) > PODS_MAX:
+            yield too_many("pods", len(pods), PODS_MAX)
+        valid = {pod.uid: pod for pod in self._valid}
+        index_by_name: dict[tuple[str, str], int] = {}
+        index_by_uid: dict[str, int] = {}
+        for index, pod in enumerate(pods):
+            if (known := valid.get(pod.uid)) != pod:
+                if known is not None and msgspec.structs.replace(known, stats=pod.stats) == pod:
+                    yield from _validate_value(f"pods[{index}].stats", pod.stats)
+                else:
+                    yield from _validate_pod(f"pods[{index}]", pod)
+            if (first := index_by_name.setdefault((pod.namespace, pod.name), index)) != index:
+                reason = f"{qualified_name(pod)} is listed twice, first as pods[{first}]"
+                yield Problem(field=f"pods[{index}].name", reason=reason)
+            if (first := index_by_uid.setdefault(pod.uid, index)) != index:
+                reason = f"duplicates the UID of pods[{first}]"
+                yield Problem(field=f"pods[{index}].uid", reason=reason)
+
+
+_validate_pods = _PodValidator()
+
+
+def _validate_pod(path: str, pod: Pod) -> Iterator[Problem]:
+    for field, name in (("namespace", pod.namespace), ("name", pod.name)):
+        if (problem := segment_problem(name)) is not None:
+            yield Problem(field=f"{path}.{field}", reason=f"{name[:80]!r}: {problem}")
+    for invalid in fields.uid_problems(f"{path}.uid", pod.uid):
+        reason = f"{invalid.reason}; omit it to have one generated"
+        yield msgspec.structs.replace(invalid, reason=reason)
+    field = f"{path}.evictionResponders"
+    yield from declared_responder_problems(pod.eviction_responders, None, field=field)
+    if not -PRIORITY_MAX - 1 <= (pod.priority or 0) <= PRIORITY_MAX:
+        yield Problem(field=f"{path}.priority", reason="must fit in a signed 32-bit integer")
+    yield from _validate_value(path, pod)
 
 
 def _validate_value(path: str, value: Any, *, signed: bool = False) -> Iterator[Problem]:
@@ -238,7 +269,7 @@ def _validate_value(path: str, value: Any, *, signed: bool = False) -> Iterator[
     elif isinstance(value, dict):
         yield from _validate_map(path, value, signed=signed)
     elif isinstance(value, tuple):
-        if path != "pods" and len(value) > ENTRIES_MAX:
+        if len(value) > ENTRIES_MAX:
             yield too_many(path, len(value), ENTRIES_MAX)
         for index, item in enumerate(value):
             yield from _validate_value(f"{path}[{index}]", item)
@@ -248,7 +279,8 @@ def _validate_struct(path: str, value: Struct) -> Iterator[Problem]:
     fields = zip(value.__struct_fields__, value.__struct_encode_fields__, strict=True)
     for name, wire_name in fields:
         item = getattr(value, name)
-        if item:  # Empty and zero values always pass these checks.
+        # Most values are empty or ordinary counts, which always pass.
+        if item and not (type(item) is int and 0 < item <= AMOUNT_MAX):
             inner = f"{path}.{wire_name}" if path else wire_name
             yield from _validate_value(inner, item, signed=name in _SIGNED_FIELDS)
 

@@ -4,24 +4,40 @@ Missing files and unlimited values yield None. Any other failure raises `HostErr
 """
 
 import errno
+import os
+import re
 import stat
 from pathlib import Path
 
 from evictd.core.errors import HostError
 from evictd.core.observations import AMOUNT_MAX
 from evictd.infra.files import COUNTER_MAX, parse_number, printable_path, split_lines
-from evictd.runtimes.cgroup_mounts import LIMIT_MAX, read_text
+from evictd.runtimes.cgroup_mounts import LIMIT_MAX
 
 ABSENT_ERRNOS = frozenset(
     {errno.ENOENT, errno.ENOTDIR, errno.ESRCH, errno.ENODEV, errno.EOPNOTSUPP}
 )
 """Errors meaning that a file is missing, vanished during the read, or is unsupported."""
+READ_BYTES = 16 * 1024
+WELL_FORMED_COUNTERS = re.compile(r"(?:[a-z0-9_]+ [0-9]{1,19}\n)*")
 
 
-def read_optional(path: Path) -> str | None:
-    """Return a file's content, or None if it is missing. Raises `HostError` if it is unreadable."""
+def read_optional(path: Path | str) -> str | None:
+    """Return a file's content, or None if it is missing. Raises `HostError` if it is unreadable.
+
+    Python's file objects would cost several times as much as the kernel's work.
+    """
     try:
-        return read_text(path)
+        descriptor = os.open(path, os.O_RDONLY)
+        try:
+            chunks = []
+            while chunk := os.read(descriptor, READ_BYTES):
+                chunks.append(chunk)
+            return b"".join(chunks).decode(errors="replace")
+        finally:
+            os.close(descriptor)
+    except ValueError:  # invalid path
+        return None
     except OSError as error:
         if error.errno in ABSENT_ERRNOS:
             return None
@@ -36,16 +52,30 @@ def read_required(path: Path) -> str:
     return content
 
 
-def is_directory(path: Path) -> bool:
+def is_directory(path: Path | str) -> bool:
     """Return whether the path is a directory. Raises `HostError` if it is inaccessible."""
+    return _stat_directory(path) is not None
+
+
+def list_cgroup_tree(cgroup: str) -> list[str]:
+    """Return a cgroup and its descendants, or [] if it is missing. Raises `HostError`."""
+    status = _stat_directory(cgroup)
+    if status is None:
+        return []
+    is_leaf = status.st_nlink == 2  # Each subdirectory adds a link.
+    return [cgroup] if is_leaf else [directory for directory, _, _ in os.walk(cgroup)]
+
+
+def _stat_directory(path: Path | str) -> os.stat_result | None:
     try:
-        return stat.S_ISDIR(path.stat().st_mode)
+        status = os.stat(path)  # noqa: PTH116 - building a Path costs more than the call
     except ValueError:  # invalid path
-        return False
+        return None
     except OSError as error:
         if error.errno in ABSENT_ERRNOS:
-            return False
+            return None
         raise HostError(f"{printable_path(path)}: {error.strerror}") from error
+    return status if stat.S_ISDIR(status.st_mode) else None
 
 
 def list_directory(directory: Path) -> tuple[str, ...]:
@@ -58,7 +88,7 @@ def list_directory(directory: Path) -> tuple[str, ...]:
         raise HostError(f"{printable_path(directory)}: {error.strerror}") from error
 
 
-def read_amount(path: Path) -> int | None:
+def read_amount(path: Path | str) -> int | None:
     """Read a file that contains one integer.
 
     Returns None if it is missing or contains `max`, and raises `HostError` if it is malformed.
@@ -83,8 +113,11 @@ def normalize_limit(value: int | None) -> int | None:
     return None if value is None or value > LIMIT_MAX else value
 
 
-def parse_counters(content: str, path: Path) -> dict[str, int]:
+def parse_counters(content: str, path: Path | str) -> dict[str, int]:
     """Parse `key number` lines, as in `memory.stat`. Raises `HostError` for an invalid number."""
+    if WELL_FORMED_COUNTERS.fullmatch(content):
+        words = content.split()
+        return dict(zip(words[::2], map(int, words[1::2]), strict=True))
     counters = {}
     for line in split_lines(content):
         key, _, value = line.partition(" ")
@@ -93,7 +126,7 @@ def parse_counters(content: str, path: Path) -> dict[str, int]:
     return counters
 
 
-def _parse_amount(content: str, path: Path, maximum: int) -> int | None:
+def _parse_amount(content: str, path: Path | str, maximum: int) -> int | None:
     word = content.strip()
     return None if word == "max" else parse_number(word, path, maximum)
 

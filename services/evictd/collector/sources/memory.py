@@ -8,6 +8,7 @@ Values from `/proc/meminfo` are corrected for reserved huge pages, the reclaimab
 kernels without MemAvailable, and underflows in a container's virtualized meminfo.
 """
 
+import re
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -30,6 +31,14 @@ LOW_WATERMARK_RATIO = 5 / 4
 MEMORY = "memory.available"
 SWAP = "swap.available"
 
+ARCSTATS = "spl/kstat/zfs/arcstats"
+V1_USAGE = "memory.usage_in_bytes"
+V2_USAGE = "memory.current"
+MEMINFO_LINE = re.compile(
+    r"\n(Mem\w+|Swap(?:Total|Free)|Buffers|Cached|Shmem|SReclaimable|AnonPages"
+    r"|(?:Active|Inactive)\(file\)|Hugetlb|HugePages_Total|Hugepagesize):[ \t]*(\S+)( kB)?"
+)
+
 
 class CgroupMemory(Struct, frozen=True, kw_only=True):
     """Memory usage of a cgroup and its descendants.
@@ -49,20 +58,60 @@ class CgroupMemory(Struct, frozen=True, kw_only=True):
 
 
 def read_cgroup_memory(cgroup: Path) -> CgroupMemory | None:
+    """Read a cgroup's memory usage like `read_cgroup_usage`, and also its effective limit."""
+    memory = read_cgroup_usage(str(cgroup))
+    if memory is None:
+        return None
+    own_limit = kernel_files.read_limit(cgroup / "memory.limit_in_bytes")
+    limit = _lowest_limit(memory.limit_bytes, own_limit, *_read_ancestor_limits(cgroup))
+    return structs.replace(memory, limit_bytes=limit)
+
+
+def read_cgroup_usage(cgroup: str) -> CgroupMemory | None:
     """Read a v1 or v2 cgroup's memory usage. Return None if it is gone or has no accounting.
 
     Raises `HostError` for a malformed file or an implausible value.
     """
-    statistics = kernel_files.read_optional(cgroup / "memory.stat")
+    path = f"{cgroup}/memory.stat"
+    statistics = kernel_files.read_optional(path)
     if statistics is None:
         return None
-    counters = kernel_files.parse_counters(statistics, cgroup / "memory.stat")
-    if (usage := kernel_files.read_amount(cgroup / "memory.usage_in_bytes")) is not None:
-        return _check_plausible(cgroup, _read_v1(cgroup, usage, counters))
-    usage = kernel_files.read_amount(cgroup / "memory.current")
-    if usage is None and "anon" in counters:
+    counters = kernel_files.parse_counters(statistics, path)
+    swap = counters.get("total_swap", counters.get("swap"))
+    if (usage := kernel_files.read_amount(f"{cgroup}/{V1_USAGE}")) is None:
+        usage = kernel_files.read_amount(f"{cgroup}/{V2_USAGE}")
+        swap = kernel_files.read_amount(f"{cgroup}/memory.swap.current")
+    limit = kernel_files.normalize_limit(counters.get("hierarchical_memory_limit"))
+    memory = compute_cgroup_memory(counters, usage, swap_bytes=swap, limit_bytes=limit)
+    return None if memory is None else _check_plausible(cgroup, memory)
+
+
+def compute_cgroup_memory(
+    counters: dict[str, int],
+    usage: int | None,
+    *,
+    swap_bytes: int | None = None,
+    limit_bytes: int | None = None,
+) -> CgroupMemory | None:
+    """Derive a v1 or v2 cgroup's statistics from `memory.stat`; None if its usage is unknown."""
+
+    def total(key: str) -> int:
+        return counters.get(f"total_{key}", counters.get(key, 0))
+
+    if usage is None:
+        if "anon" not in counters:
+            return None
         usage = counters["anon"] + counters.get("file", 0)  # the v2 root has no usage file
-    return None if usage is None else _check_plausible(cgroup, _read_v2(cgroup, usage, counters))
+    cache = total("inactive_file") + total("active_file") + counters.get("slab_reclaimable", 0)
+    return CgroupMemory(
+        usage_bytes=usage,
+        working_set_bytes=working_set_bytes(usage, counters),
+        anonymous_bytes=counters.get("anon", total("rss")),
+        shared_bytes=total("shmem"),
+        cache_bytes=min(usage, cache),
+        swap_bytes=swap_bytes,
+        limit_bytes=limit_bytes,
+    )
 
 
 def working_set_bytes(usage: int, counters: dict[str, int]) -> int:
@@ -71,49 +120,12 @@ def working_set_bytes(usage: int, counters: dict[str, int]) -> int:
     return max(0, usage - inactive)
 
 
-def _check_plausible(cgroup: Path, memory: CgroupMemory) -> CgroupMemory:
+def _check_plausible(cgroup: str, memory: CgroupMemory) -> CgroupMemory:
     """Raise `HostError` for a huge value, which indicates an underflowed kernel counter."""
     for name, value in structs.asdict(memory).items():
         if value is not None and value > AMOUNT_MAX:
             raise HostError(f"{cgroup}/memory.stat: implausible {name} of {value}")
     return memory
-
-
-def _read_v1(cgroup: Path, usage: int, counters: dict[str, int]) -> CgroupMemory:
-    def total(key: str) -> int:
-        return counters.get(f"total_{key}", counters.get(key, 0))
-
-    limits = (
-        kernel_files.read_limit(cgroup / "memory.limit_in_bytes"),
-        kernel_files.normalize_limit(counters.get("hierarchical_memory_limit")),
-    )
-    swap_known = "total_swap" in counters or "swap" in counters
-    return CgroupMemory(
-        usage_bytes=usage,
-        working_set_bytes=working_set_bytes(usage, counters),
-        anonymous_bytes=total("rss"),
-        shared_bytes=total("shmem"),
-        cache_bytes=min(usage, total("inactive_file") + total("active_file")),
-        swap_bytes=total("swap") if swap_known else None,
-        limit_bytes=_lowest_limit(*limits),
-    )
-
-
-def _read_v2(cgroup: Path, usage: int, counters: dict[str, int]) -> CgroupMemory:
-    cache = (
-        counters.get("inactive_file", 0)
-        + counters.get("active_file", 0)
-        + counters.get("slab_reclaimable", 0)
-    )
-    return CgroupMemory(
-        usage_bytes=usage,
-        working_set_bytes=working_set_bytes(usage, counters),
-        anonymous_bytes=counters.get("anon", 0),
-        shared_bytes=counters.get("shmem", 0),
-        cache_bytes=min(usage, cache),
-        swap_bytes=kernel_files.read_amount(cgroup / "memory.swap.current"),
-        limit_bytes=_lowest_limit(*_read_ancestor_limits(cgroup)),
-    )
 
 
 def _read_ancestor_limits(cgroup: Path) -> list[int | None]:
@@ -152,12 +164,13 @@ def read_host_memory(proc: Path) -> HostMemory:
     counters = parse_meminfo(kernel_files.read_required(proc / "meminfo"))
     return compute_host_memory(
         counters,
-        spare_arc_bytes=spare_arc_bytes(
-            kernel_files.read_optional(proc / "spl/kstat/zfs/arcstats")
-        ),
-        minimum_free_bytes=(kernel_files.read_amount(proc / "sys/vm/min_free_kbytes") or 0)
-        * KIBIBYTE,
+        spare_arc_bytes=spare_arc_bytes(kernel_files.read_optional(proc / ARCSTATS)),
+        minimum_free_bytes=read_minimum_free_bytes(proc),
     )
+
+
+def read_minimum_free_bytes(proc: Path) -> int:
+    return (kernel_files.read_amount(proc / "sys/vm/min_free_kbytes") or 0) * KIBIBYTE
 
 
 def is_meminfo_virtualized(proc: Path) -> bool:
@@ -166,20 +179,19 @@ def is_meminfo_virtualized(proc: Path) -> bool:
     Its values then describe the container and must not be combined with host-wide statistics.
     """
     mounts = kernel_files.read_optional(proc / "self/mountinfo") or ""
-    mount_points = (line.split(" ")[4] for line in split_lines(mounts) if line.count(" ") > 4)
-    return any(mount_point == f"{proc}/meminfo" for mount_point in mount_points)
+    path = f"{proc}/meminfo"
+    return any(line.split(" ")[4:5] == [path] for line in split_lines(mounts) if path in line)
 
 
 def parse_meminfo(content: str) -> dict[str, int]:
-    """Parse `/proc/meminfo`, converting kB to bytes. Raises `HostError` for an invalid number."""
-    counters = {}
-    for line in split_lines(content):
-        key, _, rest = line.partition(":")
-        digits, _, unit = rest.strip().partition(" ")
-        if digits:
-            scale = KIBIBYTE if unit == "kB" else 1
-            counters[key] = parse_number(digits, f"meminfo: {key}") * scale
-    return counters
+    """Parse the needed lines of `/proc/meminfo`, converting kB to bytes.
+
+    Raises `HostError` for an invalid number.
+    """
+    return {
+        key: parse_number(digits, f"meminfo: {key}") * (KIBIBYTE if unit else 1)
+        for key, digits, unit in MEMINFO_LINE.findall(f"\n{content}")
+    }
 
 
 def compute_host_memory(
@@ -267,14 +279,9 @@ def _require(counters: Mapping[str, int], key: str) -> int:
 def read(proc: Path, hierarchies: Hierarchies, scope: str | None) -> dict[str, SignalReading]:
     """Read the memory and swap signals of the cgroup `scope`, or of the host if it is None."""
     host = read_host_memory(proc)
-    if scope is None:
-        is_virtualized = is_meminfo_virtualized(proc)
-        return build_host_signals(
-            host, None if is_virtualized else root_working_set_bytes(hierarchies)
-        )
-    cgroup = kernel_files.find_cgroup(hierarchies.memory, scope)
-    if cgroup is None:
-        raise HostError(f"sources.memory.cgroup: memory cgroup {scope} does not exist")
+    cgroup = find_node_cgroup(proc, hierarchies, scope)
+    if scope is None or cgroup is None:
+        return build_host_signals(host, None if cgroup is None else _read_working_set(cgroup))
     memory = read_cgroup_memory(cgroup)
     if memory is None:
         raise HostError(f"{cgroup} has no memory accounting")
@@ -320,12 +327,24 @@ def build_cgroup_signals(
     }
 
 
-def root_working_set_bytes(hierarchies: Hierarchies) -> int | None:
-    """Return the host's working set, or None if the host's root cgroup is hidden or unreadable."""
-    if hierarchies.memory is None or not is_host_root(hierarchies.memory):
-        return None
+def find_node_cgroup(proc: Path, hierarchies: Hierarchies, scope: str | None) -> Path | None:
+    """Return the cgroup `scope`, or else the root cgroup if it covers the same memory as meminfo.
+
+    Raises `HostError` if `scope` does not exist.
+    """
+    root = hierarchies.memory
+    if scope is None:
+        is_usable = root is not None and not is_meminfo_virtualized(proc) and is_host_root(root)
+        return root if is_usable else None
+    cgroup = kernel_files.find_cgroup(root, scope)
+    if cgroup is None:
+        raise HostError(f"sources.memory.cgroup: memory cgroup {scope} does not exist")
+    return cgroup
+
+
+def _read_working_set(root: Path) -> int | None:
     try:
-        memory = read_cgroup_memory(hierarchies.memory)
+        memory = read_cgroup_usage(str(root))
     except HostError:
         return None  # meminfo alone still gives both memory views.
     return None if memory is None else memory.working_set_bytes

@@ -42,10 +42,10 @@ def _read_resource(path: Path, resource: str, kinds: tuple[str, ...]) -> dict[st
     }
 
 
-def read_cgroup_stall_percent(cgroup: Path) -> float | None:
+def read_cgroup_stall_percent(cgroup: Path | str) -> float | None:
     """Return a cgroup's `full avg10` for memory, or None if it is missing or unreadable."""
     try:
-        content = kernel_files.read_optional(cgroup / "memory.pressure")
+        content = kernel_files.read_optional(f"{cgroup}/memory.pressure")
         return None if content is None else parse(content).get("full")
     except HostError:
         return None  # The workload's other statistics are still needed for ranking.

@@ -4,14 +4,13 @@ The container engine reports the same statistics, but takes about a second per c
 kernel files take microseconds.
 """
 
-import os
 from collections.abc import Sequence
 from pathlib import Path
 
 from msgspec import Struct, structs
 
 from evictd.collector.sources import kernel_files, psi
-from evictd.collector.sources.memory import KIBIBYTE, MEMORY_MAX_BYTES, read_cgroup_memory
+from evictd.collector.sources.memory import KIBIBYTE, MEMORY_MAX_BYTES, read_cgroup_usage
 from evictd.core.errors import HostError
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX
@@ -32,19 +31,17 @@ PROCESSES_MAX = 20_000
 def read_host_oom_kills(proc: Path) -> int | None:
     """Return the number of OOM kills since boot, or None before Linux 4.13."""
     content = kernel_files.read_optional(proc / "vmstat")
-    for line in split_lines(content or ""):
-        key, _, value = line.partition(" ")
-        if key == "oom_kill":
-            return parse_number(value.strip(), "vmstat: oom_kill", AMOUNT_MAX)
-    return None
+    _, found, rest = f"\n{content or ''}".partition("\noom_kill ")
+    value = rest.partition("\n")[0].strip()
+    return parse_number(value, "vmstat: oom_kill", AMOUNT_MAX) if found else None
 
 
-def read_cgroup_oom_kills(memory_group: Path) -> int | None:
+def read_cgroup_oom_kills(memory_group: Path | str) -> int | None:
     """Return a cgroup's OOM kill count from `memory.events` (v2) or `memory.oom_control` (v1)."""
     for name in ("memory.events", "memory.oom_control"):
-        content = kernel_files.read_optional(memory_group / name)
+        content = kernel_files.read_optional(path := f"{memory_group}/{name}")
         if content is not None:
-            return kernel_files.parse_counters(content, memory_group / name).get("oom_kill")
+            return kernel_files.parse_counters(content, path).get("oom_kill")
     return None
 
 
@@ -77,7 +74,7 @@ def has_exited(paths: WorkloadPaths, proc: Path) -> bool:
 def read_memory_statistics(paths: WorkloadPaths, proc: Path) -> MemoryStatistics | None:
     """Read a workload's memory from its cgroup or else its processes. Return None if both fail."""
     if paths.memory_cgroup is not None:
-        memory = read_cgroup_memory(Path(paths.memory_cgroup))
+        memory = read_cgroup_usage(paths.memory_cgroup)
         if memory is not None:
             return MemoryStatistics(
                 usage_bytes=memory.usage_bytes,
@@ -85,7 +82,7 @@ def read_memory_statistics(paths: WorkloadPaths, proc: Path) -> MemoryStatistics
                 rss_bytes=memory.anonymous_bytes,
                 shmem_bytes=memory.shared_bytes,
                 swap_bytes=memory.swap_bytes,
-                stall_percent=psi.read_cgroup_stall_percent(Path(paths.memory_cgroup)),
+                stall_percent=psi.read_cgroup_stall_percent(paths.memory_cgroup),
             )
     return sum_process_memory(list_pids(paths, proc), proc)
 
@@ -127,7 +124,7 @@ def count_processes(paths: WorkloadPaths, proc: Path) -> int | None:
     """Return a workload's thread count from its pids cgroup, or else its number of processes."""
     for directory in (paths.pids_cgroup, paths.unified_cgroup):
         if directory is not None:
-            count = kernel_files.read_amount(Path(directory) / "pids.current")
+            count = kernel_files.read_amount(f"{directory}/pids.current")
             if count is not None:
                 return count
     processes = list_pids(paths, proc)
@@ -136,11 +133,11 @@ def count_processes(paths: WorkloadPaths, proc: Path) -> int | None:
 
 def list_pids(paths: WorkloadPaths, proc: Path) -> list[int]:
     """List the PIDs in a workload's cgroup tree, or else its main process and descendants."""
-    for cgroup in filter(kernel_files.is_directory, _cgroup_directories(paths)):
+    for cgroup in _cgroup_directories(paths):
         pids = [
             process
-            for directory, _, _ in os.walk(cgroup)
-            for process in _read_pids(Path(directory) / "cgroup.procs")
+            for directory in kernel_files.list_cgroup_tree(cgroup)
+            for process in _read_pids(f"{directory}/cgroup.procs")
         ]
         if pids:
             return pids
@@ -162,7 +159,7 @@ def list_process_tree(process: int, proc: Path) -> list[int]:
     return pids
 
 
-def _read_pids(file: Path) -> list[int]:
+def _read_pids(file: Path | str) -> list[int]:
     """Read a file of whitespace-separated PIDs."""
     return [parse_pid(word, file) for word in (kernel_files.read_optional(file) or "").split()]
 
@@ -171,11 +168,11 @@ def _measure(workload: Workload, proc: Path) -> MeasuredWorkload | None:
     paths = workload.whereabouts
     pod, group = workload.pod, paths.memory_cgroup
     try:
-        if has_exited(paths, proc):
-            return None
         memory = read_memory_statistics(paths, proc)
+        if (memory is None or memory.estimated) and has_exited(paths, proc):
+            return None
         count = count_processes(paths, proc)
-        kill_count = None if group is None else read_cgroup_oom_kills(Path(group))
+        kill_count = None if group is None else read_cgroup_oom_kills(group)
     except HostError as error:
         return MeasuredWorkload(
             pod=pod, problem=f"cannot read the statistics of {qualified_name(pod)}: {error}"
@@ -200,10 +197,10 @@ def _with_statistics(pod: Pod, memory: MemoryStatistics | None, processes: int |
     return structs.replace(pod, stats=statistics)
 
 
-def _cgroup_directories(paths: WorkloadPaths) -> list[Path]:
+def _cgroup_directories(paths: WorkloadPaths) -> list[str]:
     directories = (
         paths.memory_cgroup,
         paths.pids_cgroup,
         paths.unified_cgroup,
     )
-    return [Path(directory) for directory in dict.fromkeys(directories) if directory is not None]
+    return [directory for directory in dict.fromkeys(directories) if directory is not None]
