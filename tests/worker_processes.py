@@ -126,6 +126,8 @@ class WorkerProcesses:
             "EVICTD_CONFIG": str(self.folder / "evictd.yaml"),
             "EVICTD_NODE": self.node,
         }
+        if "gateway" not in self.settings:
+            variables["EVICTD_GATEWAY"] = "{enabled: false}"
         return variables if self.broker is None else {**variables, "EVICTD_BROKER": self.broker}
 
     @property

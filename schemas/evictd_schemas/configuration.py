@@ -8,7 +8,7 @@ from typing import Literal
 
 from msgspec import field
 
-from evictd_schemas.integrations import HomeAssistant, Notifications
+from evictd_schemas.integrations import Gateway, HomeAssistant, Notifications
 from evictd_schemas.observation import DeclaredResponder
 from evictd_schemas.reclaim import Reclaim
 from evictd_schemas.section import Section
@@ -342,6 +342,8 @@ class Configuration(NodeSettings, frozen=True, kw_only=True):
     """
     nodes: tuple[NodeOverride, ...] = ()
     """Per-node overrides. The first matching entry applies. Default: none."""
+    gateway: Gateway = Gateway()
+    """The dashboard, HTTP API and metrics. Default: read-only at `127.0.0.1:18880`."""
     notifications: Notifications = Notifications()
     """Notifications about evictions, restores and problems. Default: none."""
     home_assistant: HomeAssistant = HomeAssistant()

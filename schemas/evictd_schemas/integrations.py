@@ -1,10 +1,41 @@
-"""The `notifications` and `homeAssistant` sections of the configuration file."""
+"""The `gateway`, `notifications` and `homeAssistant` sections of the configuration file."""
 
 from typing import Literal
 
 from evictd_schemas.section import Section
 
 NotificationKind = Literal["evicted", "restored", "unrelieved", "degraded"]
+
+
+class Gateway(Section, frozen=True, kw_only=True):
+    """The worker that serves the dashboard, the HTTP API and metrics."""
+
+    enabled: bool = True
+    """If false, there is no dashboard, API, metrics, notification or Home Assistant device.
+    Default true.
+    """
+    listen: str = "127.0.0.1:18880"
+    """The IP address and port to listen on. Any address but loopback requires a token. Default
+    `127.0.0.1:18880`.
+    """
+    token: str | None = None
+    """The bearer token, such as the output of `openssl rand -hex 24`. Default: none, which
+    allows only reads from this host.
+    """
+    token_file: str | None = None
+    """A file that contains the token, instead of `token`. Default: none."""
+    allow_writes: bool = False
+    """If true, the token also allows request, withdraw, hold and restore on real nodes. Default
+    false.
+    """
+    allowed_hosts: tuple[str, ...] = ()
+    """The DNS names that clients may use besides `localhost` and this host's name. Default:
+    none.
+    """
+    published: str | None = None
+    """In a container, the host's IP address and port at which `listen` is published. The
+    Compose files set it. Default: none.
+    """
 
 
 class Notifications(Section, frozen=True, kw_only=True):

@@ -37,6 +37,7 @@ class Host:
             "XDG_CONFIG_HOME": str(directory / "config"),
             "RUNTIME_DIRECTORY": str(directory / "run"),
             "EVICTD_STATEFOLDER": str(directory / "state"),
+            "EVICTD_GATEWAY": "{enabled: false}",
             "EVICTD_SOURCES": "{intervalSeconds: 1, runtimes: {docker: {enabled: false}}}",
         }
 

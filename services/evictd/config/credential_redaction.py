@@ -15,6 +15,7 @@ _DEFAULTS = Configuration()
 def redact_for_display(configuration: Configuration) -> Configuration:
     """Hide credentials but keep URLs and commands recognizable to the operator."""
     notifications, home_assistant = configuration.notifications, configuration.home_assistant
+    gateway = configuration.gateway
     # Any part of an Apprise URL can be a token, even the host.
     urls = tuple(f"{url.partition('://')[0]}://{REDACTED}" for url in notifications.urls)
     return replace(
@@ -22,6 +23,7 @@ def redact_for_display(configuration: Configuration) -> Configuration:
         broker=configuration.broker and redact_url(configuration.broker),
         broker_password=None if configuration.broker_password is None else REDACTED,
         responders=_redact_responders(configuration, redact_url, redact_arguments),
+        gateway=replace(gateway, token=REDACTED) if gateway.token else gateway,
         notifications=replace(notifications, urls=urls) if urls else notifications,
         home_assistant=_redact_home_assistant(home_assistant),
     )
@@ -38,6 +40,7 @@ def redact_for_export(configuration: Configuration) -> Configuration:
         broker_user=None,
         broker_password=None,
         state_folder=None,
+        gateway=_DEFAULTS.gateway,
         notifications=_DEFAULTS.notifications,
         home_assistant=_DEFAULTS.home_assistant,
         responders=_redact_responders(configuration, lambda _: REDACTED, lambda _: [REDACTED]),

@@ -1,17 +1,50 @@
-"""Validate the `notifications` and `homeAssistant` sections."""
+"""Validate the `gateway`, `notifications` and `homeAssistant` sections."""
 
 import re
 from collections.abc import Iterator
 
 from evictd.config.errors import KeyPath, Note
+from evictd.config.listen_address import parse_listen_address
 from evictd.config.profiles import seconds_of
-from evictd_schemas.integrations import HomeAssistant, Notifications
+from evictd_schemas.integrations import Gateway, HomeAssistant, Notifications
 from evictd_schemas.topics import segment_problem
 
 URLS_MAX = 10
 DURATION_DAYS_MAX = 30
 APPRISE_URL = re.compile(r"[A-Za-z0-9]+://.*")
 """Only Apprise knows each service's syntax, and it is too large to import in every worker."""
+TOKEN = re.compile(r"[!-~]{8,512}")
+TOKEN_RULE = "must have 8 to 512 ASCII characters and no spaces; try `openssl rand -hex 24`"  # noqa: S105
+HOST_NAME = re.compile(r"[A-Za-z0-9_.-]{1,253}")
+
+
+def validate_gateway(settings: Gateway) -> Iterator[Note]:
+    """Yield the section's errors.
+
+    Only the gateway checks that a required token exists, since other workers need not be given it.
+    """
+    for key, address in (("listen", settings.listen), ("published", settings.published)):
+        try:
+            if address is not None:
+                parse_listen_address(address)
+        except ValueError:
+            yield (
+                ("gateway", key),
+                (
+                    f"{address!r} is not an IP address and port, such as 127.0.0.1:18880 or "
+                    "[::1]:18880; to turn the gateway off, set gateway.enabled to false"
+                ),
+            )
+    if settings.token is not None and not TOKEN.fullmatch(settings.token):
+        yield ("gateway", "token"), TOKEN_RULE
+    if settings.token is not None and settings.token_file is not None:
+        yield ("gateway", "tokenFile"), "cannot be combined with token; remove one"
+    for index, name in enumerate(settings.allowed_hosts):
+        if not HOST_NAME.fullmatch(name):
+            yield (
+                ("gateway", "allowedHosts", index),
+                f"{name!r} is not a DNS name; use one such as nas.lan, without a scheme or port",
+            )
 
 
 def validate_notifications(settings: Notifications) -> Iterator[Note]:

@@ -73,9 +73,11 @@ class ProcessIdentity:
     def peer_topics(self) -> tuple[str, ...]:
         """The status topics on which a newer process could announce that it replaces this one.
 
-        This process's own status topic comes first.
+        This process's own status topic comes first. A gateway makes no decisions, so it never
+        replaces a process that does, and is not replaced by one.
         """
-        names = dict.fromkeys((self.worker, *(role.value for role in self.roles), ALL))
+        roles = [role.value for role in self.roles if role is not Role.GATEWAY]
+        names = dict.fromkeys((self.worker, *roles, ALL) if roles else (self.worker,))
         return tuple(WORKER.at(self.node, worker=name) for name in names)
 
     def read(self, payload: bytes) -> WorkerStatus | None:
