@@ -19,32 +19,26 @@ from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.restore import print_reply
 from evictd.client import Mirror
 from evictd.core.errors import HostError, InputError, NotFoundError, PeerError
-from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.reclaim_restore_and_pause_types import CommandVerb
 from evictd.core.signals.quantities import DurationError, parse_duration
 from evictd.evictor.operator_commands import describe_hold
 from evictd.infra.concurrency import in_thread
 from evictd.operations.name_lookup import (
-    find_one,
-    list_known_pods,
-    list_stopped_pods,
-    pod_names,
     resolve_name,
 )
 from evictd.operations.operator_commands import (
+    HOLD_SECONDS_MAX,
     REPLY_TIMEOUT_SECONDS,
     OperatorCommand,
     Reply,
     build_command_name,
     list_own_commands,
+    resolve_hold_target,
     send_command,
 )
 from evictd.operations.reply_watcher import TimedOutError
 from evictd.views.formatting import STRUCTURED, Output
 from evictd_schemas import Wish, topics
-
-HOLD_SECONDS_MAX = 30 * 86_400.0
-"""The longest allowed hold. Use `mode: observe` to disable evictions for longer."""
 
 
 @click.command("hold")
@@ -111,7 +105,7 @@ async def _add_hold(bus: BusOptions, hold: Wish, output: str, *, only_file: bool
         return _print_file_hold(local_node, hold, f"{describe_hold(hold)}: {path}", output)
     try:
         async with bus.connect(writable=True) as mirror:
-            node, target = _resolve_target(mirror, hold.target, bus.node or local_node)
+            node, target = resolve_hold_target(mirror, hold.target, bus.node or local_node)
             hold = _with_target(hold, target)
             if path is not None and node == local_node:
                 await _try_add_to_file(path, hold)
@@ -226,18 +220,6 @@ def _locate_hold_file(bus: BusOptions) -> tuple[str, Path | None]:
     """
     configuration = bus.configuration()
     return local_node_name(configuration), hold_file.locate(state_directory_of(configuration))
-
-
-def _resolve_target(mirror: Mirror, pod: str | None, node: str) -> tuple[str, str | None]:
-    """Return the node and `namespace/name` of the running or stopped workload to put on hold.
-
-    Without `pod`, the hold covers all of `node` and the name is None.
-    """
-    if pod is None:
-        return node, None
-    workloads = [*list_known_pods(mirror), *list_stopped_pods(mirror)]
-    workload_node, workload = find_one("workload", resolve_name(mirror, pod), workloads, pod_names)
-    return workload_node, qualified_name(workload)
 
 
 def _with_target(hold: Wish, target: str | None) -> Wish:

@@ -7,7 +7,7 @@ import click
 
 from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option
-from evictd.cli.ranking_input import build_snapshot, load_snapshot, parse_signal, snapshot_options
+from evictd.cli.ranking_input import build_snapshot, load_snapshot, snapshot_options
 from evictd.config import rules_of
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.evictor.candidates import is_evictable
@@ -15,6 +15,7 @@ from evictd.evictor.ranking_explanation import Explanation, explain_ranking
 from evictd.operations.name_lookup import find_one, pod_names, resolve_container
 from evictd.views.config import requires_opt_in
 from evictd.views.formatting import STRUCTURED, Output, format_document
+from evictd.views.node_snapshot import parse_signal
 from evictd.views.ranking import (
     build_explanation_document,
     build_ranking_document,

@@ -19,44 +19,28 @@ from evictd.cli.connection import ALL_NODES
 from evictd.cli.options import config_option, load_active_config
 from evictd.cli.parameter_types import Command, Duration
 from evictd.client import Mirror
-from evictd.config.errors import did_you_mean
 from evictd.core.compiled_config import Rules
 from evictd.core.errors import InputError, NotFoundError
 from evictd.core.observations import observation_problems
-from evictd.core.protocol.constants import PRESSURE_REQUESTERS
-from evictd.core.signals.names import SIGNALS, resource_of
 from evictd.core.time import Now
 from evictd.core.validation.decoding import decode
 from evictd.evaluator.state import EvaluatorState, ObservationUpdate
 from evictd.evaluator.step import evaluate
 from evictd.evictor.input_types import (
-    CommandUpdate,
-    EvictionUpdate,
-    EvictorInput,
     PressureUpdate,
-    RecoveredState,
-    RetainedRequest,
-    StoppedUpdate,
 )
 from evictd.evictor.ranking_explanation import NodeSnapshot
 from evictd.evictor.state import EvictorState
-from evictd.evictor.step import decide
 from evictd.infra import logs
 from evictd.infra.clock import SystemClock
 from evictd.runtimes.settings import apply_settings, build_settings_lookup
+from evictd.views.node_snapshot import recover_snapshot
 from evictd_schemas import Observation, Pod, Pressure, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import segment_problem
 
 DEFAULT_FILE_NODE = "demo-1"
 """The node of an observation file that names none."""
-SIGNAL_ALIASES = {
-    "memory": "memory.available",
-    "disk": "nodefs.available",
-    "inodes": "nodefs.inodesFree",
-    "pid": "pid.available",
-    "pids": "pid.available",
-}
 SNAPSHOT_TIMEOUT_SECONDS = 3.0
 """Time allowed to receive the retained messages. Short, because the user is waiting."""
 
@@ -86,17 +70,6 @@ def snapshot_options(command: Command) -> Command:
     ):
         command = option(command)
     return command
-
-
-def parse_signal(signal: str | None) -> str | None:
-    """Resolve a `--signal` value. Raises `InputError` unless the signal can trigger evictions."""
-    supported = [name for name in SIGNALS if resource_of(name) is not None]
-    if signal is not None:
-        spellings = {**SIGNAL_ALIASES, **{name.casefold(): name for name in supported}}
-        signal = spellings.get(signal.casefold(), signal)
-    if signal is not None and signal not in supported:
-        raise InputError(f"{signal!r} is not an eviction signal{did_you_mean(signal, supported)}")
-    return signal
 
 
 def load_snapshot(
@@ -194,25 +167,16 @@ async def _fetch_snapshot(configuration: Configuration, node: str, seconds: floa
     async with connect_client(configuration, address, ALL_NODES, seconds) as mirror:
         observation = mirror.get(topics.OBSERVATION, node)
         pressure = mirror.get(topics.PRESSURE, node)
-        inputs = _build_recovery_inputs(mirror, node)
     if observation is None:
         raise NotFoundError(describe_unknown_node(mirror, node))
     observation = apply_workload_settings(configuration, observation)
     now = SystemClock().now()
     rules = rules_on_bus(mirror, configuration, node)
-    state = EvictorState()
-    for update in inputs:
-        state, _ = decide(rules, state, update, now)
-    state = state.as_told(state.decision)
-    return NodeSnapshot(
-        rules=rules,
-        state=state,
-        update=PressureUpdate(
-            pressure=evaluate_once(rules, observation, now) if pressure is None else pressure,
-            observation=observation,
-        ),
-        now=now,
+    update = PressureUpdate(
+        pressure=evaluate_once(rules, observation, now) if pressure is None else pressure,
+        observation=observation,
     )
+    return recover_snapshot(mirror, rules, update, now)
 
 
 def describe_unknown_node(mirror: Mirror, node: str) -> str:
@@ -220,35 +184,3 @@ def describe_unknown_node(mirror: Mirror, node: str) -> str:
     others = sorted({entry.place.node for entry in mirror.objects(topics.OBSERVATION)})
     known = f"; known nodes: {', '.join(others)}" if others else ""
     return f"no observation for node {node}{known}"
-
-
-def _build_recovery_inputs(mirror: Mirror, node: str) -> list[EvictorInput]:
-    """Convert a node's retained messages to the inputs that a restarted evictor would receive."""
-    requests = tuple(
-        RetainedRequest(topic=entry.topic, request=entry.message)
-        for entry in mirror.objects(topics.REQUEST, node)
-        if entry.place.participant in PRESSURE_REQUESTERS
-    )
-    return [
-        RecoveredState(decision=mirror.get(topics.DECISION, node), requests=requests),
-        *(
-            EvictionUpdate(
-                namespace=entry.place.names["namespace"],
-                name=entry.place.names["name"],
-                eviction=entry.message,
-            )
-            for entry in mirror.objects(topics.EVICTION, node)
-        ),
-        *(
-            StoppedUpdate(
-                namespace=entry.place.names["namespace"],
-                name=entry.place.names["name"],
-                stopped=entry.message,
-            )
-            for entry in mirror.objects(topics.STOPPED, node)
-        ),
-        *(
-            CommandUpdate(topic=entry.topic, wish=entry.message)
-            for entry in mirror.objects(topics.WISH, node)
-        ),
-    ]

@@ -22,6 +22,7 @@ from evictd.operations.name_lookup import (
     resolve_name,
 )
 from evictd.operations.operator_commands import (
+    RESTORE_EXPIRY_SECONDS,
     OperatorCommand,
     Reply,
     build_command_name,
@@ -37,8 +38,6 @@ FORGET_EXPIRY_SECONDS = 86_400.0
 FORGET_TIMEOUT_SECONDS = 30.0
 """Default wait for a forget command: long enough for the responder to restart."""
 
-RESTORE_EXPIRY_SECONDS = 7 * 86_400.0
-"""How long a restore command stays pending before it is considered abandoned."""
 RESTORE_PENDING = "the restore is still pending (cancel it with `evictd restore --end`)"
 
 

@@ -58,6 +58,9 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
 
 
 def _format_conditions(status: NodeStatus, now: datetime) -> Iterator[str]:
+    if status.unreachable:
+        yield f"conditions:  {ConditionStatus.UNKNOWN}: {status.unreachable}"
+        return
     active = [entry.type for entry in status.conditions if entry.status == ConditionStatus.TRUE]
     fallback = "no pressure" if status.known else ConditionStatus.UNKNOWN
     yield f"conditions:  {', '.join(active) or fallback}"
@@ -123,6 +126,8 @@ def _summarize_workers(status: NodeStatus) -> str:
     on_bus = status.source == "bus"
     if status.workers:
         names = "all in one process" if status.workers == (ALL,) else ", ".join(status.workers)
+        if status.unreachable:
+            return f"{names}, as last reported"
         return f"{names}, {'ready' if on_bus else 'alive'}"
     if status.served_by:
         return f"managed by evictd on node {format_list(status.served_by)}"
@@ -145,7 +150,8 @@ def status_command(bus: BusOptions, output: str) -> None:
     """Show a node's pressure, stopped workloads, next eviction candidate and worker health.
 
     If the broker is unreachable, reports on the local host from its journal, its liveness files and
-    a fresh sample, and exits with code 5.
+    a fresh sample, and exits with code 5. A silent or disconnected node is Unknown, also with
+    code 5.
     """
     configuration = load_active_config(bus.file, bus.broker)
     node = bus.node or local_node_name(configuration)
@@ -163,6 +169,8 @@ def status_command(bus: BusOptions, output: str) -> None:
         status = structs.replace(status, late=(*status.late, *describe_stalled_workers()))
         status = _with_file_holds(status, configuration)
     _print(status, output)
+    if status.unreachable:
+        sys.exit(PeerError.exit_code)
 
 
 def _with_file_holds(status: NodeStatus, configuration: Configuration) -> NodeStatus:

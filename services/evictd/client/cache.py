@@ -6,9 +6,10 @@ the client publishes no rejection.
 """
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
 import anyio
@@ -39,13 +40,16 @@ CONNECT_SECONDS = 10.0
 class Found(Generic[M]):
     """A decoded message with its topic, parsed topic (`place`) and raw payload.
 
-    Also exported as `CacheEntry`.
+    `listed` is true if it came from the broker's retained messages instead of a live publish.
+    `received_seconds` is the `time.monotonic()` of its arrival. Also exported as `CacheEntry`.
     """
 
     topic: str
     place: Place[M]
     message: M
     payload: bytes
+    listed: bool = field(default=False, compare=False)
+    received_seconds: float = field(default_factory=time.monotonic, compare=False)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -80,7 +84,8 @@ class Mirror:
     def __init__(self, bus: Bus, node: str = "+") -> None:
         self._bus = bus
         self._node = node
-        self._objects: dict[str, Found[Any]] = {}
+        self._nodes: dict[str, dict[str, Found[Any]]] = {}
+        """The messages by node and topic, so that reading one node never scans the others."""
         self._revisions: dict[str, Revision] = {}
         self._complete = asyncio.Event()
         self._watchers: list[asyncio.Queue[Change]] = []
@@ -104,16 +109,15 @@ class Mirror:
 
         `node=None` means all nodes.
         """
+        nodes = self._nodes.values() if node is None else (self._nodes.get(node, {}),)
         entries = [
-            entry
-            for entry in self._objects.values()
-            if entry.place.kind is kind and node in (None, entry.place.node)
+            entry for cached in nodes for entry in cached.values() if entry.place.kind is kind
         ]
         return sorted(entries, key=lambda entry: entry.topic)
 
     def get(self, kind: Topic[M], node: str, **names: str) -> M | None:
         """Return a cached message, or None if its topic has no valid message."""
-        entry: Found[M] | None = self._objects.get(kind.at(node, **names))
+        entry: Found[M] | None = self._nodes.get(node, {}).get(kind.at(node, **names))
         return None if entry is None else entry.message
 
     async def watch(self, *kinds: Topic[Any]) -> AsyncIterator[Change]:
@@ -148,7 +152,9 @@ class Mirror:
         self.unreadable.pop(delivery.topic, None)
         if not delivery.payload:
             self._revisions.pop(delivery.topic, None)
-            if self._objects.pop(delivery.topic, None) is not None:
+            if self._nodes.get(place.node, {}).pop(delivery.topic, None) is not None:
+                if not self._nodes[place.node]:
+                    del self._nodes[place.node]
                 self._notify(delivery, place, None)
         else:
             self._store(place, delivery)
@@ -163,7 +169,7 @@ class Mirror:
 
     def _accept_revision(self, place: Place[Any], delivery: Delivery, message: object) -> bool:
         """Record the message's revision, and return whether it supersedes the cached message."""
-        cached = self._objects.get(delivery.topic)
+        cached = self._nodes.get(place.node, {}).get(delivery.topic)
         if cached is not None and cached.payload == delivery.payload and place.kind.retained:
             return False
         revision = read_revision(place, delivery.payload) or Revision()
@@ -193,13 +199,23 @@ class Mirror:
         if decoded.is_shorthand or not self._accept_revision(place, delivery, decoded.message):
             return
         message = decoded.message
-        entry = Found(topic=delivery.topic, place=place, message=message, payload=delivery.payload)
+        entry = Found(
+            topic=delivery.topic,
+            place=place,
+            message=message,
+            payload=delivery.payload,
+            listed=delivery.listed,
+        )
         if place.kind.retained:
-            self._objects[delivery.topic] = entry
+            self._nodes.setdefault(place.node, {})[delivery.topic] = entry
         self._notify(delivery, place, entry)
 
     def _notify(self, delivery: Delivery, place: Place[Any], entry: Found[Any] | None) -> None:
-        change = Change(topic=delivery.topic, place=place, found=entry, listed=delivery.listed)
+        self._dispatch(
+            Change(topic=delivery.topic, place=place, found=entry, listed=delivery.listed)
+        )
+
+    def _dispatch(self, change: Change) -> None:
         for queue in self._watchers:
             if queue.full():
                 queue.get_nowait()

@@ -257,13 +257,14 @@ class RequestOptions:
     grace: int | None
     reason: str | None
     dry_run: bool
+    requester: str = PARTICIPANT
 
     def build_request(self, target: PodReference) -> EvictionRequest:
         """Build the request message for the resolved workload."""
         return EvictionRequest(
             spec=EvictionRequestSpec(
                 target=Target(pod=PodTarget(name=target.name, uid=target.uid)),
-                requester=PARTICIPANT,
+                requester=self.requester,
                 intent=Intent.EVICTION,
                 type=self.kind,
                 deadline_seconds=self.deadline,
@@ -275,10 +276,10 @@ class RequestOptions:
 
 
 def build_handle(node: str, target: PodReference, options: RequestOptions) -> RequestHandle:
-    """Build the object that identifies the CLI's eviction request for `target` on the broker."""
+    """Build the object that identifies the eviction request for `target` on the broker."""
     return RequestHandle(
         node=node,
-        requester=PARTICIPANT,
+        requester=options.requester,
         namespace=target.namespace,
         name=request_name(target),
         pod=target.name,
@@ -383,27 +384,31 @@ def withdraw_requests(mirror: Mirror, name: str | None) -> list[str]:
     return [request.topic for request in chosen]
 
 
-def list_own_requests(mirror: Mirror) -> Iterator[Found[EvictionRequest]]:
-    """Yield the eviction requests made by any user of the CLI."""
+def list_own_requests(mirror: Mirror, requester: str) -> Iterator[Found[EvictionRequest]]:
+    """Yield the eviction requests of one requester."""
     for entry in mirror.objects(topics.REQUEST):
-        if entry.place.participant == PARTICIPANT:
+        if entry.place.participant == requester:
             yield entry
 
 
-def list_finished_requests(mirror: Mirror) -> Iterator[Found[EvictionRequest]]:
-    """Yield the CLI's eviction requests that have a final status."""
-    for entry in list_own_requests(mirror):
+def list_finished_requests(
+    mirror: Mirror, requester: str = PARTICIPANT
+) -> Iterator[Found[EvictionRequest]]:
+    """Yield a requester's eviction requests that have a final status."""
+    for entry in list_own_requests(mirror, requester):
         status = get_request_status(mirror, entry)
         if status is not None and is_request_finished(status.conditions):
             yield entry
 
 
-def find_own_request(mirror: Mirror, name: str) -> Found[EvictionRequest]:
-    """Find a CLI request by name, preferring a pending one to a finished one.
+def find_own_request(
+    mirror: Mirror, name: str, requester: str = PARTICIPANT
+) -> Found[EvictionRequest]:
+    """Find a requester's request by name, preferring a pending one to a finished one.
 
     Raises `NotFoundError`, or `InputError` if the request belongs to another requester.
     """
-    requests = [*list_own_requests(mirror)]
+    requests = [*list_own_requests(mirror, requester)]
     if not any(name in request_names(entry) for entry in requests):
         name = resolve_name(mirror, name)
     matches = [entry for entry in requests if name in request_names(entry)]
@@ -413,6 +418,7 @@ def find_own_request(mirror: Mirror, name: str) -> Found[EvictionRequest]:
                 raise InputError(
                     f"{name} can only be withdrawn by its requester, {entry.place.participant}"
                 )
-    finished = {entry.topic for entry in list_finished_requests(mirror)}
+    finished = {entry.topic for entry in list_finished_requests(mirror, requester)}
     pending = [entry for entry in matches if entry.topic not in finished]
-    return find_one("CLI request", name, pending or requests, request_names)
+    kind = "CLI request" if requester == PARTICIPANT else "request"
+    return find_one(kind, name, pending or requests, request_names)

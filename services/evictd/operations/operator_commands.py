@@ -12,7 +12,15 @@ from uuid import NAMESPACE_URL, uuid5
 import msgspec
 
 from evictd.client import Change, Found, Mirror
+from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.evictor.operator_commands import FINAL_COMMAND_STATES, CommandState
+from evictd.operations.name_lookup import (
+    find_one,
+    list_known_pods,
+    list_stopped_pods,
+    pod_names,
+    resolve_name,
+)
 from evictd.operations.reply_watcher import PARTICIPANT, ChangeWatcher, is_rejection
 from evictd_schemas import Wish, WishAnswer, topics
 
@@ -20,6 +28,10 @@ ANSWERED_REASON = "WishAnswered"
 RESTORED_REASON = "Restored"
 REPLY_TIMEOUT_SECONDS = 5.0
 """An evictor replies immediately, so after this long assume that none serves the node."""
+HOLD_SECONDS_MAX = 30 * 86_400.0
+"""The longest allowed hold. Use `mode: observe` to disable evictions for longer."""
+RESTORE_EXPIRY_SECONDS = 7 * 86_400.0
+"""How long a restore command stays pending before it is considered abandoned."""
 NAME_BYTES_MAX = 200
 """Workload names are truncated to this length so that a command name fits in a topic level."""
 
@@ -28,22 +40,23 @@ NAME_BYTES_MAX = 200
 class OperatorCommand:
     """An operator's command to pause evictions, or to restore or forget a stopped workload.
 
-    `wish` is the message; `node` and `name` determine its MQTT topic.
+    `wish` is the message; `node`, `sender` and `name` determine its MQTT topic.
     """
 
     node: str
     name: str
     wish: Wish
+    sender: str = PARTICIPANT
 
     @property
     def levels(self) -> dict[str, str]:
         """The sender and command name that fill the placeholders of the command's MQTT topic."""
-        return {**topics.levels(PARTICIPANT), "name": self.name}
+        return {**topics.levels(self.sender), "name": self.name}
 
     @property
     def full_name(self) -> str:
         """The name that identifies this command in the evictor's replies."""
-        return f"{PARTICIPANT}/{self.name}"
+        return f"{self.sender}/{self.name}"
 
     @property
     def topic(self) -> str:
@@ -71,12 +84,24 @@ def build_command_name(verb: str, target: str | None) -> str:
     return f"{verb.lower()}-{name}-{uuid5(NAMESPACE_URL, target).hex[:8]}"
 
 
-def list_own_commands(mirror: Mirror, verb: str, node: str | None = None) -> Iterator[Found[Wish]]:
-    """Yield the retained commands of one type (hold, restore or forget) published by any
-    CLI user.
+def resolve_hold_target(mirror: Mirror, pod: str | None, node: str) -> tuple[str, str | None]:
+    """Return the node and `namespace/name` of the running or stopped workload to put on hold.
+
+    Without `pod`, the hold covers all of `node` and the name is None.
     """
+    if pod is None:
+        return node, None
+    workloads = [*list_known_pods(mirror), *list_stopped_pods(mirror)]
+    workload_node, workload = find_one("workload", resolve_name(mirror, pod), workloads, pod_names)
+    return workload_node, qualified_name(workload)
+
+
+def list_own_commands(
+    mirror: Mirror, verb: str, node: str | None = None, sender: str = PARTICIPANT
+) -> Iterator[Found[Wish]]:
+    """Yield a sender's retained commands of one type: hold, restore or forget."""
     for entry in mirror.objects(topics.WISH, node):
-        if entry.place.participant == PARTICIPANT and entry.message.verb == verb:
+        if entry.place.participant == sender and entry.message.verb == verb:
             yield entry
 
 

@@ -8,7 +8,7 @@ import msgspec
 
 from evictd.client import Found, Mirror
 from evictd.core.observations import active_conditions, all_conditions_unknown
-from evictd.core.protocol.constants import ConditionStatus
+from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
 from evictd.core.signals.names import SIGNALS as KNOWN_SIGNALS
 from evictd.views.evictions import build_message_document
 from evictd.views.formatting import (
@@ -19,6 +19,13 @@ from evictd.views.formatting import (
     format_amount,
     format_list,
 )
+from evictd.views.node_health import (
+    NodeHealth,
+    explain_unreachable,
+    find_offline_roles,
+    get_current_pressure,
+    list_protecting_workers,
+)
 from evictd.views.workloads import find_evicting_uids
 from evictd_schemas import (
     Observation,
@@ -28,7 +35,7 @@ from evictd_schemas import (
     WorkerStatus,
     topics,
 )
-from evictd_schemas.topics import Topic
+from evictd_schemas.topics import Role, Topic
 
 
 def list_signals(mirror: Mirror, now: datetime) -> Iterator[Item]:
@@ -99,7 +106,8 @@ def format_threshold(threshold: ThresholdStatus) -> str:
 def list_conditions(mirror: Mirror, now: datetime) -> Iterator[Item]:
     """Yield a row for each pressure condition of each evaluated node."""
     for cached in mirror.objects(topics.PRESSURE):
-        for condition in cached.message.conditions:
+        pressure = get_current_pressure(mirror, cached.place.node, now) or cached.message
+        for condition in pressure.conditions:
             yield Item(
                 name=condition.type,
                 cells=(
@@ -121,14 +129,24 @@ def list_nodes(mirror: Mirror, now: datetime) -> Iterator[Item]:
 
 
 def list_node_names(mirror: Mirror) -> Sequence[str]:
-    """Return the sorted nodes that have an observation, pressure state, worker or Eviction."""
+    """Return the sorted nodes that have an observation, pressure state, worker or Eviction.
+
+    A host that runs only a gateway is not a node.
+    """
     kinds: tuple[Topic[Any], ...] = (
         topics.OBSERVATION,
         topics.PRESSURE,
         topics.WORKER,
         topics.EVICTION,
     )
-    return sorted({cached.place.node for kind in kinds for cached in mirror.objects(kind)})
+    return sorted(
+        {
+            cached.place.node
+            for kind in kinds
+            for cached in mirror.objects(kind)
+            if cached.place.names.get("worker") != Role.GATEWAY
+        }
+    )
 
 
 def summarize_conditions(pressure: Pressure | None) -> tuple[str, ...]:
@@ -138,9 +156,31 @@ def summarize_conditions(pressure: Pressure | None) -> tuple[str, ...]:
     return active_conditions(pressure)
 
 
+def assess_node(mirror: Mirror, node: str, now: datetime) -> tuple[NodeHealth, str]:
+    """Return a node's health, and what is wrong with evictd on it (empty if nothing is)."""
+    if unreachable := explain_unreachable(mirror, node, now):
+        return NodeHealth.UNKNOWN, unreachable
+    pressure = mirror.get(topics.PRESSURE, node)
+    if pressure is None or not pressure.conditions:
+        return NodeHealth.UNKNOWN, "no observation has been evaluated"
+    if all_conditions_unknown(pressure):
+        return NodeHealth.UNKNOWN, pressure.conditions[0].message
+    problems = [
+        f"the {role} is not connected to the broker" for role in find_offline_roles(mirror, node)
+    ]
+    problems += (
+        status.message
+        for status in list_protecting_workers(mirror, node)
+        if status.message and status.status in ONLINE_STATUSES
+    )
+    if active_conditions(pressure):
+        return NodeHealth.PRESSURE, "; ".join(problems)
+    return NodeHealth.DEGRADED if problems else NodeHealth.HEALTHY, "; ".join(problems)
+
+
 def _build_node_item(mirror: Mirror, node: str, now: datetime) -> Item:
     observation = mirror.get(topics.OBSERVATION, node)
-    pressure = mirror.get(topics.PRESSURE, node)
+    pressure = get_current_pressure(mirror, node, now)
     decision = mirror.get(topics.DECISION, node)
     pods = () if observation is None else observation.pods or ()
     workers = mirror.objects(topics.WORKER, node)

@@ -22,16 +22,21 @@ from evictd.evictor.ranking_explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.state import EvictorState
 from evictd.views import workloads
 from evictd.views.evictions import end_time, next_deadline, target_name
+from evictd.views.node_health import (
+    REQUIRED_ROLES,
+    explain_unreachable,
+    get_current_pressure,
+    list_protecting_workers,
+)
 from evictd.views.nodes import list_node_names, summarize_conditions
 from evictd_schemas import Eviction, Pressure, RankedPod, Relief, Shortfall, WorkerStatus, topics
-from evictd_schemas.topics import ALL, WORKERS, Role
+from evictd_schemas.topics import ALL
 
 LAG_WARNING_SECONDS = 1.0
 """Delays of the event loop, broker or a data source are reported above this duration."""
 WAITING_SUFFIX = " waiting"
 """Marks the `WorkerStatus.lag` keys that measure how long a data source has been pending."""
 EVICTABLE_VERDICTS = frozenset({Verdict.VICTIM, Verdict.CANDIDATE})
-REQUIRED_ROLES = tuple(role for role in WORKERS if role is not Role.GATEWAY)
 
 
 class ConditionSummary(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -95,6 +100,8 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
 
     - `source`: `bus`, or `machine` if the broker is unreachable and the host was sampled.
     - `known`: whether the node's pressure has been evaluated.
+    - `unreachable`: why the node counts as silent or disconnected, or empty. If set, the other
+      fields describe its last reported state.
     - `leaving`, `down`: running evictions, and workloads stopped by evictd.
     - `holds`: descriptions of the active operator holds.
     - `workers`, `late`, `missing`: ready workers, worker problems and absent workers.
@@ -124,14 +131,15 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     signal: str | None = None
     shortfall: Shortfall | None = None
     reliefs: tuple[Relief, ...] = ()
+    unreachable: str = ""
 
 
 def build_status(mirror: Mirror, rules: Rules, node: str, now: datetime) -> NodeStatus:
     """Build a node's status from the retained messages on the bus."""
-    pressure = mirror.get(topics.PRESSURE, node)
+    pressure = get_current_pressure(mirror, node, now)
     decision = mirror.get(topics.DECISION, node)
     observation = mirror.get(topics.OBSERVATION, node)
-    statuses = [cached.message for cached in mirror.objects(topics.WORKER, node)]
+    statuses = list_protecting_workers(mirror, node)
     names = {status.worker for status in statuses}
     running = tuple(_list_running_evictions(mirror, node))
     return NodeStatus(
@@ -153,7 +161,8 @@ def build_status(mirror: Mirror, rules: Rules, node: str, now: datetime) -> Node
         missing=()
         if ALL in names or not names
         else tuple(role.value for role in REQUIRED_ROLES if role not in names),
-        others=tuple(list_other_nodes(mirror, node)),
+        others=tuple(list_other_nodes(mirror, node, now)),
+        unreachable=explain_unreachable(mirror, node, now),
         signal=None if decision is None else decision.signal,
         shortfall=None if decision is None else decision.shortfall,
         reliefs=() if decision is None else decision.reliefs,
@@ -304,10 +313,10 @@ def list_serving_nodes(mirror: Mirror, node: str) -> list[str]:
     )
 
 
-def list_other_nodes(mirror: Mirror, node: str) -> Iterator[OtherNode]:
+def list_other_nodes(mirror: Mirror, node: str, now: datetime) -> Iterator[OtherNode]:
     """Yield every node on the bus except `node`."""
     for name in list_node_names(mirror):
         if name != node:
             yield OtherNode(
-                node=name, conditions=summarize_conditions(mirror.get(topics.PRESSURE, name))
+                node=name, conditions=summarize_conditions(get_current_pressure(mirror, name, now))
             )

@@ -7,7 +7,7 @@ from msgspec import Struct
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.doctor.checks.findings import Finding, note, ok, problem
-from evictd.views.status import REQUIRED_ROLES
+from evictd.views.node_health import REQUIRED_ROLES
 from evictd_schemas import Pod, WorkerStatus
 from evictd_schemas.topics import ALL, Role
 

@@ -1,0 +1,83 @@
+"""Reconstruct the evictor's view of a node from retained messages, to rank its workloads."""
+
+from evictd.client import Mirror
+from evictd.config.errors import did_you_mean
+from evictd.core.compiled_config import Rules
+from evictd.core.errors import InputError
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS
+from evictd.core.signals.names import SIGNALS, resource_of
+from evictd.core.time import Now
+from evictd.evictor.input_types import (
+    CommandUpdate,
+    EvictionUpdate,
+    EvictorInput,
+    PressureUpdate,
+    RecoveredState,
+    RetainedRequest,
+    StoppedUpdate,
+)
+from evictd.evictor.ranking_explanation import NodeSnapshot
+from evictd.evictor.state import EvictorState
+from evictd.evictor.step import decide
+from evictd_schemas import topics
+
+SIGNAL_ALIASES = {
+    "memory": "memory.available",
+    "disk": "nodefs.available",
+    "inodes": "nodefs.inodesFree",
+    "pid": "pid.available",
+    "pids": "pid.available",
+}
+
+
+def parse_signal(signal: str | None) -> str | None:
+    """Resolve a `--signal` value. Raises `InputError` unless the signal can trigger evictions."""
+    supported = [name for name in SIGNALS if resource_of(name) is not None]
+    if signal is not None:
+        spellings = {**SIGNAL_ALIASES, **{name.casefold(): name for name in supported}}
+        signal = spellings.get(signal.casefold(), signal)
+    if signal is not None and signal not in supported:
+        raise InputError(f"{signal!r} is not an eviction signal{did_you_mean(signal, supported)}")
+    return signal
+
+
+def recover_snapshot(
+    mirror: Mirror, rules: Rules, update: PressureUpdate, now: Now
+) -> NodeSnapshot:
+    """Combine a node's latest sample with the state that a restarted evictor would recover."""
+    state = EvictorState()
+    for recovered in _build_recovery_inputs(mirror, rules.node):
+        state, _ = decide(rules, state, recovered, now)
+    return NodeSnapshot(rules=rules, state=state.as_told(state.decision), update=update, now=now)
+
+
+def _build_recovery_inputs(mirror: Mirror, node: str) -> list[EvictorInput]:
+    """Convert a node's retained messages to the inputs that a restarted evictor would receive."""
+    requests = tuple(
+        RetainedRequest(topic=entry.topic, request=entry.message)
+        for entry in mirror.objects(topics.REQUEST, node)
+        if entry.place.participant in PRESSURE_REQUESTERS
+    )
+    return [
+        RecoveredState(decision=mirror.get(topics.DECISION, node), requests=requests),
+        *(
+            EvictionUpdate(
+                namespace=entry.place.names["namespace"],
+                name=entry.place.names["name"],
+                eviction=entry.message,
+            )
+            for entry in mirror.objects(topics.EVICTION, node)
+        ),
+        *(
+            StoppedUpdate(
+                namespace=entry.place.names["namespace"],
+                name=entry.place.names["name"],
+                stopped=entry.message,
+            )
+            for entry in mirror.objects(topics.STOPPED, node)
+        ),
+        *(
+            CommandUpdate(topic=entry.topic, wish=entry.message)
+            for entry in mirror.objects(topics.WISH, node)
+        ),
+    ]
