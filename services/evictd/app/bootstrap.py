@@ -37,6 +37,8 @@ class Application:
     configuration: Configuration
     node: str
     roles: Sequence[Role]
+    extra_workers: Sequence[WorkerSpec] = ()
+    """Workers from packages that this one may not import, such as the gateway."""
 
     @property
     def worker(self) -> str:
@@ -52,7 +54,8 @@ class Application:
             if Role.RESPONDER in self.roles and self.configuration.responders:
                 await stack.enter_async_context(self._run_responders(broker))
             await run_workers(
-                self._build_process(broker), tuple(self._build_worker_specs(runtimes))
+                self._build_process(broker),
+                (*self._build_worker_specs(runtimes), *self.extra_workers),
             )
 
     def _run_responders(self, broker: Address) -> AbstractAsyncContextManager[None]:
