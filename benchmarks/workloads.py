@@ -62,3 +62,16 @@ class DockerLauncher(Launcher):
 
     def start_idle(self, name: str) -> None:
         subprocess.check_output([*self._run, f"--name={name}", "--detach", "empty", *IDLE])
+
+
+class SystemdLauncher(Launcher):
+    """Starts transient services. For use in the guest only."""
+
+    def __init__(self) -> None:
+        self.settings = {"docker": {"enabled": False}, "systemd": {"units": ["idle-*", "hog-*"]}}
+
+    def prefix(self, name: str) -> list[str]:
+        return ["systemd-run", "--quiet", f"--unit={name}", "--pipe"]
+
+    def start_idle(self, name: str) -> None:
+        subprocess.run(["systemd-run", "--quiet", f"--unit={name}", *IDLE], check=True)

@@ -7,6 +7,7 @@ ones are in `scenario_*.py`, which pytest does not collect on the host.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from pathlib import Path
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -19,6 +20,8 @@ class Boot:
     scenarios: tuple[str, ...]
     seconds_max: int
     """Timeout for the whole guest run, allowing for a busy host."""
+    extra_paths: tuple[Path, ...] = ()
+    """Further files and directories to copy into the guest's working directory."""
 
 
 PLAIN = Boot(

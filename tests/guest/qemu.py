@@ -136,7 +136,7 @@ class Guest:
         self._console, self._results = folder / "console", folder / "news"
         self._stderr = folder / "complaint"
         parts, job = ensure_image(), folder / "job.tar"
-        _write_job(scenarios, job)
+        _write_job(scenarios, boot.extra_paths, job)
         command = [
             *("setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64"),  # never outlives the tests
             *("-accel", "tcg,thread=multi", "-smp", "2", "-m", str(boot.memory_mib)),
@@ -191,13 +191,15 @@ def _parse_results(text: str) -> dict[str, ScenarioResult]:
     return scenarios
 
 
-def _write_job(scenarios: Sequence[str], archive: Path) -> None:
+def _write_job(scenarios: Sequence[str], extra_paths: Sequence[Path], archive: Path) -> None:
     seconds = TEST_TIMEOUT_SECONDS * TIMEOUT_FACTOR
     run = RUN.format(factor=TIMEOUT_FACTOR, seconds=seconds, arguments=shlex.join(scenarios))
     about = f"Metadata-Version: 2.1\nName: evictd\nVersion: {version('evictd')}\n"
     with tarfile.open(archive, "w") as job:
         for name in COPIED_PATHS:
             job.add(PROJECT / name, name, filter=_exclude_bytecode)
+        for path in extra_paths:
+            job.add(path, path.name, filter=_exclude_bytecode)
         _add(job, "run", run)
         _add(job, "services/evictd.dist-info/METADATA", about)
 

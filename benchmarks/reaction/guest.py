@@ -1,0 +1,29 @@
+"""Measure reaction times on cgroup v2 with systemd: `python -m benchmarks.reaction.guest`, as root.
+
+Boots the QEMU test guest, which runs `guest_scenario`. Emulation slows computation but not
+earlyoom's poll interval, so the comparison with earlyoom understates evictd's speed.
+"""
+
+import shutil
+import sys
+import tempfile
+from dataclasses import replace
+from pathlib import Path
+
+from tests.guest.boots import SYSTEMD
+from tests.guest.qemu import PROJECT, Guest
+
+PYTEST_ARGUMENTS = ("-s", "--timeout=0", "benchmarks/reaction/guest_scenario.py")
+
+
+def main() -> None:
+    earlyoom = shutil.which("earlyoom") or sys.exit("run `apt-get install earlyoom` first")
+    boot = replace(SYSTEMD, memory_mib=768, extra_paths=(PROJECT / "benchmarks", Path(earlyoom)))
+    with tempfile.TemporaryDirectory() as directory:
+        result = Guest(boot, PYTEST_ARGUMENTS, Path(directory)).wait()
+    print(result.console)
+    sys.exit(not any(scenario.passed for scenario in result.scenarios.values()))
+
+
+if __name__ == "__main__":
+    main()
