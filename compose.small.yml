@@ -149,7 +149,9 @@ services:
     group_add: ["18807"]
     mem_limit: 384m
     pid: host # on recent kernels, each PID namespace has its own pid_max
-    cap_add: [DAC_OVERRIDE] # writable layers contain directories of any user
+    cap_add:
+      - DAC_OVERRIDE # writable layers contain directories of any user
+      - IPC_LOCK # stays in memory while the host thrashes
     init: true # reaps the children of `command` responders
     pids_limit: 256
     stop_grace_period: 30s # lets a stop in progress finish

@@ -156,7 +156,9 @@ services:
     command: ["run", "collector"]
     group_add: ["18801"]
     pid: host # on recent kernels, each PID namespace has its own pid_max
-    cap_add: [DAC_OVERRIDE] # writable layers contain directories of any user
+    cap_add:
+      - DAC_OVERRIDE # writable layers contain directories of any user
+      - IPC_LOCK # stays in memory while the host thrashes
     environment:
       <<: *environment
       EVICTD_BROKERUSER: collector
@@ -225,6 +227,7 @@ services:
     depends_on: *initialized
     command: ["run", "responder"]
     group_add: ["18805"]
+    cap_add: [IPC_LOCK]
     init: true # reaps the children of `command` responders
     pids_limit: 256
     stop_grace_period: 30s # lets a stop in progress finish

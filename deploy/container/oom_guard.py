@@ -6,7 +6,8 @@ An engine without CAP_SYS_RESOURCE, as in many nested setups, refuses to start a
 declares a negative score or that capability, and Compose has no conditional settings. The services
 therefore start with 0. Whenever one starts, this program writes its score through a privileged
 exec, whose failure is harmless. The exec runs in this program's own container, which shares the
-host's PID namespace, so no other container gains privileges.
+host's PID namespace, so no other container gains privileges. It also lifts RLIMIT_MEMLOCK, which
+needs the same capability, so that unprivileged workers can lock their memory.
 
 Only the standard library is imported, to keep the process small.
 """
@@ -25,7 +26,7 @@ from urllib.parse import urlencode
 
 PROJECT_LABEL = "com.docker.compose.project"
 REQUEST_TIMEOUT_SECONDS = 30.0
-WRITE_SCRIPT = 'echo "$1" > "$2"'
+SCRIPT = 'prlimit --memlock=unlimited --pid "$3"; echo "$1" > "$2"'
 
 log = logging.getLogger("oom-guard")
 
@@ -74,19 +75,20 @@ class OomGuard:
 
     def _protect_process(self, pid: str) -> None:
         """Include descendants, since a worker may run under an init. Later ones inherit it."""
-        self._write_score(self._proc / pid / "oom_score_adj")
+        self._apply_protection(pid)
         for children in (self._proc / pid).glob("task/*/children"):
             for child in children.read_text().split():
                 with suppress(FileNotFoundError, ProcessLookupError):
                     self._protect_process(child)
 
-    def _write_score(self, file: Path) -> None:
+    def _apply_protection(self, pid: str) -> None:
+        file = self._proc / pid / "oom_score_adj"
         if int(file.read_text()) == self._score:
             return
         created = self._call(
             f"/containers/{self._own_container}/exec",
             {
-                "Cmd": ["/bin/sh", "-c", WRITE_SCRIPT, "sh", str(self._score), str(file)],
+                "Cmd": ["/bin/sh", "-c", SCRIPT, "sh", str(self._score), str(file), pid],
                 "User": "0",
                 "Privileged": True,
                 "AttachStdout": True,

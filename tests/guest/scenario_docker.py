@@ -133,6 +133,7 @@ def test_oom_guard_lowers_the_score_of_compose_services(engine: Engine) -> None:
     )
 
     until(lambda: int(score.read_text()) == -900, START_SECONDS)
+    assert "Max locked memory unlimited" in " ".join(score.with_name("limits").read_text().split())
 
 
 def _states(engine: Engine) -> dict[str, Any]:

@@ -111,3 +111,5 @@ def test_lowest_priority_unit_is_evicted_and_restored(installed_units: None) -> 
     after = {name: unit_property(f"scenario-{name}", "InvocationID") for name in UNIT_MIB}
     assert {name for name in UNIT_MIB if after[name] != before[name]} == {"cheap"}
     assert unit_property("dbus.service", "MainPID") == bus
+    status = Path("/proc", unit_property("evictd", "MainPID"), "status").read_text()
+    assert re.search(r"VmLck:\s+[1-9]", status)

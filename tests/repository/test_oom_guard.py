@@ -55,7 +55,8 @@ class Handler(BaseHTTPRequestHandler):
             self.server.commands.append(body["Cmd"])
             self.reply({"Id": "1"})
         elif self.server.permits_privileges:
-            subprocess.run(self.server.commands[-1], check=True)
+            directory = self.server.directory  # contains the mock prlimit
+            subprocess.run(self.server.commands[-1], env={"PATH": directory}, check=True)
             self.reply()
         else:
             self.reply("unable to apply caps")
@@ -68,6 +69,8 @@ class Handler(BaseHTTPRequestHandler):
 @pytest.fixture
 def engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MockEngine]:
     directory = tmp_path_factory.mktemp("oom")
+    (directory / "prlimit").write_text('#!/bin/sh\necho "$@" >>"$0.log"\n')
+    (directory / "prlimit").chmod(0o755)
     for pid, children in ((PIDS["running"], CHILD_PID), (CHILD_PID, ""), (PIDS["restarted"], "")):
         (directory / f"{pid}/task/{pid}").mkdir(parents=True)
         (directory / f"{pid}/task/{pid}/children").write_text(f"{children} ")
@@ -80,6 +83,8 @@ def engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MockEngine]:
 
 def test_protects_running_and_restarted_services_with_their_children(engine: MockEngine) -> None:
     assert engine.run_guard(-900) == [-900] * 3
+    calls = (engine.directory / "prlimit.log").read_text().splitlines()
+    assert calls == [f"--memlock=unlimited --pid {pid}" for pid in (20, 21, 30)]
 
 
 def test_reports_each_refusal(engine: MockEngine, caplog: pytest.LogCaptureFixture) -> None:

@@ -319,6 +319,15 @@ def test_stopped_evictd_is_a_note() -> None:
     ]
 
 
+def test_unlocked_workers_are_reported() -> None:
+    *_, finding = check_protection(
+        EssentialProcess(part="evictd", pid=7, locked_kib=0),
+        EssentialProcess(part="evictd", pid=8, locked_kib=40_000),
+        EssentialProcess(part="broker", pid=9, locked_kib=0),
+    )
+    assert (finding.state, finding.text) == (Severity.NOTE, "process 7: memory is not locked")
+
+
 def test_swap_protection_is_checked_only_if_host_has_swap() -> None:
     unprotected = EssentialProcess(part="evictd", pid=7, oom_score_adj=-900, swapped_kib=4096)
     reserved = EssentialProcess(part="evictd", pid=7, oom_score_adj=-900, reserved_bytes=128 << 20)

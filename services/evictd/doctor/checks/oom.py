@@ -329,6 +329,7 @@ def check_oom_protection(facts: ProtectionFacts) -> Iterator[Finding]:
         groups.setdefault((process.part, process.oom_score_adj), []).append(process)
     for (part, score), group in groups.items():
         yield _check_oom_score(part, score, _format_pids(group), acts=facts.acts)
+    yield from _check_memory_lock(facts.processes)
     for process in facts.processes:
         yield from _check_swap_protection(process, facts.swap_total)
 
@@ -351,6 +352,20 @@ def _check_oom_score(part: str, score: int | None, names: str, *, acts: bool) ->
     if part == "evictd" and acts:
         return problem(check, text, means=means, remedy=REMEDIES[part])
     return note(check, text, means=means, remedy=REMEDIES[part])
+
+
+def _check_memory_lock(processes: tuple[EssentialProcess, ...]) -> Iterator[Finding]:
+    """Report unlocked workers. Even without swap, the kernel drops their code under pressure."""
+    if unlocked := [item for item in processes if item.part == "evictd" and item.locked_kib == 0]:
+        yield note(
+            "memory lock of evictd",
+            f"{_format_pids(unlocked)}: memory is not locked",
+            means="evictions are delayed when the host thrashes",
+            remedy=(
+                "grant CAP_IPC_LOCK, as deploy/evictd.service does; under Compose, see "
+                "`docker compose logs oom-guard`"
+            ),
+        )
 
 
 def _check_swap_protection(process: EssentialProcess, swap_total: int) -> Iterator[Finding]:

@@ -1,0 +1,82 @@
+"""Keep this process alive and in memory while the host thrashes, as far as it is permitted."""
+
+import asyncio
+import ctypes
+import gc
+import mmap
+import os
+import resource
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+import structlog
+
+from evictd.infra.concurrency import in_thread
+
+OOM_SCORE_FILE = Path("/proc/self/oom_score_adj")
+OOM_SCORE_ADJ = -900
+"""Lower than Docker's -500, but not -1000, which would make a leaking evictd unkillable."""
+ATTEMPT_DELAYS_SECONDS = (1, 3, 10)
+"""Delays before each attempt to lock memory. Under Compose, oom-guard permits it after start-up."""
+MCL_CURRENT, MCL_FUTURE, MCL_ONFAULT = 1, 2, 4
+
+log = structlog.get_logger()
+
+
+@contextmanager
+def protect_process() -> Iterator[None]:
+    """Lower the OOM score and lock memory in a background task, logging what is not permitted."""
+    task = asyncio.create_task(_protect())
+    try:
+        yield
+    finally:
+        task.cancel()
+
+
+def lower_oom_score() -> bool:
+    """Lower `oom_score_adj` unless it is already negative. Return whether it is negative now."""
+    with suppress(OSError):
+        if int(OOM_SCORE_FILE.read_text()) >= 0:
+            OOM_SCORE_FILE.write_text(str(OOM_SCORE_ADJ))
+        return True
+    return False
+
+
+def lock_memory() -> None:
+    """Lock pages once they are used, so that unused stacks and library code take no memory.
+
+    Raises `OSError` if RLIMIT_MEMLOCK applies to this process, however high it is: after reaching
+    it, the process could neither allocate memory nor start a thread.
+    """
+    libc = ctypes.CDLL(None, use_errno=True)
+    # Release start-up garbage first, because glibc cannot trim locked pages.
+    gc.collect()
+    if hasattr(libc, "malloc_trim"):
+        libc.malloc_trim(0)
+    limit, _ = resource.getrlimit(resource.RLIMIT_MEMLOCK)
+    with ExitStack() as stack:
+        if limit > 0:
+            # With this much address space reserved, only a process exempt from the limit succeeds.
+            stack.enter_context(mmap.mmap(-1, limit, flags=mmap.MAP_PRIVATE, prot=0))
+        if libc.mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT) != 0:
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+async def _protect() -> None:
+    await in_thread(lower_oom_score)
+    for seconds in ATTEMPT_DELAYS_SECONDS:
+        await asyncio.sleep(seconds)
+        with suppress(OSError):
+            await in_thread(lock_memory)
+            break
+    else:
+        log.warning(
+            "cannot lock memory, so evictions may be slow while the host thrashes",
+            remedy="grant CAP_IPC_LOCK or an unlimited RLIMIT_MEMLOCK",
+        )
+    if not await in_thread(lower_oom_score):
+        log.warning(
+            "cannot lower oom_score_adj, so the kernel may kill evictd before a workload",
+            remedy="grant CAP_SYS_RESOURCE, or start evictd with a negative score",
+        )

@@ -1,0 +1,38 @@
+"""Lowering the OOM score, and retrying and reporting protections that are not permitted."""
+
+import asyncio
+from unittest.mock import Mock
+
+import pytest
+from structlog.testing import capture_logs
+
+from evictd.infra import process_protection
+
+
+@pytest.fixture(autouse=True)
+def score_file(tmp_path, monkeypatch):
+    monkeypatch.setattr(process_protection, "OOM_SCORE_FILE", tmp_path / "oom_score_adj")
+    return process_protection.OOM_SCORE_FILE
+
+
+@pytest.mark.parametrize(("before", "after"), [(0, -900), (200, -900), (-5, -5), (-1000, -1000)])
+def test_score_is_lowered_unless_already_negative(score_file, before, after):
+    score_file.write_text(f"{before}\n")
+    assert process_protection.lower_oom_score()
+    assert int(score_file.read_text()) == after
+
+
+@pytest.mark.parametrize(
+    ("second_attempt", "warnings"),
+    [
+        (None, ["cannot lower oom_score_adj"]),
+        (PermissionError, ["cannot lock memory", "cannot lower oom_score_adj"]),
+    ],
+)
+def test_only_lasting_refusals_are_logged(monkeypatch, second_attempt, warnings):
+    lock_memory = Mock(side_effect=[PermissionError, second_attempt])
+    monkeypatch.setattr(process_protection, "lock_memory", lock_memory)
+    monkeypatch.setattr(process_protection, "ATTEMPT_DELAYS_SECONDS", (0, 0))
+    with capture_logs() as logs:
+        asyncio.run(process_protection._protect())
+    assert [entry["event"].partition(",")[0] for entry in logs] == warnings
