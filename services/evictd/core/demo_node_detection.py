@@ -9,6 +9,8 @@ from enum import Enum, auto
 from fnmatch import fnmatchcase
 
 DEMO_PATTERN = "demo-*"
+TRY_IT_NODE = "demo-try"
+"""The demo node to which the dashboard publishes example messages."""
 SIMULATED_MACHINE = "simulated"
 """The `machine` in the worker statuses of `evictd demo --bus`."""
 

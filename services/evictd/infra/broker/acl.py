@@ -11,6 +11,7 @@ from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from evictd.core.demo_node_detection import TRY_IT_NODE
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, PRESSURE_REQUESTERS
 from evictd.core.topic_templates import TopicPair, template_filter
 from evictd_schemas import topics
@@ -49,8 +50,12 @@ _SHARED_TOPICS: Mapping[Role, tuple[str, ...]] = {
     # The controller clears an Eviction's reports when it deletes the Eviction.
     Role.CONTROLLER: (topics.REPORT.everywhere(),),
     Role.RESPONDER: (topics.REPORT.everywhere(**topics.levels(DEFAULT_RESPONDER)),),
-    Role.GATEWAY: tuple(
-        kind.everywhere(**topics.levels(GATEWAY)) for kind in (topics.REQUEST, topics.WISH)
+    Role.GATEWAY: (
+        *(kind.everywhere(**topics.levels(GATEWAY)) for kind in (topics.REQUEST, topics.WISH)),
+        # The dashboard's examples act as a collector, a requester and responders.
+        topics.OBSERVATION.at(TRY_IT_NODE),
+        topics.REQUEST.everywhere(TRY_IT_NODE, domain="example.com"),
+        topics.REPORT.everywhere(TRY_IT_NODE, domain="example.com"),
     ),
 }
 """Additional write permissions of each role, on topic types that have other writers too."""
