@@ -67,12 +67,30 @@ class SystemdSource(Section, frozen=True, kw_only=True):
     slices: tuple[str, ...] = ()
 
 
+class KubernetesSource(Section, frozen=True, kw_only=True):
+    """Takes signals from the node's kubelet, and evicts its pods through the API server."""
+
+    enabled: bool = False
+    """Whether to use Kubernetes instead of the host's files and other runtimes. Default false."""
+    kubeconfig: str | None = None
+    """Default: `KUBECONFIG`, else the pod's service account, else `~/.kube/config`."""
+    context: str | None = None
+    """The kubeconfig context. Default: the current one."""
+    kubelet_url: str | None = None
+    """The kubelet's address, such as `https://10.0.0.5:10250`. Default: the API server's proxy."""
+    kubelet_ca_file: str | None = None
+    """The CA bundle that verifies `kubeletUrl`. Default: the cluster's CA."""
+    kubelet_insecure_skip_tls_verify: bool = False
+    """Whether to accept any certificate at `kubeletUrl`. Default false."""
+
+
 class RuntimeSources(Section, frozen=True, kw_only=True):
     """The runtimes in which the collector discovers workloads."""
 
     docker: DockerSource = DockerSource()
     cgroup: CgroupSource = CgroupSource()
     systemd: SystemdSource = SystemdSource()
+    kubernetes: KubernetesSource = KubernetesSource()
 
 
 class Sources(Section, frozen=True, kw_only=True):

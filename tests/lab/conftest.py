@@ -1,4 +1,4 @@
-"""Lab fixtures: a private Docker Engine and a memory-limited cgroup.
+"""Lab fixtures: a private Docker Engine, a Kubernetes control plane and a memory-limited cgroup.
 
 Teardown removes every engine, container, cgroup and mount. The fixtures need root. Without it the
 tests fail, because a skip would hide that nothing was tested.
@@ -18,6 +18,7 @@ from typing import IO
 
 import pytest
 from tests import worker_processes
+from tests.lab.control_plane import ControlPlane, run_control_plane
 from tests.lab.timeouts import TIMEOUT_FACTOR
 
 ENGINE_SCRIPT = Path(__file__).parent / "engine" / "engine.sh"
@@ -132,6 +133,13 @@ def docker_engine() -> Iterator[DockerEngine]:
     with make_engine() as engine:
         engine.run(str(ENGINE_SCRIPT), "images", seconds=PREPARATION_SECONDS)
         yield engine
+
+
+@pytest.fixture(scope="session")
+def control_plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
+    """Run a Kubernetes control plane. Tests keep apart by using a `Namespace` each."""
+    with run_control_plane(tmp_path_factory.mktemp("control-plane")) as cluster:
+        yield cluster
 
 
 @contextmanager

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import cache, partial
 from importlib.metadata import version
 from pathlib import Path
+from typing import Any
 
 from evictd.app.broker_address_and_credentials import state_directory_of
 from evictd.app.host_discovery import boot_id, engine_address, host_identity, local_node_name
@@ -19,9 +20,11 @@ from evictd.core.errors import HostError
 from evictd.core.signals.filesystems import filesystem_paths
 from evictd.infra import logs
 from evictd.infra.bus.address import Address
-from evictd.infra.worker_supervisor import Process, WorkerSpec, run_workers
+from evictd.infra.worker_loop import WorkerContext
+from evictd.infra.worker_supervisor import Process, Worker, WorkerSpec, run_workers
 from evictd.runtimes import Runtime
 from evictd_schemas.configuration import Configuration
+from evictd_schemas.sources import Sources
 from evictd_schemas.topics import ALL, Role
 
 ROLES = (Role.COLLECTOR, Role.EVALUATOR, Role.EVICTOR, Role.CONTROLLER, Role.RESPONDER)
@@ -101,11 +104,9 @@ class Application:
     def _build_worker_specs(self, runtimes: Sequence[Runtime]) -> Iterator[WorkerSpec]:
         sources = self.configuration.sources
         if Role.COLLECTOR in self.roles:
-            from evictd.collector.service import Collector
-
             yield WorkerSpec(
                 role=Role.COLLECTOR,
-                build=lambda context: Collector(context, sources, runtimes),
+                build=lambda context: _create_collector(context, sources, runtimes),
                 home_only=True,
             )
         if Role.EVALUATOR in self.roles:
@@ -144,6 +145,18 @@ class Application:
                 effects=ResponderEffect,
                 home_only=True,
             )
+
+
+def _create_collector(
+    context: WorkerContext[None, Any, Any], sources: Sources, runtimes: Sequence[Runtime]
+) -> Worker:
+    if sources.runtimes.kubernetes.enabled:
+        from evictd.app.kubernetes import create_collector
+
+        return create_collector(context, sources, runtimes)
+    from evictd.collector.service import Collector
+
+    return Collector(context, sources, runtimes)
 
 
 def build_application(configuration: Configuration, roles: Sequence[Role] = ROLES) -> Application:

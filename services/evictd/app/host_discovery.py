@@ -153,7 +153,7 @@ def engine_address(configuration: Configuration) -> str | None:
     at its default, Podman and rootless sockets are also considered.
     """
     docker = configuration.sources.runtimes.docker
-    if docker.enabled is False:
+    if docker.enabled is False or configuration.sources.runtimes.kubernetes.enabled:
         return None
     if host := address_from_environment(os.environ):
         return host

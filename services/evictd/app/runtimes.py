@@ -37,8 +37,12 @@ RETRY_SECONDS = 0.05
 
 
 def runtimes(configuration: Configuration) -> Iterator[Runtime]:
-    """Create the configured backends that list and stop workloads: Docker, cgroup, then systemd."""
+    """Create the configured backends that list and stop workloads."""
     sources = configuration.sources
+    if sources.runtimes.kubernetes.enabled:
+        from evictd.app.kubernetes import create_runtime
+
+        yield create_runtime(configuration)
     if (address := engine_address(configuration)) is not None:
         yield _create_docker_runtime(configuration, address)
     if (parent := sources.runtimes.cgroup.parent) is not None:
@@ -133,13 +137,7 @@ def sample_host(
 async def _sample_host(
     configuration: Configuration, node: str, seconds: float, *, with_workloads: bool
 ) -> HostSample:
-    async with AsyncExitStack() as stack:
-        active_runtimes: list[Runtime] = []
-        created = await in_thread(lambda: tuple(runtimes(configuration))) if with_workloads else ()
-        for runtime in created:
-            stack.push_async_callback(runtime.close)
-            active_runtimes.append(runtime)
-        sample, silent = await _wait_for_sample(configuration, active_runtimes, seconds)
+    sample, silent = await _take_sample(configuration, seconds, with_workloads=with_workloads)
     observation = build_observation(
         sample.readings,
         node=node,
@@ -152,6 +150,22 @@ async def _sample_host(
     result = valid if with_workloads else structs.replace(valid, pods=None)
     failures = {source: redact(reason) for source, reason in sample.failures.items()}
     return HostSample(observation=result, failures=failures, silent=silent)
+
+
+async def _take_sample(
+    configuration: Configuration, seconds: float, *, with_workloads: bool
+) -> tuple[Sample, tuple[str, ...]]:
+    if configuration.sources.runtimes.kubernetes.enabled:
+        from evictd.app.kubernetes import sample_once
+
+        return await sample_once(configuration), ()
+    async with AsyncExitStack() as stack:
+        active_runtimes: list[Runtime] = []
+        created = await in_thread(lambda: tuple(runtimes(configuration))) if with_workloads else ()
+        for runtime in created:
+            stack.push_async_callback(runtime.close)
+            active_runtimes.append(runtime)
+        return await _wait_for_sample(configuration, active_runtimes, seconds)
 
 
 async def _wait_for_sample(

@@ -11,6 +11,8 @@ from evictd.views.config import host_warnings, requires_opt_in
 def print_host_warnings(loaded: Loaded, node: str) -> None:
     """Sample the host once and print the warnings that `evictd config check` would print."""
     configuration = loaded.configuration
+    if configuration.sources.runtimes.kubernetes.enabled:
+        return  # a sample would list the pods twice, and an unreachable server would delay startup
     opt_in = requires_opt_in(rules_of(configuration, node))
     needed = bool(configuration.workloads) or opt_in
     observation = sample_host(configuration, node, with_workloads=needed).observation

@@ -160,6 +160,8 @@ def _compile_reclaim_steps(
 
     None means that the kubelet's cleanup steps apply.
     """
+    if configuration.sources.runtimes.kubernetes.enabled:
+        return ()  # the kubelet removes images and containers
     defaults = profile_of(settings).reclaim_steps
     if defaults is None:
         return None

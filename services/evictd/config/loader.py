@@ -20,6 +20,7 @@ from evictd.config.errors import (
 )
 from evictd.config.kubelet_flags import SEPARATORS, signal_map
 from evictd.config.kubelet_formats import NormalizedTree, normalize_text, normalize_tree
+from evictd.config.kubernetes import with_kubernetes_defaults
 from evictd.config.parser import Mapping, Node, Scalar, TreeReader, read_file
 from evictd_schemas.configuration import Configuration
 
@@ -87,7 +88,7 @@ def _load_normalized(
     values = reader.read(root, inspect.type_info(Configuration), ())
     if values is msgspec.UNSET:
         raise ConfigurationError(sort_problems(reader.problems))
-    configuration = msgspec.convert(values, Configuration)
+    configuration = with_kubernetes_defaults(msgspec.convert(values, Configuration))
     findings = validation.validate_configuration(
         configuration, reader.places, kubelet=normalized.is_kubelet
     )

@@ -12,6 +12,7 @@ from uuid import NAMESPACE_URL, uuid5
 
 from msgspec import Struct, structs
 
+from evictd.core.protocol.constants import RetryCause
 from evictd_schemas import (
     Decision,
     Event,
@@ -20,6 +21,7 @@ from evictd_schemas import (
     Observation,
     Order,
     OrderStatus,
+    Pod,
     PodReference,
     Pressure,
     Report,
@@ -43,6 +45,8 @@ class StopResult(StrEnum):
     """The workload is protected, managed by another system, or part of evictd."""
     FAILED = "failed"
     """The stop failed or the runtime was unreachable. The workload may still be running."""
+    TERMINATING = "terminating"
+    """Kubernetes accepted the pod's eviction. Repeating the stop waits for the pod to terminate."""
 
 
 class StopOutcome(Struct, frozen=True, kw_only=True):
@@ -55,6 +59,14 @@ class StopOutcome(Struct, frozen=True, kw_only=True):
     def ended(self) -> bool:
         """Whether the workload instance has terminated, even if evictd did not stop it."""
         return self.result in {StopResult.GONE, StopResult.NOT_FOUND, StopResult.OTHER_UID}
+
+
+class PodEvictionOutcome(StopOutcome, frozen=True, kw_only=True):
+    """The result of stopping a Kubernetes pod. `pod` is set if its name still exists afterwards."""
+
+    pod: Pod | None = None
+    cause: RetryCause = RetryCause.REFUSED
+    retry_after_seconds: float = 0.0
 
 
 class StartResult(StrEnum):

@@ -29,6 +29,8 @@ DEFAULT_GRACE_SECONDS = 30
 """The Kubernetes default for a pod that sets no termination grace period."""
 SOURCE_ANNOTATION = "kubernetes.io/config.source"
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
+KUBERNETES_RUNTIME = "kubernetes"
+"""The `Pod.runtime` of a real Kubernetes pod."""
 FINAL_PHASES = frozenset({"Succeeded", "Failed"})
 
 _HUGE_PAGES = "hugepages-"

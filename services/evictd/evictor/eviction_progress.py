@@ -13,7 +13,12 @@ from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.protocol.conditions import is_condition_true, is_eviction_finished
-from evictd.core.protocol.constants import ConditionStatus, ConditionType
+from evictd.core.protocol.constants import (
+    DEFAULT_RESPONDER,
+    ConditionStatus,
+    ConditionType,
+    RetryCause,
+)
 from evictd.core.reclaim_restore_and_pause_types import allows_restart
 from evictd.core.signals.names import condition_of, resource_of
 from evictd.core.time import Now, elapsed_seconds, has_rebooted, observation_moment
@@ -38,6 +43,10 @@ from evictd_schemas import Layout, Moment, Pressure, ThresholdStatus
 
 HARD_WAIT_SECONDS = 30.0
 """How long a hard eviction blocks the next one; matches the kubelet's pod cleanup timeout."""
+BLOCKING_CAUSES: dict[str, str] = {
+    RetryCause.DISRUPTION_BUDGET: "a PodDisruptionBudget blocked its eviction",
+    RetryCause.ADMISSION: "admission control denied its eviction",
+}
 
 
 def reconcile_requests(
@@ -301,6 +310,34 @@ def handle_eviction(state: EvictorState, update: EvictionUpdate) -> EvictorState
         elif not is_eviction_finished(eviction.status.conditions):
             others[name] = pod.uid
     return structs.replace(state, leaving=others)
+
+
+def skip_blocked_victim(state: EvictorState, update: EvictionUpdate, now: Now) -> Step:
+    """Make way for the next candidate if the Eviction API refuses to evict a pressure victim.
+
+    The request is withdrawn, or else both pods would be evicted once the budget allows it.
+    """
+    eviction = update.eviction
+    if eviction is None or is_eviction_finished(eviction.status.conditions):
+        return state, ()
+    target = eviction.spec.target.pod
+    causes = (
+        entry.setback.cause
+        for entry in eviction.status.responders
+        if entry.name == DEFAULT_RESPONDER and entry.setback and not entry.point_of_no_return
+    )
+    if target is None or (why := BLOCKING_CAUSES.get(next(causes, ""))) is None:
+        return state, ()
+    effects = []
+    for request in state.own:
+        if request.pod.uid == target.uid and request.resource is not None and not request.withdrawn:
+            withdrawal = mark_withdrawn(request)
+            failed = history.record_failure(
+                request.pod, now, retry_delay_seconds=HARD_WAIT_SECONDS, why=why
+            )
+            state, _ = _skip_failed_victim(state.with_request(withdrawal), request, failed)
+            effects.append(publish_request(withdrawal))
+    return state, tuple(effects)
 
 
 def _record_outcome(

@@ -303,13 +303,18 @@ def clear_failures(failures: Failures, pods: Iterable[Pod]) -> dict[str, Failure
 
 
 def record_failure(
-    pod: PodReference, now: Now, *, soft: bool = False, retry_delay_seconds: float = 0.0
+    pod: PodReference,
+    now: Now,
+    *,
+    soft: bool = False,
+    retry_delay_seconds: float = 0.0,
+    why: str = EVICTION_FAILED_REASON,
 ) -> dict[str, Failure]:
     """Return a failure entry for a pod instance whose eviction failed.
 
     It is not retried, even as a last resort, for `retry_delay_seconds`.
     """
-    failure = _build_failure(pod, now, why=EVICTION_FAILED_REASON, soft=soft)
+    failure = _build_failure(pod, now, why=why, soft=soft)
     return {qualified_name(pod): delay_retry(failure, now, retry_delay_seconds)}
 
 

@@ -150,7 +150,8 @@ def _dispatch(rules: Rules, state: EvictorState, update: EvictorInput | Tick, no
         case OrderStatusUpdate():
             return _handle_order_status(rules, state, update, now)
         case EvictionUpdate():
-            return eviction_progress.handle_eviction(state, update), ()
+            state = eviction_progress.handle_eviction(state, update)
+            return eviction_progress.skip_blocked_victim(state, update, now)
         case CommandUpdate():
             return _handle_command(rules, state, update, now)
         case RecoveredState():

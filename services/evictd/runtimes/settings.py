@@ -4,6 +4,7 @@ Workload settings override container labels. Disabled disk cleanup steps are omi
 MQTT message can trigger them.
 """
 
+import re
 from collections.abc import Callable
 from fnmatch import fnmatchcase
 from typing import TypeAlias
@@ -18,6 +19,7 @@ from evictd.core.reclaim_restore_and_pause_types import (
     parse_priority,
     qualify_names,
 )
+from evictd.core.validation.messages import declared_responder_problems
 from evictd_schemas import DeclaredResponder, Pod, Resources
 from evictd_schemas.configuration import Configuration, Requests, Workload
 
@@ -135,6 +137,25 @@ def apply_settings(pod: Pod, settings: WorkloadSettings | None) -> Pod:
     overrides = {name: value for name, value in fields.items() if value is not None}
     configured = structs.replace(pod, labelled=pod.labelled or settings.named, **overrides)
     return _with_webhooks(configured, settings.webhooks)
+
+
+def parse_responders(listed: str) -> tuple[tuple[DeclaredResponder, ...], list[str]]:
+    """Parse a list such as `acme.io/drain, acme.io/move:20000` into valid entries and problems."""
+    responders: tuple[DeclaredResponder, ...] = ()
+    problems = []
+    for text in filter(None, map(str.strip, listed.split(","))):
+        name, _, number = text.partition(":")
+        if name.count("/") != 1 or (number and not re.fullmatch("[0-9]{1,18}", number)):
+            problems.append(f"{text[:80]!r}: expected domain/name or domain/name:priority")
+            continue
+        priority = int(number) if number else REGISTERED_PRIORITY
+        extended = (*responders, DeclaredResponder(name=name, priority=priority))
+        violation = next(declared_responder_problems(extended, None, field=""), None)
+        if violation is None:
+            responders = extended
+        else:
+            problems.append(f"{text[:80]!r}: {violation.reason}")
+    return responders, problems
 
 
 def _with_webhooks(pod: Pod, webhooks: tuple[DeclaredResponder, ...]) -> Pod:

@@ -137,6 +137,10 @@ class RetryCause(StrEnum):
     REFUSED = "Refused"
     """The runtime refused the stop, or this kind of workload cannot be stopped."""
     FAILED = "Failed"
+    DISRUPTION_BUDGET = "DisruptionBudget"
+    """A PodDisruptionBudget. Unlike a configured budget, it also blocks node-pressure evictions."""
+    ADMISSION = "Admission"
+    """A Kubernetes admission webhook or policy denied the eviction."""
 
 
 class ResponderState(StrEnum):

@@ -54,6 +54,7 @@ class NodeSummary(Struct, frozen=True, kw_only=True, rename="camel"):
     runtime: RuntimeFileSystems | None = None
     rlimit: ProcessLimits | None = None
     system_containers: tuple[SystemContainer, ...] = ()
+    node_name: str = ""
 
 
 class Summary(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -37,6 +37,7 @@ RUNTIME_CACHE_MAX = 10_000
 """Size at which the UID-to-runtime cache is cleared. A cache miss queries every runtime."""
 STOP_PRECEDENCE = {
     StopResult.GONE: 0,
+    StopResult.TERMINATING: 0,
     StopResult.REFUSED: 1,
     StopResult.FAILED: 2,
     StopResult.OTHER_UID: 3,

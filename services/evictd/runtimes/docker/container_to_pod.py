@@ -12,7 +12,6 @@ from difflib import get_close_matches
 from msgspec import Struct, structs
 
 from evictd.core.observations import PRIORITY_MAX
-from evictd.core.protocol.responders import REGISTERED_PRIORITY
 from evictd.core.reclaim_restore_and_pause_types import (
     PRIORITIES,
     EvictionAction,
@@ -20,14 +19,13 @@ from evictd.core.reclaim_restore_and_pause_types import (
     parse_priority,
     qualify_names,
 )
-from evictd.core.validation.messages import declared_responder_problems
 from evictd.runtimes.cgroup_mounts import normalize_limit
 from evictd.runtimes.docker import naming_and_protection
 from evictd.runtimes.docker.models import ContainerDetails, HostConfig, parse_timestamp
 from evictd.runtimes.docker.naming_and_protection import OwnComponents, Replicas, WorkloadName
 from evictd.runtimes.docker.systemd_units import ContainerUnit
 from evictd.runtimes.interface import instance_uid
-from evictd.runtimes.settings import SettingsFor, WorkloadSettings, apply_settings
+from evictd.runtimes.settings import SettingsFor, WorkloadSettings, apply_settings, parse_responders
 from evictd_schemas import DeclaredResponder, Pod, Resources
 
 PREFIX = "evictd."
@@ -190,26 +188,8 @@ def _parse_role(evictd_labels: Mapping[str, str], problems: list[str]) -> str | 
 def _parse_responders(
     evictd_labels: Mapping[str, str], problems: list[str]
 ) -> tuple[DeclaredResponder, ...]:
-    """Parse a comma-separated list of responders such as `acme.io/drain` or
-    `acme.io/drain:20000`.
-    """
-    responders: tuple[DeclaredResponder, ...] = ()
-    for text in filter(
-        None, (text.strip() for text in evictd_labels.get(RESPONDERS, "").split(","))
-    ):
-        name, _, number = text.partition(":")
-        if name.count("/") != 1 or (number and not re.fullmatch("[0-9]{1,18}", number)):
-            problems.append(
-                f"label {RESPONDERS}: {text!r}: expected domain/name or domain/name:priority"
-            )
-            continue
-        priority = int(number) if number else REGISTERED_PRIORITY
-        extended = (*responders, DeclaredResponder(name=name, priority=priority))
-        violation = next(declared_responder_problems(extended, None, field=""), None)
-        if violation is None:
-            responders = extended
-        else:
-            problems.append(f"label {RESPONDERS}: {text!r}: {violation.reason}")
+    responders, invalid = parse_responders(evictd_labels.get(RESPONDERS, ""))
+    problems.extend(f"label {RESPONDERS}: {text}" for text in invalid)
     return responders
 
 

@@ -47,6 +47,8 @@ class SyncResult(Struct, frozen=True, kw_only=True):
     call: bool = False
     write: ResponderStatus | None = None
     requeue_seconds: float | None = None
+    retry_seconds: float | None = None
+    """The whole pause after a refused call. `requeue_seconds` ends earlier for a heartbeat."""
 
 
 def pause_seconds(base_seconds: float, maximum_seconds: float, exponent: int) -> float:
@@ -115,7 +117,8 @@ def handle_response(eviction: Eviction, response: EvictionResponse, now: datetim
     pause = pause_seconds(PAUSE_BASE_SECONDS, PAUSE_MAX_SECONDS, recorded)
     failed = f"deletion {SUBRESOURCE} failed (attempts={recorded + 1}): {response.error}"
     wait = max(pause, response.retry_after_seconds)
-    return _build_result(entry, entry, f"{name} pod {failed}", now, wait)
+    result = _build_result(entry, entry, f"{name} pod {failed}", now, wait)
+    return structs.replace(result, retry_seconds=wait)
 
 
 def _active_entry(eviction: Eviction) -> ResponderStatus | None:

@@ -10,6 +10,7 @@ from typing import TypeAlias
 from msgspec import Struct
 
 from evictd.core.effects import Assigned, BusEffect, StartOutcome, Stop, StopOutcome
+from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.protocol.constants import ResponderState as ConstantsResponderState
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads
@@ -93,13 +94,18 @@ class ResponderState(Struct, frozen=True, kw_only=True):
         """Whether this state tracks a restart to reattach a shared network."""
         return self.eviction is None and self.pod is not None
 
+    @property
+    def is_kubernetes_pod(self) -> bool:
+        """Whether the target is stopped through the Eviction API."""
+        return self.pod is not None and self.pod.runtime == KUBERNETES_RUNTIME
+
     def rest_seconds(self, boot_seconds: float) -> int | None:
         """Return the remaining grace period, so that a worker restart does not reset it.
 
-        None means the workload's own grace period.
+        None means the workload's own grace period. For a pod, the API server keeps the time.
         """
-        if self.grace_seconds is None:
-            return None
+        if self.grace_seconds is None or self.is_kubernetes_pod:
+            return self.grace_seconds
         elapsed_seconds = boot_seconds - self.began_boot_seconds
         # Elapsed time can be negative if the stop began before a reboot.
         return ceil(max(0.0, self.grace_seconds - max(0.0, elapsed_seconds)))

@@ -31,6 +31,7 @@ from evictd.responder.builtin.policy import (
     disruption_budgets,
     eviction_actions,
     network_reattach,
+    pod_eviction,
     progress_reports,
     unconfirmed_stops,
 )
@@ -245,6 +246,9 @@ def _try_stop(
         found_gone=gone and not state.signalled,
         left_boot_seconds=None,
     )
+    if state.is_kubernetes_pod:
+        stopping = structs.replace(stopping, grace_seconds=requested)
+        return _reconcile(rules, pod_eviction.begin(stopping, now), now)
     grace_text = "its own grace period" if grace is None else f"a grace period of {grace} s"
     ignored = disruption_budgets.describe_ignored(rules, stopping.eviction, pod)
     return _reconcile(
@@ -267,6 +271,8 @@ def _on_stop_result(
     target = state.target
     if state.ended or state.pod is None or target is None or target.uid != uid:
         return _reconcile(rules, state, now)
+    if state.is_kubernetes_pod:
+        return _on_pod_eviction_result(rules, state, outcome, now)
     if not outcome.ended:
         if state.phase is not Phase.STOPPING:
             return _reconcile(rules, state, now)
@@ -297,6 +303,14 @@ def _on_stop_result(
         rules, progress_reports.report_completion(state, message, now, gone=True), now
     )
     return state, (*effects, *record)
+
+
+def _on_pod_eviction_result(
+    rules: Rules, state: ResponderState, outcome: StopOutcome, now: Now
+) -> Step:
+    if state.dismissed:
+        return ResponderState(), progress_reports.retract_report(rules, state)
+    return _reconcile(rules, pod_eviction.handle_outcome(state, outcome, now), now)
 
 
 def _was_stopped_by_evictd(state: ResponderState, outcome: StopOutcome) -> bool:

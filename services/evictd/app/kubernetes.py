@@ -1,0 +1,45 @@
+"""Build the runtime and collector of a Kubernetes node. Imported only if Kubernetes is enabled."""
+
+from collections.abc import Sequence
+
+from evictd.app.host_discovery import local_node_name
+from evictd.collector.kubelet_collector import KubeletCollector, sample_node
+from evictd.collector.sampler import Sample
+from evictd.collector.service import SampleRequest
+from evictd.core.effects import BusEffect
+from evictd.infra.clock import SystemClock
+from evictd.infra.concurrency import in_thread
+from evictd.infra.worker_loop import WorkerContext
+from evictd.runtimes import Runtime
+from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
+from evictd.runtimes.settings import build_settings_lookup
+from evictd_schemas.configuration import Configuration
+from evictd_schemas.sources import Sources
+
+
+def create_runtime(configuration: Configuration) -> KubernetesRuntime:
+    """Load the credentials for the local node's runtime. Raises `InputError`."""
+    return KubernetesRuntime(
+        configuration.sources.runtimes.kubernetes,
+        local_node_name(configuration),
+        build_settings_lookup(configuration),
+    )
+
+
+def create_collector(
+    context: WorkerContext[None, SampleRequest, BusEffect],
+    sources: Sources,
+    runtimes: Sequence[Runtime],
+) -> KubeletCollector:
+    """Create a collector that shares its pod watch with the process's other workers."""
+    (runtime,) = (item for item in runtimes if isinstance(item, KubernetesRuntime))
+    return KubeletCollector(context, sources, runtime)
+
+
+async def sample_once(configuration: Configuration) -> Sample:
+    """Sample the node over a temporary connection. Raises `InputError` without credentials."""
+    runtime = await in_thread(lambda: create_runtime(configuration))
+    try:
+        return await sample_node(runtime, SystemClock())
+    finally:
+        await runtime.close()

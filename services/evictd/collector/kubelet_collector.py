@@ -1,0 +1,92 @@
+"""The collector for a Kubernetes node, which samples the kubelet instead of the host's files."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+import anyio
+
+from evictd.collector.sampler import Coverage, Sample
+from evictd.collector.service import Collector, SampleRequest
+from evictd.collector.sources.kubelet import SUMMARY_ENDPOINT, SummaryResponse, build_readings
+from evictd.core.effects import BusEffect
+from evictd.core.errors import PeerError
+from evictd.core.signals.kubelet_summary import NodeSummary
+from evictd.infra.clock import Clock
+from evictd.infra.worker_loop import WorkerContext
+from evictd.runtimes import Listing
+from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
+from evictd_schemas.sources import Sources
+
+PAUSE_SECONDS = 2.0
+"""The shortest pause between samples. A Summary is costly, and most of it changes every 10 s."""
+
+
+async def sample_node(runtime: KubernetesRuntime, clock: Clock) -> Sample:
+    """Read the Summary and the cached pods. If one of them fails, the other is still reported."""
+    failures = {}
+    summary, listing = SummaryResponse(node=NodeSummary()), Listing(complete=False)
+    try:
+        summary = await _read_summary(runtime)
+    except PeerError as error:
+        failures["kubelet"] = str(error)
+    with suppress(PeerError):
+        listing = await runtime.list()
+    if runtime.pods.error is not None:
+        failures[runtime.name] = str(runtime.pods.error)
+    pods = (workload.pod for workload in listing.workloads)
+    return Sample(
+        readings=build_readings(summary, pods, clock.now(), complete=listing.complete),
+        # Even an outdated cache drops a pod only after the server has reported its deletion.
+        coverage=Coverage(complete=listing.complete, unread={runtime.name: frozenset()}),
+        measured=(),
+        kill_count=None,
+        failures=failures,
+        problems=listing.problems,
+    )
+
+
+async def _read_summary(runtime: KubernetesRuntime) -> SummaryResponse:
+    summary = await runtime.kubelet.get(SUMMARY_ENDPOINT, SummaryResponse)
+    if summary.node.node_name != runtime.node:
+        raise PeerError(
+            f"the kubelet belongs to node {summary.node.node_name!r}, not {runtime.node!r}; "
+            "correct `node` or `kubeletUrl`"
+        )
+    return summary
+
+
+class KubeletCollector(Collector):
+    """Publishes observations of a Kubernetes node. It needs no access to the host."""
+
+    def __init__(
+        self,
+        context: WorkerContext[None, SampleRequest, BusEffect],
+        sources: Sources,
+        runtime: KubernetesRuntime,
+    ) -> None:
+        super().__init__(context, sources, ())
+        self._runtime = runtime
+
+    def figures(self) -> dict[str, float]:
+        return {"looks": self.looks, "pods cut": self.pods_cut}
+
+    def troubles(self) -> Sequence[str]:
+        return [f"{source}: {reason}" for source, reason in self._failures.items()]
+
+    async def _run_loop(self) -> None:
+        clock, interval = self._context.clock, self._sources.interval_seconds
+        pause = max(min(PAUSE_SECONDS, interval), self._sources.minimum_interval_seconds)
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._watch_runtime, self._runtime)
+            self._request_sample("start")
+            async for _ in self._context.inbox:
+                now_seconds = clock.now().boot_seconds
+                self._planned_seconds = None
+                if self._last_seconds is not None and now_seconds < self._last_seconds + pause:
+                    self._schedule_sample(self._last_seconds + pause)
+                    continue
+                self._last_seconds = now_seconds
+                sample = await sample_node(self._runtime, clock)
+                self._publish_events(sample, self._publish(sample, ()))
+                self._schedule_sample(now_seconds + interval)
+            tasks.cancel_scope.cancel()

@@ -1,0 +1,92 @@
+"""Apply `kubernetes_default_responder` to the built-in responder's state, for Kubernetes pods.
+
+Unlike a signal, a call to the Eviction API can be refused, so the request can be withdrawn until
+the pod is terminating. The cluster replaces the pod, so there is no `Stopped` record or restart.
+"""
+
+from datetime import timedelta
+
+from msgspec import structs
+
+from evictd.core.effects import PodEvictionOutcome, StopOutcome, StopResult
+from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd.core.time import Now, truncate_to_second
+from evictd.responder.builtin.policy.kubernetes_default_responder import (
+    PAUSE_BASE_SECONDS,
+    PAUSE_MAX_SECONDS,
+    EvictionResponse,
+    SyncResult,
+    handle_response,
+    sync_eviction,
+)
+from evictd.responder.builtin.policy.state import Phase, ResponderState
+from evictd_schemas import Eviction, Report, ResponderStatus, Setback
+
+
+def begin(state: ResponderState, now: Now) -> ResponderState:
+    """Report on a pod that is terminating or terminal even before the Eviction API is called."""
+    result = sync_eviction(_with_latest_message(state), state.pod, None, now.utc)
+    return _apply(state, result, now)
+
+
+def handle_outcome(state: ResponderState, outcome: StopOutcome, now: Now) -> ResponderState:
+    """Report that the pod is terminating or gone, or schedule a retry of a refused call."""
+    if not isinstance(outcome, PodEvictionOutcome):
+        outcome = PodEvictionOutcome(result=outcome.result, why=outcome.why)
+    if not state.active:
+        return structs.replace(state, phase=Phase.IDLE)
+    eviction = _with_latest_message(state)
+    if outcome.ended:
+        done = structs.replace(state, phase=Phase.DONE)
+        return _apply(done, sync_eviction(eviction, outcome.pod, None, now.utc), now)
+    response = EvictionResponse(
+        accepted=outcome.result is StopResult.TERMINATING,
+        error=outcome.why,
+        retry_after_seconds=min(outcome.retry_after_seconds, PAUSE_MAX_SECONDS),
+    )
+    result = handle_response(eviction, response, now.utc)
+    if response.accepted:  # The repeated `Stop` effect waits for the pod to terminate.
+        return _apply(structs.replace(state, phase=Phase.STOPPING), result, now)
+    pause = result.retry_seconds or PAUSE_BASE_SECONDS
+    state = structs.replace(
+        state,
+        phase=Phase.PAUSING,
+        attempts=state.attempts + 1,
+        next_boot_seconds=now.boot_seconds + pause,
+    )
+    retry_time = truncate_to_second(now.utc + timedelta(seconds=pause))
+    setback = Setback(cause=outcome.cause, attempts=state.attempts, next_try_time=retry_time)
+    return _apply(state, result, now, setback)
+
+
+def _with_latest_message(state: ResponderState) -> Eviction:
+    """Return the Eviction with the last reported message, which may not be recorded in it yet."""
+    assert state.eviction is not None  # noqa: S101 - the responder is Active
+    message = "" if state.report is None else state.report.message
+    entry = ResponderStatus(name=DEFAULT_RESPONDER, message=message)
+    status = structs.replace(state.eviction.status, responders=(entry,))
+    return structs.replace(state.eviction, status=status)
+
+
+def _apply(
+    state: ResponderState, result: SyncResult, now: Now, setback: Setback | None = None
+) -> ResponderState:
+    if (entry := result.write) is None or state.eviction is None:
+        return state
+    time, expected = truncate_to_second(now.utc), entry.expected_completion_time
+    is_gone = entry.completion_time is not None
+    was_accepted = state.report is not None and state.report.point_of_no_return
+    report = Report(
+        eviction_uid=state.eviction.metadata.uid,
+        heartbeat_time=time,
+        expected_completion_time=expected and truncate_to_second(expected),
+        completion_time=time if is_gone else None,
+        message=entry.message,
+        point_of_no_return=was_accepted or setback is None,
+        target_gone=is_gone,
+        setback=setback,
+    )
+    phase = Phase.DONE if is_gone else state.phase
+    return structs.replace(
+        state, phase=phase, report=report, heartbeat_boot_seconds=now.boot_seconds
+    )

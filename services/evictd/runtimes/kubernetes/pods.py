@@ -1,0 +1,210 @@
+"""Convert Kubernetes Pod objects to evictd's `Pod`. Only the fields that matter are decoded."""
+
+import re
+from datetime import datetime
+from typing import Any, TypeAlias
+from uuid import UUID
+
+import msgspec
+from msgspec import Struct, structs
+
+from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.observations import AMOUNT_MAX
+from evictd.core.pods import KUBERNETES_RUNTIME, MIRROR_ANNOTATION, SOURCE_ANNOTATION
+from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
+from evictd.core.signals.quantities import QuantityError, parse_quantity, round_away
+from evictd.runtimes.settings import SettingsFor, apply_settings, parse_responders
+from evictd_schemas import Container, DeclaredResponder, Pod, PodResources, Resources, Volume
+
+PROTECT_ANNOTATION = "evictd.io/protect"
+RESPONDERS_ANNOTATION = "evictd.io/responders"
+DAEMON_SET_REASON = (
+    "its DaemonSet would recreate it on this node"
+    f' (opt in with the annotation {PROTECT_ANNOTATION}: "false")'
+)
+STATIC_POD_UID = re.compile("[0-9a-f]{32}")
+"""The kubelet identifies a static pod by a hash instead of a UUID."""
+
+_Quantities: TypeAlias = dict[str, str | int | float]
+
+
+class _Model(Struct, frozen=True, rename="camel"):
+    pass
+
+
+class _Owner(_Model, frozen=True):
+    kind: str = ""
+    controller: bool = False
+
+
+class _Metadata(_Model, frozen=True):
+    name: str
+    uid: str
+    namespace: str = "default"
+    labels: dict[str, str] = {}
+    annotations: dict[str, str] = {}
+    owner_references: tuple[_Owner, ...] = ()
+    deletion_timestamp: datetime | None = None
+    deletion_grace_period_seconds: int = 0
+
+
+class _Resources(_Model, frozen=True):
+    requests: _Quantities = {}
+    limits: _Quantities = {}
+
+
+class _Container(_Model, frozen=True):
+    name: str = ""
+    resources: _Resources = _Resources()
+    restart_policy: str | None = None
+
+
+class _EmptyDir(_Model, frozen=True):
+    medium: str = ""
+    size_limit: str | int | None = None
+
+
+class _SchedulingGroup(_Model, frozen=True):
+    pod_group_name: str = ""
+
+
+class _Spec(_Model, frozen=True):
+    node_name: str = ""
+    priority: int | None = None
+    termination_grace_period_seconds: int | None = None
+    containers: tuple[_Container, ...] = ()
+    init_containers: tuple[_Container, ...] = ()
+    resources: _Resources | None = None
+    overhead: _Quantities = {}
+    volumes: tuple[dict[str, Any], ...] = ()
+    eviction_responders: tuple[DeclaredResponder, ...] = ()
+    scheduling_group: _SchedulingGroup | None = None
+
+
+class _Condition(_Model, frozen=True):
+    type: str = ""
+    status: str = ""
+
+
+class _Status(_Model, frozen=True):
+    phase: str = "Pending"
+    start_time: datetime | None = None
+    qos_class: str | None = None
+    conditions: tuple[_Condition, ...] = ()
+
+
+class PodObject(_Model, frozen=True):
+    """A pod as the API server and the kubelet serve it."""
+
+    metadata: _Metadata
+    spec: _Spec
+    status: _Status = _Status()
+
+
+class PodList(_Model, frozen=True):
+    items: tuple[PodObject, ...] | None
+
+
+class ConfiguredPod(Struct, frozen=True):
+    """A pod with evictd's settings applied, and warnings about its annotations."""
+
+    pod: Pod
+    problems: tuple[str, ...]
+
+
+def convert_pod(source: PodObject) -> Pod:
+    """Return the pod as the kubelet sees it. Raises `ValueError` for an invalid quantity.
+
+    `runtime_id` is its UID in the Summary, which for a mirror pod is that of the static pod.
+    """
+    metadata, spec, status = source.metadata, source.spec, source.status
+    return Pod(
+        namespace=metadata.namespace,
+        name=metadata.name,
+        uid=str(UUID(metadata.uid)) if STATIC_POD_UID.fullmatch(metadata.uid) else metadata.uid,
+        runtime=KUBERNETES_RUNTIME,
+        runtime_id=metadata.annotations.get(MIRROR_ANNOTATION, metadata.uid),
+        priority=spec.priority,
+        phase=status.phase,
+        ready=_Condition("Ready", "True") in status.conditions,
+        start_time=status.start_time,
+        deletion_time=metadata.deletion_timestamp,
+        termination_grace_period_seconds=spec.termination_grace_period_seconds,
+        qos_class=status.qos_class,
+        labels=metadata.labels,
+        # Other annotations can be large and can contain secrets, so they are not published.
+        annotations={
+            name: value
+            for name, value in metadata.annotations.items()
+            if name in (SOURCE_ANNOTATION, MIRROR_ANNOTATION)
+        },
+        scheduling_group=None
+        if spec.scheduling_group is None
+        else spec.scheduling_group.pod_group_name,
+        pod_resources=None
+        if spec.resources is None
+        else PodResources(
+            requests=_parse_amounts(spec.resources.requests),
+            limits=_parse_amounts(spec.resources.limits),
+        ),
+        overhead=_parse_amounts(spec.overhead),
+        eviction_responders=spec.eviction_responders,
+        containers=tuple(map(_convert_container, spec.containers)),
+        init_containers=tuple(map(_convert_container, spec.init_containers)),
+        volumes=tuple(map(_convert_volume, spec.volumes)),
+    )
+
+
+def configure_pod(source: PodObject, settings_for: SettingsFor) -> ConfiguredPod:
+    """Convert a pod, then apply its annotations, `workloads:` and the DaemonSet exemption."""
+    pod, annotations = convert_pod(source), source.metadata.annotations
+    responders, invalid = parse_responders(annotations.get(RESPONDERS_ANNOTATION, ""))
+    problems = [f"{RESPONDERS_ANNOTATION}: {text}" for text in invalid[:1]]
+    protect = annotations.get(PROTECT_ANNOTATION)
+    if protect not in (None, "true", "false"):
+        problems.append(f'{PROTECT_ANNOTATION}: expected "true" or "false"; using "true"')
+    is_exempt = protect is None and _Owner("DaemonSet", True) in source.metadata.owner_references
+    annotated = structs.replace(
+        pod,
+        protected=is_exempt or protect not in (None, "false"),
+        labelled=protect is not None or bool(responders),
+        eviction_responders=pod.eviction_responders or responders,
+    )
+    pod = apply_settings(annotated, settings_for(pod.namespace, pod.name))
+    reason = DAEMON_SET_REASON if is_exempt and pod.protected else None
+    return ConfiguredPod(
+        structs.replace(pod, protected_reason=reason, restore=RestorePolicy.NEVER),
+        tuple(f"{qualified_name(pod)}: annotation {text}" for text in problems),
+    )
+
+
+def _convert_container(container: _Container) -> Container:
+    return Container(
+        name=container.name,
+        requests=_parse_amounts(container.resources.requests),
+        limits=_parse_amounts(container.resources.limits),
+        restart_policy=container.restart_policy,
+    )
+
+
+def _convert_volume(volume: dict[str, Any]) -> Volume:
+    empty_dir = msgspec.convert(volume.get("emptyDir", {}), _EmptyDir)
+    limit = empty_dir.size_limit
+    return Volume(
+        name=str(volume.get("name", "")),
+        kind=next((key for key in volume if key != "name"), ""),
+        medium=empty_dir.medium,
+        size_limit=None if limit is None else int(_parse_amount("sizeLimit", limit)),
+    )
+
+
+def _parse_amounts(quantities: _Quantities) -> Resources:
+    return {name: _parse_amount(name, quantity) for name, quantity in quantities.items()}
+
+
+def _parse_amount(name: str, quantity: str | float) -> float:
+    try:
+        exact = min(parse_quantity(str(quantity)).exact, AMOUNT_MAX)
+    except QuantityError as error:
+        raise ValueError(f"{name}: {quantity!r} is not a quantity such as 512Mi") from error
+    return float(exact) if name == "cpu" else round_away(exact)

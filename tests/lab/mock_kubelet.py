@@ -1,0 +1,91 @@
+"""A kubelet's `/stats/summary` and `/configz` on loopback, based on a real kubelet's responses."""
+
+import json
+import re
+import ssl
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime
+from http.client import HTTPException
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+
+from tests.lab.control_plane import ControlPlane
+
+DUMPS = Path(__file__).parents[1] / "fixtures" / "kubelet_dumps"
+CAPACITY_BYTES = 64 << 30
+
+
+class MockKubelet(ThreadingHTTPServer):
+    """Reports `available_bytes` of memory, and the working sets in `usage` by pod UID."""
+
+    def __init__(self, cluster: ControlPlane, node: str) -> None:
+        super().__init__(("127.0.0.1", 0), _Handler)
+        self.available_bytes = CAPACITY_BYTES // 2
+        self.usage: dict[str, int] = {}
+        self._cluster = cluster
+        self._node = node
+        self._allowed: set[tuple[str, str]] = set()
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(cluster.certificate, cluster.key)
+        self.socket = tls.wrap_socket(self.socket, server_side=True)
+        self.url = f"https://127.0.0.1:{self.server_port}"
+
+    def build_sources(self, kubeconfig: Path, **sources: Any) -> dict[str, Any]:
+        """Return the `sources` section for an evictd that reads this kubelet."""
+        kubernetes = {"enabled": True, "kubeconfig": str(kubeconfig), "kubeletUrl": self.url}
+        return {"runtimes": {"kubernetes": kubernetes}, **sources}
+
+    def is_allowed(self, token: str, resource: str) -> bool:
+        """Ask the API server and cache its approval, as a kubelet does."""
+        with suppress(OSError, HTTPException):
+            if (token, resource) in self._allowed or self._cluster.is_allowed(
+                token, "get", resource
+            ):
+                self._allowed.add((token, resource))
+        return (token, resource) in self._allowed
+
+    def render_summary(self) -> str:
+        time = f'"time": "{datetime.now(UTC):%FT%TZ}"'
+        summary = json.loads(re.sub('"time": ?"[^"]*"', time, (DUMPS / "summary.json").read_text()))
+        node, pod = summary["node"], summary["pods"][0]
+        node["nodeName"] = self._node
+        node["memory"]["availableBytes"] = self.available_bytes
+        node["memory"]["workingSetBytes"] = CAPACITY_BYTES - self.available_bytes
+        summary["pods"] = [
+            {**pod, "podRef": {"uid": uid}, "memory": {**pod["memory"], "workingSetBytes": used}}
+            for uid, used in self.usage.copy().items()
+        ]
+        return json.dumps(summary, indent=1)
+
+
+class _Handler(BaseHTTPRequestHandler):
+    server: MockKubelet
+
+    def do_GET(self) -> None:
+        token = self.headers["Authorization"].removeprefix("Bearer ")
+        if not self.server.is_allowed(token, f"nodes/{self.path.split('/')[1]}"):
+            code, body = 403, "Forbidden"
+        elif self.path == "/configz":
+            code, body = 200, (DUMPS / "configz.json").read_text()
+        else:
+            code, body = 200, self.server.render_summary()
+        self.send_response_only(code)
+        self.send_header("Content-Length", str(len(body)))
+        with suppress(OSError):  # the client may have been killed
+            self.end_headers()
+            self.wfile.write(body.encode())
+
+
+@contextmanager
+def run_mock_kubelet(cluster: ControlPlane, node: str) -> Iterator[MockKubelet]:
+    with MockKubelet(cluster, node) as kubelet:
+        thread = threading.Thread(target=kubelet.serve_forever, args=(0.05,))
+        thread.start()
+        try:
+            yield kubelet
+        finally:
+            kubelet.shutdown()
+            thread.join()
