@@ -8,9 +8,10 @@ from abc import ABC, abstractmethod
 from pathlib import Path
 from typing import Any
 
+from tests.worker_processes import until
+
 from benchmarks.sandbox import MEMORY_CGROUPS
 
-ENGINE_SCRIPT = Path(__file__).parents[1] / "tests/lab/engine/engine.sh"
 IDLE = ("sleep", "infinity")
 EMPTY_TAR = bytes(1024)
 
@@ -48,14 +49,21 @@ class DockerLauncher(Launcher):
 
     def __init__(self, parent: str) -> None:
         directory = tempfile.mkdtemp()
-        variables = {"ENGINE_FOLDER": directory, "ENGINE_CGROUP": parent}
-        subprocess.run([ENGINE_SCRIPT, "start", "host"], env=os.environ | variables, check=True)
-        docker = ("docker", f"--host=unix://{directory}/docker.sock")
+        socket = Path(directory, "docker.sock")
+        Path(directory, "daemon.json").write_text("{}")
+        command = (
+            *("dockerd", f"--host=unix://{socket}", f"--config-file={directory}/daemon.json"),
+            *(f"--data-root={directory}/data", f"--cgroup-parent=/{parent}"),
+            *("--bridge=none", "--iptables=false"),
+        )
+        subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        until("dockerd listens", socket.exists)
+        docker = ("docker", f"--host=unix://{socket}")
         subprocess.check_output([*docker, "import", "-", "empty"], input=EMPTY_TAR)
         paths = {"/usr", "/lib", "/lib64", "/etc/ld.so.cache", sys.base_prefix}
         volumes = (f"--volume={path}:{path}:ro" for path in paths if Path(path).exists())
         self._run = (*docker, "run", "--network=host", *volumes)
-        self.settings = {"docker": {"socket": f"{directory}/docker.sock"}}
+        self.settings = {"docker": {"socket": str(socket)}}
 
     def prefix(self, name: str) -> list[str]:
         return [*self._run, f"--name={name}", "--interactive", "empty"]
