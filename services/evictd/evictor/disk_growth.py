@@ -41,6 +41,8 @@ WINDOW_SECONDS = 60.0
 """Growth is measured over at least this period, once enough samples exist."""
 INTERVAL_SECONDS_MIN = 5.0
 """Minimum spacing of retained samples. It bounds their number and keeps rates from being noisy."""
+CHECKPOINT_SECONDS = 45.0
+"""Free space is also noted this long after a scan, to see whether writes last until the next."""
 STEADY_RATIO = 10
 """Growth is steady if its rate in two consecutive windows differs by at most this factor."""
 BYTES_PER_INODE = 4096
@@ -94,11 +96,16 @@ class GrowthWindow(Struct, frozen=True, kw_only=True):
     """One pod's disk usage samples of about the last two minutes, oldest first.
 
     `sustained` maps each signal with steady growth to the total since that growth began.
+    `checkpoint` is the last sample, with the free space of `CHECKPOINT_SECONDS` later.
+    `paused` holds the signals whose growth may be one burst that a scan split in two. It counts as
+    sustained only if the next scan still finds it steady.
     """
 
     pod: PodReference
     samples: tuple[DiskSample, ...]
     sustained: dict[str, int] = {}
+    checkpoint: DiskSample | None = None
+    paused: frozenset[str] = frozenset()
 
     @property
     def last(self) -> DiskSample:
@@ -153,6 +160,14 @@ def record_observation(
                 freed=before.freed,
             )
             track = _add_sample(track, pod_reference(pod), sample)
+        elif (
+            track.checkpoint is None
+            and elapsed_seconds(track.last.moment, moment) >= CHECKPOINT_SECONDS
+        ):
+            sample = structs.replace(
+                track.last, moment=moment, available=available, freed=before.freed
+            )
+            track = structs.replace(track, checkpoint=sample)
         tracks[pod.uid] = track
     ended = _recently_exited(before, {pod.uid for pod in observation.pods}, moment)
     if tracker is not None and (tracks, ended) == (before.tracks, before.ended):
@@ -226,7 +241,22 @@ def _add_sample(track: GrowthWindow | None, pod: PodReference, sample: DiskSampl
         for signal in sample.held
         if _is_steady(_growth_rate(start, middle, signal), _growth_rate(middle, sample, signal))
     }
-    return GrowthWindow(pod=pod, samples=(*kept[kept.index(start) :], sample), sustained=sustained)
+    newly_steady = sustained.keys() - track.sustained.keys()
+    return GrowthWindow(
+        pod=pod,
+        samples=(*kept[kept.index(start) :], sample),
+        sustained=sustained,
+        paused=frozenset(signal for signal in newly_steady if _has_paused(track, sample, signal)),
+    )
+
+
+def _has_paused(track: GrowthWindow, sample: DiskSample, signal: str) -> bool:
+    """Return whether free space had almost stopped dropping by the time of this new scan."""
+    checkpoint = track.checkpoint
+    if checkpoint is None or signal not in checkpoint.available:
+        return False
+    expected = _growth_rate(track.last, sample, signal) * _seconds_between(checkpoint, sample)
+    return _amount_lost(checkpoint, sample, signal) * STEADY_RATIO < expected
 
 
 def _find_sample_before(
@@ -335,7 +365,7 @@ def _compute_growth(track: GrowthWindow, signal: str) -> Growth | None:
         return None
     parts = _growth_by_part(since, last, signal)
     grown, latest_rate = sum(parts.values()), _growth_rate(previous, last, signal)
-    is_still_writing = latest_rate * STEADY_RATIO >= grown / seconds
+    is_still_writing = latest_rate * STEADY_RATIO >= grown / seconds and signal not in track.paused
     return Growth(
         pod=track.pod,
         grown=grown,

@@ -102,9 +102,10 @@ def explain_no_victim(
     if not ranking:
         return "there is no pod to evict"
     signal = threshold.signal
-    if not stops_only_writer(context.rules, signal) or not eligible_uids(ranking):
-        return "no workload is eligible for eviction"
     lost = find_loss(context.layout, state, signal)
+    has_writer = lost is not None and lost.lost > 0 and bool(lost.growing)
+    if not stops_only_writer(context.rules, signal) or not (has_writer or eligible_uids(ranking)):
+        return "no workload is eligible for eviction"
     unmeasured = _describe_unmeasured(context, ranking)
     if lost is None or lost.lost <= 0:
         return f"no workload is known to be filling the disk; stopping frees no space{unmeasured}"
@@ -233,7 +234,10 @@ def _explain_no_writer(lost: Loss, signal: str, ranking: Sequence[RankedPod]) ->
             f"of which {unknown} is unattributed"
         )
     candidates, verdicts = eligible_uids(ranking), {row.pod.uid: row.verdict for row in ranking}
-    writer = next((item for item in writers if item.pod.uid not in candidates), writers[0])
+    # A running writer that cannot be evicted needs the operator most.
+    writer = min(
+        writers, key=lambda item: (item.pod.uid in candidates, item.pod.uid not in verdicts)
+    )
     wrote = f"{qualified_name(writer.pod)} {format_writes(signal, writer)}"
     if writer.pod.uid not in verdicts:
         return f"{wrote} and filled the disk, but is no longer running"
