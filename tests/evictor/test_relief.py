@@ -215,3 +215,37 @@ def test_jump_that_spans_two_samples_is_not_continued_growth() -> None:
         host.run(1, rate=50)
         host.run(1, rate=350)
     assert host.victims == ["a", "b", "c"]
+
+
+@pytest.mark.parametrize(("priority", "victims"), [(0, []), (-10, ["a"])])
+def test_only_low_priority_work_is_stopped_to_gain_seconds(
+    priority: int, victims: list[str]
+) -> None:
+    assert Host(1500).add("a", 1300, priority=priority).run(10, rate=100) == victims
+
+
+@pytest.mark.parametrize(("priority", "victim"), [(0, "large"), (10, "small")])
+def test_exempt_growth_gets_the_victim_that_lasts(priority: int, victim: str) -> None:
+    host = Host(1100).add("small", 500).add("large", 4000, asks="5Gi", priority=priority)
+    assert host.run(10, rate=20) == [victim]
+
+
+@pytest.mark.parametrize(
+    ("name", "free", "unstalled_percent", "victims"),
+    [
+        ("default", 600, 100, "a"),
+        ("default", 200, 100, "ab"),
+        ("default", 600, 20, "ab"),
+        (None, 600, 100, "ab"),
+    ],
+)
+def test_ended_growth_costs_a_second_eviction_only_if_the_pressure_is_intolerable(
+    name: str | None, free: int, unstalled_percent: int, victims: str
+) -> None:
+    host = Host(1500).add("a b c", 2000)
+    rules = host.stage.rules
+    thresholds = tuple(structs.replace(item, name=name) for item in rules.thresholds)
+    host.stage = Stage(structs.replace(rules, thresholds=thresholds))
+    assert host.run((3500 - free) // 100, rate=100) == ["a"]
+    host.unstalled_percent = unstalled_percent
+    assert host.run(35) == [*victims]

@@ -164,7 +164,7 @@ def _pick_threshold(
     unblocked = [threshold for threshold, reason in waits if reason is None]
     if not unblocked:
         return waits[0]
-    if not context.rules.profile.goes_on_to_next_shortage:
+    if len(unblocked) == 1 or not context.rules.profile.goes_on_to_next_shortage:
         return unblocked[0], None
     return next(
         (item for item in unblocked if _can_be_relieved(context, state, item)), unblocked[0]

@@ -32,9 +32,9 @@ SMALL_FRACTION = 0.25
 """A candidate is small if it frees less than this fraction of what is needed."""
 MARGIN_FRACTION = 0.1
 """At least this fraction of the threshold is needed, since a new breach has almost no deficit."""
-STALL_DEFICIT_FRACTION = 0.02
-STALL_DEFICIT_BYTES_MAX = 1 << 30
-"""Stall time does not say how much memory is missing, so a fraction of capacity is assumed."""
+HEADROOM_FRACTION = 0.02
+HEADROOM_BYTES_MAX = 1 << 30
+"""The least that a host needs to have free. It is also the assumed deficit of a stalling host."""
 EXHAUSTION_SECONDS = 600.0
 """Growth that would take longer than this to use up what is free is a slow leak at most."""
 NOISE_FRACTION = 0.05
@@ -65,6 +65,11 @@ class Assessment(Struct, frozen=True, kw_only=True):
     def large_relief(self) -> float:
         """The memory or PID usage at which a workload is worth evicting even if pressure stays."""
         return min(self.capacity * MAJOR_FRACTION, self.shortfall.deficit + self.reserve)
+
+    @property
+    def exempt_growth(self) -> float:
+        """The growth within `HORIZON_SECONDS` that no eviction can stop."""
+        return self.shortfall.exempt_growth_per_second * HORIZON_SECONDS
 
 
 def expected_relief(unit: Sequence[Pod], signal: str) -> int | None:
@@ -98,8 +103,7 @@ def assess(
         return None
     reserve, deficit = threshold.quantity, max(0, int(threshold.quantity - threshold.available))
     if signal in STALL_SIGNALS:
-        deficit = min(int(sample.capacity * STALL_DEFICIT_FRACTION), STALL_DEFICIT_BYTES_MAX)
-        reserve = deficit
+        reserve = deficit = _minimum_headroom(sample)
     shortfall = _find_published_shortfall(state, threshold)
     if shortfall is None:
         samples = state.usage.get(gauge_of(signal), (sample,))
@@ -117,10 +121,19 @@ def assess(
         candidates = (pod for pod in context.active_pods if pod.uid in eligible)
         exempt = [pod for pod in context.active_pods if pod.uid not in eligible]
         consumer = unevictable_consumers.find_consumer(samples, exempt)
-        if (priority_limit := _find_priority_limit(stops, samples, consumer)) is not None:
+        archive = state.usage_archive.get(gauge_of(signal), ())
+        priority_limit = None
+        if _is_relief_used_up(stops, sample) and (
+            _is_still_growing(stops[-1], samples)
+            or (
+                _is_tolerable(threshold, sample)
+                and _are_candidates_steady(stops[-1], archive, sample, eligible)
+            )
+        ):
+            priority_limit = _find_priority_limit(stops, consumer)
             minimum = max(minimum, min(reserve // 2, int(sample.capacity * MAJOR_FRACTION)))
             restriction = _describe_regrowth(stops)
-        slow = _find_slow_leaks(state.usage_archive.get(gauge_of(signal), ()), samples, eligible)
+        slow = _find_slow_leaks(archive, samples, eligible)
         growing = _find_growing(samples, eligible) or tuple(slow)[:GROWING_MAX]
         slow_rate = sum(slow.get(uid, 0) for uid in growing)
         shortfall = Shortfall(
@@ -138,6 +151,10 @@ def assess(
             ),
         )
     return Assessment(signal=signal, shortfall=shortfall, reserve=reserve, capacity=sample.capacity)
+
+
+def _minimum_headroom(sample: UsageSample) -> int:
+    return min(int(sample.capacity * HEADROOM_FRACTION), HEADROOM_BYTES_MAX)
 
 
 def _find_published_shortfall(state: EvictorState, threshold: ThresholdStatus) -> Shortfall | None:
@@ -248,17 +265,30 @@ def _restrict_after_regrowth(
     return min(deficit, int(latest.capacity * MAJOR_FRACTION)), _describe_regrowth(stops)
 
 
-def _find_priority_limit(
-    stops: Sequence[Relief], samples: Sequence[UsageSample], consumer: Pod | None
-) -> int | None:
-    """Avoid feeding one workload after another to a consumer that used up the last relief.
+def _is_tolerable(threshold: ThresholdStatus, latest: UsageSample) -> bool:
+    """Whether the host can stay below this threshold as long as usage does not grow.
 
-    While it grows, only one more workload yields to it, and only a less important one. Host
-    processes have the default priority. Returns None if there is no such growth.
+    Thresholds from evictionHard and evictionSoft, which have no name, reserve their amount.
     """
-    if not _is_relief_used_up(stops, samples[-1]):
-        return None
-    last = stops[-1]
+    return (
+        threshold.name is not None
+        and threshold.signal not in STALL_SIGNALS
+        and latest.free >= _minimum_headroom(latest)
+    )
+
+
+def _are_candidates_steady(
+    last: Relief, archive: Sequence[UsageSample], latest: UsageSample, eligible: Collection[str]
+) -> bool:
+    """Whether candidates are known to have taken little of what the last eviction freed."""
+    before = [item for item in archive if elapsed_seconds(last.observed, item.moment) == 0]
+    if not before:
+        return False
+    grown = usage_history.growth_by_workload(before[-1], latest)
+    return sum(grown.get(uid, 0) for uid in eligible) < (last.expected or 0) * SMALL_FRACTION
+
+
+def _is_still_growing(last: Relief, samples: Sequence[UsageSample]) -> bool:
     since = benefit_verification.samples_since(last, samples)
     declines = [max(0, earlier.free - later.free) for earlier, later in pairwise(since)]
     # One jump is not growth, even if a sample falls in the middle of it.
@@ -267,8 +297,15 @@ def _find_priority_limit(
     rate = sustained_growth(samples)
     if seconds < usage_history.WINDOW_SECONDS:  # a slow release hides growth outside workloads
         rate = max(rate, last.outside_growth_per_second)
-    if max(rate * seconds, repeated) <= (last.expected or 0) * NOISE_FRACTION:
-        return None
+    return max(rate * seconds, repeated) > (last.expected or 0) * NOISE_FRACTION
+
+
+def _find_priority_limit(stops: Sequence[Relief], consumer: Pod | None) -> int:
+    """Avoid feeding one workload after another to a consumer that used up the last relief.
+
+    Only one more workload yields to it, and only a less important one. Host processes have the
+    default priority.
+    """
     if len(stops) >= YIELDING_MAX:
         return PRIORITY_MIN
     if consumer is None:
@@ -298,6 +335,30 @@ def find_unhelpful(
     if not causes:
         for uid in _find_substitutes(assessment, units, skipped):
             del skipped[uid]
+        remaining = {uid: unit for uid, unit in units.items() if uid not in skipped}
+        skipped |= _find_short_lived(assessment, remaining, requested)
+    return skipped
+
+
+def _find_short_lived(
+    assessment: Assessment, units: Mapping[str, EvictionUnit], requested: Collection[str]
+) -> dict[str, str]:
+    """Return, by UID, why candidates are skipped for a much larger one of the same priority.
+
+    Exempt growth gets only one or two evictions, so each must last as long as priorities allow.
+    """
+    if not assessment.exempt_growth:
+        return {}
+    needed = assessment.shortfall.deficit + assessment.exempt_growth
+    sizes_by_priority: dict[int, dict[str, int]] = {}
+    for uid, unit in units.items():
+        if (size := expected_relief(unit, assessment.signal)) is not None:
+            sizes_by_priority.setdefault(max(map(priority, unit)), {})[uid] = size
+    reason = _describe_too_small(assessment.signal, needed)
+    skipped: dict[str, str] = {}
+    for sizes in sizes_by_priority.values():
+        floor = min(needed, max(sizes.values()) / 2)
+        skipped |= {uid: reason for uid in sizes if sizes[uid] < floor and uid not in requested}
     return skipped
 
 
@@ -339,8 +400,12 @@ def _explain_futility(
         return shortfall.restriction if shortfall.skips_unmeasured else None
     if size < shortfall.minimum_relief:
         return shortfall.restriction
-    needed = shortfall.deficit + shortfall.exempt_growth_per_second * HORIZON_SECONDS
-    if limit is None and shortfall.evictable < needed and size < assessment.large_relief:
+    needed = shortfall.deficit + assessment.exempt_growth
+    worthwhile = assessment.large_relief
+    if max(map(priority, unit)) >= 0:  # only low-priority work is stopped to gain a few seconds
+        lasting = min(assessment.exempt_growth, assessment.capacity * MAJOR_FRACTION)
+        worthwhile = max(worthwhile, lasting)
+    if limit is None and shortfall.evictable < needed and size < worthwhile:
         return "evicting every candidate would not end the pressure"
     return None
 
@@ -368,8 +433,12 @@ def _find_too_small(
     together = expected_relief(tuple(members.values()), signal) or 0
     if len(small) == len(units) or together >= needed:
         floor = max(small.values(), default=0) * SMALL_FRACTION
-    reason = f"too small for the {format_amount(signal, needed)} needed"
+    reason = _describe_too_small(signal, needed)
     return {uid: reason for uid, size in small.items() if size < floor}
+
+
+def _describe_too_small(signal: str, needed: float) -> str:
+    return f"too small for the {format_amount(signal, needed)} needed"
 
 
 def describe_shortfall(signal: str, shortfall: Shortfall) -> str:
