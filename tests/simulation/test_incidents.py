@@ -1,6 +1,7 @@
 """Test the incident benchmark's ground truth, and hold the host profile to a subset of it."""
 
 import pytest
+from benchmarks.incidents.bounds import is_undecidable
 from benchmarks.incidents.generator import GIB, MIB, Consumer, Growth, Incident, Resource, generate
 from benchmarks.incidents.host import Host
 from benchmarks.incidents.policies import run_policy
@@ -8,8 +9,11 @@ from benchmarks.incidents.scoring import GroundTruth
 
 pytestmark = pytest.mark.slow
 
-KNOWN_NEEDLESS_STOPS = {1: 1}
-"""By seed, the misses on exempt leaks (see docs/incident-benchmark.md). They must not increase."""
+REGRESSION_SEEDS = {
+    "download-split-by-a-disk-scan": 20061,
+    "exempt-growth-ends-below-the-hard-threshold": 20007,
+    "exempt-growth-ends-below-the-soft-threshold": 20259,
+}
 
 
 def build_leak(*, evictable: bool = True, limit: int = 8 * GIB) -> Incident:
@@ -79,6 +83,14 @@ def test_scoring(incident: Incident, victims: list[str], misses: list[str]) -> N
     assert GroundTruth(incident).score(host, ()).misses == misses
 
 
+def test_leak_is_undecidable_if_no_stop_gains_a_minute() -> None:
+    leak = build_leak(evictable=False, limit=1200 * MIB)
+    assert not is_undecidable(leak)
+    leak.candidates[0].memory = 500 * MIB
+    leak.memory -= 300 * MIB
+    assert is_undecidable(leak)
+
+
 @pytest.mark.parametrize("policy", ["kubelet", "largest"])
 def test_reference_policies_stop_every_candidate_for_an_exempt_leak(policy: str) -> None:
     host = Host(build_leak(evictable=False))
@@ -86,7 +98,9 @@ def test_reference_policies_stop_every_candidate_for_an_exempt_leak(policy: str)
     assert [name for _, name in host.stops] == ["large", "small"]
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize(
+    "seed", [*range(10), *REGRESSION_SEEDS.values()], ids=[*range(10), *REGRESSION_SEEDS]
+)
 def test_host_profile_relieves_and_restores(seed: int) -> None:
     host = Host(generate(seed))
     restorable = run_policy("host", host)
@@ -94,4 +108,4 @@ def test_host_profile_relieves_and_restores(seed: int) -> None:
     assert not (score.relievable and score.exhausted)
     assert not (score.healthy and score.victims)
     assert score.unrestored == []
-    assert len(score.needless) <= KNOWN_NEEDLESS_STOPS.get(seed, 0)
+    assert score.needless == []
