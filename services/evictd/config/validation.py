@@ -235,10 +235,15 @@ def _check_count(signal: str, text: str, amount: Amount) -> str | None:
 
 def find_shadowed_patterns(patterns: Sequence[str]) -> Iterator[tuple[int, str]]:
     """Yield the index of each unreachable glob pattern and the earlier pattern that shadows it."""
+    by_prefix: dict[str, list[int]] = {}  # A glob matches only names with its literal prefix.
     for index, pattern in enumerate(patterns):
-        wider = next((other for other in patterns[:index] if _covers(other, pattern)), None)
+        forms = {pattern, pattern.rpartition("/")[2]}
+        prefixes = {form[:length] for form in forms for length in range(len(form) + 1)}
+        earlier = sorted(other for prefix in prefixes for other in by_prefix.get(prefix, ()))
+        wider = next((other for other in earlier if _covers(patterns[other], pattern)), None)
         if wider is not None:
-            yield index, wider
+            yield index, patterns[wider]
+        by_prefix.setdefault(pattern.partition("*")[0].partition("?")[0], []).append(index)
 
 
 def _covers(wide: str, narrow: str) -> bool:
