@@ -7,10 +7,11 @@ the pressure, because a partial group is useless.
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from heapq import heappop, heappush
 from typing import TypeAlias
 
-from msgspec import Struct, structs
+from msgspec import structs
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
@@ -27,6 +28,11 @@ from evictd_schemas import Layout, Pod, PodReference, RankedPod, Reason
 
 GROUPS_MAX = 100
 """Maximum number of partly evicted groups. Further groups keep their remaining members."""
+SMALL_UNIT_MAX = 20
+"""The ranking counts the members of a larger unit instead of naming them."""
+COMPARED_MEMBERS_MAX = 10_000
+"""Total size of the large units that one pass compares. Further overlapping ones wait for a later
+pass, because a dependency chain of n pods forms units with n * n / 2 members in all."""
 
 EvictionUnit: TypeAlias = tuple[Pod, ...]
 """A workload and all workloads that must be evicted with it, in eviction order."""
@@ -129,36 +135,37 @@ def _can_evict(
     return state.hold(pod, hard=following.hard, now=now) is None and is_evictable(rules, pod)
 
 
-class Relations(Struct, frozen=True, kw_only=True):
-    """Group and dependency relations between the pods of a node.
+class Relations:
+    """Group and dependency relations between `pods`, which must be in ranking order.
 
-    `units` maps a UID to its eviction unit, omitting pods that are evicted alone. `dependents` maps
-    `namespace/name` to the pods that depend on it.
+    `members` maps a UID to its eviction unit as a bit set, in which bit i stands for `pods[i]`. It
+    omits pods that are evicted alone.
     """
 
-    units: dict[str, EvictionUnit] = {}
-    dependents: dict[str, tuple[Pod, ...]] = {}
+    def __init__(self, pods: Sequence[Pod] = ()) -> None:
+        self.pods = pods
+        self.members = _find_members(pods)
+        self._units: dict[int, EvictionUnit] = {}
 
     def unit(self, pod: Pod) -> EvictionUnit:
         """Return the pod and all pods that must be evicted with it, dependents first."""
-        return self.units.get(pod.uid, (pod,))
+        if (members := self.members.get(pod.uid)) is None:
+            return (pod,)
+        if members not in self._units:
+            self._units[members] = _sort_dependents_first(self.select(members))
+        return self._units[members]
+
+    def select(self, members: int) -> Iterator[Pod]:
+        """Yield the pods of a bit set in ranking order."""
+        while members:
+            lowest = members & -members
+            yield self.pods[lowest.bit_length() - 1]
+            members ^= lowest
 
 
 def find_relations(pods: Sequence[Pod]) -> Relations:
     """Work out which pods must be evicted together. `pods` must be in ranking order."""
-    dependents, groups = _index_dependents(pods), _index_groups(pods)
-    units: dict[str, EvictionUnit] = {}
-    cache: dict[frozenset[str], EvictionUnit] = {}  # group members share one unit
-    for pod in pods:
-        members = _collect_unit_uids(pod, dependents, groups)
-        if len(members) == 1:
-            continue
-        if members not in cache:
-            cache[members] = _sort_dependents_first(
-                [other for other in pods if other.uid in members]
-            )
-        units[pod.uid] = cache[members]
-    return Relations(units=units, dependents=dependents)
+    return Relations(pods if any(pod.group or pod.depends_on for pod in pods) else ())
 
 
 def apply_relations(
@@ -173,9 +180,12 @@ def apply_relations(
     Pods with a verdict in `non_blocking` stay running without blocking the others.
     """
     rows = {row.pod.uid: row for row in order}
-    blocking = {
-        uid for uid, row in rows.items() if row.verdict not in {*ELIGIBLE_VERDICTS, *non_blocking}
-    }
+    allowed = {*ELIGIBLE_VERDICTS, *non_blocking}
+    blocking = sum(
+        1 << index
+        for index, pod in enumerate(relations.pods)
+        if rows[pod.uid].verdict not in allowed
+    )
     return tuple(_apply_to_row(relations, pods[row.pod.uid], row, rows, blocking) for row in order)
 
 
@@ -190,14 +200,21 @@ def rank_units(
     positions = {row.pod.uid: index for index, row in enumerate(order)}
 
     def sort_key(uid: str) -> tuple[int, int, int]:
-        unit = relations.unit(pods[uid])
-        return max(positions[other.uid] for other in unit), len(unit), positions[uid]
+        members = relations.members.get(uid, 1 << positions[uid])
+        return members.bit_length(), members.bit_count(), positions[uid]
 
     eligible = {row.pod.uid for row in order if row.verdict in ELIGIBLE_VERDICTS}
-    return {
-        uid: tuple(pod for pod in relations.unit(pods[uid]) if pod.uid in eligible)
-        for uid in sorted(eligible, key=sort_key)
-    }
+    units: dict[str, EvictionUnit] = {}
+    compared, compared_count = 0, 0
+    for uid in sorted(eligible, key=sort_key):
+        members = relations.members.get(uid, 0)
+        if members.bit_count() > SMALL_UNIT_MAX:
+            if compared_count >= COMPARED_MEMBERS_MAX and members & compared:
+                continue
+            compared |= members
+            compared_count += members.bit_count()
+        units[uid] = tuple(pod for pod in relations.unit(pods[uid]) if pod.uid in eligible)
+    return units
 
 
 def _apply_to_row(
@@ -205,25 +222,27 @@ def _apply_to_row(
     pod: Pod,
     row: RankedPod,
     rows: Mapping[str, RankedPod],
-    blocking: Collection[str],
+    blocking: int,
 ) -> RankedPod:
-    others = [other for other in relations.unit(pod) if other.uid != pod.uid]
-    if not others or row.verdict not in ELIGIBLE_VERDICTS:
+    members = relations.members.get(pod.uid)
+    if members is None or row.verdict not in ELIGIBLE_VERDICTS:
         return row
-    blocker = next((other for other in others if other.uid in blocking), None)
+    blocker = next(relations.select(members & blocking), None)
     if blocker is not None:
         verdict = rows[blocker.uid].verdict
-        relation = _describe_relation(relations, pod, blocker)
+        relation = _describe_relation(pod, blocker)
         why = f"{relation} and cannot be evicted ({verdict}); {row.why}"
         return structs.replace(row, verdict=verdict, why=why)
-    return structs.replace(
-        row, why="; ".join((row.why, *_describe_members(relations, pod, others)))
-    )
+    return structs.replace(row, why="; ".join((row.why, *_describe_members(relations, pod))))
 
 
-def _describe_members(relations: Relations, pod: Pod, others: Sequence[Pod]) -> Iterable[str]:
+def _describe_members(relations: Relations, pod: Pod) -> Iterable[str]:
     """Name the dependents and group members that would be evicted with the pod."""
-    dependents = {other.uid for other in relations.dependents.get(qualified_name(pod), ())}
+    if (size := relations.members[pod.uid].bit_count()) > SMALL_UNIT_MAX:
+        yield f"together with {size - 1} other workloads"
+        return
+    others = [other for other in relations.unit(pod) if other.uid != pod.uid]
+    dependents = {other.uid for other in others if qualified_name(pod) in other.depends_on}
     before = [qualified_name(other) for other in others if other.uid in dependents]
     peers = [qualified_name(other) for other in others if other.uid not in dependents]
     if before:
@@ -232,29 +251,13 @@ def _describe_members(relations: Relations, pod: Pod, others: Sequence[Pod]) -> 
         yield f"together with {', '.join(peers)}" + (f" (group {pod.group})" if pod.group else "")
 
 
-def _describe_relation(relations: Relations, pod: Pod, other: Pod) -> str:
+def _describe_relation(pod: Pod, other: Pod) -> str:
     name = qualified_name(other)
-    if any(member.uid == other.uid for member in relations.dependents.get(qualified_name(pod), ())):
+    if qualified_name(pod) in other.depends_on:
         return f"{name} depends on it"
     if pod.group and _group_key(pod) == _group_key(other):
         return f"{name} is in its group {pod.group}"
     return f"{name} would have to stop with it"
-
-
-def _index_dependents(pods: Sequence[Pod]) -> dict[str, tuple[Pod, ...]]:
-    index: dict[str, tuple[Pod, ...]] = {}
-    for pod in pods:
-        for name in pod.depends_on:
-            index[name] = (*index.get(name, ()), pod)
-    return index
-
-
-def _index_groups(pods: Sequence[Pod]) -> dict[tuple[str, str], tuple[Pod, ...]]:
-    index: dict[tuple[str, str], tuple[Pod, ...]] = {}
-    for pod in pods:
-        if pod.group:
-            index[_group_key(pod)] = (*index.get(_group_key(pod), ()), pod)
-    return index
 
 
 def _group_key(pod: Pod) -> tuple[str, str]:
@@ -262,33 +265,65 @@ def _group_key(pod: Pod) -> tuple[str, str]:
     return pod.namespace, pod.group or ""
 
 
-def _collect_unit_uids(
-    pod: Pod,
-    dependents: Mapping[str, Sequence[Pod]],
-    groups: Mapping[tuple[str, str], Sequence[Pod]],
-) -> frozenset[str]:
-    """Return the UIDs of the pod and, transitively, its dependents and group members."""
-    pending, uids = [pod], {pod.uid}
-    entered: set[tuple[str, str]] = set()
-    while pending:
-        member = pending.pop()
-        peers = () if _group_key(member) in entered else groups.get(_group_key(member), ())
-        entered.add(_group_key(member))
-        for other in (*dependents.get(qualified_name(member), ()), *peers):
-            if other.uid not in uids:
-                uids.add(other.uid)
-                pending.append(other)
-    return frozenset(uids)
+def _find_members(pods: Sequence[Pod]) -> dict[str, int]:
+    """Return, by UID, the bit set of a pod and, transitively, its dependents and group members."""
+    # Each group is one vertex of the dependency graph, numbered like its first pod.
+    groups: dict[tuple[str, str], int] = {}
+    vertices = [
+        groups.setdefault(_group_key(pod), index) if pod.group else index
+        for index, pod in enumerate(pods)
+    ]
+    by_name = dict(zip(map(qualified_name, pods), vertices, strict=True))
+    members = [0] * len(pods)
+    dependents: list[list[int]] = [[] for _ in pods]
+    for index, (pod, vertex) in enumerate(zip(pods, vertices, strict=True)):
+        members[vertex] |= 1 << index
+        for name in by_name.keys() & pod.depends_on:
+            dependents[by_name[name]].append(vertex)
+
+    # One sweep is enough without cycles. Alternating its direction resolves those quickly.
+    order = list(_walk_postorder(dependents))
+    previous: list[int] = []
+    while members != previous:
+        previous = members.copy()
+        for vertex in order:
+            for dependent in dependents[vertex]:
+                members[vertex] |= members[dependent]
+        order.reverse()
+    return {
+        pod.uid: members[vertex]
+        for pod, vertex in zip(pods, vertices, strict=True)
+        if members[vertex].bit_count() > 1
+    }
 
 
-def _sort_dependents_first(members: Sequence[Pod]) -> EvictionUnit:
+def _walk_postorder(successors: Sequence[Sequence[int]]) -> Iterator[int]:
+    """Yield each vertex of a graph after its successors, as far as cycles allow."""
+    entered: set[int] = set()
+    stack = [(vertex, False) for vertex in range(len(successors))]
+    while stack:
+        vertex, is_finished = stack.pop()
+        if is_finished:
+            yield vertex
+        elif vertex not in entered:
+            entered.add(vertex)
+            stack += [(vertex, True), *((other, False) for other in successors[vertex])]
+
+
+def _sort_dependents_first(members: Iterable[Pod]) -> EvictionUnit:
     """Sort dependents before their dependencies, breaking cycles in ranking order."""
     remaining = {qualified_name(pod): pod for pod in members}
+    ranks = {name: rank for rank, name in enumerate(remaining)}
     needs = Counter(need for name, pod in remaining.items() for need in {*pod.depends_on} - {name})
+    heap = sorted((needs[name] > 0, rank, name) for name, rank in ranks.items())
     order: list[Pod] = []
     while remaining:
-        name = next((name for name in remaining if not needs[name]), next(iter(remaining)))
-        pod = remaining.pop(name)
-        needs.subtract({*pod.depends_on} - {name})
+        *_, name = heappop(heap)
+        if (pod := remaining.pop(name, None)) is None:
+            continue
         order.append(pod)
+        for need in remaining.keys() & pod.depends_on:
+            needs[need] -= 1
+            if not needs[need]:
+                heappush(heap, (False, ranks[need], need))
     return tuple(order)

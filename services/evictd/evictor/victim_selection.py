@@ -107,7 +107,9 @@ def _select_helpful(
 
     Each candidate's ranking row gets the amount it would free and any reason for skipping it.
     """
-    assessment = assess(context, state, _find_highest(context, threshold), units)
+    assessment = assess(
+        context, state, _find_highest(context, threshold), set(eligible_uids(order))
+    )
     requested = {request.pod.uid for request in state.own if not request.withdrawn}
     skipped = {} if assessment is None else find_unhelpful(assessment, units, requested)
     unit = next((unit for uid, unit in units.items() if uid not in skipped), ())
