@@ -7,6 +7,7 @@ event; other subscribers only count it.
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
+from functools import cached_property
 from typing import Any, Generic, TypeVar
 
 from evictd_schemas.decision import Decision
@@ -78,7 +79,7 @@ class Topic(Generic[M]):
     judge: Role | None
     retained: bool = True
 
-    @property
+    @cached_property
     def levels(self) -> tuple[str, ...]:
         """The levels of the topic pattern, without the root and the node."""
         return tuple(self.path.split("/"))
@@ -203,9 +204,9 @@ def segment_problem(segment: str) -> str | None:
         return f"the name is longer than {SEGMENT_BYTES_MAX} bytes"
     if segment.startswith("$"):
         return "the name begins with $"
-    if any(character in "/+#" for character in segment):
+    if "/" in segment or "+" in segment or "#" in segment:
         return "the name contains /, + or #"
-    if any(character.isspace() or not character.isprintable() for character in segment):
+    if " " in segment or not segment.isprintable():  # No other whitespace is printable.
         return "the name contains whitespace or a control character"
     return None
 
@@ -239,7 +240,7 @@ def place(topic: str) -> Place[Any] | None:
     if segment_problem(node) is not None:
         return None
     for kind in TOPICS:
-        if (names := _match(kind.levels, rest)) is not None:
+        if kind.levels[0] == rest[0] and (names := _match(kind.levels, rest)) is not None:
             return Place(kind=kind, node=node, names=names)
     return None
 

@@ -56,7 +56,7 @@ async def test_priority_key_is_processed_first() -> None:
     inbox.close()
     batches = [batch async for batch in inbox]
     assert batches[0][0] == ("hurry", "input")
-    assert [len(batch) for batch in batches] == [BATCH_KEYS_MAX, BATCH_KEYS_MAX, 1]
+    assert [len(batch) for batch in batches] == [1, BATCH_KEYS_MAX, BATCH_KEYS_MAX]
     assert len({key for batch in batches for key, _ in batch}) == 2 * BATCH_KEYS_MAX + 1
 
 

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from msgspec import Struct, structs
+from msgspec import Struct, json, structs
 
 from evictd.controller.events import request_topic
 from evictd.controller.progress_report_merging import (
@@ -46,6 +46,7 @@ from evictd.core.validation.messages import (
     report_problems,
 )
 from evictd.core.validation_problem import Problem
+from evictd.infra.limits import ByteBudget
 from evictd.infra.publish_and_decode import DecodedMessage
 from evictd_schemas import (
     Eviction,
@@ -69,6 +70,10 @@ collide.
 """
 REQUESTS_MAX = 10_000
 """The most requests that one controller tracks, excluding further ones from the evictor."""
+REQUEST_BYTES_MAX = 8 << 20
+"""Their total size. Evictions, events and journal rows hold several copies of each request."""
+REGISTRATION_BYTES_MAX = 1 << 20
+"""The total size of all responder registrations."""
 REQUESTS_OF_TARGET_MAX = 100
 """The most requests per target. Its Eviction lists them all and must fit in one message."""
 
@@ -112,6 +117,7 @@ class ResponderRegistry:
 
     def __init__(self) -> None:
         self._registrations: dict[str, dict[str, Registration]] = {}
+        self.budget = ByteBudget(REGISTRATION_BYTES_MAX)
         self._lost: dict[str, dict[str, float]] = {}
 
     def registrations(self, node: str) -> dict[str, Registration]:
@@ -132,16 +138,19 @@ class ResponderRegistry:
             lost.pop(responder, None)
         if registration is None:
             registrations.pop(responder, None)
+            self.budget.release(f"{node}/{responder}")
         elif _is_outdated_will(registration, registrations.get(responder)):
             return False
         else:
             registrations[responder] = registration
+            self.budget.charge(f"{node}/{responder}", _registration_size(registration))
             if registration.status == PresenceStatus.LOST:
                 lost.setdefault(responder, boot_seconds)
         return True
 
     def forget(self, node: str) -> None:
-        self._registrations.pop(node, None)
+        for responder in self._registrations.pop(node, ()):
+            self.budget.release(f"{node}/{responder}")
         self._lost.pop(node, None)
 
 
@@ -157,6 +166,7 @@ class TargetIndex:
 
     def __init__(self) -> None:
         self._requests: dict[str, tuple[str, EvictionRequest]] = {}
+        self.budget = ByteBudget(REQUEST_BYTES_MAX)
         self._request_counts: Counter[str] = Counter()
         self._evictions: dict[tuple[str, str, str], str] = {}
         self._names_by_pod: dict[tuple[str, str, str], set[str]] = {}
@@ -196,6 +206,7 @@ class TargetIndex:
     def add_request(self, topic: str, key: str, request: EvictionRequest) -> None:
         self.drop_request(topic)
         self._requests[topic] = (key, request)
+        self.budget.charge(topic, _request_size(request))
         self._request_counts[key] += 1
 
     def drop_request(self, topic: str) -> str | None:
@@ -206,6 +217,7 @@ class TargetIndex:
         known = self._requests.pop(topic, None)
         if known is None:
             return None
+        self.budget.release(topic)
         self._request_counts[known[0]] -= 1
         if not self._request_counts[known[0]]:
             del self._request_counts[known[0]]
@@ -346,13 +358,18 @@ class ObservationCache:
         """
         waiting_keys = set(waiting)
         for key in keys:
-            observed = self._look_up(key, live=live)
-            if observed is None:
+            pod = self._find_pod(key)
+            if key not in waiting_keys and self._last_sent.get(key) == (pod, True):
                 continue
-            if key in waiting_keys or self._last_sent.get(key) != (observed.pod, True):
+            if (observed := self._look_up(key, live=live)) is not None:
                 proven = _is_present(key, observed) or (live and observed.complete)
-                self._last_sent[key] = (observed.pod, proven)
+                self._last_sent[key] = (pod, proven)
                 yield key, observed
+
+    def _find_pod(self, key: str) -> Pod | None:
+        node, namespace, name, _ = key.split("/")
+        pod = self._pods.get(node, {}).get((namespace, name))
+        return None if pod is None else _without_statistics(pod)
 
     def drop(self, key: str) -> None:
         """Forget a pod's last reported data, so that the next pod list counts as a change to it."""
@@ -364,9 +381,8 @@ class ObservationCache:
         observation, pods = self._observations.get(target.node), self._pods.get(target.node)
         if observation is None or pods is None:
             return None
-        pod = pods.get(target.namespaced_name)
         return PodObserved(
-            pod=None if pod is None else _without_statistics(pod),
+            pod=self._find_pod(key),
             moment=observation_moment(observation),
             live=live,
             complete=observation.pods_complete,
@@ -414,15 +430,16 @@ class MessageRouter:
             problems = tuple(
                 published_request_problems(rules, request_levels(parsed), message, previous)
             )
-            return (
-                problems
-                if problems or previous is not None
-                else self._check_request_limits(parsed, message)
-            )
+            return problems or self._check_request_limits(parsed, message)
         if parsed.kind is topics.REPORT:
             return tuple(report_problems(message, now, self.eviction(parsed)))
         if parsed.kind is topics.REGISTRATION:
-            return tuple(registration_problems(parsed.participant, message))
+            return tuple(registration_problems(parsed.participant, message)) or _check_budget(
+                self.registry.budget,
+                f"{parsed.node}/{parsed.participant}",
+                _registration_size(message),
+                "registrations",
+            )
         if parsed.kind is topics.OBSERVATION:
             return observation_problems(parsed.node, message, self.observations.latest(parsed.node))
         return ()
@@ -569,25 +586,50 @@ class MessageRouter:
     def _check_request_limits(
         self, parsed: ParsedTopic[Any], request: EvictionRequest
     ) -> tuple[Problem, ...]:
-        """Reject a new request that would exceed the per-target or total limit.
+        """Reject a request that would exceed the limits on number or total size.
 
         The evictor's requests are exempt: they are few, it deletes them itself, and a node under
         pressure cannot wait for other requesters to clean up.
         """
         if parsed.participant in PRESSURE_REQUESTERS:
             return ()
-        if self.index.count_requests(_request_key(parsed, request)) >= REQUESTS_OF_TARGET_MAX:
-            return (too_many("spec.target", REQUESTS_OF_TARGET_MAX + 1, REQUESTS_OF_TARGET_MAX),)
-        if self.index.request_count >= REQUESTS_MAX:
-            return (too_many("topic", REQUESTS_MAX + 1, REQUESTS_MAX),)
-        return ()
+        topic = topics.REQUEST.at(parsed.node, **parsed.names)
+        if self.index.request(topic) is None:
+            if self.index.count_requests(_request_key(parsed, request)) >= REQUESTS_OF_TARGET_MAX:
+                return (
+                    too_many("spec.target", REQUESTS_OF_TARGET_MAX + 1, REQUESTS_OF_TARGET_MAX),
+                )
+            if self.index.request_count >= REQUESTS_MAX:
+                return (too_many("topic", REQUESTS_MAX + 1, REQUESTS_MAX),)
+        return _check_budget(self.index.budget, topic, _request_size(request), "requests")
 
     def _state(self, key: str) -> TargetState:
-        return self._states.get(key, TargetState())
+        return self._states.get(key) or TargetState()
 
     def _is_unconfirmed(self, key: str, levels: tuple[str, str, str]) -> bool:
         requests = self._state(key).requests
         return any(item.unconfirmed and item.topic_levels == levels for item in requests)
+
+
+def _check_budget(budget: ByteBudget, topic: str, size: int, noun: str) -> tuple[Problem, ...]:
+    if budget.fits(topic, size):
+        return ()
+    reason = (
+        f"no room for {size} more bytes: {noun} already use {budget.used} of the controller's"
+        f" {budget.limit} bytes; shorten this message, or delete {noun} that are no longer needed"
+    )
+    return (Problem(field="$", reason=reason),)
+
+
+def _request_size(request: EvictionRequest) -> int:
+    """Measure a request without the fields that a withdrawal changes, so that one always fits."""
+    spec = structs.replace(request.spec, intent="")
+    return len(json.encode(structs.replace(request, spec=spec, epoch=0, rev=0)))
+
+
+def _registration_size(registration: Registration) -> int:
+    """Measure a registration without the fields that a reconnect changes."""
+    return len(json.encode(structs.replace(registration, status="", epoch=0, connection=0)))
 
 
 def _request_key(parsed: ParsedTopic[Any], request: EvictionRequest) -> str:

@@ -32,6 +32,7 @@ from evictd.core.validation.messages import eviction_problems
 from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.ignored_message_events import Notices
+from evictd.infra.limits import ByteBudget
 from evictd.infra.publish_and_decode import (
     DecodedMessage,
     MessageDecoder,
@@ -43,6 +44,8 @@ from evictd_schemas import Eviction, RequestStatus, topics
 from evictd_schemas.topics import ParsedTopic, Role, Topic
 
 BUFFERED_TOPICS = (topics.REQUEST, topics.REPORT)
+BUFFER_BYTES_MAX = 16 << 20
+"""Retained messages beyond this size are processed at once, like live ones."""
 
 NODE_EXPIRY_CHECK_SECONDS = 3_600.0
 """The interval between checks for remote nodes that have stopped sending observations."""
@@ -63,6 +66,7 @@ class StartupSnapshot:
         self.complete = False
         self.missing_topics: set[str] = set()
         self._buffered: dict[str, Delivery] = {}
+        self._budget = ByteBudget(BUFFER_BYTES_MAX)
         self._statuses: dict[str, RequestStatus] = {}
         self._evictions: dict[str, list[Eviction]] = {}
         self._keys: dict[tuple[str, str, str], str] = {}
@@ -77,6 +81,8 @@ class StartupSnapshot:
             self.missing_topics.discard(delivery.topic)
         if not self.buffering or not delivery.listed or kind not in BUFFERED_TOPICS:
             return False
+        if not self._budget.reserve(delivery.topic, len(delivery.payload)):
+            return False
         self._buffered[delivery.topic] = delivery
         return True
 
@@ -88,13 +94,14 @@ class StartupSnapshot:
             self._statuses[topic.removesuffix("/status")] = without_revision(decoded.message)
 
     def close(self) -> list[Delivery]:
-        """Stop buffering and return the buffered messages, requests first."""
+        """Stop buffering and return the buffered messages."""
         self.buffering = False
         buffered, self._buffered = self._buffered, {}
-        return sorted(buffered.values(), key=_is_report)
+        self._budget = ByteBudget(0)
+        return list(buffered.values())
 
     def entries(
-        self, router: MessageRouter, requests: Mapping[str, DecodedMessage]
+        self, router: MessageRouter, requests: Iterable[tuple[str, DecodedMessage]]
     ) -> Iterator[InboxEntry]:
         """Yield work queue entries for the EvictionRequests and Evictions found at startup.
 
@@ -102,7 +109,7 @@ class StartupSnapshot:
         together.
         """
         by_key: dict[str, list[InboxEntry]] = {}
-        for topic, decoded in requests.items():
+        for topic, decoded in requests:
             if decoded.message is None:
                 yield from router.route_request(topic, decoded)
             else:
@@ -316,19 +323,21 @@ class Controller:
         """Process buffered messages, requests first so that reports find their Evictions."""
         if not self._startup.buffering:
             return
-        requests: dict[str, DecodedMessage] = {}
-        reports: list[tuple[Delivery, DecodedMessage]] = []
-        for delivery in self._startup.close():
-            decoded = self.reception.open(delivery)
-            if decoded is None or not self._is_current(delivery.topic, decoded):
-                continue
-            if decoded.place.kind is topics.REQUEST:
-                requests[delivery.topic] = decoded
-            else:
-                reports.append((delivery, decoded))
-        self._queue.add(self._startup.entries(self._router, requests))
-        for delivery, decoded in reports:
+        buffered = self._startup.close()
+        requests = self._decode_each(item for item in buffered if not _is_report(item))
+        by_topic = ((delivery.topic, decoded) for delivery, decoded in requests)
+        self._queue.add(self._startup.entries(self._router, by_topic))
+        for delivery, decoded in self._decode_each(filter(_is_report, buffered)):
             self._handle_report(delivery, decoded)
+
+    def _decode_each(
+        self, deliveries: Iterable[Delivery]
+    ) -> Iterator[tuple[Delivery, DecodedMessage]]:
+        """Validate lazily, so that each request counts toward the limits of the next one."""
+        for delivery in deliveries:
+            decoded = self.reception.open(delivery)
+            if decoded is not None and self._is_current(delivery.topic, decoded):
+                yield delivery, decoded
 
     def _is_current(self, topic: str, decoded: DecodedMessage) -> bool:
         """Return False for a duplicate or out-of-order revision of a request or report."""

@@ -1,13 +1,23 @@
 """Configure logging: readable text on a terminal, and JSON Lines otherwise."""
 
+import asyncio
 import logging
+import os
+import queue
 import sys
+import threading
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from typing import TextIO
 
 import structlog
 from structlog.typing import EventDict, Processor
 
 from evictd.core.redaction import redact
+
+QUEUE_BYTES_MAX = 1 << 20
+"""Log output that may wait for a blocked reader. Further lines are dropped and counted."""
+FLUSH_MILLISECONDS = 500
 
 SHARED_PROCESSORS: tuple[Processor, ...] = (
     structlog.contextvars.merge_contextvars,
@@ -44,6 +54,70 @@ def configure(
     root.setLevel(level)
     logging.getLogger("evictd.mqtt").setLevel(max(level, logging.CRITICAL))  # MqttLink logs these
     structlog.contextvars.bind_contextvars(worker=worker, node=node)
+
+
+@asynccontextmanager
+async def write_in_background() -> AsyncIterator[None]:
+    """Write the log from a thread, so that a full pipe or a slow disk cannot block the caller."""
+    root = logging.getLogger()
+    original = root.handlers[:]
+    for index, handler in enumerate(original):
+        if type(handler) is logging.StreamHandler:
+            with suppress(OSError, ValueError, RuntimeError):  # not a file, or no thread available
+                root.handlers[index] = _BackgroundHandler(
+                    handler.stream.fileno(), handler.formatter
+                )
+    try:
+        yield
+    finally:
+        replacements, root.handlers = root.handlers, original
+        for handler in replacements:
+            if isinstance(handler, _BackgroundHandler):
+                await handler.stop()
+
+
+class _BackgroundHandler(logging.Handler):
+    """Queues lines for a writer thread.
+
+    The thread uses the file descriptor, because blocking with a stream's lock would prevent exit.
+    """
+
+    def __init__(self, descriptor: int, formatter: logging.Formatter | None) -> None:
+        super().__init__()
+        self.setFormatter(formatter)
+        self._descriptor = descriptor
+        self._lines: queue.SimpleQueue[bytes] = queue.SimpleQueue()
+        self._queued_bytes = self._written_bytes = self._dropped = 0
+        self._thread = threading.Thread(target=self._write_lines, name="log", daemon=True)
+        self._thread.start()
+
+    def emit(self, record: logging.LogRecord) -> None:
+        if self._queued_bytes - self._written_bytes > QUEUE_BYTES_MAX:
+            self._dropped += 1
+            return
+        if dropped := self._dropped:
+            self._dropped = 0
+            logging.getLogger(__name__).warning("log output was blocked; %d lines lost", dropped)
+        try:
+            line = f"{self.format(record)}\n".encode(errors="backslashreplace")
+        except Exception:
+            self.handleError(record)
+        else:
+            self._queued_bytes += len(line)
+            self._lines.put(line)
+
+    async def stop(self) -> None:
+        self._lines.put(b"")
+        for _ in range(FLUSH_MILLISECONDS):
+            if self._thread.is_alive():
+                await asyncio.sleep(0.001)
+
+    def _write_lines(self) -> None:
+        while line := self._lines.get():
+            self._written_bytes += len(line)
+            with suppress(OSError):
+                while line:
+                    line = line[os.write(self._descriptor, line) :]
 
 
 def _renderer(stream: TextIO) -> Processor:

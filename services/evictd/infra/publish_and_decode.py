@@ -7,10 +7,10 @@ a `MessageRejected` event.
 """
 
 import logging
-import re
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime
 from hashlib import blake2b
 from typing import Any
 
@@ -35,6 +35,7 @@ from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Bus, Delivery, Listener
 from evictd.infra.clock import Clock
 from evictd.infra.journal.interface import is_recorded
+from evictd.infra.limits import TokenBucket
 from evictd.infra.revision_counter import Epoch
 from evictd_schemas import Event, topics
 from evictd_schemas.topics import PAYLOAD_BYTES_MAX, Place, Role, segment_problem
@@ -75,8 +76,12 @@ TEXT_CHARACTERS_MAX = 500
 """Fields and reasons can quote the payload; they are cut so that the event can be published."""
 INT64_MAX = 2**63 - 1
 """The largest integer allowed in a message."""
-LONG_NUMBER = re.compile(rb"[0-9]{19}")
+DIGITS_TO_ZERO = bytes.maketrans(b"123456789", b"0" * 9)
+LONG_NUMBER = b"0" * 19
 """Fast precheck: only a payload with 19 consecutive digits can exceed `INT64_MAX`."""
+REJECTIONS_BURST = 100
+REJECTIONS_PER_SECOND = 10.0
+"""Rate limit of a worker's rejection events. The next event counts the `suppressed` ones."""
 REJECTIONS_MAX = 10_000
 """Number of rejected payloads remembered for rate limiting. The oldest is dropped first."""
 REVISIONED_TOPICS = (
@@ -256,6 +261,28 @@ class DecodedMessage:
     is_shorthand: bool = False
 
 
+class _SharedDecoder:
+    """Decodes a delivery once for all workers in the process. Messages are immutable."""
+
+    def __init__(self) -> None:
+        self._last: tuple[Delivery | None, Decoded] = (None, Decoded())
+
+    def decode(self, parsed_topic: Place[Any], delivery: Delivery, now: datetime) -> Decoded:
+        last_delivery, decoded = self._last
+        if delivery is last_delivery and not decoded.has_default_time:
+            return decoded
+        decoded = decode(parsed_topic.kind.message, delivery.payload, parsed_topic.node, now)
+        if LONG_NUMBER in delivery.payload.translate(DIGITS_TO_ZERO) and (
+            overflows := tuple(_find_integer_overflows("", to_builtins(decoded.message)))
+        ):
+            decoded = Decoded(problems=decoded.problems + overflows)
+        self._last = (delivery, decoded)
+        return decoded
+
+
+_SHARED_DECODER = _SharedDecoder()
+
+
 class MessageDecoder:
     """Decodes and validates the MQTT messages that one worker receives.
 
@@ -278,6 +305,8 @@ class MessageDecoder:
         self._validate = admit
         self._rejected_at: OrderedDict[bytes, float] = OrderedDict()
         self._revisions = RevisionTracker()
+        self._rate_limit = TokenBucket(REJECTIONS_BURST, REJECTIONS_PER_SECOND)
+        self._suppressed = 0
         self.rejected = 0
         """Number of invalid messages received since startup."""
 
@@ -336,6 +365,9 @@ class MessageDecoder:
         ]
         first = problems[0]
         summary = "; ".join(f"{problem.field}: {problem.reason}" for problem in problems)
+        suppressed, self._suppressed = self._suppressed, 0
+        if suppressed:
+            summary += f" ({suppressed} earlier rejections were not reported)"
         effect = emit(
             node=parsed_topic.node,
             worker=self._role,
@@ -348,6 +380,7 @@ class MessageDecoder:
                 "topic": delivery.topic,
                 "field": first.field,
                 "problems": [{"field": item.field, "reason": item.reason} for item in problems],
+                **({"suppressed": suppressed} if suppressed else {}),
             },
         )
         self._publisher.emit(effect.topic, effect.event)
@@ -360,13 +393,9 @@ class MessageDecoder:
         if len(payload) > PAYLOAD_BYTES_MAX:
             reason = f"the payload has {len(payload)} bytes; the limit is {PAYLOAD_BYTES_MAX}"
             return Decoded(problems=(Problem(field="$", reason=reason),))
-        decoded = decode(parsed_topic.kind.message, payload, parsed_topic.node, now)
+        decoded = _SHARED_DECODER.decode(parsed_topic, delivery, now)
         if (message := decoded.message) is None:
             return decoded
-        if LONG_NUMBER.search(payload) and (
-            overflows := tuple(_find_integer_overflows("", to_builtins(message)))
-        ):
-            return Decoded(problems=decoded.problems + overflows)
         problems: list[Problem] = []
         if parsed_topic.kind is topics.OBSERVATION and not delivery.listed:
             problems += check_time(message, now)
@@ -388,6 +417,9 @@ class MessageDecoder:
         last_seconds = self._rejected_at.get(digest)
         pause_seconds = REPEAT_SECONDS if listed else LIVE_REPEAT_SECONDS
         if last_seconds is not None and now.boot_seconds - last_seconds < pause_seconds:
+            return True
+        if not self._rate_limit.take(now.boot_seconds):
+            self._suppressed += 1
             return True
         self._rejected_at[digest] = now.boot_seconds
         self._rejected_at.move_to_end(digest)

@@ -8,7 +8,7 @@ input of each kind while the worker is busy.
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Hashable, Sequence
 from dataclasses import dataclass
-from itertools import chain, islice
+from itertools import islice
 from typing import Generic, TypeVar, cast
 
 from evictd.core.compiled_config import Rules
@@ -30,8 +30,8 @@ G = TypeVar("G")
 
 ITEMS_MAX = 200_000
 """Inbox capacity. Keys are workloads and requests, so one host stays far below this."""
-BATCH_KEYS_MAX = 250
-"""Keys per inbox batch: about 0.1 s of work before other tasks get to run."""
+BATCH_KEYS_MAX = 20
+"""Keys per inbox batch: about 10 ms of work, which an urgent input may have to wait for."""
 TIMER_RECHECK_SECONDS = 30.0
 """Long timers are recomputed at this interval, because the event loop's clock stops
 during suspend.
@@ -125,14 +125,12 @@ class Inbox(Generic[G]):
                 return
             if self._waiting:
                 self._ready.set()
+                await asyncio.sleep(0)  # Let urgent inputs arrive.
 
     def _take_batch(self) -> list[tuple[str, G | Tick]]:
-        """Dequeue the worker's next batch of inputs: urgent objects first, then the longest
-        waiting.
-        """
-        first = dict.fromkeys(key for key in self.pressing if key in self._waiting)
-        others = (key for key in self._waiting if key not in first)
-        keys = tuple(islice(chain(first, others), BATCH_KEYS_MAX))
+        """Dequeue the inputs of urgent keys or, if there are none, of the longest waiting ones."""
+        urgent = [key for key in self.pressing if key in self._waiting]
+        keys = tuple(islice(urgent or self._waiting, BATCH_KEYS_MAX))
         batch = [(key, item) for key in keys for item in self._waiting.pop(key).values()]
         self._size -= len(batch)
         return batch
@@ -297,6 +295,8 @@ class WorkerContext(Generic[S, G, E]):
     journal: Journal[S, E]
     run_blocking: RunBlocking
     rules: Callable[[str], Rules | None]
+    is_connected: Callable[[], bool] = lambda: True
+    """Returns whether the broker is responding and has delivered its retained messages."""
 
 
 async def run_steps(

@@ -34,6 +34,7 @@ from evictd.infra.health import Health, Liveness, SystemdNotifier
 from evictd.infra.ignored_message_events import Notices
 from evictd.infra.journal.interface import Journal, MemoryJournal
 from evictd.infra.journal.sqlite import SqliteJournal
+from evictd.infra.logs import write_in_background
 from evictd.infra.pressure_log import PressureLog
 from evictd.infra.publish_and_decode import MessageDecoder
 from evictd.infra.revision_counter import Epoch, first_epoch
@@ -133,6 +134,7 @@ async def run_workers(
     """
     raise_gc_threshold()
     async with AsyncExitStack() as stack:
+        await stack.enter_async_context(write_in_background())
         journals: dict[Role, SqliteJournal[Any, Any]] = {
             spec.role: await stack.enter_async_context(
                 SqliteJournal(
@@ -318,7 +320,11 @@ class _Supervisor:
             journal=MemoryJournal() if journal is None else journal,
             run_blocking=in_thread,
             rules=self._ownership.rules_of(spec.role),
+            is_connected=self._is_connected,
         )
+
+    def _is_connected(self) -> bool:
+        return self._link is None or (self._link.connected.is_set() and not self._link.stalled)
 
     def _output_filters(self, spec: WorkerSpec) -> Sequence[str]:
         return output_filters(spec.role, self._process.scope(spec))

@@ -2,9 +2,10 @@
 
 On each connection, `MqttLink` subscribes, receives the snapshot of retained messages and then
 forwards messages in both directions. MQTT does not signal the end of that snapshot, so the link
-publishes a unique status message (the marker) and waits for the broker to send it back.
+publishes a unique status message (the marker) and waits for the broker to send it back. Some
+brokers deliver retained messages asynchronously, so it then waits until they stop arriving.
 
-`sync` handles received messages and the send queue. `presence` builds the status messages.
+`retained_message_sync` handles received messages and the send queue.
 """
 
 import asyncio
@@ -28,6 +29,8 @@ from evictd.core.errors import EvictdError
 from evictd.core.protocol.constants import PresenceStatus
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.presence import NodeTaken, Presence, ProcessIdentity, Replaced
+from evictd.infra.bus.publish_reader import PublishReader
+from evictd.infra.bus.receive_queue import ReceiveQueue
 from evictd.infra.bus.retained_loss_detection import Revision, RevisionLedger
 from evictd.infra.bus.retained_message_sync import (
     ConflictHandler,
@@ -36,7 +39,7 @@ from evictd.infra.bus.retained_message_sync import (
     ValidationHandler,
     skip_validation,
 )
-from evictd.infra.bus.router import Router
+from evictd.infra.bus.router import Delivery, Router
 from evictd.infra.concurrency import BackOff, cancel_and_wait, leaf_exceptions
 from evictd_schemas import WorkerStatus
 
@@ -49,6 +52,10 @@ IN_FLIGHT_MAX = 20
 """Number of concurrent publishes. Measured throughput peaks here and drops above 100."""
 QUIET_SECONDS = 0.3
 """A read-only client assumes it has all retained messages once none has arrived for this long."""
+MARKER_QUIET_SECONDS = 0.15
+"""The same after the marker, which can overtake retained messages on EMQX and HiveMQ."""
+MARKER_RETRY_SECONDS = 1.0
+"""A broker drops the marker if the retained messages have filled its queue for this client."""
 REFUSALS_MAX = 20
 """Refused publishes are logged for at most this many topics per connection."""
 LOGGER = logging.getLogger("evictd.mqtt")
@@ -85,6 +92,19 @@ class _Client(Client):
         self._refused: dict[str, None] = {}
         self._context = copy_context()
         """The logging context (worker and node), which paho's callbacks would otherwise lack."""
+
+    def _on_connect(
+        self,
+        client: Any,
+        userdata: Any,
+        flags: Any,
+        reason_code: ReasonCode,
+        properties: Any = None,
+    ) -> None:
+        """Apply the broker's Receive Maximum (MQTT 5, section 4.9), which paho ignores."""
+        limit = min(IN_FLIGHT_MAX, getattr(properties, "ReceiveMaximum", IN_FLIGHT_MAX))
+        client._max_inflight_messages = limit  # noqa: SLF001 - the setter refuses once connected
+        super()._on_connect(client, userdata, flags, reason_code, properties)
 
     def _on_publish(
         self, client: Any, userdata: Any, mid: int, reason_code: ReasonCode, properties: Any
@@ -167,15 +187,28 @@ async def subscribe(
         )
 
 
-async def wait_until_quiet(last_seconds: Callable[[], float]) -> None:
-    """Wait until no message has arrived for `QUIET_SECONDS`.
+async def receive(client: Client, queue: ReceiveQueue, handle: Callable[[Delivery], None]) -> None:
+    """Pass messages through `queue` to `handle`. Start this before subscribing.
+
+    Raises `MqttError` when the connection ends.
+    """
+    PublishReader(client._client, queue)  # noqa: SLF001 - aiomqtt does not expose its paho client
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(queue.serve, handle)
+        await anext(client.messages)  # Yields nothing now, but still reports a disconnect.
+
+
+async def wait_until_quiet(
+    last_seconds: Callable[[], float], quiet_seconds: float = QUIET_SECONDS
+) -> None:
+    """Wait until no message has arrived for `quiet_seconds`.
 
     `last_seconds` returns the event loop time of the latest message.
     """
     start_seconds = anyio.current_time()
     while True:
         latest_seconds = max(start_seconds, last_seconds())
-        remaining_seconds = latest_seconds + QUIET_SECONDS - anyio.current_time()
+        remaining_seconds = latest_seconds + quiet_seconds - anyio.current_time()
         if remaining_seconds <= 0:
             return
         await anyio.sleep(remaining_seconds)
@@ -355,11 +388,11 @@ class MqttLink:
         return identity.client_id, Will(identity.topic, self._presence.will(), qos=1, retain=True)
 
     async def _receive(self, client: Client) -> None:
-        """Receive all messages. This is the only reader, since cancelling one can lose messages."""
-        async for message in client.messages:
-            payload = message.payload
-            if isinstance(payload, bytes | bytearray):
-                self.intake.take(message.topic.value, bytes(payload), listed=message.retain)
+        await receive(
+            client,
+            ReceiveQueue(None if self._presence is None else self._presence.member.node),
+            lambda message: self.intake.take(message.topic, message.payload, listed=message.listed),
+        )
 
     async def _end_when_replaced(self) -> None:
         await self.intake.replaced.wait()
@@ -402,14 +435,17 @@ class MqttLink:
             await wait_until_quiet(lambda: self.intake.listed_at)
         else:
             await self._await_marker(client, self._presence, status)
+            await wait_until_quiet(lambda: self.intake.listed_at, MARKER_QUIET_SECONDS)
         self.intake.finish_snapshot((*peer_topics, *filters))
 
     async def _await_marker(self, client: Client, presence: Presence, status: str) -> None:
         self.intake.complete.clear()
         self.intake.marker = presence.marker(status)
-        await self._publish_status(client, presence, self.intake.marker)
         with anyio.move_on_after(SNAPSHOT_TIMEOUT_SECONDS):
-            await self.intake.complete.wait()
+            while not self.intake.complete.is_set():
+                await self._publish_status(client, presence, self.intake.marker)
+                with anyio.move_on_after(MARKER_RETRY_SECONDS):
+                    await self.intake.complete.wait()
             return
         log.error(
             "the broker did not deliver this process's own status; check its access list",

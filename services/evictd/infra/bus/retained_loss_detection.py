@@ -89,6 +89,11 @@ class RevisionLedger:
         else:
             self._received.pop(topic, None)
 
+    def discard_received(self, topic: str) -> None:
+        """Forget a received message, unless this process has written to its topic."""
+        if topic not in self._confirmed and topic not in self._cleared:
+            self._received.pop(topic, None)
+
     def confirm(self, topic: str, payload: bytes) -> None:
         """Record that the broker acknowledged a retained message from this process."""
         parsed_topic = topics.place(topic)

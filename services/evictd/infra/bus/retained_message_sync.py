@@ -6,13 +6,16 @@ reconnect.
 """
 
 import asyncio
+from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 import structlog
 
+from evictd.core.protocol.constants import NODE_PRESSURE
 from evictd.infra.bus.presence import Presence, StatusVerdict
+from evictd.infra.bus.receive_queue import CONGESTED_LENGTH
 from evictd.infra.bus.retained_loss_detection import Revision, RevisionLedger, read_revision
 from evictd.infra.bus.router import Delivery, RetainedSnapshot, Router
 from evictd_schemas import topics
@@ -50,11 +53,14 @@ class Outgoing:
 
 
 class Outbox:
-    """A FIFO send queue in which a retained message replaces a queued one on the same topic."""
+    """A FIFO send queue in which a retained message replaces a queued one on the same topic.
+
+    In a congested queue, the retained messages of node-pressure evictions go first.
+    """
 
     def __init__(self) -> None:
-        self._waiting: dict[str | int, Outgoing] = {}
-        self._events: dict[int, None] = {}
+        self._waiting: OrderedDict[str | int, Outgoing] = OrderedDict()
+        self._events: OrderedDict[int, None] = OrderedDict()
         self._in_flight = 0
         self._number = 0
         self._filled = asyncio.Event()
@@ -78,6 +84,10 @@ class Outbox:
             return
         if retain:
             self._add(topic, Outgoing(topic, payload, retain))
+            if len(self._waiting) > CONGESTED_LENGTH and (
+                NODE_PRESSURE in topic or NODE_PRESSURE.encode() in payload
+            ):
+                self._waiting.move_to_end(topic, last=False)
             return
         self._number += 1
         self._events[self._number] = None
@@ -92,8 +102,7 @@ class Outbox:
         while not self._waiting:
             self._filled.clear()
             await self._filled.wait()
-        key = next(iter(self._waiting))
-        outgoing = self._waiting.pop(key)
+        _, outgoing = self._waiting.popitem(last=False)
         if outgoing.number is not None:
             del self._events[outgoing.number]
         self._in_flight += 1
@@ -109,9 +118,11 @@ class Outbox:
         """
         key = outgoing.topic if outgoing.number is None else outgoing.number
         if key not in self._waiting:
-            self._waiting = {key: outgoing, **self._waiting}
+            self._waiting[key] = outgoing
+            self._waiting.move_to_end(key, last=False)
             if outgoing.number is not None:
-                self._events = {outgoing.number: None, **self._events}
+                self._events[outgoing.number] = None
+                self._events.move_to_end(outgoing.number, last=False)
             self._filled.set()
         self._finish_send()
 
@@ -242,7 +253,7 @@ class Intake:
     def _unowned_topics(self, filters: Sequence[str]) -> list[str]:
         return [
             topic
-            for topic in self._router.retained
+            for topic in (*self._router.retained, *self._router.uncached.sizes)
             if topic not in self._router.own
             and any(topics.matches(topic_filter, topic) for topic_filter in filters)
         ]
@@ -261,6 +272,8 @@ class Intake:
         self._unconfirmed.discard(topic)
         delivery = Delivery(topic=topic, payload=payload, listed=listed)
         self._router.incoming(delivery, retain=listed or _should_retain(parsed, payload))
+        if topic not in self._router.retained and topic not in self._router.uncached.sizes:
+            self._ledger.discard_received(topic)
 
     def _handle_status(
         self, presence: Presence, topic: str, payload: bytes, *, listed: bool

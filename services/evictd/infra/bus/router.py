@@ -4,14 +4,20 @@ The router is single-threaded and treats payloads as opaque bytes. It never bloc
 the broker link queue what they receive.
 """
 
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Protocol
 
 from msgspec import Struct
 
-from evictd_schemas.topics import matches
+from evictd.infra.limits import ByteBudget
 
+CACHE_BYTES_MAX = 16 << 20
+"""Limit on other clients' cached retained messages, and on the topics remembered beyond those.
+
+A listener that attaches later still receives all of them, from the broker.
+"""
 CLEARED_MAX = 10_000
 """Number of cleared topics remembered so that stale retained messages cannot revive them."""
 
@@ -122,13 +128,16 @@ class Router:
         them.
         """
         self._cleared: dict[str, None] = {}
-        self._listeners: list[Listener] = []
+        self._cached = ByteBudget(CACHE_BYTES_MAX)
+        self.uncached = ByteBudget(CACHE_BYTES_MAX)
+        """Retained topics whose payloads did not fit in `retained`."""
+        self._listeners: list[tuple[Listener, re.Pattern[str]]] = []
         self._mirror: BrokerLink | None = None
 
     def mirror(self, mirror: BrokerLink) -> None:
         """Attach a broker link, which then receives every message published in this process."""
         self._mirror = mirror
-        for listener in self._listeners:
+        for listener, _ in self._listeners:
             mirror.interested(listener.filters)
 
     def publish(
@@ -153,7 +162,7 @@ class Router:
         if delivery.listed and delivery.topic in self.own:
             return  # The local value takes precedence over the broker's snapshot.
         if retain:
-            self._retain(delivery.topic, delivery.payload)
+            self._cache(delivery.topic, delivery.payload)
         self._dispatch(delivery, exclude=None)
 
     def disown(self, topic: str) -> None:
@@ -162,21 +171,22 @@ class Router:
 
     def listing(self, listing: RetainedSnapshot) -> None:
         """Notify all listeners that the broker has sent all its retained messages."""
-        for listener in tuple(self._listeners):
+        for listener, _ in tuple(self._listeners):
             listener.listed(listing)
 
     def attach(self, listener: Listener) -> None:
+        pattern = _compile_filters(listener.filters)
         for topic, payload in tuple(self.retained.items()):
-            if _matches_any(listener.filters, topic):
+            if pattern.fullmatch(topic):
                 listener.deliver(Delivery(topic=topic, payload=payload, listed=True))
-        self._listeners.append(listener)
+        self._listeners.append((listener, pattern))
         if self._mirror is None:
             listener.listed(RetainedSnapshot(authoritative=True))
         else:
             self._mirror.interested(listener.filters)
 
     def detach(self, listener: Listener) -> None:
-        self._listeners = [other for other in self._listeners if other is not listener]
+        self._listeners = [entry for entry in self._listeners if entry[0] is not listener]
 
     def _claim(self, topic: str, *, cleared: bool) -> None:
         self.own.add(topic)
@@ -189,17 +199,30 @@ class Router:
             del self._cleared[oldest]
             self.own.discard(oldest)
 
+    def _cache(self, topic: str, payload: bytes) -> None:
+        self._retain(topic, payload)
+        if payload and topic not in self.own and not self._cached.reserve(topic, len(payload)):
+            del self.retained[topic]
+            self.uncached.reserve(topic, 0)
+
     def _retain(self, topic: str, payload: bytes) -> None:
+        self._cached.release(topic)
+        self.uncached.release(topic)
         if payload:
             self.retained[topic] = payload
         else:
             self.retained.pop(topic, None)
 
     def _dispatch(self, delivery: Delivery, *, exclude: Listener | None) -> None:
-        for listener in tuple(self._listeners):
-            if listener is not exclude and _matches_any(listener.filters, delivery.topic):
+        for listener, pattern in tuple(self._listeners):
+            if listener is not exclude and pattern.fullmatch(delivery.topic):
                 listener.deliver(delivery)
 
 
-def _matches_any(filters: Sequence[str], topic: str) -> bool:
-    return any(matches(topic_filter, topic) for topic_filter in filters)
+def _compile_filters(filters: Sequence[str]) -> re.Pattern[str]:
+    """Translate MQTT topic filters into one regular expression."""
+    patterns = (
+        re.escape(name).replace(r"\+", "[^/]*").replace(r"/\#", "(?:/.*)?").replace(r"\#", ".*")
+        for name in filters
+    )
+    return re.compile("|".join(patterns), re.DOTALL)

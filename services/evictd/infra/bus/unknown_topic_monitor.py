@@ -24,8 +24,9 @@ from aiomqtt import Client, MqttError
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.connection_check import is_probe_topic
-from evictd.infra.bus.mqtt import SubscriptionRefusedError, connect, subscribe
+from evictd.infra.bus.mqtt import SubscriptionRefusedError, connect, receive, subscribe
 from evictd.infra.bus.presence import read_status
+from evictd.infra.bus.receive_queue import ReceiveQueue
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.ignored_message_events import REASON, Notices
 from evictd_schemas import Event, topics
@@ -109,6 +110,7 @@ class TopicMonitor:
                         anyio.create_task_group() as tasks,
                     ):
                         tasks.start_soon(self._receive, client)
+                        tasks.start_soon(self._subscribe, client)
                         await stopping.wait()
                         tasks.cancel_scope.cancel()
                 except* MqttError:  # The main connection reports broker outages.
@@ -116,6 +118,9 @@ class TopicMonitor:
                         await stopping.wait()
 
     async def _receive(self, client: Client) -> None:
+        await receive(client, ReceiveQueue(), lambda item: self.inspect(item.topic, item.payload))
+
+    async def _subscribe(self, client: Client) -> None:
         self._patterns.clear()
         statuses = [topics.WORKER.everywhere(worker=worker) for worker in _WORKERS]
         try:
@@ -126,9 +131,6 @@ class TopicMonitor:
             with suppress(SubscriptionRefusedError):
                 own = (f"{ROOT}/{self._node}/#",)
                 await subscribe(client, own, no_local=False, listing=False, qos=0)
-        async for message in client.messages:
-            if isinstance(message.payload, bytes | bytearray):
-                self.inspect(message.topic.value, bytes(message.payload))
 
 
 @lru_cache(maxsize=100)

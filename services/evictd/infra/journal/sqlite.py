@@ -94,6 +94,7 @@ class SqliteJournal(Generic[S, E]):
         self._writing: asyncio.Task[None] | None = None
         self._maintenance: asyncio.Task[None] | None = None
         self._behind_since: float | None = None
+        self._needs_checkpoint = False
         self.problem = ""
         """The error from the last commit, or empty if it succeeded."""
         self.damage = ""
@@ -203,9 +204,12 @@ class SqliteJournal(Generic[S, E]):
         return self._writing
 
     async def _wait_for_write(self) -> None:
-        """Start writing the pending changes and wait up to `COMMIT_SECONDS` for them."""
+        """Write the pending changes, and wait until the oldest is `COMMIT_SECONDS` old.
+
+        A stalled disk therefore delays a series of commits only once.
+        """
         writing = self._start_writer()
-        await asyncio.wait([writing], timeout=COMMIT_SECONDS)
+        await asyncio.wait([writing], timeout=max(0.0, COMMIT_SECONDS - self.behind_seconds))
         if writing.done():
             writing.result()  # Disk errors are retried, so this raises only for a bug.
 
@@ -215,6 +219,7 @@ class SqliteJournal(Generic[S, E]):
         """
         while self._pending:
             batch, self._pending = self._pending, _Batch()
+            started = time.monotonic()
             try:
                 await self._in_thread(partial(self._write_batch, batch))
             except SQLITE_ERRORS as error:
@@ -223,6 +228,8 @@ class SqliteJournal(Generic[S, E]):
                 await asyncio.sleep(RETRY_SECONDS)
             else:
                 self.problem = ""
+                self._behind_since = started
+                self._needs_checkpoint = True
         self._behind_since = None
 
     def _write_batch(self, batch: _Batch[S, E]) -> None:
@@ -287,6 +294,9 @@ class SqliteJournal(Generic[S, E]):
                 for key, events in self._events.items()
                 if now - events[-1][0] < DELIVERED_SECONDS
             }
+            if not finished and not self._needs_checkpoint and not self.problem:
+                continue
+            self._needs_checkpoint = False
             with suppress(*SQLITE_ERRORS):
                 await self._in_thread(lambda: self._store.forget(finished))  # noqa: B023 - awaited in this iteration
                 await self._in_thread(self._store.checkpoint, self._checkpoint_thread)

@@ -238,8 +238,8 @@ class Store:
             )
             if epoch is not None:
                 connection.execute("INSERT OR REPLACE INTO facts VALUES ('epoch', ?)", (epoch,))
-            for entry in history:
-                _add_history_entry(connection, entry)
+            if entries := tuple(history):
+                _add_history(connection, entries)
             for topic, message in (records or {}).items():
                 _write_record(connection, topic, message)
 
@@ -322,11 +322,11 @@ def _write_record(connection: sqlite3.Connection, topic: str, message: bytes | N
         connection.execute("INSERT OR REPLACE INTO records VALUES (?, ?)", (topic, message))
 
 
-def _add_history_entry(connection: sqlite3.Connection, entry: HistoryEntry) -> None:
-    """Insert a history entry unless its UID exists, then apply the age and size limits."""
-    connection.execute(
+def _add_history(connection: sqlite3.Connection, entries: Iterable[HistoryEntry]) -> None:
+    """Insert the entries whose UIDs are new, then apply the age and size limits."""
+    connection.executemany(
         "INSERT OR IGNORE INTO history (uid, seconds, message) VALUES (?, ?, ?)",
-        (entry.uid, entry.seconds, entry.message),
+        [(entry.uid, entry.seconds, entry.message) for entry in entries],
     )
     connection.execute(
         "DELETE FROM history WHERE seconds < ? OR uid IN "
@@ -339,13 +339,13 @@ def _ignore(_problem: str) -> None:
     """Skip a damaged row silently."""
 
 
-def read_history(path: Path, report: Report = _ignore) -> list[Eviction]:
+def read_history(path: Path, report: Report = _ignore, limit: int = HISTORY_MAX) -> list[Eviction]:
     """Return the finished Evictions, newest first. Raises `HostError` if the file is unreadable.
 
     A journal that predates the history table has none.
     """
     rows = sorted(_read_table(path, "history", report), key=lambda row: -row[1])
-    messages = ((uid, message) for uid, _, message in rows[:HISTORY_MAX])
+    messages = ((uid, message) for uid, _, message in rows[:limit])
     return [*_decode(messages, Eviction, report).values()]
 
 

@@ -1,0 +1,97 @@
+"""Read MQTT PUBLISH packets in bulk, and leave all other packets to paho.
+
+paho and aiomqtt spend four system calls and a task on every message. That is much slower than a
+broker sends, so a flood would pile up at the broker, where nothing can overtake it.
+"""
+
+from typing import Any
+
+from paho.mqtt.client import PUBACK, PUBLISH
+from paho.mqtt.enums import MQTTErrorCode
+
+from evictd.infra.bus.receive_queue import ReceiveQueue
+from evictd.infra.bus.router import Delivery
+
+READ_BYTES = 64 << 10
+_RETAIN, _QOS, _TYPE = 0x01, 0x06, 0xF0
+"""Bit masks for the first byte of a packet."""
+_PUBACK_HEADER = bytes((PUBACK, 2))
+
+
+class PublishReader:
+    """Diverts the messages of a connected paho client to `queue`. Create it before subscribing.
+
+    Supports what evictd negotiates: MQTT 5, QoS 0 and 1, and no topic aliases.
+    """
+
+    def __init__(self, client: Any, queue: ReceiveQueue) -> None:
+        self._client = client
+        self._queue = queue
+        self._incomplete = bytearray()
+        self._other_packets = bytearray()
+        self._receive, client._sock_recv = client._sock_recv, self._replay  # noqa: SLF001 - no public hook
+        self._run_paho, client.loop_read = client.loop_read, self._read
+        self._is_closed = False
+
+    def _read(self) -> None:
+        if self._queue.is_full:
+            return
+        try:
+            data = self._receive(READ_BYTES)
+        except BlockingIOError:
+            return
+        except OSError:
+            data = b""
+        self._is_closed = not data
+        self._incomplete += data
+        if acknowledgements := self._split_packets():
+            self._client._packet_queue(PUBACK, acknowledgements, 0, 1)  # noqa: SLF001 - one write for all
+        while self._other_packets or self._is_closed:
+            if self._run_paho() != MQTTErrorCode.MQTT_ERR_SUCCESS:
+                break
+
+    def _replay(self, size: int) -> bytes:
+        """Stand in for the socket when paho reads."""
+        if not self._other_packets and not self._is_closed:
+            raise BlockingIOError
+        data = bytes(self._other_packets[:size])
+        del self._other_packets[:size]
+        return data
+
+    def _split_packets(self) -> bytearray:
+        """Consume all complete packets, and return the PUBACK packets to send."""
+        data, acknowledgements = self._incomplete, bytearray()
+        while True:
+            try:
+                start, end = _find_section(data, 1)
+            except IndexError:
+                return acknowledgements
+            if data[0] & _TYPE == PUBLISH:  # MQTT 5, section 3.3
+                offset = start + 2 + (data[start] << 8 | data[start + 1])
+                topic = data[start + 2 : offset].decode(errors="replace")
+                if data[0] & _QOS:
+                    acknowledgements += _PUBACK_HEADER + data[offset : offset + 2]
+                    offset += 2
+                _, properties_end = _find_section(data, offset)
+                payload, is_retained = bytes(data[properties_end:end]), bool(data[0] & _RETAIN)
+                self._queue.put(Delivery(topic=topic, payload=payload, listed=is_retained))
+            else:
+                self._other_packets += data[:end]
+            del data[:end]
+
+
+def _find_section(data: bytearray, offset: int) -> tuple[int, int]:
+    """Return the bounds of the bytes whose length is the Variable Byte Integer at `offset`.
+
+    Raises `IndexError` if they are incomplete.
+    """
+    length = 0
+    for shift in (0, 7, 14, 21):
+        byte = data[offset]
+        offset += 1
+        length |= (byte & 0x7F) << shift
+        if not byte & 0x80:
+            if offset + length > len(data):
+                raise IndexError("incomplete packet")
+            return offset, offset + length
+    raise ValueError("the broker sent an invalid length")
