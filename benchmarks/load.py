@@ -179,7 +179,10 @@ def measure_budget(roles: tuple[str, ...]) -> None:
 
         def evict(label: str, pod: dict[str, Any]) -> None:
             rig.publish([encode_request(pod)])
-            until("a small request succeeds", lambda: pod["uid"] in str(rig.subscriber.events("Evicted")))
+            until(
+                "a small request succeeds",
+                lambda: pod["uid"] in str(rig.subscriber.events("Evicted")),
+            )
             print(f"{label}: peak of {rig.read_maximum('VmHWM') >> 10} MiB")
 
         evict("live", first)

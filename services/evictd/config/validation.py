@@ -25,7 +25,11 @@ from evictd.config.errors import (
     did_you_mean,
     nearest_location,
 )
-from evictd.config.integration_validation import validate_home_assistant, validate_notifications
+from evictd.config.integration_validation import (
+    validate_gateway,
+    validate_home_assistant,
+    validate_notifications,
+)
 from evictd.config.named_thresholds import list_values
 from evictd.config.profiles import (
     OWNED,
@@ -498,6 +502,7 @@ def _collect_errors(configuration: Configuration, *, kubelet: bool) -> Iterator[
     yield from section_validation.validate_budgets(configuration)
     yield from section_validation.validate_responders(configuration)
     yield from section_validation.validate_reclaim(configuration)
+    yield from validate_gateway(configuration.gateway)
     yield from validate_notifications(configuration.notifications)
     yield from validate_home_assistant(configuration.home_assistant)
     if (broker := configuration.home_assistant.broker) and (text := _address_problem(broker)):
