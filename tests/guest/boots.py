@@ -22,6 +22,9 @@ class Boot:
     """Timeout for the whole guest run, allowing for a busy host."""
     extra_paths: tuple[Path, ...] = ()
     """Further files and directories to copy into the guest's working directory."""
+    script: str | None = None
+    """Shell commands to run instead of the scenarios."""
+    qemu_options: tuple[str, ...] = ()
 
 
 PLAIN = Boot(

@@ -136,7 +136,7 @@ class Guest:
         self._console, self._results = folder / "console", folder / "news"
         self._stderr = folder / "complaint"
         parts, job = ensure_image(), folder / "job.tar"
-        _write_job(scenarios, boot.extra_paths, job)
+        _write_job(scenarios, boot, job)
         command = [
             *("setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64"),  # never outlives the tests
             *("-accel", "tcg,thread=multi", "-smp", "2", "-m", str(boot.memory_mib)),
@@ -147,6 +147,7 @@ class Guest:
             *("-drive", _disk(parts / "root.ext4", "snapshot=on,cache=unsafe")),
             *("-drive", _disk(job, "readonly=on")),
             *("-append", f"{KERNEL_ARGUMENTS} guest.init={boot.init}"),
+            *boot.qemu_options,
         ]
         self._deadline_seconds = time.monotonic() + boot.seconds_max
         with self._stderr.open("wb") as output:
@@ -191,16 +192,16 @@ def _parse_results(text: str) -> dict[str, ScenarioResult]:
     return scenarios
 
 
-def _write_job(scenarios: Sequence[str], extra_paths: Sequence[Path], archive: Path) -> None:
+def _write_job(scenarios: Sequence[str], boot: Boot, archive: Path) -> None:
     seconds = TEST_TIMEOUT_SECONDS * TIMEOUT_FACTOR
     run = RUN.format(factor=TIMEOUT_FACTOR, seconds=seconds, arguments=shlex.join(scenarios))
     about = f"Metadata-Version: 2.1\nName: evictd\nVersion: {version('evictd')}\n"
     with tarfile.open(archive, "w") as job:
         for name in COPIED_PATHS:
             job.add(PROJECT / name, name, filter=_exclude_bytecode)
-        for path in extra_paths:
+        for path in boot.extra_paths:
             job.add(path, path.name, filter=_exclude_bytecode)
-        _add(job, "run", run)
+        _add(job, "run", boot.script or run)
         _add(job, "services/evictd.dist-info/METADATA", about)
 
 

@@ -20,6 +20,8 @@ from evictd.collector.observation import build_observation, drop_invalid_pods
 from evictd.collector.sampler import Sample, Sampler
 from evictd.config import is_owned
 from evictd.config.compile import is_loopback
+from evictd.core.errors import InputError
+from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.redaction import redact
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.infra.clock import SystemClock
@@ -131,7 +133,16 @@ def sample_host(
     `seconds` overrides how long to wait for slow sources.
     """
     timeout = seconds or SAMPLE_TIMEOUT_SECONDS
-    return asyncio.run(_sample_host(configuration, node, timeout, with_workloads=with_workloads))
+    try:
+        return asyncio.run(
+            _sample_host(configuration, node, timeout, with_workloads=with_workloads)
+        )
+    except InputError as error:
+        if not configuration.sources.runtimes.kubernetes.enabled:
+            raise
+        # A cluster's configuration can be checked on a machine that has no credentials for it.
+        empty = Observation(node=node, time=SystemClock().now().utc, signals={})
+        return HostSample(observation=empty, failures={KUBERNETES_RUNTIME: str(error)})
 
 
 async def _sample_host(

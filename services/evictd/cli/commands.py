@@ -67,6 +67,9 @@ GROUPS = {
         "plan": Subcommand(
             module="plan", summary="Show a workload's responder chain and deadlines."
         ),
+        "kubelet": Subcommand(
+            module="kubelet", summary="Show which pod a kubelet would evict next."
+        ),
     },
     "Control evictions": {
         "request": Subcommand(module="request", summary="Request the eviction of a workload."),

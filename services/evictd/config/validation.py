@@ -30,6 +30,7 @@ from evictd.config.integration_validation import (
     validate_home_assistant,
     validate_notifications,
 )
+from evictd.config.kubernetes import validate_kubernetes
 from evictd.config.named_thresholds import list_values
 from evictd.config.profiles import (
     OWNED,
@@ -104,6 +105,7 @@ NODES_MAX = 1000
 """Maximum entries in `nodes`, which are processed for every served node."""
 PATH_KEYS = frozenset(
     {
+        "kubeletCaFile",
         "rootPath",
         "procPath",
         "cgroupPath",
@@ -557,6 +559,7 @@ def _validate_sources(sources: Sources) -> Iterator[Note]:
         text = "must be greater than 0 and not above intervalSeconds"
         yield ("sources", "minimumIntervalSeconds"), text
     yield from section_validation.validate_units(sources.runtimes.systemd)
+    yield from validate_kubernetes(sources.runtimes)
     for path, text in _walk_leaves(("sources",), msgspec.to_builtins(sources)):
         if path[-1] in PATH_KEYS and not text.startswith("/"):
             yield path, f"{redact_url(text)!r} is not an absolute path"

@@ -19,11 +19,13 @@ from evictd.doctor.checks.disks import ImageFacts, StateFacts
 from evictd.doctor.checks.engine import EngineFacts, EvictdInstance, OnlineWorker
 from evictd.doctor.checks.findings import Finding
 from evictd.doctor.checks.host import CgroupFacts, ClockFacts, EnvironmentFacts, PsiFacts, Sysctls
+from evictd.doctor.checks.kubernetes import KubernetesFacts, check_kubernetes
 from evictd.doctor.checks.oom import OomKiller, ProtectionFacts
 from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import broker_and_engine, config, host, processes
 from evictd.doctor.probes.broker_and_engine import read_stack
 from evictd.doctor.probes.config import ConfigProbe
+from evictd.doctor.probes.kubernetes import probe_kubernetes
 from evictd.doctor.probes.processes import Process
 from evictd.runtimes import Listing
 from evictd_schemas.configuration import Configuration
@@ -54,6 +56,7 @@ class InstallationFacts:
     killers: tuple[OomKiller, ...]
     instances: tuple[EvictdInstance, ...]
     stack: StackFacts | None = None
+    kubernetes: KubernetesFacts | None = None
 
 
 def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> InstallationFacts:
@@ -110,6 +113,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
         killers=processes.find_oom_killers(running),
         instances=tuple(processes.find_evictd_instances(running)),
         stack=stack,
+        kubernetes=asyncio.run(probe_kubernetes(configuration, node)),
     )
 
 
@@ -126,10 +130,26 @@ async def _probe_services(
 
 def run_checks(facts: InstallationFacts) -> Iterator[Finding]:
     """Yield the findings of all checks in display order."""
-    probe = facts.engine.sight
     yield from config_checks.check_config(facts.config.facts)
     if facts.stack is not None:
         yield from running_workers.check_stack(facts.stack)
+    if facts.kubernetes is None:
+        yield from _check_host(facts)
+    else:
+        yield from check_kubernetes(facts.kubernetes)
+    yield from disks.check_state_directory(facts.state)
+    if facts.kubernetes is None:
+        yield from disks.check_filesystems(facts.config.filesystems)
+        yield from disks.check_image_storage(facts.images)
+    yield from host_checks.check_clock(facts.clock)
+    yield from broker.check_broker(facts.broker)
+    if facts.broker_file is not None:
+        yield from broker.check_mosquitto_config(*facts.broker_file)
+    yield from _check_node_name(facts)
+
+
+def _check_host(facts: InstallationFacts) -> Iterator[Finding]:
+    probe = facts.engine.sight
     yield from host_checks.check_environment(facts.surroundings)
     yield from host_checks.check_cgroups(facts.cgroups)
     yield from host_checks.check_psi(facts.stalls)
@@ -141,14 +161,6 @@ def run_checks(facts: InstallationFacts) -> Iterator[Finding]:
     yield from engine.check_duplicate_instances(probe, facts.instances)
     yield from oom.check_oom_killers(facts.killers, facts.config.thresholds)
     yield from oom.check_oom_protection(facts.protection)
-    yield from disks.check_state_directory(facts.state)
-    yield from disks.check_filesystems(facts.config.filesystems)
-    yield from disks.check_image_storage(facts.images)
-    yield from host_checks.check_clock(facts.clock)
-    yield from broker.check_broker(facts.broker)
-    if facts.broker_file is not None:
-        yield from broker.check_mosquitto_config(*facts.broker_file)
-    yield from _check_node_name(facts)
 
 
 def _check_node_name(facts: InstallationFacts) -> Iterator[Finding]:

@@ -119,18 +119,18 @@ def format_ranking(
     if not shown:
         yield f"No workloads in namespace {namespace}."
     elif rows := filter_namespace(list_candidates(explanation), namespace):
-        yield from _format_candidates(snapshot, explanation, rows)
+        yield from format_candidates(snapshot, explanation, rows)
     else:
         yield (
             "No workload can be evicted. "
             "`evictd rank -o config` prints settings to opt workloads in."
         )
-    yield from _format_exempt(
+    yield from format_exempt(
         explanation, [row for row in shown if row.pod.uid not in numbers], wide=wide
     )
 
 
-def _format_candidates(
+def format_candidates(
     snapshot: NodeSnapshot, explanation: Explanation, rows: Sequence[RankedPod]
 ) -> Iterator[str]:
     """Yield one row per candidate, each followed by the reason why it precedes the next."""
@@ -161,7 +161,7 @@ def _format_candidates(
             yield f"      {sanitize_text(explain_order(snapshot, explanation, row, following))}"
 
 
-def _format_exempt(
+def format_exempt(
     explanation: Explanation, rows: Sequence[RankedPod], *, wide: bool
 ) -> Iterator[str]:
     """Yield workloads that cannot be evicted. Unless `wide`, evictd's own are only counted."""

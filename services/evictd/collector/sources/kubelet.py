@@ -40,6 +40,8 @@ class _Container(_Model, frozen=True):
 
 class _PodReference(_Model, frozen=True):
     uid: str
+    namespace: str = "default"
+    name: str = ""
 
 
 class _Pod(_Model, frozen=True):

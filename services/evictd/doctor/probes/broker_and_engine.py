@@ -193,6 +193,8 @@ def _socket_path(address: str) -> str | None:
 
 async def list_containers(configuration: Configuration) -> Listing | None:
     """List the engine's containers as the collector does; None if that fails."""
+    if configuration.sources.runtimes.kubernetes.enabled:
+        return None
     created = await in_thread(lambda: tuple(runtimes(configuration)))
     async with AsyncExitStack() as stack:
         for runtime in created:

@@ -23,7 +23,6 @@ DAEMON_SET_REASON = (
     f' (opt in with the annotation {PROTECT_ANNOTATION}: "false")'
 )
 STATIC_POD_UID = re.compile("[0-9a-f]{32}")
-"""The kubelet identifies a static pod by a hash instead of a UUID."""
 
 _Quantities: TypeAlias = dict[str, str | int | float]
 
@@ -112,6 +111,11 @@ class ConfiguredPod(Struct, frozen=True):
     problems: tuple[str, ...]
 
 
+def normalize_uid(uid: str) -> str:
+    """Format the hash by which the kubelet identifies a static pod as a UUID."""
+    return str(UUID(uid)) if STATIC_POD_UID.fullmatch(uid) else uid
+
+
 def convert_pod(source: PodObject) -> Pod:
     """Return the pod as the kubelet sees it. Raises `ValueError` for an invalid quantity.
 
@@ -121,7 +125,7 @@ def convert_pod(source: PodObject) -> Pod:
     return Pod(
         namespace=metadata.namespace,
         name=metadata.name,
-        uid=str(UUID(metadata.uid)) if STATIC_POD_UID.fullmatch(metadata.uid) else metadata.uid,
+        uid=normalize_uid(metadata.uid),
         runtime=KUBERNETES_RUNTIME,
         runtime_id=metadata.annotations.get(MIRROR_ANNOTATION, metadata.uid),
         priority=spec.priority,

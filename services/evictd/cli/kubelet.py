@@ -1,0 +1,208 @@
+"""`evictd kubelet rank`, which explains a kubelet's eviction order without a running evictd."""
+
+import asyncio
+import json
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import TypeVar
+
+import click
+import msgspec
+from msgspec import Raw, structs
+
+from evictd.cli.options import print_warnings
+from evictd.cli.output import output_option, print_notice, print_result
+from evictd.cli.ranking_input import build_snapshot
+from evictd.collector.observation import build_observation
+from evictd.collector.sources.kubelet import SUMMARY_ENDPOINT, SummaryResponse, build_readings
+from evictd.config import load_text
+from evictd.core.errors import InputError, NotFoundError
+from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
+from evictd.core.pods import is_active, is_critical
+from evictd.evictor.ranking_explanation import NodeSnapshot
+from evictd.infra.clock import SystemClock
+from evictd.infra.concurrency import DECODE_ERRORS
+from evictd.runtimes.kubernetes.pods import PodList, convert_pod, normalize_uid
+from evictd.views.formatting import Output
+from evictd.views.kubelet_ranking import format_kubelet_ranking, predict_decision
+from evictd.views.node_snapshot import parse_signal
+from evictd_schemas import Pod
+from evictd_schemas.sources import KubernetesSource
+from evictd_schemas.topics import segment_problem
+
+T = TypeVar("T")
+
+FILE = click.Path(dir_okay=False, allow_dash=True)
+DUMP_BYTES_MAX = 64 << 20
+NAMES_MAX = 3
+
+
+@dataclass(frozen=True)
+class Dump:
+    """A kubelet's response, and the file or endpoint that it came from."""
+
+    source: str
+    text: str
+
+    def decode(self, result: type[T], endpoint: str) -> T:
+        try:
+            return msgspec.json.decode(self.text, type=result)
+        except DECODE_ERRORS as error:
+            raise InputError(
+                f"{self.source}: {error}; expected the output of "
+                f"`kubectl get --raw /api/v1/nodes/NODE/proxy/{endpoint}`"
+            ) from error
+
+
+@click.group("kubelet")
+def kubelet_command() -> None:
+    """Explain the evictions of a Kubernetes node. Nothing has to be installed in the cluster."""
+
+
+@kubelet_command.command("rank")
+@click.option("--node", help="Read this node's kubelet through the API server.")
+@click.option("--kubeconfig", metavar="FILE", help="Default: KUBECONFIG, else ~/.kube/config.")
+@click.option("--context", help="The kubeconfig context. Default: the current one.")
+@click.option("--summary", type=FILE, help="A dump of /stats/summary, instead of --node.")
+@click.option("--pods", type=FILE, help="A dump of /pods, or of `kubectl get pods -A -o json`.")
+@click.option("--config", type=FILE, help="A dump of /configz, or a kubelet configuration file.")
+@click.option(
+    "--signal",
+    help="A signal name, or memory, disk, inodes or pids. "
+    "Default: the signal under pressure, else memory.",
+)
+@output_option(*Output)
+def rank_command(
+    *,
+    node: str | None,
+    kubeconfig: str | None,
+    context: str | None,
+    summary: str | None,
+    pods: str | None,
+    config: str | None,
+    signal: str | None,
+    output: str,
+) -> None:
+    """Show which pod the kubelet would evict next, and why. -o json prints a Decision."""
+    signal = parse_signal(signal)
+    if node is not None and (problem := segment_problem(node)) is not None:
+        raise InputError(f"invalid node name {node!r}: {problem}")
+    files = {SUMMARY_ENDPOINT: summary, "pods": pods, "configz": config}
+    dumps = {endpoint: _read_dump(file) for endpoint, file in files.items() if file is not None}
+    if summary is None:
+        if node is None:
+            raise click.UsageError("give --node NAME, or --summary FILE --pods FILE --config FILE")
+        settings = KubernetesSource(kubeconfig=kubeconfig, context=context)
+        dumps |= _fetch_dumps(settings, node, [name for name in files if name not in dumps])
+    snapshot = _build_snapshot(dumps, node)
+    for warning in _list_warnings(dumps, snapshot):
+        print_notice(sanitize_text(f"warning: {warning}"))
+    decision, explanation = predict_decision(snapshot, signal)
+    print_result(output, decision, *format_kubelet_ranking(snapshot, decision, explanation, output))
+
+
+def _read_dump(file: str) -> Dump:
+    try:
+        with click.open_file(file, "rb") as stream:
+            content = stream.read(DUMP_BYTES_MAX + 1)
+        if len(content) > DUMP_BYTES_MAX:
+            raise InputError(f"{file}: larger than {DUMP_BYTES_MAX >> 20} MiB; dump only one node")
+        return Dump(file, content.decode(json.detect_encoding(content)))  # PowerShell writes UTF-16
+    except OSError as error:
+        raise InputError(f"{file}: cannot be read: {error.strerror}") from error
+    except UnicodeDecodeError as error:
+        raise InputError(f"{file}: is not UTF-8 or UTF-16 (byte {error.start})") from error
+
+
+def _fetch_dumps(settings: KubernetesSource, node: str, endpoints: list[str]) -> dict[str, Dump]:
+    from evictd.runtimes.kubernetes import client  # noqa: PLC0415 - files need no optional extra
+
+    api = client.connect(settings)
+    kubelet = client.KubeletClient(api, node, settings)
+
+    async def fetch() -> dict[str, Dump]:
+        try:
+            return {
+                name: Dump(
+                    f"{node}/{name}", bytes(await kubelet.get(name, Raw)).decode(errors="replace")
+                )
+                for name in endpoints
+            }
+        except client.ApiError as error:
+            if error.is_not_found:
+                raise NotFoundError(f"{error}; `kubectl get nodes` lists the nodes") from error
+            raise
+        finally:
+            await api.close()
+
+    return asyncio.run(fetch())
+
+
+def _build_snapshot(dumps: dict[str, Dump], node: str | None) -> NodeSnapshot:
+    source = dumps[SUMMARY_ENDPOINT].source
+    summary = dumps[SUMMARY_ENDPOINT].decode(SummaryResponse, SUMMARY_ENDPOINT)
+    name = summary.node.node_name or node
+    if node not in (None, name):
+        raise InputError(f"{source}: describes node {name!r}, not {node!r}; omit --node")
+    pods = list(_convert_pods(dumps["pods"], name) if "pods" in dumps else _infer_pods(summary))
+    now = SystemClock().now()
+    if summary.node.memory is not None and summary.node.memory.time is not None:
+        now = structs.replace(now, utc=summary.node.memory.time)
+    readings = build_readings(summary, pods, now, complete=True)
+    if not readings.signals:
+        raise InputError(f"{source}: has no node statistics; expected a dump of /stats/summary")
+    observation = build_observation(
+        readings, node=name or "node", sequence=1, boot_id=None, interval_seconds=10
+    )
+    config = dumps.get("configz", Dump("defaults", "kind: KubeletConfiguration"))
+    loaded = load_text(config.text, config.source, kubelet=True)
+    print_warnings(loaded.warnings)
+    return build_snapshot(loaded.configuration, observation)
+
+
+def _convert_pods(dump: Dump, node: str | None) -> Iterator[Pod]:
+    for index, item in enumerate(dump.decode(PodList, "pods").items or ()):
+        is_unscheduled = (
+            not item.spec.node_name and item.status.phase == "Pending" and item.status.conditions
+        )
+        if not is_unscheduled and (node is None or item.spec.node_name in (node, "")):
+            try:
+                yield convert_pod(item)
+            except (ValueError, *DECODE_ERRORS) as error:
+                raise InputError(f"{dump.source}: items[{index}]: {error}") from error
+
+
+def _infer_pods(summary: SummaryResponse) -> Iterator[Pod]:
+    for reference in (entry.pod_ref for entry in summary.pods or ()):
+        yield Pod(
+            namespace=reference.namespace,
+            name=reference.name,
+            uid=normalize_uid(reference.uid),
+            runtime_id=reference.uid,
+        )
+
+
+def _list_warnings(dumps: dict[str, Dump], snapshot: NodeSnapshot) -> Iterator[str]:
+    pods = snapshot.update.observation.pods or ()
+    candidates = [pod for pod in pods if is_active(pod) and not is_critical(pod)]
+    if "configz" not in dumps:
+        yield "without --config, the upstream kubelet's default thresholds are assumed"
+    if "pods" not in dumps:
+        yield (
+            "without --pods, priorities and requests are missing, so pods rank by usage alone "
+            "and critical pods are not recognized"
+        )
+    elif unknown := [pod for pod in candidates if pod.priority is None]:
+        yield f"priorities are missing for {_abbreviate(unknown)}; priority 0 is assumed"
+    listed = {pod.runtime_id for pod in pods}
+    measured = _infer_pods(dumps[SUMMARY_ENDPOINT].decode(SummaryResponse, SUMMARY_ENDPOINT))
+    if unlisted := [pod for pod in measured if pod.runtime_id not in listed]:
+        yield (
+            f"not in the pod list, so without priorities and not ranked: {_abbreviate(unlisted)}; "
+            "take both dumps from one node at the same time"
+        )
+
+
+def _abbreviate(pods: list[Pod]) -> str:
+    more = f" and {len(pods) - NAMES_MAX} more" if len(pods) > NAMES_MAX else ""
+    return ", ".join(map(qualified_name, pods[:NAMES_MAX])) + more

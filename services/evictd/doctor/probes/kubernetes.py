@@ -1,0 +1,66 @@
+"""Ask the API server for evictd's permissions, and the kubelet for its thresholds."""
+
+from typing import TYPE_CHECKING
+
+from msgspec import Raw, Struct, structs
+
+from evictd.collector.sources.kubelet import SUMMARY_ENDPOINT
+from evictd.config import load_text, rules_of
+from evictd.core.errors import EvictdError
+from evictd.core.signals.kubelet_summary import Summary, readings
+from evictd.doctor.checks.kubernetes import PERMISSIONS, THRESHOLDS, KubernetesFacts
+from evictd.infra.concurrency import in_thread
+from evictd_schemas.configuration import Configuration
+
+if TYPE_CHECKING:
+    from evictd.runtimes.kubernetes.client import Client
+
+ACTIONS = ("list pods", "watch pods", "get pods", "create pods/eviction")
+REVIEWS = "selfsubjectaccessreviews"
+
+
+class _ReviewStatus(Struct):
+    allowed: bool
+
+
+class _Review(Struct):
+    status: _ReviewStatus
+
+
+async def probe_kubernetes(configuration: Configuration, node: str) -> KubernetesFacts | None:
+    """Return None unless the Kubernetes runtime is enabled."""
+    if not configuration.sources.runtimes.kubernetes.enabled:
+        return None
+    facts = KubernetesFacts(rules=rules_of(configuration, node))
+    try:
+        from evictd.app.kubernetes import create_runtime  # noqa: PLC0415 - an optional extra
+
+        runtime = await in_thread(lambda: create_runtime(configuration))
+    except EvictdError as error:
+        return structs.replace(facts, errors=dict.fromkeys((PERMISSIONS, THRESHOLDS), str(error)))
+    try:
+        denied = [action for action in ACTIONS if not await _is_allowed(runtime.client, action)]
+        facts = structs.replace(facts, denied=tuple(denied))
+    except EvictdError as error:
+        facts.errors[PERMISSIONS] = str(error)
+    try:
+        text = bytes(await runtime.kubelet.get("configz", Raw)).decode(errors="replace")
+        kubelet = rules_of(load_text(text, "/configz", kubelet=True).configuration, node)
+        signals = readings(await runtime.kubelet.get(SUMMARY_ENDPOINT, Summary))
+        facts = structs.replace(facts, kubelet_thresholds=kubelet.thresholds, signals=signals)
+    except EvictdError as error:
+        facts.errors[THRESHOLDS] = str(error)
+    await runtime.close()
+    return facts
+
+
+async def _is_allowed(client: "Client", action: str) -> bool:
+    attributes = dict(
+        zip(("verb", "resource", "subresource"), action.replace("/", " ").split(), strict=False)
+    )
+    path, body = (
+        f"/apis/authorization.k8s.io/v1/{REVIEWS}",
+        {"spec": {"resourceAttributes": attributes}},
+    )
+    review = await client.request("create", REVIEWS, path, _Review, body=body)
+    return review.status.allowed

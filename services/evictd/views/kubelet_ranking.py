@@ -1,0 +1,60 @@
+"""Predict a kubelet's next eviction from one sample, and present it."""
+
+from collections.abc import Iterator
+
+from msgspec import structs
+
+from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
+from evictd.evictor.decision_message import Action
+from evictd.evictor.ranking_explanation import Explanation, NodeSnapshot, explain_ranking
+from evictd.evictor.step import decide
+from evictd.views.formatting import Output
+from evictd.views.ranking import (
+    format_candidates,
+    format_exempt,
+    format_node_summary,
+    list_candidates,
+)
+from evictd_schemas import Decision
+
+HEADINGS: dict[str, str] = {
+    Action.EVICT: "The kubelet would evict now",
+    Action.RECLAIM: "The kubelet would reclaim disk space before evicting",
+}
+
+
+def predict_decision(snapshot: NodeSnapshot, signal: str | None) -> tuple[Decision, Explanation]:
+    """Run one eviction pass. Its Decision gets the whole ranking, even without pressure."""
+    state, _ = decide(snapshot.rules, snapshot.state, snapshot.update, snapshot.now)
+    decision, explanation = state.decision, explain_ranking(snapshot, signal)
+    assert decision is not None  # noqa: S101 - every pass decides
+    decision = structs.replace(decision, reason=decision.reason.removesuffix("; mode is observe"))
+    if decision.signal not in (None, explanation.signal):
+        if signal is None:  # its ranking lists the pods that exceed their storage limits
+            return decision, explanation
+        reason = f"{decision.signal} takes precedence: {decision.reason}"
+        decision = structs.replace(decision, action=Action.WAIT, hard=None, reason=reason)
+    ranking = explanation.ranking
+    return structs.replace(
+        decision, signal=explanation.signal, ranking=ranking, ranking_total=len(ranking)
+    ), explanation
+
+
+def format_kubelet_ranking(
+    snapshot: NodeSnapshot, decision: Decision, explanation: Explanation, output: str
+) -> Iterator[str]:
+    """Yield what the kubelet would do, the candidates in order, and the critical pods."""
+    candidates = list_candidates(explanation)
+    if output == Output.NAME:
+        yield from (sanitize_text(qualified_name(row.pod)) for row in candidates)
+        return
+    yield sanitize_text(next(format_node_summary(snapshot, explanation.signal)))
+    heading = HEADINGS.get(decision.action, f"No eviction for {explanation.signal} is due")
+    yield sanitize_text(f"{heading}: {decision.reason}")
+    yield ""
+    if candidates:
+        yield from format_candidates(snapshot, explanation, candidates)
+    else:
+        yield "No pod can be evicted."
+    exempt = [row for row in explanation.ranking if row not in candidates]
+    yield from format_exempt(explanation, exempt, wide=True)
