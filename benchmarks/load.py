@@ -31,7 +31,7 @@ Message = tuple[str, bytes]
 """A topic relative to the node, and a payload."""
 
 FLOOD_MESSAGES = 20_000
-HOG = "input(); data = b'x' * (150 << 20); input()"
+HOG = "first = b'x' * (75 << 20); input(); second = b'x' * (50 << 20); input()"
 """Breaches the threshold after reading a line."""
 
 
@@ -106,6 +106,7 @@ def run_rig(roles: Iterable[str], workloads: int, threshold: str = "1Mi") -> Ite
     runtimes = {"docker": {"enabled": False}, "cgroup": {"parent": f"/{cgroup.name}"}}
     settings = {
         "mode": "act",
+        "candidates": "all",
         "evictionHard": {"memory.available": threshold},
         "evictionSoft": {},
         "sources": {"memory": {"cgroup": f"/{cgroup.name}"}, "runtimes": runtimes},
