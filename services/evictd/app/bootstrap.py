@@ -20,6 +20,7 @@ from evictd.core.errors import HostError
 from evictd.core.signals.filesystems import filesystem_paths
 from evictd.infra import logs
 from evictd.infra.bus.address import Address
+from evictd.infra.process_protection import protect_process
 from evictd.infra.worker_loop import WorkerContext
 from evictd.infra.worker_supervisor import Process, Worker, WorkerSpec, run_workers
 from evictd.runtimes import Runtime
@@ -52,6 +53,8 @@ class Application:
         """Run the workers until a stop signal arrives, propagating errors from `run_workers`."""
         runtimes = self._create_runtimes()
         async with AsyncExitStack() as stack:
+            if self.worker != Role.GATEWAY:
+                stack.enter_context(protect_process())
             for runtime in runtimes:
                 stack.push_async_callback(runtime.close)
             if Role.RESPONDER in self.roles and self.configuration.responders:

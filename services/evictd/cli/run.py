@@ -6,25 +6,35 @@ from pathlib import Path
 
 import click
 
-from evictd.app.bootstrap import ROLES, Application, build_application, ensure_state_directory
-from evictd.app.broker_address_and_credentials import topic_responders, worker_address
+from evictd.app.bootstrap import Application, build_application, ensure_state_directory
+from evictd.app.broker_address_and_credentials import (
+    operator_address,
+    topic_responders,
+    worker_address,
+)
 from evictd.app.host_discovery import save_config_path
 from evictd.cli.options import load_config, process_options
 from evictd.cli.parameter_types import Choice
 from evictd.config import Loaded, is_owned, owned_port
 from evictd.core.errors import InputError
+from evictd.gateway.worker import with_gateway
 from evictd.infra.broker import OwnedBroker
-from evictd_schemas.topics import Role
+from evictd.infra.concurrency import in_thread
+from evictd.infra.process_protection import lower_oom_score
+from evictd_schemas.topics import WORKERS, Role
 
 
 @click.command("run")
-@click.argument("worker", type=Choice(ROLES))
+@click.argument("worker", type=Choice(WORKERS))
 @process_options
 def run_command(worker: str, file: Path | None, broker: str | None, node: str | None) -> None:
-    """Run one WORKER until SIGTERM. Requires the address of a running broker."""
+    """Run one WORKER until SIGTERM. Requires the address of a running broker.
+
+    The gateway can also join the broker of an `evictd up` on this host.
+    """
     config = load_config(file, broker=broker, node=node)
     configuration = config.configuration
-    if is_owned(configuration.broker):
+    if is_owned(configuration.broker) and worker != Role.GATEWAY:
         raise InputError(
             "a single worker needs the address of a broker: "
             "--broker mqtt://127.0.0.1:1883, or EVICTD_BROKER"
@@ -33,7 +43,9 @@ def run_command(worker: str, file: Path | None, broker: str | None, node: str | 
     if worker == Role.COLLECTOR:
         # Only the collector has access to the host.
         _check_host(config, application.node)
-    asyncio.run(application.run(worker_address(configuration, application.worker)))
+    elif worker == Role.GATEWAY:
+        application = with_gateway(application)
+    asyncio.run(application.run(operator_address(configuration, application.worker)))
 
 
 @click.command("up")
@@ -44,7 +56,7 @@ def up_command(file: Path | None, broker: str | None, node: str | None) -> None:
     Unless a broker is configured, evictd starts its own Mosquitto and stops it on exit.
     """
     config = load_config(file, broker=broker, node=node)
-    application = build_application(config.configuration)
+    application = with_gateway(build_application(config.configuration))
     _check_host(config, application.node)
     save_config_path(ensure_state_directory(config.configuration), file)
     asyncio.run(run_with_broker(application))
@@ -58,6 +70,7 @@ async def run_with_broker(application: Application) -> None:
         return
     directory = ensure_state_directory(configuration)
     port = owned_port(configuration.broker)
+    await in_thread(lower_oom_score)  # before the broker starts, so that it inherits the score
     async with OwnedBroker(directory, port, topic_responders(configuration)) as broker:
         await application.run(broker.address(application.worker))
 

@@ -1,0 +1,134 @@
+"""Decide which clients may read and write.
+
+Reads need no token only if the gateway is confined to the host's loopback and the request came
+directly from that host. The `Host` check stops DNS rebinding, and the `Origin` check stops requests
+from other sites that are open in the operator's browser.
+"""
+
+import hmac
+import re
+import socket
+import sys
+from contextlib import suppress
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from ipaddress import IPv4Address, IPv6Address, ip_address
+from pathlib import Path
+
+from aiohttp import web
+
+from evictd.config.env_and_flag_overrides import SECRET_BYTES_MAX
+from evictd.config.integration_validation import TOKEN, TOKEN_RULE
+from evictd.config.listen_address import parse_listen_address
+from evictd.core.errors import InputError
+from evictd.gateway.routing import Access, ApiError
+from evictd_schemas.integrations import Gateway
+
+HOST_HEADER = re.compile(r"(?:\[([0-9a-f:.]+)\]|([a-z0-9_.-]+))(?::[0-9]{1,5})?")
+PROXY_HEADERS = ("Forwarded", "X-Forwarded-For", "X-Real-IP")
+SERVICE_NAMES = ("gateway", "evictd")
+"""The names under which other containers reach the gateway in the shipped Compose files."""
+ROUTE_TABLE = Path("/proc/net/route")
+
+
+@dataclass(frozen=True, kw_only=True)
+class AccessPolicy:
+    """The checks on every request.
+
+    In a container, connections from the host's loopback arrive from one of `host_addresses`.
+    """
+
+    token: str | None = field(repr=False)
+    is_exposed: bool
+    host_names: frozenset[str]
+    host_addresses: frozenset[str]
+
+    def check(self, request: web.Request, access: Access) -> None:
+        """Raise `ApiError` unless the request has the given access."""
+        authority = request.headers.get("Host", "").lower()
+        match = HOST_HEADER.fullmatch(authority)
+        host = (match[1] or match[2]).removesuffix(".") if match else ""
+        if host not in self.host_names and _parse_ip(host) is None:
+            message = f"the host {authority!r} is not allowed; add its name to gateway.allowedHosts"
+            raise ApiError(HTTPStatus.FORBIDDEN, message, "Host")
+        origin = request.headers.get("Origin")
+        if origin is not None and origin.lower() not in (
+            f"http://{authority}",
+            f"https://{authority}",
+        ):
+            message = "cross-origin requests are not allowed; a proxy must preserve the Host header"
+            raise ApiError(HTTPStatus.FORBIDDEN, message, "Origin")
+        if access is Access.WRITE or (access is Access.READ and not self._is_local(request, host)):
+            self._check_token(request)
+
+    def _is_local(self, request: web.Request, host: str) -> bool:
+        if self.is_exposed or any(name in request.headers for name in PROXY_HEADERS):
+            return False
+        peer = request.remote or ""
+        # Rootless Podman forwards a published port from the container's own address.
+        own_address = request.get_extra_info("sockname", (None,))[0]
+        is_from_host = _is_loopback(peer) or peer == own_address or peer in self.host_addresses
+        return is_from_host and _is_loopback(host)
+
+    def _check_token(self, request: web.Request) -> None:
+        if self.token is None:
+            message = "this request needs a token, but none is configured; set gateway.token"
+            raise ApiError(HTTPStatus.UNAUTHORIZED, message, "Authorization")
+        scheme, _, token = request.headers.get("Authorization", "").partition(" ")
+        if not (
+            scheme.lower() == "bearer"
+            and token.isascii()
+            and hmac.compare_digest(token.strip(), self.token)
+        ):
+            message = "missing or wrong token; send the header `Authorization: Bearer TOKEN`"
+            raise ApiError(HTTPStatus.UNAUTHORIZED, message, "Authorization")
+
+
+def load_policy(settings: Gateway, node: str) -> AccessPolicy:
+    """Build the policy. Blocking. Raises `InputError` if a required token is missing."""
+    token = settings.token if settings.token_file is None else _read_token(settings.token_file)
+    address = parse_listen_address(settings.published or settings.listen)
+    if token is None and not address.ip.is_loopback:
+        raise InputError(
+            f"gateway: {address} is reachable from other hosts, which requires a token; "
+            "set gateway.token or gateway.tokenFile"
+        )
+    services = SERVICE_NAMES if settings.published else ()
+    names = ("localhost", node, socket.gethostname(), *services, *settings.allowed_hosts)
+    return AccessPolicy(
+        token=token,
+        is_exposed=not address.ip.is_loopback,
+        host_names=frozenset(name.lower().removesuffix(".") for name in names),
+        host_addresses=_read_routers() if settings.published else frozenset(),
+    )
+
+
+def _read_token(name: str) -> str:
+    try:
+        with Path(name).expanduser().open(encoding="utf-8-sig") as file:
+            token = file.read(SECRET_BYTES_MAX).strip()
+    except (OSError, ValueError, RuntimeError) as error:
+        raise InputError(f"gateway.tokenFile: cannot read {name}: {error}") from error
+    if not TOKEN.fullmatch(token):
+        raise InputError(f"gateway.tokenFile: the token in {name} {TOKEN_RULE}")
+    return token
+
+
+def _read_routers() -> frozenset[str]:
+    """Return the next hops of the default routes, which on a bridge network are the host."""
+    with suppress(OSError):
+        rows = (line.split() for line in ROUTE_TABLE.read_text().splitlines())
+        hops = (int(row[2], 16) for row in rows if row[1] == "00000000")
+        return frozenset(socket.inet_ntoa(hop.to_bytes(4, sys.byteorder)) for hop in hops)
+    return frozenset()
+
+
+def _parse_ip(text: str) -> IPv4Address | IPv6Address | None:
+    try:
+        return ip_address(text)
+    except ValueError:
+        return None
+
+
+def _is_loopback(host: str) -> bool:
+    return host == "localhost" or ((ip := _parse_ip(host)) is not None and ip.is_loopback)

@@ -1,0 +1,94 @@
+"""A client cache that stays out of the way of evictions.
+
+Under `evictd up` the bus calls its listeners from inside the other workers. This one only queues
+each message, and decodes it after the burst of messages that an eviction causes has ended.
+"""
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable, Sequence
+
+import structlog
+
+from evictd.client import Bus, Change, Delivery, Mirror, RetainedSnapshot
+from evictd_schemas import topics
+
+QUIET_SECONDS = 0.05
+QUIET_WAITS_MAX = 5
+SLICE_SECONDS = 0.001
+"""How long to process messages before letting other tasks run."""
+PENDING_MAX = 5_000
+"""Beyond this, the oldest message is processed at once. Dropping it could lose a deletion."""
+UNUSED_TOPICS = (topics.REPORT, topics.ORDER, topics.ORDER_STATUS)
+
+log = structlog.get_logger(__name__)
+
+
+class DeferredCache(Mirror):
+    """Applies messages while `run` is running, and passes each change to `on_change`."""
+
+    def __init__(self, bus: Bus, scope: str, on_change: Callable[[Change], None]) -> None:
+        super().__init__(bus, scope)
+        self._on_change = on_change
+        self._pending: deque[Delivery | RetainedSnapshot] = deque()
+        self._has_arrivals = asyncio.Event()
+
+    @property
+    def filters(self) -> Sequence[str]:
+        """One filter per message type, as the other workers have.
+
+        A `#` would overlap theirs on a shared connection, and some brokers then deliver twice.
+        """
+        return [kind.everywhere(self._node) for kind in topics.TOPICS if kind not in UNUSED_TOPICS]
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the first snapshot of retained messages has been applied."""
+        return self._complete.is_set()
+
+    def deliver(self, delivery: Delivery) -> None:
+        self._enqueue(delivery)
+
+    def listed(self, listing: RetainedSnapshot) -> None:
+        self._enqueue(listing)
+
+    def select(self, node: str) -> Mirror:
+        """Return a short-lived view of one node, for functions that scan a whole cache."""
+        view = Mirror(self._bus, node)
+        view._nodes = {node: self._nodes.get(node, {})}  # noqa: SLF001 - the base class's index
+        return view
+
+    async def run(self) -> None:
+        while True:
+            await self._has_arrivals.wait()
+            for _ in range(QUIET_WAITS_MAX):
+                self._has_arrivals.clear()
+                await asyncio.sleep(QUIET_SECONDS)
+                if not self._has_arrivals.is_set():
+                    break
+            while self._pending:
+                deadline = time.monotonic() + SLICE_SECONDS
+                while self._pending and time.monotonic() < deadline:
+                    self._apply_oldest()
+                await asyncio.sleep(0)
+
+    def _enqueue(self, item: Delivery | RetainedSnapshot) -> None:
+        self._pending.append(item)
+        self._has_arrivals.set()
+        if len(self._pending) > PENDING_MAX:
+            self._apply_oldest()
+
+    def _apply_oldest(self) -> None:
+        item = self._pending.popleft()
+        if isinstance(item, RetainedSnapshot):
+            super().listed(item)
+            return
+        try:
+            super().deliver(item)
+        except Exception:
+            log.exception("the gateway failed to process a message", topic=item.topic)
+
+    def _dispatch(self, change: Change) -> None:
+        super()._dispatch(change)
+        self._on_change(change)

@@ -1,0 +1,67 @@
+"""Publish and clean up the gateway's requests and operator commands, as `evictd.io/gateway`."""
+
+from datetime import UTC, datetime, timedelta
+
+from evictd.app.hold_file import matches_target
+from evictd.client import Change, Mirror
+from evictd.core.protocol.conditions import is_request_finished
+from evictd.core.reclaim_restore_and_pause_types import CommandVerb
+from evictd.evictor.operator_commands import FINAL_COMMAND_STATES
+from evictd.infra.broker.acl import GATEWAY
+from evictd.operations.operator_commands import (
+    OperatorCommand,
+    build_command_name,
+    list_own_commands,
+)
+from evictd_schemas import Wish, topics
+
+
+def build_command(
+    node: str,
+    verb: CommandVerb,
+    seconds: float,
+    target: str | None = None,
+    *,
+    include_hard: bool = False,
+    force: bool = False,
+) -> OperatorCommand:
+    """Build a command that expires after `seconds`, for `namespace/name` or else the whole node."""
+    until = datetime.now(UTC) + timedelta(seconds=seconds)
+    wish = Wish(verb=verb, target=target, until=until, include_hard=include_hard, force=force)
+    return OperatorCommand(
+        node=node, name=build_command_name(verb, target), wish=wish, sender=GATEWAY
+    )
+
+
+def end_holds(mirror: Mirror, node: str, target: str | None = None) -> tuple[str, ...]:
+    """Remove the gateway's hold on one workload, or all its holds, and return their topics."""
+    holds = [
+        entry
+        for entry in list_own_commands(mirror, CommandVerb.HOLD, node, GATEWAY)
+        if target is None or matches_target(entry.message, target)
+    ]
+    for entry in holds:
+        mirror.clear(topics.WISH, node, **entry.place.names)
+    return tuple(entry.topic for entry in holds)
+
+
+def clear_finished(mirror: Mirror, change: Change) -> None:
+    """Clear the gateway's retained requests and commands once they have a final answer.
+
+    This is the sender's job, and the HTTP client has usually disconnected by then.
+    """
+    place, node = change.place, change.place.node
+    if change.found is None:
+        return
+    if place.kind is topics.REQUEST_STATUS and place.participant == GATEWAY:
+        if is_request_finished(change.found.message.conditions):
+            mirror.clear(topics.REQUEST, node, **place.names)
+    elif place.kind is topics.DECISION:
+        answers = change.found.message.wishes
+        finished = {
+            (item.wish, item.until) for item in answers if item.state in FINAL_COMMAND_STATES
+        }
+        for entry in mirror.objects(topics.WISH, node):
+            key = (f"{GATEWAY}/{entry.place.names['name']}", entry.message.until)
+            if entry.place.participant == GATEWAY and key in finished:
+                mirror.clear(topics.WISH, node, **entry.place.names)

@@ -1,0 +1,241 @@
+"""The bodies and query parameters of the HTTP API, from which `/openapi.json` is generated."""
+
+from typing import Annotated, Literal
+
+from msgspec import Meta, Struct
+
+from evictd.operations.operator_commands import HOLD_SECONDS_MAX
+from evictd.views.node_health import NodeHealth
+from evictd.views.status import NodeStatus
+from evictd_schemas import Event, Eviction, Number, RankedPod, RequestStatus, ThresholdStatus
+from evictd_schemas.common import Timestamp
+
+DAY_SECONDS = 86_400
+
+WorkloadName = Annotated[
+    str,
+    Meta(
+        min_length=1,
+        max_length=512,
+        description="`namespace/name`, the name alone, or a container name or ID.",
+        examples=["shop/web"],
+    ),
+]
+
+
+class Output(Struct, frozen=True, kw_only=True, rename="camel"):
+    """A response body."""
+
+
+class Input(Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True):
+    """A request body or query. Unknown fields are rejected."""
+
+
+class Error(Output, frozen=True, kw_only=True):
+    """A failed request. `field` names the body field, parameter or header at fault, if any."""
+
+    message: str
+    field: str | None = None
+
+
+class Probe(Output, frozen=True, kw_only=True):
+    """A passed health check."""
+
+    status: Literal["ok"] = "ok"
+
+
+class NodeSummary(Output, frozen=True, kw_only=True):
+    """A node's health, with the reason in `message` if it is Unknown or Degraded.
+
+    `conditions` lists the active pressure conditions. `evictions` counts the running ones.
+    """
+
+    node: str
+    health: NodeHealth
+    message: str
+    conditions: tuple[str, ...]
+    mode: str | None
+    demo: bool
+    observed: Timestamp | None
+    age_seconds: float | None
+    workloads: int
+    stopped: int
+    evictions: int
+
+
+class NodeList(Output, frozen=True, kw_only=True):
+    """Nodes by name. `connected` is false while the gateway has no connection to the broker.
+
+    In the stream, `items` has the nodes that changed and `removed` those that no longer exist.
+    """
+
+    time: Timestamp
+    local_node: str
+    connected: bool
+    items: tuple[NodeSummary, ...]
+    removed: tuple[str, ...] = ()
+
+
+class Signal(Output, frozen=True, kw_only=True):
+    """A signal's latest value, as compared with its thresholds."""
+
+    signal: str
+    available: Number
+    capacity: Number
+
+
+class RankingRow(RankedPod, frozen=True, kw_only=True, rename="camel"):
+    """A ranked workload. `position` starts at 1, and is null for an exempt workload.
+
+    `beforeNext` explains why it is evicted before the next candidate.
+    """
+
+    status: str
+    position: int | None
+    before_next: str | None
+
+
+class Ranking(Output, frozen=True, kw_only=True):
+    """The candidates in eviction order, followed by the exempt workloads."""
+
+    signal: str
+    items: tuple[RankingRow, ...]
+
+
+class NodeDetail(Output, frozen=True, kw_only=True):
+    """A node's current state. `status` is the output of `evictd status -o json`.
+
+    `evictions` has the running and recently finished Evictions.
+    """
+
+    summary: NodeSummary
+    status: NodeStatus
+    signals: tuple[Signal, ...]
+    thresholds: tuple[ThresholdStatus, ...]
+    ranking: Ranking
+    evictions: tuple[Eviction, ...]
+
+
+class EvictionList(Output, frozen=True, kw_only=True):
+    """The running and recently finished Evictions."""
+
+    items: tuple[Eviction, ...]
+
+
+class SignalSeries(Output, frozen=True, kw_only=True):
+    """Each signal's lowest value per step, from the Unix time `start`. Null means no sample."""
+
+    start: int
+    step_seconds: int
+    signals: dict[str, list[float | None]]
+
+
+class FinishedEviction(Output, frozen=True, kw_only=True):
+    """A row of `evictd history`. `time` is when the eviction ended."""
+
+    uid: str
+    time: Timestamp
+    workload: str
+    outcome: str
+    signal: str | None
+    why: str
+    requesters: tuple[str, ...]
+    responder: str | None
+    duration_seconds: float | None
+
+
+class History(Output, frozen=True, kw_only=True):
+    """Finished evictions, oldest first."""
+
+    items: tuple[FinishedEviction, ...]
+
+
+class NodeEvent(Output, frozen=True, kw_only=True):
+    """An event and the MQTT topic on which it was published."""
+
+    node: str
+    topic: str
+    event: Event
+
+
+class EventList(Output, frozen=True, kw_only=True):
+    """Recent events, oldest first."""
+
+    items: tuple[NodeEvent, ...]
+
+
+class RankingQuery(Input, frozen=True, kw_only=True):
+    signal: Annotated[
+        str,
+        Meta(
+            max_length=100,
+            description="Default: the signal under pressure, else memory.",
+            examples=["memory.available"],
+        ),
+    ] = ""
+
+
+class SeriesQuery(Input, frozen=True, kw_only=True):
+    seconds: Annotated[int, Meta(ge=1, le=DAY_SECONDS, description="The period to cover.")] = 3600
+
+
+class LimitQuery(Input, frozen=True, kw_only=True):
+    limit: Annotated[int, Meta(ge=1, le=500, description="How many of the newest items.")] = 100
+
+
+class HoldQuery(Input, frozen=True, kw_only=True):
+    workload: WorkloadName | None = None
+
+
+class NewRequest(Input, frozen=True, kw_only=True):
+    """The options of `evictd request`. `type` defaults to Soft or, with a deadline,
+    SoftWithDeadline.
+    """
+
+    workload: WorkloadName
+    uid: Annotated[str, Meta(max_length=36)] | None = None
+    type: Literal["Soft", "SoftWithDeadline", "Hard"] | None = None
+    deadline_seconds: Annotated[float, Meta(gt=0, le=DAY_SECONDS)] | None = None
+    grace_period_seconds: Annotated[int, Meta(ge=0, le=DAY_SECONDS)] | None = None
+    reason: Annotated[str, Meta(max_length=1000)] | None = None
+    dry_run: bool = False
+
+
+class AcceptedRequest(Output, frozen=True, kw_only=True):
+    """A published eviction request. `status` is null until the controller has answered."""
+
+    namespace: str
+    name: str
+    topic: str
+    message: str
+    status: RequestStatus | None
+
+
+class NewHold(Input, frozen=True, kw_only=True):
+    """The options of `evictd hold`. Without `workload`, the hold covers the node."""
+
+    seconds: Annotated[float, Meta(ge=1, le=HOLD_SECONDS_MAX)]
+    workload: WorkloadName | None = None
+    include_hard: bool = False
+
+
+class NewRestore(Input, frozen=True, kw_only=True):
+    """The options of `evictd restore`."""
+
+    workload: WorkloadName
+    force: bool = False
+
+
+class CommandResult(Output, frozen=True, kw_only=True):
+    """The node's reply to a hold or restore. Unless `done`, the command is still pending."""
+
+    node: str
+    target: str | None
+    done: bool
+    message: str
+
+
+class Removed(Output, frozen=True, kw_only=True):
+    """The MQTT topics that were cleared."""
+
+    removed: tuple[str, ...]

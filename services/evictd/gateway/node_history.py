@@ -1,0 +1,104 @@
+"""Remember what the broker does not retain: past signals, finished evictions and events."""
+
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+import structlog
+
+from evictd.core.errors import EvictdError
+from evictd.gateway.models import FinishedEviction, NodeEvent
+from evictd.gateway.signal_history import SignalHistory
+from evictd.infra import event_log
+from evictd.infra.concurrency import DECODE_ERRORS
+from evictd.infra.journal.store import read_history
+from evictd.views import history
+from evictd.views.evictions import end_time
+from evictd_schemas import Event, Eviction, topics
+
+T = TypeVar("T")
+
+LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX = 500, 50
+"""How many evictions, and how many events, are kept for the local node and for each other one."""
+EVENT_BYTES_MAX = 16 << 10
+REASON_CHARACTERS_MAX = 1_000
+SIGNALS_FILE = "gateway-signals.msgpack"
+
+log = structlog.get_logger(__name__)
+
+
+class NodeHistory:
+    """The recent past of one node. Events stay encoded, which takes less memory."""
+
+    def __init__(self, node: str, items_max: int) -> None:
+        self._node = node
+        self._items_max = items_max
+        self._evictions: dict[str, FinishedEviction] = {}
+        self._events: dict[str, bytes] = {}
+        self.signals = SignalHistory()
+
+    def add_eviction(self, eviction: Eviction) -> None:
+        """Record an Eviction if it has finished."""
+        if (ended := end_time(eviction.status)) is None:
+            return
+        reason = eviction.status.reason
+        row = FinishedEviction(
+            uid=eviction.metadata.uid,
+            time=ended,
+            workload=history.qualified_target(eviction),
+            outcome=history.format_outcome(eviction),
+            signal=None if reason is None else reason.signal,
+            why=history.format_reason(eviction)[:REASON_CHARACTERS_MAX],
+            requesters=history.list_requesters(eviction),
+            responder=history.last_responder(eviction),
+            duration_seconds=history.duration_seconds(eviction),
+        )
+        # Later revisions lose their requesters as the finished requests are cleared.
+        if row.uid not in self._evictions or self._evictions[row.uid].outcome != row.outcome:
+            self._store(self._evictions, row.uid, row)
+
+    def add_event(self, topic: str, event: Event) -> bool:
+        """Record an event, and return False if it repeats a recent one."""
+        if event.id in self._events:
+            return False
+        encoded = msgspec.json.encode(NodeEvent(node=self._node, topic=topic, event=event))
+        if len(encoded) <= EVENT_BYTES_MAX:
+            self._store(self._events, event.id, encoded)
+        return True
+
+    def list_evictions(self, limit: int) -> tuple[FinishedEviction, ...]:
+        return tuple(sorted(self._evictions.values(), key=lambda row: row.time)[-limit:])
+
+    def list_events(self, limit: int) -> tuple[NodeEvent, ...]:
+        newest = list(self._events.values())[-limit:]
+        return tuple(msgspec.json.decode(encoded, type=NodeEvent) for encoded in newest)
+
+    def _store(self, items: dict[str, T], key: str, item: T) -> None:
+        items[key] = item
+        if len(items) > self._items_max:
+            del items[next(iter(items))]
+
+
+def load_local_history(node: str, state_directory: Path) -> NodeHistory:
+    """Read the saved signals and the controller's records, skipping unreadable files. Blocking."""
+    loaded = NodeHistory(node, LOCAL_ITEMS_MAX)
+    try:
+        loaded.signals = SignalHistory.decode((state_directory / SIGNALS_FILE).read_bytes())
+    except FileNotFoundError:
+        pass
+    except (OSError, ValueError, *DECODE_ERRORS) as error:
+        log.warning("failed to read the signal history", problem=str(error))
+    journal = history.find_journal(state_directory, topics.Role.CONTROLLER)
+    try:
+        for entry in event_log.read_records(
+            journal.with_name(event_log.CURRENT), event_log.LoggedEvent
+        ):
+            if entry.topic.startswith(f"{topics.ROOT}/{node}/"):
+                loaded.add_event(entry.topic, entry.event)
+        if history.is_readable(journal):
+            for eviction in reversed(read_history(journal, limit=LOCAL_ITEMS_MAX)):
+                if eviction.status.node == node:
+                    loaded.add_eviction(eviction)
+    except EvictdError as error:
+        log.warning("failed to read the eviction history", problem=str(error))
+    return loaded

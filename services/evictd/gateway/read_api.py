@@ -1,0 +1,138 @@
+"""The endpoints that read node state, and the health checks."""
+
+from datetime import UTC, datetime
+from http import HTTPStatus
+from itertools import pairwise
+
+from msgspec import structs
+
+from evictd.evictor.input_types import PressureUpdate
+from evictd.evictor.ranking_explanation import explain_ranking
+from evictd.gateway.models import (
+    EventList,
+    EvictionList,
+    History,
+    LimitQuery,
+    NodeDetail,
+    NodeList,
+    Probe,
+    Ranking,
+    RankingQuery,
+    RankingRow,
+    SeriesQuery,
+    SignalSeries,
+)
+from evictd.gateway.routing import NODE_PATH, Access, ApiError, Call, Route, field_errors
+from evictd.gateway.state import GatewayState
+from evictd.infra.clock import SystemClock
+from evictd.views.node_snapshot import SIGNAL_ALIASES, parse_signal, recover_snapshot
+from evictd.views.ranking import (
+    explain_order,
+    format_rank_status,
+    list_candidates,
+    number_candidates,
+)
+from evictd.views.status import build_status
+from evictd_schemas import topics
+
+
+async def check_liveness(_call: Call) -> Probe:
+    """Succeed while the gateway is running."""
+    return Probe()
+
+
+async def check_readiness(call: Call) -> Probe:
+    """Succeed while the gateway is connected to the broker, and fail with 503 otherwise."""
+    if not call.state.is_ready:
+        raise ApiError(HTTPStatus.SERVICE_UNAVAILABLE, "the gateway is not connected to the broker")
+    return Probe()
+
+
+async def list_nodes(call: Call) -> NodeList:
+    """List the nodes and their health."""
+    return call.state.list_nodes()
+
+
+async def get_node(call: Call) -> NodeDetail:
+    """Return a node's status, signals, thresholds, ranking and Evictions."""
+    state, node = call.state, call.node
+    pressure = state.mirror.get(topics.PRESSURE, node)
+    return NodeDetail(
+        summary=state.summarize(node),
+        status=build_status(
+            state.mirror.select(node), state.get_rules(node), node, datetime.now(UTC)
+        ),
+        signals=state.list_signals(node),
+        thresholds=() if pressure is None else pressure.thresholds,
+        ranking=_build_ranking(state, node, None),
+        evictions=(await list_evictions(call)).items,
+    )
+
+
+async def get_ranking(call: Call) -> Ranking:
+    """List a node's workloads in the order in which they would be evicted now."""
+    with field_errors("signal"):
+        signal = parse_signal(call.query.signal or None)
+    return _build_ranking(call.state, call.node, signal)
+
+
+async def list_evictions(call: Call) -> EvictionList:
+    """List a node's running and recently finished Evictions."""
+    cached = call.state.mirror.objects(topics.EVICTION, call.node)
+    return EvictionList(items=tuple(entry.message for entry in cached))
+
+
+async def get_signals(call: Call) -> SignalSeries:
+    """Return a node's signals over time, in steps of 10 s for up to an hour and 2 min beyond."""
+    signals = call.state.nodes[call.node].signals
+    return signals.read(datetime.now(UTC).timestamp(), call.query.seconds)
+
+
+async def get_history(call: Call) -> History:
+    """List a node's finished evictions."""
+    return History(items=call.state.nodes[call.node].list_evictions(call.query.limit))
+
+
+async def list_events(call: Call) -> EventList:
+    """List a node's recent events."""
+    return EventList(items=call.state.nodes[call.node].list_events(call.query.limit))
+
+
+def _build_ranking(state: GatewayState, node: str, signal: str | None) -> Ranking:
+    observation = state.mirror.get(topics.OBSERVATION, node)
+    pressure = state.mirror.get(topics.PRESSURE, node)
+    if observation is None or pressure is None:
+        return Ranking(signal=signal or SIGNAL_ALIASES["memory"], items=())
+    update = PressureUpdate(pressure=pressure, observation=observation)
+    snapshot = recover_snapshot(state.mirror, state.get_rules(node), update, SystemClock().now())
+    explanation = explain_ranking(snapshot, signal)
+    candidates, positions = list_candidates(explanation), number_candidates(explanation)
+    reasons = {
+        row.pod.uid: explain_order(snapshot, explanation, row, following)
+        for row, following in pairwise(candidates)
+    }
+    pods = {entry.pod.uid: entry.pod for entry in explanation.places}
+    exempt = (row for row in explanation.ranking if row.pod.uid not in positions)
+    rows = (
+        RankingRow(
+            **structs.asdict(row),
+            status=format_rank_status(pods[row.pod.uid], row),
+            position=positions.get(row.pod.uid),
+            before_next=reasons.get(row.pod.uid),
+        )
+        for row in (*candidates, *exempt)
+    )
+    return Ranking(signal=explanation.signal, items=tuple(rows))
+
+
+ROUTES = (
+    Route("GET", "/healthz", check_liveness, Probe, access=Access.PUBLIC),
+    Route("GET", "/readyz", check_readiness, Probe, access=Access.PUBLIC),
+    Route("GET", "/api/v1/nodes", list_nodes, NodeList),
+    Route("GET", NODE_PATH, get_node, NodeDetail),
+    Route("GET", f"{NODE_PATH}/ranking", get_ranking, Ranking, query=RankingQuery),
+    Route("GET", f"{NODE_PATH}/evictions", list_evictions, EvictionList),
+    Route("GET", f"{NODE_PATH}/signals", get_signals, SignalSeries, query=SeriesQuery),
+    Route("GET", f"{NODE_PATH}/history", get_history, History, query=LimitQuery),
+    Route("GET", f"{NODE_PATH}/events", list_events, EventList, query=LimitQuery),
+)

@@ -1,0 +1,122 @@
+"""Describe HTTP endpoints. One `Route` drives input validation, access control and OpenAPI."""
+
+import asyncio
+import re
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import KW_ONLY, dataclass
+from enum import Enum, auto
+from http import HTTPStatus
+from typing import Any
+
+import msgspec
+from aiohttp import web
+from aiohttp.http import HttpProcessingError
+
+from evictd.core.errors import InputError, NotFoundError
+from evictd.gateway.models import Input, Output
+from evictd.gateway.state import GatewayState
+from evictd.infra.concurrency import DECODE_ERRORS
+
+JSON = "application/json"
+NODE_PATH = "/api/v1/nodes/{node}"
+BODY_TIMEOUT_SECONDS = 10.0
+FIELD_IN_ERROR = re.compile(r"(?:field `|at `\$\.)(.*)`$", re.DOTALL)
+
+
+class Access(Enum):
+    """What a client must be allowed to do to call an endpoint. See `access.py`."""
+
+    PUBLIC = auto()
+    READ = auto()
+    WRITE = auto()
+
+
+class ApiError(Exception):
+    """Ends a request with an `Error` body. `field` names the input at fault."""
+
+    def __init__(self, status: int, message: str, field: str | None = None) -> None:
+        super().__init__(message)
+        self.status = status
+        self.field = field
+
+
+@dataclass(frozen=True, kw_only=True)
+class Call:
+    """An authorized request. `body` and `query` have the types that its route declares."""
+
+    request: web.Request
+    state: GatewayState
+    body: Any
+    query: Any
+
+    @property
+    def node(self) -> str:
+        """The node in the path. Raises `ApiError` if it is not on the bus."""
+        node = self.request.match_info["node"]
+        if node not in self.state.nodes:
+            message = f"there is no node {node!r}; /api/v1/nodes lists them"
+            raise ApiError(HTTPStatus.NOT_FOUND, message, "node")
+        return node
+
+
+@dataclass(frozen=True)
+class Route:
+    """An endpoint. The handler's name and docstring become its OpenAPI ID and description.
+
+    `response` is the type that the handler returns, or the media type of a response that it builds.
+    """
+
+    method: str
+    path: str
+    handler: Callable[[Call], Awaitable[Output | web.StreamResponse]]
+    response: type[Output] | str
+    _: KW_ONLY
+    body: type[Input] | None = None
+    query: type[Input] | None = None
+    access: Access = Access.READ
+    status: HTTPStatus = HTTPStatus.OK
+
+
+@contextmanager
+def field_errors(field: str) -> Iterator[None]:
+    """Report an `InputError` from a view or operation as a client error in `field`."""
+    try:
+        yield
+    except InputError as error:
+        status = (
+            HTTPStatus.NOT_FOUND if isinstance(error, NotFoundError) else HTTPStatus.BAD_REQUEST
+        )
+        raise ApiError(status, str(error), field) from error
+
+
+async def parse_call(route: Route, request: web.Request, state: GatewayState) -> Call:
+    """Decode and validate a request's query and body. Raises `ApiError`."""
+    body = query = None
+    try:
+        if route.query is not None:
+            query = msgspec.convert(dict(request.query), route.query, strict=False)
+        if route.body is not None:
+            body = msgspec.json.decode(await _read_body(request), type=route.body)
+    except (*DECODE_ERRORS, UnicodeError) as error:
+        match = FIELD_IN_ERROR.search(str(error))
+        field = match[1] if match else "body" if route.body else "query"
+        raise ApiError(HTTPStatus.BAD_REQUEST, str(error), field) from error
+    return Call(request=request, state=state, body=body, query=query)
+
+
+async def _read_body(request: web.Request) -> bytes:
+    # A page on another site cannot send this content type without a preflight request.
+    if request.content_type != JSON:
+        raise ApiError(
+            HTTPStatus.UNSUPPORTED_MEDIA_TYPE, f"send Content-Type: {JSON}", "Content-Type"
+        )
+    try:
+        async with asyncio.timeout(BODY_TIMEOUT_SECONDS):
+            return (await request.read()).removeprefix(b"\xef\xbb\xbf")  # PowerShell writes a BOM.
+    except web.HTTPRequestEntityTooLarge as error:
+        message = f"the body is larger than {request.client_max_size} bytes"
+        raise ApiError(error.status, message, "body") from error
+    except (OSError, HttpProcessingError, web.RequestPayloadError) as error:
+        message = f"no complete body arrived within {BODY_TIMEOUT_SECONDS:g} s"
+        raise ApiError(HTTPStatus.BAD_REQUEST, message, "body") from error

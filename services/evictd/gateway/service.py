@@ -1,0 +1,137 @@
+"""The gateway worker: follows the bus and serves HTTP. It makes no decisions.
+
+A crash of any other worker ends its process. The gateway instead restarts each of its own tasks, so
+that none of its failures can interrupt evictions.
+"""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Any
+
+import anyio
+import structlog
+
+from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.config.listen_address import parse_listen_address
+from evictd.core.errors import EvictdError, HostError
+from evictd.gateway import read_api, write_api
+from evictd.gateway.access import load_policy
+from evictd.gateway.commands import clear_finished
+from evictd.gateway.node_history import SIGNALS_FILE, load_local_history
+from evictd.gateway.openapi import build_openapi_route
+from evictd.gateway.routing import Route
+from evictd.gateway.server import open_listener, serve
+from evictd.gateway.state import GatewayState
+from evictd.gateway.static_files import load_static_routes
+from evictd.gateway.stream import Stream
+from evictd.gateway.web_app import build_app
+from evictd.infra.concurrency import BackOff, in_thread
+from evictd.infra.files import write_atomically
+from evictd.infra.worker_loop import WorkerContext
+from evictd_schemas.configuration import Configuration
+
+SAVE_SECONDS = 600.0
+"""How often the local node's signal history is saved; rarely, to spare SD cards."""
+
+log = structlog.get_logger(__name__)
+
+
+class Gateway:
+    """A `standalone` gateway has its own process: it follows every node on the broker, serves
+    requests at full speed, and exits if it cannot listen.
+    """
+
+    def __init__(
+        self,
+        context: WorkerContext[Any, Any, Any],
+        configuration: Configuration,
+        *,
+        standalone: bool,
+    ) -> None:
+        self._context = context
+        self._standalone = standalone
+        self._directory = state_directory_of(configuration)
+        scope = "+" if standalone else context.scope
+        self.state = GatewayState(
+            configuration, context.node, context.bus, scope, context.is_connected
+        )
+        self.state.subscribe(partial(clear_finished, self.state.mirror))
+        self.url: str | None = None
+        """The dashboard's address, or None until the gateway is listening."""
+        self._stream = Stream(self.state)
+        self._routes: list[Route] = [*read_api.ROUTES, *write_api.ROUTES, self._stream.route]
+        self._tasks: list[Callable[[], Awaitable[None]]] = [
+            self.state.mirror.run,
+            self._stream.run,
+            self._save_periodically,
+        ]
+
+    async def run(self) -> None:
+        await self._load_history()
+        async with anyio.create_task_group() as tasks:
+            for task in self._tasks:
+                tasks.start_soon(supervise, task)
+            tasks.start_soon(self._serve if self._standalone else partial(supervise, self._serve))
+            async for _ in self._context.inbox:  # The inbox is closed at shutdown.
+                pass
+            tasks.cancel_scope.cancel()
+        await self._save_signals()
+
+    async def _serve(self) -> None:
+        settings = self.state.configuration.gateway
+        policy = await in_thread(partial(load_policy, settings, self.state.local_node))
+        routes = [
+            *self._routes,
+            build_openapi_route(self._routes),
+            *await in_thread(load_static_routes),
+        ]
+        app = build_app(routes, self.state, policy, throttled=not self._standalone)
+        address = parse_listen_address(settings.listen)
+        with open_listener(address) as listener:
+            bound = address._replace(port=listener.getsockname()[1])
+            shown = parse_listen_address(settings.published) if settings.published else bound
+            self.url = f"http://{f'localhost:{shown.port}' if shown.ip.is_unspecified else shown}/"
+            if shown.port:
+                log.info("the dashboard is ready", url=self.url)
+            else:
+                log.info("the dashboard is ready; `docker compose ps` shows its port")
+            await serve(app, listener, self._stream.is_streaming)
+
+    async def _load_history(self) -> None:
+        load = partial(load_local_history, self.state.local_node, self._directory)
+        try:
+            self.state.local_history = await in_thread(load)
+        except Exception:
+            log.exception("failed to load the dashboard's history")
+
+    async def _save_periodically(self) -> None:
+        while True:
+            await asyncio.sleep(SAVE_SECONDS)
+            await self._save_signals()
+
+    async def _save_signals(self) -> None:
+        content = self.state.local_history.signals.encode()
+        try:
+            await in_thread(partial(write_atomically, self._directory / SIGNALS_FILE, content))
+        except (OSError, HostError) as error:
+            log.warning("failed to save the signal history", problem=str(error))
+
+
+async def supervise(task: Callable[[], Awaitable[None]]) -> None:
+    """Run a task until it returns, restarting it after errors. Repeated ones are logged once."""
+    back_off, previous = BackOff(), None
+    while True:
+        started_seconds = time.monotonic()
+        try:
+            return await task()
+        except Exception as error:
+            if repr(error) != previous:
+                log.warning(
+                    "a gateway task failed and will be retried; evictions are not affected",
+                    problem=str(error),
+                    exc_info=not isinstance(error, EvictdError),
+                )
+            previous = repr(error)
+        await asyncio.sleep(back_off.pause_seconds(time.monotonic() - started_seconds))

@@ -1,0 +1,169 @@
+"""The gateway's view of the bus, shared by the API, the stream and the integrations.
+
+The work for a message does not depend on the number of nodes. Views are built only on request.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from functools import lru_cache, partial
+
+import structlog
+
+from evictd.client import Bus, Change
+from evictd.config import rules_of
+from evictd.core.compiled_config import Rules
+from evictd.core.demo_node_detection import NodeKind, node_kind
+from evictd.core.observations import active_conditions
+from evictd.gateway.cache import DeferredCache
+from evictd.gateway.models import NodeList, NodeSummary, Signal
+from evictd.gateway.node_history import LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX, NodeHistory
+from evictd.views.node_health import SILENCE_SECONDS_MIN, NodeHealth, observation_age_seconds
+from evictd.views.nodes import assess_node, list_node_names
+from evictd.views.workloads import find_evicting_uids
+from evictd_schemas import topics
+from evictd_schemas.configuration import Configuration
+
+NODES_MAX = 10_000
+"""Further nodes are not shown."""
+
+log = structlog.get_logger(__name__)
+
+
+class GatewayState:
+    """The retained messages (`mirror`) and the history of the nodes in `scope`: a name or `+`."""
+
+    def __init__(
+        self,
+        configuration: Configuration,
+        local_node: str,
+        bus: Bus,
+        scope: str = "+",
+        is_connected: Callable[[], bool] = lambda: True,
+    ) -> None:
+        self.configuration = configuration
+        self.local_node = local_node
+        self.bus = bus
+        self.mirror = DeferredCache(bus, scope, self._handle_change)
+        self.local_history = NodeHistory(local_node, LOCAL_ITEMS_MAX)
+        self.nodes: dict[str, NodeHistory] = {}
+        """The nodes on the bus."""
+        self.revision = 0
+        """Increases with every change."""
+        self._is_connected = is_connected
+        self._listeners: list[Callable[[Change], None]] = []
+        self._compile_rules = lru_cache(NODES_MAX)(partial(rules_of, configuration))
+        bus.attach(self.mirror)
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the broker is connected and its retained messages have been applied."""
+        return self.mirror.is_complete and self._is_connected()
+
+    def subscribe(self, listener: Callable[[Change], None]) -> None:
+        """Call `listener` after each change, except for repeated events. It must not block."""
+        self._listeners.append(listener)
+
+    @contextmanager
+    def subscribed(self, listener: Callable[[Change], None]) -> Iterator[None]:
+        """Subscribe for the duration of the `with` block."""
+        self.subscribe(listener)
+        try:
+            yield
+        finally:
+            self._listeners.remove(listener)
+
+    def is_demo(self, node: str) -> bool:
+        """Return whether a node's workloads are simulated, so that evicting them is harmless."""
+        return self._get_kind(node) is NodeKind.SIMULATOR or self.get_rules(node).simulated
+
+    def get_rules(self, node: str) -> Rules:
+        """Return a node's settings according to the gateway's configuration."""
+        return self._compile_rules(node, self._get_kind(node))
+
+    def list_signals(self, node: str) -> tuple[Signal, ...]:
+        """Return a node's latest signals, with memory calculated as its profile does."""
+        observation = self.mirror.get(topics.OBSERVATION, node)
+        if observation is None:
+            return ()
+        view = self.get_rules(node).profile.memory_view or ""
+        return tuple(
+            Signal(
+                signal=name,
+                available=reading.views.get(view, reading.available),
+                capacity=reading.capacity,
+            )
+            for name, reading in observation.signals.items()
+        )
+
+    def summarize(self, node: str) -> NodeSummary:
+        mirror, now = self.mirror, datetime.now(UTC)
+        observation = mirror.get(topics.OBSERVATION, node)
+        pressure = mirror.get(topics.PRESSURE, node)
+        decision = mirror.get(topics.DECISION, node)
+        health, message = assess_node(mirror, node, now)
+        return NodeSummary(
+            node=node,
+            health=health,
+            message=message,
+            conditions=active_conditions(pressure)
+            if pressure and health is NodeHealth.PRESSURE
+            else (),
+            mode=None if decision is None else decision.mode,
+            demo=self.is_demo(node),
+            observed=None if observation is None else observation.time,
+            age_seconds=observation_age_seconds(mirror, node, now),
+            workloads=0 if observation is None else len(observation.pods or ()),
+            stopped=len(mirror.objects(topics.STOPPED, node)),
+            evictions=len(find_evicting_uids(mirror, node)),
+        )
+
+    def list_nodes(self, names: Iterable[str] | None = None) -> NodeList:
+        """Summarize the named nodes, or all. Names that are not on the bus count as removed."""
+        selected = sorted(self.nodes if names is None else names)
+        return NodeList(
+            time=datetime.now(UTC),
+            local_node=self.local_node,
+            connected=self.is_ready,
+            items=tuple(self.summarize(node) for node in selected if node in self.nodes),
+            removed=tuple(node for node in selected if node not in self.nodes),
+        )
+
+    def _get_kind(self, node: str) -> NodeKind:
+        if node == self.local_node:
+            return NodeKind.HOST
+        workers = self.mirror.objects(topics.WORKER, node)
+        return node_kind(node, (entry.message.machine for entry in workers))
+
+    def _handle_change(self, change: Change) -> None:
+        self.revision += 1
+        node, kind, found = change.place.node, change.place.kind, change.found
+        if found is None or node not in self.nodes:
+            self._update_membership(node)
+        if found is not None and (history := self.nodes.get(node)) is not None:
+            if kind is topics.OBSERVATION:
+                self._record_signals(node, history)
+            elif kind is topics.EVICTION:
+                history.add_eviction(found.message)
+            elif kind is topics.EVENT and not history.add_event(change.topic, found.message):
+                return
+        for listener in tuple(self._listeners):
+            try:
+                listener(change)
+            except Exception:
+                log.exception("a gateway listener failed", topic=change.topic)
+
+    def _update_membership(self, node: str) -> None:
+        if not list_node_names(self.mirror.select(node)):
+            self.nodes.pop(node, None)
+        elif node == self.local_node:
+            self.nodes[node] = self.local_history
+        elif node not in self.nodes and len(self.nodes) < NODES_MAX:
+            self.nodes[node] = NodeHistory(node, REMOTE_ITEMS_MAX)
+
+    def _record_signals(self, node: str, history: NodeHistory) -> None:
+        """Add the node's observation to its history, unless it is an old retained one."""
+        now = datetime.now(UTC)
+        if (observation_age_seconds(self.mirror, node, now) or 0.0) < SILENCE_SECONDS_MIN:
+            sample = {entry.signal: entry.available for entry in self.list_signals(node)}
+            history.signals.add(now.timestamp(), sample)

@@ -1,0 +1,139 @@
+"""Send node changes and events to clients as Server-Sent Events.
+
+Changes are collected into batches, and each batch is encoded once for all clients. A client that
+falls behind is disconnected, and catches up when it reconnects.
+"""
+
+import asyncio
+import time
+from collections import deque
+from contextlib import suppress
+from datetime import UTC, datetime
+from http import HTTPStatus
+
+import anyio
+import msgspec
+from aiohttp import web
+
+from evictd.client import Change
+from evictd.gateway.models import NodeEvent, NodeList
+from evictd.gateway.node_history import EVENT_BYTES_MAX
+from evictd.gateway.routing import ApiError, Call, Route
+from evictd.gateway.state import GatewayState
+from evictd.views.node_health import explain_unreachable
+from evictd_schemas import topics
+
+MEDIA_TYPE = "text/event-stream"
+STREAMS_MAX = 64
+BATCH_SECONDS = 0.5
+KEEPALIVE_SECONDS = 4.0
+BACKLOG_MAX = 20
+"""Number of batches that may wait for one client."""
+EVENTS_MAX = 500
+"""Number of events kept for the next batch and for clients that reconnect."""
+
+
+class Stream:
+    """The open streams, and the changes that they have not been sent yet."""
+
+    def __init__(self, state: GatewayState) -> None:
+        self._state = state
+        self._clients: dict[asyncio.Transport, asyncio.Queue[bytes]] = {}
+        self._changed: set[str] = set()
+        self._unreachable: set[str] = set()
+        self._wake = asyncio.Event()
+        self._events: deque[tuple[int, bytes]] = deque(maxlen=EVENTS_MAX)
+        self._last_id = self._sent_id = time.time_ns() // 1_000  # increases across restarts
+        self.route = Route("GET", "/api/v1/stream", self.stream_changes, MEDIA_TYPE)
+        state.subscribe(self._handle_change)
+
+    def is_streaming(self, transport: asyncio.Transport) -> bool:
+        return transport in self._clients
+
+    async def stream_changes(self, call: Call) -> web.StreamResponse:
+        """Stream Server-Sent Events.
+
+        `nodes` carries a NodeList, first of all nodes and then of those that changed, at least
+        every 5 s. `event` carries a NodeEvent; send `Last-Event-ID` to receive missed ones.
+        """
+        request, transport = call.request, call.request.transport
+        last_id = request.headers.get("Last-Event-ID") or str(self._sent_id)
+        if not (last_id.isdecimal() and len(last_id) <= 20):
+            raise ApiError(HTTPStatus.BAD_REQUEST, "expected the `id` of an event", "Last-Event-ID")
+        if len(self._clients) >= STREAMS_MAX:
+            raise ApiError(
+                HTTPStatus.TOO_MANY_REQUESTS, f"{STREAMS_MAX} streams are open; close one"
+            )
+        response = web.StreamResponse(
+            headers={"Content-Type": MEDIA_TYPE, "X-Accel-Buffering": "no"}
+        )
+        if transport is None or request.method == "HEAD":
+            return response
+        first = _encode_nodes(self._state.list_nodes()) + self._join_events(int(last_id))
+        queue = self._clients[transport] = asyncio.Queue(BACKLOG_MAX)
+        self._wake.set()
+        try:
+            with suppress(ConnectionError):
+                await response.prepare(request)
+                await response.write(first)
+                while True:
+                    await response.write(await queue.get())
+        finally:
+            del self._clients[transport]
+        return response
+
+    async def run(self) -> None:
+        """Send batches until cancelled. Without clients, this never wakes up."""
+        next_scan = 0.0
+        while True:
+            with anyio.move_on_after(KEEPALIVE_SECONDS if self._clients else None):
+                await self._wake.wait()
+            self._wake.clear()
+            if anyio.current_time() >= next_scan:
+                next_scan = anyio.current_time() + KEEPALIVE_SECONDS
+                self._find_silent_nodes()
+            self._send_batch()
+            await asyncio.sleep(BATCH_SECONDS)
+
+    def _handle_change(self, change: Change) -> None:
+        node = change.place.node
+        if change.place.kind is topics.EVENT and change.found is not None:
+            data = msgspec.json.encode(
+                NodeEvent(node=node, topic=change.topic, event=change.found.message)
+            )
+            if len(data) <= EVENT_BYTES_MAX:
+                self._last_id += 1
+                frame = b"event: event\nid: %d\ndata: %b\n\n" % (self._last_id, data)
+                self._events.append((self._last_id, frame))
+        if not self._clients:
+            self._sent_id = self._last_id
+            return
+        if node in self._state.nodes or change.found is None:
+            self._changed.add(node)
+        self._wake.set()
+
+    def _find_silent_nodes(self) -> None:
+        """Mark nodes that have become unreachable as changed, since silence causes no message."""
+        state, now = self._state, datetime.now(UTC)
+        unreachable = {node for node in state.nodes if explain_unreachable(state.mirror, node, now)}
+        self._changed |= unreachable - self._unreachable
+        self._unreachable = unreachable
+
+    def _send_batch(self) -> None:
+        changed, self._changed = self._changed, set()
+        previous_id, self._sent_id = self._sent_id, self._last_id
+        batch = _encode_nodes(self._state.list_nodes(changed)) + self._join_events(previous_id)
+        for transport, queue in self._clients.items():
+            if queue.full():
+                transport.abort()
+            else:
+                queue.put_nowait(batch)
+
+    def _join_events(self, after_id: int) -> bytes:
+        return b"".join(
+            frame for number, frame in self._events if after_id < number <= self._sent_id
+        )
+
+
+def _encode_nodes(nodes: NodeList) -> bytes:
+    return b"event: nodes\ndata: %b\n\n" % msgspec.json.encode(nodes)

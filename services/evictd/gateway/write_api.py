@@ -1,0 +1,169 @@
+"""The endpoints for request, withdraw, hold and restore."""
+
+from datetime import UTC, datetime
+from functools import partial
+from http import HTTPStatus
+
+from evictd.core.compiled_config import Mode
+from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.protocol.constants import RequestType
+from evictd.core.reclaim_restore_and_pause_types import CommandVerb
+from evictd.gateway.commands import build_command, end_holds
+from evictd.gateway.models import (
+    AcceptedRequest,
+    CommandResult,
+    HoldQuery,
+    NewHold,
+    NewRequest,
+    NewRestore,
+    Removed,
+)
+from evictd.gateway.read_api import check_readiness
+from evictd.gateway.routing import NODE_PATH, Access, ApiError, Call, Route, field_errors
+from evictd.infra.broker.acl import GATEWAY
+from evictd.operations.eviction_requests import (
+    RequestOptions,
+    RequestWatcher,
+    build_handle,
+    find_own_request,
+    format_progress,
+    publish_request,
+    resolve_target,
+    wait_for_first_status,
+)
+from evictd.operations.name_lookup import find_stopped_pod, list_stopped_pods, resolve_name
+from evictd.operations.operator_commands import (
+    REPLY_TIMEOUT_SECONDS,
+    RESTORE_EXPIRY_SECONDS,
+    OperatorCommand,
+    resolve_hold_target,
+    send_command,
+)
+from evictd_schemas import topics
+
+
+async def create_request(call: Call) -> AcceptedRequest:
+    """Request a workload's eviction. Fails with 409 if the node refuses the request."""
+    node, mirror = await _get_writable_node(call), call.state.mirror
+    options = _build_options(call.body)
+    with field_errors("workload"):
+        observed_node, target = resolve_target(mirror.select(node), options)
+    if observed_node is None:
+        raise ApiError(
+            HTTPStatus.NOT_FOUND, f"{options.pod!r} has no instance with this UID", "uid"
+        )
+    request = build_handle(node, target, options)
+    watcher = RequestWatcher(mirror, request)
+    try:
+        await publish_request(mirror, request, watcher, options.build_request(target))
+        outcome = await wait_for_first_status(watcher)
+    finally:
+        await watcher.close()
+    status = request.status(mirror)
+    if outcome is not None and outcome.exit_code:
+        mirror.clear(topics.REQUEST, node, **request.levels)
+        raise ApiError(HTTPStatus.CONFLICT, outcome.text)
+    progress = format_progress(status, request.eviction(mirror), datetime.now(UTC))
+    return AcceptedRequest(
+        namespace=request.namespace,
+        name=request.name,
+        topic=request.topic,
+        message=progress if outcome is None else outcome.text,
+        status=status,
+    )
+
+
+async def withdraw_request(call: Call) -> Removed:
+    """Withdraw a request made through this API, by its own name or its workload's."""
+    node, mirror, path = await _get_writable_node(call), call.state.mirror, call.request.match_info
+    with field_errors("name"):
+        found = find_own_request(
+            mirror.select(node), f"{path['namespace']}/{path['name']}", GATEWAY
+        )
+    mirror.clear(topics.REQUEST, node, **found.place.names)
+    return Removed(removed=(found.topic,))
+
+
+async def create_hold(call: Call) -> CommandResult:
+    """Pause evictions and restores on a node, or for one workload."""
+    node, body = await _get_writable_node(call), call.body
+    with field_errors("workload"):
+        _, target = resolve_hold_target(call.state.mirror.select(node), body.workload, node)
+    hold = build_command(
+        node, CommandVerb.HOLD, body.seconds, target, include_hard=body.include_hard
+    )
+    return await _send(call, hold)
+
+
+async def delete_holds(call: Call) -> Removed:
+    """End the gateway's hold on one workload, or all its holds on the node."""
+    node, mirror, workload = await _get_writable_node(call), call.state.mirror, call.query.workload
+    with field_errors("workload"):
+        target = None if workload is None else resolve_name(mirror.select(node), workload)
+    return Removed(removed=end_holds(mirror, node, target))
+
+
+async def create_restore(call: Call) -> CommandResult:
+    """Start a workload that evictd stopped. Fails with 409 if the node refuses."""
+    node, body = await _get_writable_node(call), call.body
+    view = call.state.mirror.select(node)
+    with field_errors("workload"):
+        _, pod = find_stopped_pod([*list_stopped_pods(view)], resolve_name(view, body.workload))
+    decision = view.get(topics.DECISION, node)
+    if decision is not None and decision.mode != Mode.ACT:
+        raise ApiError(HTTPStatus.CONFLICT, f"cannot restore workloads in mode {decision.mode}")
+    restore = build_command(
+        node, CommandVerb.RESTORE, RESTORE_EXPIRY_SECONDS, qualified_name(pod), force=body.force
+    )
+    return await _send(call, restore)
+
+
+async def _get_writable_node(call: Call) -> str:
+    # Only a complete cache can distinguish a demo node from a real host with such a name.
+    await check_readiness(call)
+    if not (call.state.configuration.gateway.allow_writes or call.state.is_demo(call.node)):
+        message = "writes to real nodes are disabled; set gateway.allowWrites to true"
+        raise ApiError(HTTPStatus.FORBIDDEN, message, "node")
+    return call.node
+
+
+def _build_options(body: NewRequest) -> RequestOptions:
+    has_deadline = body.deadline_seconds is not None
+    kind = body.type or (RequestType.SOFT_WITH_DEADLINE if has_deadline else RequestType.SOFT)
+    if (kind == RequestType.SOFT_WITH_DEADLINE) != has_deadline:
+        message = "deadlineSeconds and type SoftWithDeadline must be used together"
+        raise ApiError(HTTPStatus.BAD_REQUEST, message, "deadlineSeconds")
+    return RequestOptions(
+        pod=body.workload,
+        uid=body.uid,
+        kind=kind,
+        deadline=body.deadline_seconds,
+        grace=body.grace_period_seconds,
+        reason=body.reason,
+        dry_run=body.dry_run,
+        requester=GATEWAY,
+    )
+
+
+async def _send(call: Call, command: OperatorCommand) -> CommandResult:
+    progress = ["no evictor has replied yet"]
+    reply = await send_command(call.state.mirror, command, REPLY_TIMEOUT_SECONDS, progress.append)
+    if reply is not None and not reply.done:
+        raise ApiError(HTTPStatus.CONFLICT, reply.text)
+    return CommandResult(
+        node=command.node,
+        target=command.wish.target,
+        done=reply is not None,
+        message=progress[-1] if reply is None else reply.text,
+    )
+
+
+_post = partial(Route, "POST", access=Access.WRITE, status=HTTPStatus.ACCEPTED)
+_delete = partial(Route, "DELETE", access=Access.WRITE)
+ROUTES = (
+    _post(f"{NODE_PATH}/requests", create_request, AcceptedRequest, body=NewRequest),
+    _delete(NODE_PATH + "/requests/{namespace}/{name}", withdraw_request, Removed),
+    _post(f"{NODE_PATH}/holds", create_hold, CommandResult, body=NewHold),
+    _delete(f"{NODE_PATH}/holds", delete_holds, Removed, query=HoldQuery),
+    _post(f"{NODE_PATH}/restores", create_restore, CommandResult, body=NewRestore),
+)

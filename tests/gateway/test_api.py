@@ -1,0 +1,122 @@
+"""The HTTP API's responses and errors, with the test playing the other workers."""
+
+import asyncio
+from pathlib import Path
+from unittest.mock import Mock
+
+import msgspec
+import pytest
+from structlog.testing import capture_logs
+from tests.gateway.conftest import BEARER, NODE_URL, TOKEN, RunningGateway, StartGateway
+from tests.views.bus import EVICTED, EVICTION, MIB, NODE, WEB, ago, pod
+from tests.waiting import until
+
+from evictd.gateway.node_history import SIGNALS_FILE
+from evictd.infra.concurrency import in_thread
+from evictd_schemas import topics
+
+
+async def test_node_has_a_ranking_without_pressure(gateway: RunningGateway) -> None:
+    pods = pod("db", EVICTION, protected=True), pod("web")
+    gateway.bus.observe(*pods, memory_available=(800 * MIB, 4096 * MIB))
+    _, node = await gateway.call(NODE_URL)
+    assert node["summary"]["health"] == "Healthy"
+    assert node["signals"][0]["available"] == 800 * MIB
+    rows = [(row["pod"]["name"], row["position"]) for row in node["ranking"]["items"]]
+    assert rows == [("web", 1), ("db", None)]
+
+
+async def test_history_outlives_the_eviction(gateway: RunningGateway) -> None:
+    assert await gateway.call(f"{NODE_URL}/history") == (200, {"items": []})
+    gateway.bus.evict(conditions=EVICTED)
+    gateway.bus.publish(topics.EVICTION, None, namespace="shop", name="pod-1-web")
+    _, history = await gateway.call(f"{NODE_URL}/history")
+    assert [(row["workload"], row["outcome"]) for row in history["items"]] == [
+        ("shop/web", "Evicted")
+    ]
+
+
+@pytest.mark.parametrize(
+    ("path", "body", "status", "field"),
+    [
+        ("-missing", None, 404, "node"),
+        ("/signals?seconds=0", None, 400, "seconds"),
+        ("/history?limt=1", None, 400, "limt"),
+        ("/ranking?signal=cpu", None, 400, "signal"),
+        ("/requests", b"{}", 400, "workload"),
+        ("/requests", b'{"workload": "\xff', 400, "body"),
+        ("/requests", b'{"workload": "wbe"}', 404, "workload"),
+        ("/requests", b'{"workload": "a/#", "uid": "x"}', 404, "uid"),
+        ("/requests", b'{"workload": "web", "dryrun": true}', 400, "dryrun"),
+        ("/requests", b'{"workload": "web", "type": "SoftWithDeadline"}', 400, "deadlineSeconds"),
+        ("/holds", b'{"seconds": 1e30}', 400, "seconds"),
+        pytest.param("/holds", b" " * 20_000, 413, "body", id="large"),
+        ("/restores", b'{"workload": "web"}', 404, "workload"),
+    ],
+)
+async def test_error_names_the_field(
+    gateway: RunningGateway, path: str, body: bytes | None, status: int, field: str
+) -> None:
+    headers = {**BEARER, "Content-Type": "application/json"}
+    code, error = await gateway.call(
+        NODE_URL + path, "POST" if body else "GET", data=body, headers=headers
+    )
+    assert (code, error["field"]) == (status, field)
+
+
+@pytest.mark.parametrize("node", [NODE, "demo-server"])
+async def test_real_nodes_are_read_only_by_default(start_gateway: StartGateway, node: str) -> None:
+    gateway = await start_gateway(token=TOKEN)
+    worker = {"worker": "all", "status": "ready", "machine": "real"}
+    gateway.bus.publish(topics.WORKER, worker, worker="all", node=node)
+    for method, path, body in (
+        ("POST", "requests", {"workload": "web"}),
+        ("DELETE", "requests/shop/web", None),
+        ("POST", "holds", {"seconds": 60}),
+        ("DELETE", "holds", None),
+        ("POST", "restores", {"workload": "web"}),
+    ):
+        url = f"/api/v1/nodes/{node}/{path}"
+        assert (await gateway.call(url, method, json=body))[0] == 401
+        assert (await gateway.call(url, method, json=body, headers=BEARER))[0] == 403
+
+
+@pytest.mark.parametrize(("state", "status"), [("Done", 202), ("Refused", 409)])
+async def test_answered_restore_is_cleared(
+    gateway: RunningGateway, state: str, status: int
+) -> None:
+    bus = gateway.bus
+    bus.publish(topics.STOPPED, {"uid": WEB, "time": ago(60)}, namespace="shop", name="web")
+    call = asyncio.create_task(
+        gateway.call(f"{NODE_URL}/restores", "POST", json={"workload": "web"}, headers=BEARER)
+    )
+    await until(lambda: bus.mirror.objects(topics.WISH))
+    (command,) = bus.mirror.objects(topics.WISH)
+    answer = {"wish": command.topic.partition("/wishes/")[2], "state": state}
+    bus.decide(wishes=[msgspec.to_builtins(command.message) | answer])
+    assert (await call)[0] == status
+    assert not bus.mirror.objects(topics.WISH)
+
+
+async def test_errors_have_the_security_headers_too(gateway: RunningGateway) -> None:
+    for path in ("/healthz", "/missing"):
+        async with gateway.http.get(path) as response:
+            assert response.headers["Content-Security-Policy"].startswith("default-src 'none'")
+
+
+async def test_failing_listener_does_not_stop_updates(gateway: RunningGateway) -> None:
+    gateway.worker.state.subscribe(Mock(side_effect=ZeroDivisionError))
+    gateway.bus.decide()
+    gateway.bus.publish_pressure("True")
+    with capture_logs() as logs:
+        assert (await gateway.call("/api/v1/nodes"))[1]["items"][0]["health"] == "Pressure"
+    assert logs[0]["event"] == "a gateway listener failed"
+
+
+async def test_damaged_history_files_are_ignored(
+    start_gateway: StartGateway, tmp_path: Path
+) -> None:
+    names = (SIGNALS_FILE, "controller.journal", "events.jsonl")
+    await in_thread(lambda: [(tmp_path / name).write_text("damaged") for name in names])
+    _, series = await (await start_gateway()).call(f"{NODE_URL}/signals")
+    assert 900 * MIB in series["signals"]["memory.available"]
