@@ -1,0 +1,76 @@
+// Call the gateway's HTTP API. URLs are relative, so a reverse proxy may add a path prefix.
+
+const TOKEN_KEY = "evictd.token";
+/** The gateway writes to the stream at least every 5 seconds. */
+const TIMEOUT_MS = 15_000;
+
+/** Lets a new stream start with the events that were missed. */
+let lastEventId = "";
+
+/** The token is kept until the tab closes. */
+export function setToken(token) {
+  sessionStorage.setItem(TOKEN_KEY, token);
+}
+
+export function getToken() {
+  try {
+    return sessionStorage.getItem(TOKEN_KEY);
+  } catch {
+    return null; // The browser blocks site data.
+  }
+}
+
+/** GET a JSON document, or POST `body`. If the gateway refuses, the error has its `status`. */
+export async function request(path, body) {
+  const post = body && {
+    method: "POST",
+    headers: { "Content-Type": "application/json" },
+    body: JSON.stringify(body),
+  };
+  const response = await send(path, { ...post, signal: AbortSignal.timeout(TIMEOUT_MS) });
+  return response.json();
+}
+
+/**
+ * Yield Server-Sent Events as `{type, data}`. Throws if the stream is aborted or falls silent.
+ *
+ * This uses `fetch` because `EventSource` cannot send a token in a header.
+ */
+export async function* readStream(controller) {
+  const startWatchdog = () => setTimeout(() => controller.abort(), TIMEOUT_MS);
+  let watchdog = startWatchdog();
+  try {
+    const headers = { "Last-Event-ID": lastEventId };
+    const response = await send("stream", { headers, signal: controller.signal });
+    const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+    let incomplete = "";
+    for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+      clearTimeout(watchdog);
+      watchdog = startWatchdog();
+      const frames = (incomplete + chunk.value).split("\n\n");
+      incomplete = frames.pop();
+      for (const frame of frames) {
+        lastEventId = readField(frame, "id") ?? lastEventId;
+        const data = readField(frame, "data");
+        if (data) yield { type: readField(frame, "event"), data: JSON.parse(data) };
+      }
+    }
+  } finally {
+    clearTimeout(watchdog);
+    controller.abort();
+  }
+}
+
+function readField(frame, name) {
+  const line = frame.split("\n").find((text) => text.startsWith(`${name}:`));
+  return line?.slice(name.length + 1).trim();
+}
+
+async function send(path, options) {
+  const token = getToken();
+  const headers = { ...options.headers, ...(token && { Authorization: `Bearer ${token}` }) };
+  const response = await fetch(`api/v1/${path}`, { ...options, headers, cache: "no-store" });
+  if (response.ok) return response;
+  const { message = `HTTP ${response.status}` } = await response.json().catch(() => ({}));
+  throw Object.assign(new Error(message), { status: response.status });
+}

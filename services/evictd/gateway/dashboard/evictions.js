@@ -1,0 +1,73 @@
+// Show running evictions with their responder chains, and the workloads that evictd has stopped.
+
+import { age, badge, countdown, note, panel } from "./components.js";
+import { h } from "./dom.js";
+import { qualifiedName } from "./format.js";
+
+const BUILT_IN_RESPONDER = "imperative-eviction.k8s.io/evictor";
+const FINAL_CONDITIONS = ["TargetEvicted", "Failed"];
+const STATE_TONES = { Active: "info", Completed: "good", Interrupted: "warning", Failed: "critical" };
+
+export function runningPanel(evictions, now) {
+  const running = evictions.filter(isRunning);
+  return running.length > 0 && panel("Running evictions", null,
+    h("ul", { class: "entries" }, running.map((eviction) => runningEviction(eviction, now))),
+  );
+}
+
+function isRunning({ status: { conditions = [] } = {} }) {
+  return !conditions.some(({ type, status }) => status === "True" && FINAL_CONDITIONS.includes(type));
+}
+
+function runningEviction({ metadata = {}, spec, status = {} }, now) {
+  const { type, requesters = [], targetResponders = [], responders = [] } = status;
+  const active = requesters.filter(({ intent }) => intent === "Eviction").map(({ name }) => name);
+  return h("li", { "data-key": metadata.uid },
+    h("div", { class: "row" },
+      h("strong", {}, qualifiedName({ ...metadata, ...spec?.target?.pod })),
+      badge(type, type === "Hard" ? "critical" : "warning"),
+      status.dryRun && badge("dry run"),
+      h("span", { class: "note end" },
+        metadata.creationTimestamp && ["Started ", age(metadata.creationTimestamp, now)],
+        type !== "Hard" && status.deadlineTime && [" · deadline ", countdown(status.deadlineTime, now)],
+      ),
+    ),
+    note(active.length > 0 && `Requested by ${active.join(", ")}. `, status.reason?.message),
+    h("ol", { class: "chain", "aria-label": "Responders" },
+      targetResponders.map((target) =>
+        responderStep({ ...target, ...responders.find(({ name }) => name === target.name) }, now),
+      ),
+    ),
+  );
+}
+
+function responderStep(responder, now) {
+  const { name, message, heartbeatTime, deadlineTime, interruptedReason } = responder;
+  const state = responder.failed ? "Failed" : responder.state;
+  const tone = STATE_TONES[state] ?? "neutral";
+  return h("li", { class: tone, "data-key": name },
+    h("div", { class: "row" },
+      h("span", { title: name }, name === BUILT_IN_RESPONDER ? "Built-in responder" : name),
+      badge(state, tone),
+    ),
+    state === "Active" && h("div", { class: "note" },
+      heartbeatTime ? ["Heartbeat ", age(heartbeatTime, now)] : "No heartbeat yet",
+      deadlineTime && [" · deadline ", countdown(deadlineTime, now)],
+    ),
+    [message, interruptedReason].filter(Boolean).map((text) => note(text)),
+  );
+}
+
+export function stoppedPanel(workloads, now) {
+  return workloads.length > 0 && panel("Stopped workloads", null,
+    h("ul", { class: "entries" }, workloads.map((workload) =>
+      h("li", { "data-key": qualifiedName(workload) },
+        h("div", { class: "row" },
+          h("strong", {}, qualifiedName(workload)),
+          h("span", { class: "note end" }, "Stopped ", age(workload.since, now)),
+        ),
+        note(`Restore: ${workload.returns}`),
+      ),
+    )),
+  );
+}

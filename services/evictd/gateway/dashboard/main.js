@@ -1,0 +1,95 @@
+// Render the page from the state in store.js, and handle the user's input.
+
+import { setToken } from "./api.js";
+import { trackCursor } from "./chart.js";
+import { connectionAlert, connectionBadge, isStale, signInForm } from "./connection.js";
+import { h, update } from "./dom.js";
+import { nodePage } from "./node-page.js";
+import { nodeTable, nodeTableLink } from "./node-table.js";
+import {
+  connect, currentTime, disconnect, notifications, reload, selectedNode, setState, state,
+} from "./store.js";
+import { copyCommand, publishExample, toggleTryIt, tryIt, tryItPanel } from "./try-it.js";
+
+const byId = (id) => document.getElementById(id);
+
+/** Handlers for controls with a `data-action` attribute. Each receives the control's value. */
+const actions = {
+  copyCommand,
+  publishExample,
+  toggleTryIt,
+  filterNodes: (nodeFilter) => setState({ nodeFilter, nodePage: 0 }),
+  showNodePage: (page) => setState({ nodePage: Number(page) }),
+  setRange: (seconds) => changeQuery({ rangeSeconds: Number(seconds) }),
+  rankBy: (rankingSignal) => changeQuery({ rankingSignal }),
+};
+
+function changeQuery(changes) {
+  setState(changes);
+  reload();
+}
+
+function render() {
+  const now = currentTime();
+  const name = selectedNode();
+  const hasAccess = state.updated !== null && state.connection !== "unauthorized";
+
+  document.title = name ? `${name} · evictd` : "evictd";
+  update(byId("navigation"), hasAccess && state.nodes.size > 1 && nodeTableLink(state.nodes));
+  update(byId("connection"), connectionBadge(state));
+  update(byId("alert"), connectionAlert(state, now));
+  update(byId("main"), mainContent(name, now));
+  byId("main").classList.toggle("stale", isStale(state, name));
+
+  byId("try-it-toggle").hidden = !hasAccess;
+  byId("try-it-toggle").setAttribute("aria-expanded", tryIt.isOpen);
+  byId("try-it").hidden = !(hasAccess && tryIt.isOpen);
+  update(byId("try-it"), tryIt.isOpen && tryItPanel(now));
+}
+
+function mainContent(name, now) {
+  if (state.connection === "unauthorized") return signInForm();
+  if (state.updated === null) return h("p", { class: "placeholder" }, "Connecting…");
+  return name === null ? nodeTable(state, now) : nodePage(state, name, now);
+}
+
+let pendingFrame = 0;
+
+function scheduleRender() {
+  cancelAnimationFrame(pendingFrame);
+  pendingFrame = requestAnimationFrame(render);
+}
+
+for (const [type, tag] of [["click", "button"], ["input", "input"]]) {
+  document.addEventListener(type, ({ target }) => {
+    const control = target.closest(`${tag}[data-action]`);
+    if (control) actions[control.dataset.action](control.value);
+  });
+}
+
+document.addEventListener("submit", (event) => {
+  event.preventDefault();
+  setToken(event.target.elements.token.value.trim());
+  setState({ connection: "connecting" });
+  connect();
+});
+
+window.addEventListener("hashchange", () => {
+  changeQuery({ rankingSignal: "" });
+  render();
+  if (!byId("try-it").contains(document.activeElement)) document.querySelector("h1")?.focus();
+});
+
+// Browsers allow six connections per host, so a background tab must not hold a stream open.
+document.addEventListener("visibilitychange", () => {
+  if (state.connection === "unauthorized") return;
+  setState({ connection: "connecting" });
+  if (document.hidden) disconnect();
+  else connect();
+});
+
+notifications.addEventListener("change", scheduleRender);
+document.addEventListener("toggle", scheduleRender, { capture: true });
+trackCursor((cursor) => setState({ cursor }));
+setInterval(scheduleRender, 1000); // Advances ages and deadlines.
+if (!document.hidden) connect();

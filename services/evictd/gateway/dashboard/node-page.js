@@ -1,0 +1,46 @@
+// Lay out the page of one node.
+
+import { age, badge, placeholder } from "./components.js";
+import { isStale } from "./connection.js";
+import { h } from "./dom.js";
+import { runningPanel, stoppedPanel } from "./evictions.js";
+import { formatCount } from "./format.js";
+import { eventsPanel, historyPanel } from "./history.js";
+import { rankingPanel } from "./ranking.js";
+import { signalsPanel } from "./signals.js";
+import { summaryPanels } from "./summary.js";
+
+export function nodePage(state, name, now) {
+  const summary = state.nodes.get(name);
+  const heading = h("header", { class: "row" },
+    h("h1", { tabindex: -1 }, name),
+    summary?.mode && badge(`${summary.mode} mode`, summary.mode === "act" ? "neutral" : "info"),
+    summary?.demo && badge("demo node", "info"),
+    summary?.observed && h("p", { class: "note end" },
+      formatCount(summary.workloads, "workload"), " · sampled ", age(summary.observed, now),
+    ),
+  );
+  if (!summary) {
+    return [heading, placeholder("This node is not on the bus. ", h("a", { href: "#nodes" }, "Show all nodes"))];
+  }
+  const node = state.node?.name === name ? state.node : {};
+  if (!node.detail) return [heading, placeholder(node.error ?? "Loading…")];
+
+  const staleReason = node.error ?? (summary.health === "Unknown" ? summary.message : null);
+  return [
+    heading,
+    staleReason !== null && state.connection === "live" &&
+      h("p", { class: "notice warning" }, h("strong", {}, "Stale data: "), staleReason),
+    summaryPanels(summary, node, isStale(state, name), now),
+    runningPanel(node.detail.evictions, now),
+    signalsPanel(node, state, now),
+    h("div", { class: "columns" },
+      rankingPanel(node),
+      h("div", { class: "stack" },
+        stoppedPanel(node.detail.status.down, now),
+        historyPanel(node.history, now),
+        eventsPanel(node.events, now),
+      ),
+    ),
+  ];
+}

@@ -1,0 +1,81 @@
+// List all nodes, a page at a time, starting with those that need attention.
+
+import { age, badge, button, nodeLink, note, panel, placeholder, table } from "./components.js";
+import { h } from "./dom.js";
+import { formatCount } from "./format.js";
+import { describeHealth, HEALTH_TONES } from "./summary.js";
+
+const PAGE_SIZE = 50;
+const HEALTH_ORDER = Object.keys(HEALTH_TONES);
+const COLUMNS = {
+  Node: null,
+  Health: null,
+  Mode: "number optional",
+  Workloads: "number optional",
+  Evicting: "number optional",
+  Stopped: "number",
+  Sampled: "number optional",
+};
+const collator = new Intl.Collator("en", { numeric: true });
+
+export function nodeTableLink(nodes) {
+  const unhealthy = [...nodes.values()].filter(({ health, demo }) => health !== "Healthy" && !demo).length;
+  return h("a", { class: "row", href: "#nodes" },
+    formatCount(nodes.size, "node"), unhealthy > 0 && badge(`${unhealthy} not healthy`, "warning"),
+  );
+}
+
+export function nodeTable({ nodes, localNode, nodeFilter, nodePage }, now) {
+  const all = [...nodes.values()];
+  const heading = h("header", { class: "row" },
+    h("h1", { tabindex: -1 }, "Nodes"),
+    HEALTH_ORDER.map((value) => {
+      const count = all.filter(({ health }) => health === value).length;
+      return count > 0 && badge(`${value}: ${count}`, HEALTH_TONES[value]);
+    }),
+  );
+  if (all.length === 0) {
+    return [heading, placeholder("No node has reported yet. Start one with ", h("code", {}, "evictd up"), ".")];
+  }
+  const query = nodeFilter.trim().toLowerCase();
+  const matching = all
+    .filter((summary) => `${summary.node} ${describeHealth(summary)}`.toLowerCase().includes(query))
+    .sort(compareNodes);
+  const lastPage = Math.ceil(matching.length / PAGE_SIZE) - 1;
+  const page = Math.max(0, Math.min(nodePage, lastPage));
+  const rows = matching
+    .slice(page * PAGE_SIZE, (page + 1) * PAGE_SIZE)
+    .map((summary) => nodeRow(summary, localNode, now));
+  const label = "Filter by name or health";
+  const controls = h("div", { class: "row" },
+    h("input", { type: "search", "data-action": "filterNodes", "aria-label": label, placeholder: label, value: nodeFilter }),
+    lastPage > 0 && h("div", { class: "row" },
+      button("Previous", "showNodePage", page - 1, { "aria-disabled": String(page === 0) }),
+      note(`Page ${page + 1} of ${lastPage + 1}`),
+      button("Next", "showNodePage", page + 1, { "aria-disabled": String(page === lastPage) }),
+    ),
+  );
+  return [heading, panel("All nodes", controls, rows.length > 0 ? table(COLUMNS, rows) : placeholder("No node matches."))];
+}
+
+function compareNodes(a, b) {
+  return a.demo - b.demo
+    || HEALTH_ORDER.indexOf(a.health) - HEALTH_ORDER.indexOf(b.health)
+    || collator.compare(a.node, b.node);
+}
+
+function nodeRow(summary, localNode, now) {
+  const { node, health, message, mode, demo, workloads, evictions, stopped, observed } = summary;
+  return {
+    key: node,
+    cells: [
+      h("div", { class: "row" }, nodeLink(node), node === localNode && badge("local"), demo && badge("demo")),
+      [badge(describeHealth(summary), HEALTH_TONES[health]), note(message)],
+      mode ?? "–",
+      workloads,
+      evictions,
+      stopped,
+      observed ? age(observed, now) : "never",
+    ],
+  };
+}

@@ -1,0 +1,57 @@
+// List a node's workloads in eviction order, with the reason for each position.
+
+import { badge, button, disclosure, note, panel, placeholder, table } from "./components.js";
+import { h } from "./dom.js";
+import { formatAmount, formatCount, isStallSignal, qualifiedName } from "./format.js";
+import { signalTitle } from "./signals.js";
+
+const VISIBLE_ROWS = 8;
+const SIGNALS = ["memory.available", "nodefs.available", "nodefs.inodesFree", "pid.available"];
+const COLUMNS = { "#": "number", Workload: null, Priority: "number optional", Usage: "number" };
+
+export function rankingPanel({ ranking: { signal, items }, detail }) {
+  if (items.length === 0) {
+    return panel("Eviction order", null,
+      placeholder("No workloads found. ", h("code", {}, "evictd doctor"), " checks the container engine."),
+    );
+  }
+  const candidates = items.filter((row) => row.position !== null);
+  const exempt = items.filter((row) => row.position === null);
+  const first = (candidates.length > 0 ? candidates : exempt).splice(0, VISIBLE_ROWS);
+  const rows = (selection) => table(COLUMNS, selection.map((row) => rankingRow(row, signal)));
+  const folded = (id, noun, selection) =>
+    selection.length > 0 && disclosure(id, formatCount(selection.length, noun), () => rows(selection));
+  return panel("Eviction order", signalButtons(detail, signal),
+    rows(first),
+    folded("candidates", "more candidate", candidates),
+    folded("exempt", "exempt workload", exempt),
+  );
+}
+
+function signalButtons({ signals, ranking }, selected) {
+  const observed = SIGNALS.filter((name) => signals.some(({ signal }) => signal === name));
+  const choices = [...new Set([...observed, ranking.signal, selected])];
+  return choices.length > 1 && h("div", { class: "row", role: "group", "aria-label": "Rank by" },
+    choices.map((signal) =>
+      button(signalTitle(signal), "rankBy", signal, { "aria-pressed": String(signal === selected) }),
+    ),
+  );
+}
+
+function rankingRow(row, signal) {
+  return {
+    key: row.pod.uid,
+    cells: [
+      row.position ?? "–",
+      [
+        h("div", { class: "row" },
+          h("strong", {}, qualifiedName(row.pod)),
+          row.status !== "Candidate" && badge(row.status, row.status === "Next" ? "info" : "neutral"),
+        ),
+        note(row.unhelpful || row.beforeNext || row.why),
+      ],
+      row.priority,
+      formatAmount(isStallSignal(signal) ? "memory.available" : signal, row.usage),
+    ],
+  };
+}

@@ -1,0 +1,165 @@
+// Hold the page's state and keep it in sync with the gateway.
+//
+// The stream carries node summaries and events. When it reports a change to the node on screen,
+// that node's details are fetched again.
+
+import { readStream, request } from "./api.js";
+
+const RECONNECT_MS = 2000;
+const REFRESH_PAUSE_MS = 500;
+const SERIES_MAX_AGE_MS = 10_000;
+export const RECORDS_MAX = 500;
+
+export const state = {
+  /** "connecting", "live", "lost" or "unauthorized". */
+  connection: "connecting",
+  connectionError: "",
+  brokerConnected: true,
+  /** The gateway's time in its latest message. */
+  updated: null,
+  localNode: null,
+  nodes: new Map(),
+  /** The node on screen: `{name, detail, ranking, series, history, events, error}`. */
+  node: null,
+
+  rangeSeconds: 3600,
+  rankingSignal: "",
+  cursor: null,
+  nodeFilter: "",
+  nodePage: 0,
+};
+
+/** Dispatches "change" when the state changes, and "event" for each evictd event. */
+export const notifications = new EventTarget();
+
+let clockOffset = 0;
+let stream = null;
+let reconnectTimer = null;
+let isRefreshing = false;
+let needsRefresh = false;
+let needsReload = false;
+let seriesExpiry = 0;
+
+export function setState(changes) {
+  Object.assign(state, changes);
+  notifications.dispatchEvent(new Event("change"));
+}
+
+/** Return the gateway's time, so that a wrong clock in the browser does not distort ages. */
+export function currentTime() {
+  return Date.now() + clockOffset;
+}
+
+/** Return the node that the URL selects, or null for the node table. */
+export function selectedNode() {
+  const route = new URLSearchParams(location.hash.slice(1));
+  if (route.has("nodes")) return null;
+  if (route.get("node")) return route.get("node");
+  if (state.nodes.size === 1) return [...state.nodes.keys()][0];
+  const hosts = [...state.nodes.values()].filter((summary) => !summary.demo);
+  return hosts.length === 1 ? hosts[0].node : null;
+}
+
+/** Follow the stream, reconnecting until `disconnect` is called or a token is needed. */
+export async function connect() {
+  disconnect();
+  const controller = (stream = new AbortController());
+  let failure = null;
+  try {
+    let isSnapshot = true;
+    for await (const { type, data } of readStream(controller)) {
+      if (type === "nodes") {
+        receiveNodes(data, isSnapshot);
+        isSnapshot = false;
+      } else if (type === "event") {
+        notifications.dispatchEvent(new CustomEvent("event", { detail: data }));
+        if (data.node === selectedNode()) reload();
+      }
+    }
+  } catch (error) {
+    failure = error;
+  }
+  if (stream !== controller) return;
+  const connection = failure?.status === 401 ? "unauthorized" : "lost";
+  setState({ connection, connectionError: failure?.status ? failure.message : "" });
+  if (connection === "lost") reconnectTimer = setTimeout(connect, RECONNECT_MS);
+}
+
+export function disconnect() {
+  clearTimeout(reconnectTimer);
+  stream?.abort();
+  stream = null;
+}
+
+function receiveNodes({ time, localNode, connected, items, removed = [] }, isSnapshot) {
+  const updated = Date.parse(time);
+  clockOffset = updated - Date.now();
+  if (isSnapshot) state.nodes.clear();
+  for (const name of removed) state.nodes.delete(name);
+  for (const summary of items) state.nodes.set(summary.node, onGatewayClock(summary));
+  setState({ connection: "live", brokerConnected: connected, updated, localNode });
+
+  const name = selectedNode();
+  if (isSnapshot || name !== state.node?.name || state.node.error) reload();
+  else if (items.some((summary) => summary.node === name)) refresh();
+}
+
+/** Derive the sample's time from its age, because the node's clock may be wrong. */
+function onGatewayClock(summary) {
+  if (summary.ageSeconds === null) return summary;
+  return { ...summary, observed: new Date(currentTime() - summary.ageSeconds * 1000).toISOString() };
+}
+
+/** Fetch everything about the selected node, including its series, history and events. */
+export function reload() {
+  needsReload = true;
+  refresh();
+}
+
+/** Fetch the selected node. Calls made during a fetch are merged into one more fetch. */
+async function refresh() {
+  needsRefresh = true;
+  if (isRefreshing) return;
+  isRefreshing = true;
+  while (needsRefresh && state.nodes.has(selectedNode())) {
+    needsRefresh = false;
+    setState({ node: await fetchNode(selectedNode()) });
+    await new Promise((resolve) => setTimeout(resolve, REFRESH_PAUSE_MS));
+  }
+  isRefreshing = false;
+}
+
+async function fetchNode(name) {
+  const path = `nodes/${encodeURIComponent(name)}`;
+  const previous = state.node?.name === name ? state.node : { name };
+  const isReload = needsReload || !previous.detail;
+  needsReload = false;
+  try {
+    const detail = await request(path);
+    detail.summary = onGatewayClock(detail.summary);
+    const hasNewOutcome = isReload || encodeOutcomes(detail) !== encodeOutcomes(previous.detail);
+    const [ranking, series, history, events] = await Promise.all([
+      state.rankingSignal ? request(`${path}/ranking?signal=${state.rankingSignal}`) : detail.ranking,
+      isReload || performance.now() >= seriesExpiry ? fetchSeries(path) : previous.series,
+      hasNewOutcome ? fetchNewestFirst(`${path}/history`) : previous.history,
+      isReload ? fetchNewestFirst(`${path}/events`) : previous.events,
+    ]);
+    return { name, detail, ranking, series, history, events, error: null };
+  } catch (error) {
+    return { ...previous, error: error.message };
+  }
+}
+
+function encodeOutcomes({ evictions }) {
+  return JSON.stringify(evictions.map(({ status }) => status?.conditions));
+}
+
+function fetchSeries(path) {
+  seriesExpiry = performance.now() + SERIES_MAX_AGE_MS;
+  return request(`${path}/signals?seconds=${state.rangeSeconds}`);
+}
+
+async function fetchNewestFirst(path) {
+  const { items } = await request(`${path}?limit=${RECORDS_MAX}`);
+  return items.reverse();
+}

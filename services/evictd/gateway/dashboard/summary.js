@@ -1,0 +1,85 @@
+// The top of a node's page: its health, the next workload to be evicted, and the last 24 hours.
+
+import { age, note, panel } from "./components.js";
+import { h } from "./dom.js";
+import { formatCount, formatDay, formatMinute, qualifiedName } from "./format.js";
+import { eventReason, isEvicted, isFailed, isPressureEvent } from "./history.js";
+import { RECORDS_MAX } from "./store.js";
+
+const DAY_MS = 86400e3;
+const RESOURCES = { MemoryPressure: "Memory", DiskPressure: "Disk", PIDPressure: "PID" };
+
+/** The tone of each health value, most urgent first. */
+export const HEALTH_TONES = { Pressure: "critical", Unknown: "warning", Degraded: "warning", Healthy: "good" };
+
+export function describeHealth({ health, conditions }) {
+  if (health !== "Pressure") return health;
+  return `${conditions.map((type) => RESOURCES[type] ?? type).join(" + ")} pressure`;
+}
+
+export function summaryPanels(summary, node, isStale, now) {
+  return h("div", { class: "summary" },
+    panel("Health", null, isStale ? staleHealth(summary, now) : health(summary, node.detail, now)),
+    panel("Next to be evicted", null, nextVictim(node.detail)),
+    panel("Last 24 hours", null, lastDay(node, now)),
+  );
+}
+
+function headline(text, tone = "") {
+  return h("p", { class: `headline ${tone}` }, text);
+}
+
+function staleHealth({ observed }, now) {
+  return [
+    headline("Unknown"),
+    observed ? note("The last sample was taken ", age(observed, now), ".") : note("No sample has arrived."),
+  ];
+}
+
+function health(summary, { status, thresholds }, now) {
+  const isRecovering = summary.health === "Pressure" && !thresholds.some(({ met }) => met);
+  return [
+    headline(describeHealth(summary), isRecovering ? "warning" : HEALTH_TONES[summary.health]),
+    summary.health === "Healthy" && note("No memory, disk or PID pressure."),
+    isRecovering
+      ? note("Recovering: no threshold is met now. The condition clears after its transition period.")
+      : status.conditions.map(({ message, since }) => note(message, since && [" · began ", age(since, now)])),
+    [summary.message, status.shortfall?.consumer, ...status.warnings].filter(Boolean).map((text) => note(text)),
+  ];
+}
+
+function nextVictim({ status: { next, mode, holds }, ranking, thresholds }) {
+  return [
+    headline(next ? qualifiedName(next) : "None"),
+    note(next ? next.why : explainNoVictim(ranking.items)),
+    next && mode === "act" && !thresholds.some(({ met }) => met) && note("It keeps running unless a threshold is met."),
+    mode !== "act" && note(`Nothing is stopped in ${mode} mode. Set `, h("code", {}, "mode: act"), " to enable evictions."),
+    holds.map((hold) => note(h("strong", {}, "Hold: "), hold)),
+  ];
+}
+
+function explainNoVictim(rows) {
+  if (rows.length === 0) return "This node reports no workloads.";
+  if (rows.some((row) => row.unhelpful)) return "No further eviction is expected to relieve the pressure.";
+  return "No workload is eligible now. The eviction order gives the reason for each.";
+}
+
+function lastDay({ history, events, detail }, now) {
+  const isRecent = ({ time }) => now - Date.parse(time) < DAY_MS;
+  const when = ({ time }) =>
+    `${formatDay(Date.parse(time), now).toLowerCase()} at ${formatMinute(Date.parse(time))}`;
+  const recent = history.filter(isRecent);
+  const evicted = recent.filter(isEvicted);
+  const failed = recent.filter(isFailed);
+  const pressure = events.find((entry) => isRecent(entry.event) && isPressureEvent(entry));
+  const stopped = detail.status.down.length;
+  const count = `${recent.length === RECORDS_MAX ? "At least " : ""}${formatCount(evicted.length, "eviction")}`;
+  return [
+    headline(evicted.length > 0 ? count : "No evictions"),
+    evicted.length > 0
+      ? note(`Latest: ${evicted[0].workload}, ${when(evicted[0])}.`)
+      : note(pressure ? `Latest pressure event: ${eventReason(pressure)}, ${when(pressure.event)}.` : "No pressure events are on record."),
+    failed.length > 0 && note(h("strong", {}, `${formatCount(failed.length, "attempt")} failed.`)),
+    stopped > 0 && note(`${formatCount(stopped, "workload")} still stopped.`),
+  ];
+}
