@@ -6,18 +6,19 @@ ARG BASE=python:3.12-slim
 FROM ${BASE} AS build
 WORKDIR /build
 RUN python3 -m venv /opt/evictd
-# The parts first, in the versions that the tests ran with: they change less often than our own code.
+# Install the pinned dependencies first, so that a code change does not invalidate their layer.
 COPY pyproject.toml constraints.txt ./
 # Platforms that lack some wheels, such as 32-bit ARM, get a compiler in this stage only.
-RUN python3 -c 'import tomllib; print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"], sep="\n")' > parts.txt \
- && set -- /opt/evictd/bin/pip install --no-cache-dir --requirement parts.txt --constraint constraints.txt \
+RUN python3 -c 'import tomllib; project = tomllib.load(open("pyproject.toml", "rb"))["project"]; extras = project["optional-dependencies"]; \
+      print(*project["dependencies"], *extras["notifications"], *extras["kubernetes"], sep="\n")' > requirements.txt \
+ && set -- /opt/evictd/bin/pip install --no-cache-dir --requirement requirements.txt --constraint constraints.txt \
  && if ! "$@" --only-binary :all:; then \
       apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev && "$@"; \
     fi
 COPY README.md ./
 COPY services services
 COPY schemas schemas
-RUN /opt/evictd/bin/pip install --no-cache-dir --constraint constraints.txt .
+RUN /opt/evictd/bin/pip install --no-cache-dir --constraint constraints.txt '.[notifications,kubernetes]'
 COPY deploy/container scripts
 RUN install --mode 0644 scripts/* /opt/evictd/
 
@@ -27,7 +28,7 @@ FROM ${BASE}
 RUN useradd --uid 10001 --gid 0 --no-create-home --home-dir /var/lib/evictd --shell /usr/sbin/nologin evictd \
  && install -d --owner 10001 --group 0 --mode 0770 /var/lib/evictd /run/evictd /run/node
 COPY --from=build /opt/evictd /opt/evictd
-# RUNTIME_DIRECTORY holds the sign of life that `evictd health` reads. Everything else is read-only.
+# RUNTIME_DIRECTORY holds the liveness files that `evictd health` reads. Everything else is read-only.
 ENV PATH=/opt/evictd/bin:$PATH \
     PYTHONDONTWRITEBYTECODE=1 \
     PYTHONUNBUFFERED=1 \

@@ -100,6 +100,8 @@ services:
     environment:
       # The operator's option files, for `docker compose exec bus mosquitto_sub ...`.
       XDG_CONFIG_HOME: /mosquitto/auth/operator
+      # Increase when deploy/mosquitto changes, so that an upgrade restarts the broker.
+      CONFIG_REVISION: "2"
     tmpfs: ["/tmp"]
     volumes:
       - ./deploy/mosquitto:/mosquitto/config:ro,z
@@ -155,10 +157,16 @@ services:
     init: true # reaps the children of `command` responders
     pids_limit: 256
     stop_grace_period: 30s # lets a stop in progress finish
+    # A taken port would keep this container from starting, so by default the engine picks one.
+    ports: ["${EVICTD_GATEWAY_ADDRESS:-127.0.0.1}:${EVICTD_GATEWAY_PORT:-}:18880"]
+    extra_hosts: ["host.docker.internal:host-gateway"] # for notifications and Home Assistant
     environment:
       <<: *environment
       EVICTD_BROKERUSER: all
       EVICTD_BROKERPASSWORD_FILE: /logins/all
+      EVICTD_GATEWAY: >-
+        {listen: "0.0.0.0:18880",
+        published: "${EVICTD_GATEWAY_ADDRESS:-127.0.0.1}:${EVICTD_GATEWAY_PORT:-0}"}
       EVICTD_SOURCES: *sources
     volumes:
       - *config

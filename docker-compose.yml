@@ -6,6 +6,7 @@
 #   docker compose run --rm cli [COMMAND]  run any evictd command (default: status)
 #   docker compose exec bus mosquitto_sub -v -t 'evictd/v1/#'      print all messages
 #
+# The dashboard is at http://127.0.0.1:18880/.
 # Every variable is optional; see docs/compose.md. Works with docker-compose 1.29 and later.
 
 x-service: &service
@@ -111,6 +112,8 @@ services:
     environment:
       # The operator's option files, for `docker compose exec bus mosquitto_sub ...`.
       XDG_CONFIG_HOME: /mosquitto/auth/operator
+      # Increase when deploy/mosquitto changes, so that an upgrade restarts the broker.
+      CONFIG_REVISION: "2"
     tmpfs: ["/tmp"]
     volumes:
       - ./deploy/mosquitto:/mosquitto/config:ro,z
@@ -243,6 +246,37 @@ services:
       - *socket
     healthcheck: {<<: *healthcheck, test: ["CMD", "evictd", "health", "responder"]}
 
+  # The dashboard, HTTP API and metrics. Only the host can read them without the token.
+  gateway:
+    <<: *worker
+    command: ["run", "gateway"]
+    group_add: ["18806"]
+    # Compose stops starting services when a port is taken, so this one starts last.
+    depends_on:
+      oom-guard: {condition: service_started}
+      collector: {condition: service_started}
+      evaluator: {condition: service_started}
+      evictor: {condition: service_started}
+      controller: {condition: service_started}
+      responder: {condition: service_started}
+    ports: ["${EVICTD_GATEWAY_ADDRESS:-127.0.0.1}:${EVICTD_GATEWAY_PORT:-18880}:18880"]
+    extra_hosts: ["host.docker.internal:host-gateway"] # for notifications and Home Assistant
+    environment:
+      <<: *environment
+      EVICTD_BROKERUSER: gateway
+      EVICTD_BROKERPASSWORD_FILE: /logins/gateway
+      EVICTD_WORKER_STATE: /state
+      EVICTD_GATEWAY: >-
+        {listen: "0.0.0.0:18880",
+        published: "${EVICTD_GATEWAY_ADDRESS:-127.0.0.1}:${EVICTD_GATEWAY_PORT:-18880}"}
+    volumes:
+      - *config
+      - node:/run/node:ro
+      - logins:/logins:ro
+      - gateway-state:/var/lib/evictd
+      - controller-state:/state/controller:ro
+    healthcheck: {<<: *healthcheck, test: ["CMD", "evictd", "health", "gateway"]}
+
   # A simulated node that repeatedly runs out of memory.
   demo:
     <<: *worker
@@ -307,3 +341,4 @@ volumes:
   evictor-state: {}
   controller-state: {}
   responder-state: {}
+  gateway-state: {}

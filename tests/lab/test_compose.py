@@ -6,6 +6,7 @@ The base images are stand-ins built from Debian packages, so no registry is need
 from __future__ import annotations
 
 import json
+import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -29,6 +30,12 @@ from tests.lab.observations import NODE, OTHERS, observation
 
 # Allows five workers to start on two cores. Image builds in fixtures are not counted.
 pytestmark = pytest.mark.timeout(180, func_only=True)
+
+FETCH_NODES = """if True:
+    import http.client, sys
+    connection = http.client.HTTPConnection(sys.argv[1], timeout=20)
+    connection.request("GET", "/api/v1/nodes", headers={"Host": "localhost"})
+    print(connection.getresponse().status, end="")"""
 
 
 @pytest.fixture(scope="module")
@@ -78,6 +85,30 @@ def test_stack_starts_healthy_without_restarts(
         assert set(states) == {"bus", "oom-guard", *running.workers, *ONE_SHOT}
         assert all(states[service].startswith("Exited (0)") for service in ONE_SHOT)
         assert not any(running.inspect(service)["RestartCount"] for service in running.workers)
+        assert_only_the_host_can_read(running)
+
+
+def assert_only_the_host_can_read(running: ComposeStack) -> None:
+    """Call the API without a token, from the host and from another container."""
+    service = running.workers[-1]
+    address = running.compose("port", service, "18880").strip()
+    assert address.startswith("127.0.0.1:")
+    on_host = (str(ROOT / "tests/lab/engine/engine.sh"), "inside", sys.executable, "-c")
+    running.until(
+        "the API answers", lambda: running.attempt(*on_host, FETCH_NODES, address).stdout == "200"
+    )
+    in_container = ("run", "--rm", "-T", "--entrypoint=python3", "cli", "-c")
+    assert running.compose(*in_container, FETCH_NODES, f"{service}:18880").strip() == "401"
+
+
+def test_workers_start_although_the_dashboard_port_is_taken(system: ComposeStack) -> None:
+    stack = replace(system, variables={**system.variables, "EVICTD_GATEWAY_PORT": "18830"})
+    try:
+        assert "18830" in stack.attempt(*stack.command, "up", "-d", "--no-build").stderr
+        stopped = {name for name, state in stack.containers().items() if not state.startswith("Up")}
+        assert stopped == {"gateway", *ONE_SHOT}
+    finally:
+        stack.compose("down", "--volumes", "--timeout", "0")
 
 
 @pytest.mark.parametrize("files", [FULL, SMALL], ids=" with ".join)

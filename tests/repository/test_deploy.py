@@ -14,7 +14,7 @@ SYSTEM = "docker-compose.yml"
 SMALL = "compose.small.yml"
 SOCKET = "/var/run/docker.sock"
 ONE_SHOT = {"bus-acl", "bus-init", "node-name"}
-WORKERS = ("collector", "evaluator", "evictor", "controller", "responder")
+WORKERS = ("collector", "evaluator", "evictor", "controller", "responder", "gateway")
 
 
 def services(file: str) -> dict[str, dict[str, Any]]:
@@ -149,7 +149,7 @@ def test_broker_user_matches_the_password_file(file: str) -> None:
     logins = [
         environment for environment in environments if "EVICTD_BROKERPASSWORD_FILE" in environment
     ]
-    assert len(logins) == (7 if file == SYSTEM else 2)
+    assert len(logins) == (8 if file == SYSTEM else 2)
     for environment in logins:
         assert (
             Path(environment["EVICTD_BROKERPASSWORD_FILE"]).stem == environment["EVICTD_BROKERUSER"]
@@ -193,9 +193,12 @@ def test_both_compose_files_have_the_same_broker() -> None:
         assert full[name] == small[name]
 
 
-def test_broker_is_published_on_loopback_only() -> None:
+def test_ports_are_published_on_loopback_only() -> None:
     published = [port for service in services(SYSTEM).values() for port in service.get("ports", [])]
-    assert published == ["127.0.0.1:${EVICTD_PORT:-18830}:1883"]
+    assert published == [
+        "127.0.0.1:${EVICTD_PORT:-18830}:1883",
+        "${EVICTD_GATEWAY_ADDRESS:-127.0.0.1}:${EVICTD_GATEWAY_PORT:-18880}:18880",
+    ]
 
 
 @pytest.mark.parametrize("file", [SYSTEM, SMALL, "deploy/compose.socket-proxy.yml"])
