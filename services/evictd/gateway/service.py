@@ -16,7 +16,7 @@ import structlog
 from evictd.app.broker_address_and_credentials import state_directory_of
 from evictd.config.listen_address import parse_listen_address
 from evictd.core.errors import EvictdError, HostError
-from evictd.gateway import read_api, write_api
+from evictd.gateway import demo, read_api, write_api
 from evictd.gateway.access import load_policy
 from evictd.gateway.commands import clear_finished
 from evictd.gateway.node_history import SIGNALS_FILE, load_local_history
@@ -61,7 +61,12 @@ class Gateway:
         self.url: str | None = None
         """The dashboard's address, or None until the gateway is listening."""
         self._stream = Stream(self.state)
-        self._routes: list[Route] = [*read_api.ROUTES, *write_api.ROUTES, self._stream.route]
+        self._routes: list[Route] = [
+            *read_api.ROUTES,
+            *write_api.ROUTES,
+            *demo.ROUTES,
+            self._stream.route,
+        ]
         self._tasks: list[Callable[[], Awaitable[None]]] = [
             self.state.mirror.run,
             self._stream.run,

@@ -2,7 +2,7 @@
 
 import { age, badge, countdown, note, panel } from "./components.js";
 import { h } from "./dom.js";
-import { qualifiedName } from "./format.js";
+import { formatReason, qualifiedName } from "./format.js";
 
 const BUILT_IN_RESPONDER = "imperative-eviction.k8s.io/evictor";
 const FINAL_CONDITIONS = ["TargetEvicted", "Failed"];
@@ -20,7 +20,7 @@ function isRunning({ status: { conditions = [] } = {} }) {
 }
 
 function runningEviction({ metadata = {}, spec, status = {} }, now) {
-  const { type, requesters = [], targetResponders = [], responders = [] } = status;
+  const { type, reason, requesters = [], targetResponders = [], responders = [] } = status;
   const active = requesters.filter(({ intent }) => intent === "Eviction").map(({ name }) => name);
   return h("li", { "data-key": metadata.uid },
     h("div", { class: "row" },
@@ -32,7 +32,7 @@ function runningEviction({ metadata = {}, spec, status = {} }, now) {
         type !== "Hard" && status.deadlineTime && [" · deadline ", countdown(status.deadlineTime, now)],
       ),
     ),
-    note(active.length > 0 && `Requested by ${active.join(", ")}. `, status.reason?.message),
+    note(active.length > 0 && `Requested by ${active.join(", ")}. `, formatReason(reason?.signal, reason?.message)),
     h("ol", { class: "chain", "aria-label": "Responders" },
       targetResponders.map((target) =>
         responderStep({ ...target, ...responders.find(({ name }) => name === target.name) }, now),

@@ -26,6 +26,14 @@ export function formatAmount(signal, amount) {
   return `${decimal.format(scaled < 100 ? scaled : Math.round(scaled))}${BYTE_UNITS[power]}`;
 }
 
+/** Round the exact byte counts in an eviction's reason, which uses the kubelet's wording. */
+export function formatReason(signal, message = "") {
+  if (!BYTE_SIGNAL.test(signal)) return message;
+  return message.replace(/(quantity:|available:|was using) (\d+)(Ki)?(?=[,.])/g, (_, label, digits, unit) =>
+    `${label} ${formatAmount(signal, Number(digits) * (unit ? 1024 : 1))}`,
+  );
+}
+
 export function formatDuration(milliseconds) {
   const total = Math.max(0, Math.round(milliseconds / 1000));
   if (total < 120) return `${total} s`;

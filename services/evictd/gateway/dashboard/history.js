@@ -2,7 +2,7 @@
 
 import { badge, disclosure, note, panel, placeholder, timeElement } from "./components.js";
 import { h } from "./dom.js";
-import { formatDay, formatDuration, formatSecond } from "./format.js";
+import { formatDay, formatDuration, formatReason, formatSecond } from "./format.js";
 
 const VISIBLE_ENTRIES = 5;
 const PRESSURE_REASONS = [
@@ -25,7 +25,7 @@ export function eventsPanel(events, now) {
 }
 
 function evictionEntry(eviction) {
-  const { uid, time, workload, outcome, why, requesters, durationSeconds } = eviction;
+  const { uid, time, workload, outcome, signal, why, requesters, durationSeconds } = eviction;
   return {
     key: uid,
     time,
@@ -34,7 +34,7 @@ function evictionEntry(eviction) {
       badge(outcome, isFailed(eviction) ? "critical" : "neutral"),
       durationSeconds > 0 && h("span", { class: "note end" }, `took ${formatDuration(durationSeconds * 1000)}`),
     ],
-    text: why || `Requested by ${requesters.join(", ")}.`,
+    text: formatReason(signal, why) || `Requested by ${requesters.join(", ")}.`,
   };
 }
 
