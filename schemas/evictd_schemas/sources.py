@@ -97,8 +97,7 @@ class Sources(Section, frozen=True, kw_only=True):
     """The collector's data sources and sampling intervals.
 
     `interval_seconds` (10, as in the kubelet) is the longest time between samples, and
-    `minimum_interval_seconds` (0.1) is the shortest. A sample takes a few milliseconds, so even
-    constant triggers use only a few percent of one core.
+    `minimum_interval_seconds` (0.1) is the shortest, except at a new memory threshold breach.
     """
 
     proc_path: str = "/proc"

@@ -212,7 +212,7 @@ async def test_ten_percent_memory_drop_triggers_an_early_sample(harness: Any, ho
 async def test_collector_unsubscribes_at_shutdown(harness: Any) -> None:
     async with harness.running() as watcher:
         await asyncio.sleep(1)
-    assert harness.router._listeners == [watcher]
+    assert [listener for listener, _ in harness.router._listeners] == [watcher]
 
 
 async def test_memory_poll_failure_is_reported_by_the_next_sample(harness: Any, host: Any) -> None:

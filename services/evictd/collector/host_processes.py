@@ -47,7 +47,9 @@ class ProcessScanner:
             resource_of(threshold.signal) for threshold in filter(_is_near, pressure.thresholds)
         }
 
-    def take(self, tasks: TaskGroup, workloads: Sequence[Workload]) -> tuple[HostProcess, ...]:
+    def take(
+        self, tasks: TaskGroup, workloads: Sequence[Workload], *, may_scan: bool = True
+    ) -> tuple[HostProcess, ...]:
         """Return the largest host processes from the last scan, and start a new scan if one is due.
 
         The result is empty unless memory or PIDs are near an eviction threshold.
@@ -58,7 +60,7 @@ class ProcessScanner:
             return ()
         now_seconds = self._clock.now().boot_seconds
         interval_seconds = max(INTERVAL_SECONDS, self._probe.duration_seconds / BUSY_FRACTION)
-        if now_seconds - self._started_seconds >= interval_seconds:
+        if may_scan and now_seconds - self._started_seconds >= interval_seconds:
             self._started_seconds, self._workloads = now_seconds, workloads
             self._probe.start(tasks)
         return self._probe.value or ()

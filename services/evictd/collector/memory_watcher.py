@@ -8,6 +8,7 @@ import math
 import threading
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -18,9 +19,9 @@ from evictd.collector import schedule
 from evictd.collector.memcg_notifier import MemcgNotifier
 from evictd.collector.sources.memory import MEMORY
 from evictd.collector.sources.memory_gauge import MemoryGauge
-from evictd.core.errors import EvictdError
-from evictd.infra.clock import Clock
-from evictd.infra.concurrency import RunBlocking
+from evictd.core.errors import EvictdError, HostError
+from evictd.infra.clock import Clock, SystemClock
+from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.runtimes.cgroup_mounts import locate
 from evictd_schemas import Pressure, SignalReading
 from evictd_schemas.sources import Sources
@@ -70,7 +71,8 @@ class MemoryWatcher:
         self._available = math.inf
         self._trend: deque[tuple[float, float]] = deque(maxlen=TREND_POLLS)
         self._notified_seconds = -math.inf
-        self._poll_due = asyncio.Event()
+        self._poll_due = threading.Event()
+        self._is_stopped = False
         self._rearm_due = asyncio.Event()
 
     @property
@@ -84,7 +86,8 @@ class MemoryWatcher:
         previous, self._sampled, self._sequence = self._sampled, reading, sequence
         if previous is None or reading is None or previous.capacity != reading.capacity:
             self._is_gauge_outdated = True
-        self._poll_due.set()
+        if self._is_gauge_outdated or self.breached is not None:
+            self._poll_due.set()
 
     def on_pressure(self, pressure: Pressure) -> None:
         """Learn the thresholds, and which view of available memory the evaluator compares."""
@@ -107,20 +110,33 @@ class MemoryWatcher:
         try:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._keep_notifier_armed)
-                while True:
-                    self._poll_due.clear()
-                    timer = loop.call_later(await self._poll(), self._poll_due.set)
-                    await self._poll_due.wait()
-                    timer.cancel()
+                while isinstance(self._clock, SystemClock):
+                    with suppress(HostError):  # Retry until a thread can be started.
+                        await in_thread(partial(self._poll_until_stopped, loop))
+                while True:  # A thread cannot sleep on a simulated clock.
+                    delay_seconds = await self._run_blocking(partial(self._poll, loop))
+                    await anyio.sleep(delay_seconds)
         finally:
+            self._is_stopped = True
+            self._poll_due.set()
             self.notifier.disarm()
+            if self._gauge_lock.acquire(blocking=False):  # Otherwise the thread closes it.
+                self._close_gauge()
+                self._gauge_lock.release()
+
+    def _poll_until_stopped(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Poll in one thread, since waking the event loop would triple the cost of a poll."""
+        while not self._is_stopped:
+            self._poll_due.wait(self._poll(loop))
+            self._poll_due.clear()
+        with self._gauge_lock:
             self._close_gauge()
 
-    async def _poll(self) -> float:
+    def _poll(self, loop: asyncio.AbstractEventLoop) -> float:
         """Read available memory, ask for a sample if needed, and return the next delay."""
         self.polls += 1
         try:
-            polled = await self._run_blocking(self._read)
+            polled = self._read()
         except (EvictdError, OSError):  # The next sample reports the error.
             self._is_gauge_outdated = True
             self._available = self.breach_expected_seconds = math.inf
@@ -131,12 +147,13 @@ class MemoryWatcher:
         headroom = self._available - self._threshold_below(self._available)
         self.breach_expected_seconds = now_seconds + headroom / rate if rate > 0 else math.inf
         exact = {name: view for name, view in polled.views.items() if name in self._views}
+        sampled = self._sampled
         if self.breached is not None:
-            self._on_breach()
-        elif self._sampled is not None and schedule.has_memory_dropped(
-            self._sampled, structs.replace(polled, views=exact)
+            loop.call_soon_threadsafe(self._on_breach)
+        elif sampled is not None and schedule.has_memory_dropped(
+            sampled, structs.replace(polled, views=exact)
         ):
-            self._on_drop()
+            loop.call_soon_threadsafe(self._on_drop)
         return schedule.memory_poll_interval(headroom, rate)
 
     def _update_trend(self, now_seconds: float) -> float:

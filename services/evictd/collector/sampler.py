@@ -50,7 +50,7 @@ UNRESPONSIVE_SECONDS = 2.0
 
 REUSE_SECONDS = 2.0
 """How long partial samples can build on a full one. Near a threshold, one is due each second."""
-GROWING_MAX = 8
+GROWING_MAX = 4
 """A partial sample measures this many workloads at most: those that grew most."""
 
 T = TypeVar("T")
@@ -231,6 +231,8 @@ class Sampler:
         self._usage: Probe[tuple[MeasuredWorkload, ...]] = self._make_probe(
             "workload usage", self._measure
         )
+        self._meter = workloads.WorkloadMeter(self._proc)
+        self._hierarchies: Hierarchies | None = None
         self._latest: Sample | None = None
         self._is_listing_outdated = True
         self._growing: frozenset[str] = frozenset()
@@ -242,8 +244,11 @@ class Sampler:
         return self._listings.workloads
 
     def hierarchies(self) -> Hierarchies:
-        """Locate the mounted cgroup hierarchies. Blocking."""
-        return locate(Path(self._sources.cgroup_path))
+        """Locate the mounted cgroup hierarchies, until all controllers are found. Blocking."""
+        known = self._hierarchies
+        if known is None or known.memory is None or known.pids is None:
+            known = self._hierarchies = locate(Path(self._sources.cgroup_path))
+        return known
 
     def _read_psi(self) -> Signals:
         return psi.read(self._proc, self.hierarchies(), self._sources.memory.cgroup)
@@ -259,10 +264,11 @@ class Sampler:
         """
         now = self._clock.now()
         self._is_listing_outdated = False
-        await self._read(tasks, [*self._host_probes(), *self._listings.probes])
+        await self._read(tasks, [*self._other_host_probes(), *self._listings.probes])
         coverage, problems = self._listings.take()
         before = self._memory_by_uid()
-        await self._read(tasks, [self._usage])
+        # Signals and usage are read together, so that they add up even if the listing was slow.
+        await self._read(tasks, [*self._gauges, self._usage])
         self._take_usage()
         after = self._memory_by_uid()
         growth = {uid: used - before.get(uid, 0) for uid, used in after.items()}
@@ -342,7 +348,8 @@ class Sampler:
             for workload in self._listings.workloads
             if workload.pod.uid in self._growing
         }
-        return usage, memory.read(proc, hierarchies, scope) | psi.read(proc, hierarchies, scope)
+        stalls = self._read_psi() if self._psi.value else {}
+        return usage, stalls | memory.read(proc, hierarchies, scope)
 
     async def wait_for_usage(self, tasks: TaskGroup) -> None:
         """Measure the listed workloads for the next sample, even if that is slow."""
@@ -456,18 +463,20 @@ class Sampler:
 
     def _measure(self) -> tuple[MeasuredWorkload, ...]:
         self._accounted = self.hierarchies().memory is not None
-        listed = self._listings.workloads
         # Growing workloads come first, so that their usage matches the signals just read.
-        ordered = sorted(listed, key=lambda workload: workload.pod.uid not in self._growing)
-        positions = {workload.pod.uid: index for index, workload in enumerate(listed)}
-        measured = workloads.measure(ordered, self._proc)
-        return tuple(sorted(measured, key=lambda item: positions[item.pod.uid]))
+        return self._meter.measure(self._listings.workloads, first=self._growing)
 
-    def _host_probes(self) -> list[Probe[Any]]:
-        return [*self._gauges, *self._filesystems.values(), self._mounts, self._kills]
+    def _other_host_probes(self) -> list[Probe[Any]]:
+        return [*self._filesystems.values(), self._mounts, self._kills]
 
     def _probes(self) -> list[Probe[Any]]:
-        return [*self._host_probes(), *self._listings.probes, self._usage, self._storage]
+        return [
+            *self._gauges,
+            *self._other_host_probes(),
+            *self._listings.probes,
+            self._usage,
+            self._storage,
+        ]
 
     def _failures(self) -> dict[str, str]:
         return {probe.name: probe.failure for probe in self._probes() if probe.failure is not None}

@@ -195,7 +195,7 @@ class Collector:
         partial = await self.sight.sample_partially(tasks) if is_breach else None
         sample = partial or await self.sight.sample(tasks)
         self._watcher.on_sample(sample.readings.signals.get(memory.MEMORY), self._sequence)
-        processes = self._processes.take(tasks, self.sight.workloads)
+        processes = self._processes.take(tasks, self.sight.workloads, may_scan=not is_breach)
         self._publish_events(sample, self._publish(sample, processes))
         if partial is not None:
             self._schedule_sample(clock.now().boot_seconds + self._intervals.minimum_seconds)

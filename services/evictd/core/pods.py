@@ -71,8 +71,7 @@ def is_critical(pod: Pod) -> bool:
     """
     return (
         pod.critical
-        or is_static(pod)
-        or is_mirror(pod)
+        or (bool(pod.annotations) and (is_static(pod) or is_mirror(pod)))
         or priority(pod) >= PRIORITY_SYSTEM_CRITICAL
     )
 
@@ -86,6 +85,8 @@ def effective_request(pod: Pod, resource: str, *, pod_level: bool = True) -> Num
     if resource in pod.requests:
         return pod.requests[resource]
     level = pod.pod_resources
+    if level is None and not pod.containers and not pod.init_containers:
+        return 0
     if level is not None and (pod_request := _pod_level_request(level, resource)) is not None:
         request = pod_request
     elif pod_level and level is not None and _has_pod_level_resources(level):
@@ -102,7 +103,8 @@ def storage_limit(pod: Pod) -> Number | None:
     """
     if STORAGE in pod.limits:
         return pod.limits[STORAGE]
-    if not any(STORAGE in container.limits for container in _regular_and_init_containers(pod)):
+    containers = _regular_and_init_containers(pod)
+    if not containers or not any(STORAGE in container.limits for container in containers):
         return None
     limit = _sum_with_init(pod, STORAGE, lambda container: container.limits)
     return limit + pod.overhead.get(STORAGE, 0) if limit else 0

@@ -47,11 +47,13 @@ def assign_verdicts(
     hard: bool,
     now: Now,
     last_resort: bool = False,
+    described_max: int | None = None,
 ) -> tuple[RankedPod, ...]:
     """Build the ranking rows with an eligibility verdict for each pod; no victim is marked yet.
 
     With `last_resort`, pods whose eviction failed recently may be selected again, because the host
-    would otherwise run out of the resource.
+    would otherwise run out of the resource. Rows after the first `described_max` get no description
+    of their usage.
     """
     return tuple(
         _build_row(
@@ -61,8 +63,9 @@ def assign_verdicts(
             _assess_eligibility(
                 rules, state, entry.pod, hard=hard, last_resort=last_resort, now=now
             ),
+            is_described=described_max is None or index < described_max,
         )
-        for entry in entries
+        for index, entry in enumerate(entries)
     )
 
 
@@ -86,21 +89,31 @@ def next_victim(ranking: Sequence[RankedPod]) -> RankedPod | None:
 
 def _describe_ignored_budgets(rules: Rules, pod: Pod) -> str:
     """Name the disruption budgets that cover the pod, which node-pressure eviction ignores."""
+    if not rules.budgets:
+        return ""
     names = ", ".join(str(budget) for budget in rules.budgets if budget.covers(pod))
     return f"budget {names} ignored" if names else ""
 
 
 def _build_row(
-    rules: Rules, signal: str, entry: RankingEntry, assessment: tuple[Verdict, str]
+    rules: Rules,
+    signal: str,
+    entry: RankingEntry,
+    assessment: tuple[Verdict, str],
+    *,
+    is_described: bool,
 ) -> RankedPod:
-    verdict, remark = assessment
-    usage, rank = _describe_usage(rules, signal, entry), f"priority {entry.priority}"
-    caveat = _describe_inaccuracy(signal, entry.pod)
-    ignored = _describe_ignored_budgets(rules, entry.pod) if verdict in ELIGIBLE_VERDICTS else ""
+    verdict, why = assessment
+    if is_described:
+        usage, rank = _describe_usage(rules, signal, entry), f"priority {entry.priority}"
+        caveat = _describe_inaccuracy(signal, entry.pod)
+        is_eligible = verdict in ELIGIBLE_VERDICTS
+        ignored = _describe_ignored_budgets(rules, entry.pod) if is_eligible else ""
+        why = "; ".join(filter(None, (why, usage, caveat, rank, ignored)))
     return RankedPod(
         pod=pod_reference(entry.pod),
         verdict=verdict,
-        why="; ".join(part for part in (remark, usage, caveat, rank, ignored) if part),
+        why=why,
         exceeds_request=entry.exceeds,
         priority=entry.priority,
         usage=entry.usage,
@@ -116,18 +129,17 @@ def _assess_eligibility(
     exemption = _find_exemption(rules, pod)
     if exemption is not None:
         return exemption
-    hold = state.hold(pod, hard=hard, now=now)
+    hold = state.hold(pod, hard=hard, now=now) if state.wishes else None
     if hold is not None:
         return Verdict.HELD, f"held {format_hold_expiry(hold)}"
-    failure = history.find_failure(state.failed, pod, now, hard=hard)
+    failure = history.find_failure(state.failed, pod, now, hard=hard) if state.failed else None
     if failure is not None:
         if last_resort and _can_retry(state, pod, failure, now):
             why = failure.told.why
             return Verdict.CANDIDATE, f"eligible as a last resort, although {why}"
         return Verdict.FAILED, history.describe_failure(failure, now)
-    if pod.uid in state.leaving.values() or any(
-        request.pod.uid == pod.uid for request in state.own
-    ):
+    is_requested = state.own and any(request.pod.uid == pod.uid for request in state.own)
+    if is_requested or pod.uid in state.leaving.values():
         return Verdict.LEAVING, "eviction already requested"
     return Verdict.CANDIDATE, ""
 

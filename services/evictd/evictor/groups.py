@@ -19,7 +19,7 @@ from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import is_active
 from evictd.core.time import Now
 from evictd.evictor import history
-from evictd.evictor.candidates import ELIGIBLE_VERDICTS, Verdict, is_evictable
+from evictd.evictor.candidates import ELIGIBLE_VERDICTS, Verdict, eligible_uids, is_evictable
 from evictd.evictor.disk_victim_selection import describe_disk_victim, victim_growth
 from evictd.evictor.input_types import PressureUpdate
 from evictd.evictor.request_builder import build_pressure_request, publish_request
@@ -179,6 +179,8 @@ def apply_relations(
 
     Pods with a verdict in `non_blocking` stay running without blocking the others.
     """
+    if not relations.members:
+        return tuple(order)
     rows = {row.pod.uid: row for row in order}
     allowed = {*ELIGIBLE_VERDICTS, *non_blocking}
     blocking = sum(
@@ -197,6 +199,8 @@ def rank_units(
     Each set is placed by its most important member, so a low-priority pod cannot get a more
     important one evicted early.
     """
+    if not relations.members:
+        return {uid: (pods[uid],) for uid in eligible_uids(order)}
     positions = {row.pod.uid: index for index, row in enumerate(order)}
 
     def sort_key(uid: str) -> tuple[int, int, int]:

@@ -5,6 +5,7 @@ Each input carries the complete state of its subject, so delivering it twice is 
 
 from collections.abc import Iterable, Mapping
 from datetime import datetime
+from functools import cached_property
 from typing import TypeAlias
 
 from msgspec import Struct
@@ -159,7 +160,7 @@ def _is_fresh(threshold: ThresholdStatus, processed_times: Mapping[str, datetime
     return last is None or time is None or time > last
 
 
-class PassContext(Struct, frozen=True, kw_only=True):
+class PassContext(Struct, frozen=True, kw_only=True, dict=True):
     """The configuration, threshold results and statistics behind one eviction decision.
 
     `update` started the pass. `newest` is the latest update, which differs if the pass was
@@ -173,7 +174,7 @@ class PassContext(Struct, frozen=True, kw_only=True):
     fresh: tuple[ThresholdStatus, ...]
     now: Now
 
-    @property
+    @cached_property
     def active_pods(self) -> tuple[Pod, ...]:
         """The pods that were running when this eviction decision began and that still exist."""
         present = {pod.uid for pod in self.newest.observation.pods or ()}

@@ -56,8 +56,9 @@ def rank(
         return ()
     parts = parts_measured(layout).get(signal, ())
     entries = [build_entry(profile, resource, parts, pod) for pod in pods]
-    keys = comparators(profile, resource)
-    return tuple(sorted(entries, key=lambda entry: [key(entry) for key in keys]))
+    for key in reversed(comparators(profile, resource)):  # faster than one composite key
+        entries.sort(key=key)
+    return tuple(entries)
 
 
 def build_entry(

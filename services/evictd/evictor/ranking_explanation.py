@@ -115,7 +115,7 @@ def explain_ranking(snapshot: NodeSnapshot, signal: str | None = None) -> Explan
     rules, context = snapshot.rules, snapshot.context
     subject = threshold.rank_by or threshold.signal
     entries = rank(rules.profile, subject, context.layout, context.active_pods)
-    choice = select_victim(context, snapshot.state, threshold)
+    choice = select_victim(context, snapshot.state, threshold, described_max=None)
     return Explanation(
         signal=threshold.signal,
         threshold=threshold,

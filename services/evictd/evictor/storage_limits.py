@@ -35,9 +35,13 @@ def find_violations(
     return tuple(
         violation
         for pod in pods
-        if pod.stats is not None and evictable(pod)
+        if pod.stats is not None and _declares_limit(pod) and evictable(pod)
         for violation in _first_violation(pod, layout)
     )
+
+
+def _declares_limit(pod: Pod) -> bool:
+    return bool(pod.volumes) or storage_limit(pod) is not None
 
 
 def _first_violation(pod: Pod, layout: Layout) -> Iterator[LimitViolation]:

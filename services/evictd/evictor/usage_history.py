@@ -140,10 +140,15 @@ def seconds_between(earlier: UsageSample, later: UsageSample) -> float:
 
 def growth_by_workload(earlier: UsageSample, later: UsageSample) -> dict[str, int]:
     """Return each workload's memory or PID growth between two samples. New ones start from zero."""
+    return _growth_of(later.usage, earlier, later)
+
+
+def _growth_of(uids: Collection[str], earlier: UsageSample, later: UsageSample) -> dict[str, int]:
     return {
         uid: usage - before
-        for uid, usage in later.usage.items()
-        if usage is not None and (before := earlier.usage.get(uid, 0)) is not None
+        for uid in uids
+        if (usage := later.usage.get(uid)) is not None
+        and (before := earlier.usage.get(uid, 0)) is not None
     }
 
 
@@ -155,8 +160,8 @@ def sustained_growth(samples: Sequence[UsageSample], excluded: Collection[str] =
     running = samples[-1].usage.keys() - set(excluded)
     rates = []
     for earlier, later in pairwise(samples[-TREND_SAMPLES:]):
-        grown = growth_by_workload(earlier, later)
-        ignored = sum(amount for uid, amount in grown.items() if uid not in running)
+        changed = {uid for uid, _ in earlier.usage.items() ^ later.usage.items()}
+        ignored = sum(_growth_of(changed - running, earlier, later).values())
         rates.append((later.used - earlier.used - ignored) / seconds_between(earlier, later))
     rate = median_low(rates) if len(rates) > 1 else 0.0
     return rate if rate * NOISE_SECONDS > max(0, samples[-1].free) else 0.0

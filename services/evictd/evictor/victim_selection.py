@@ -11,7 +11,14 @@ from msgspec import Struct, structs
 
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.evictor import groups
-from evictd.evictor.candidates import Verdict, assign_verdicts, eligible_uids, mark_victim
+from evictd.evictor.candidates import (
+    Verdict,
+    assign_verdicts,
+    eligible_uids,
+    mark_victim,
+    next_victim,
+)
+from evictd.evictor.decision_message import ROWS_MAX
 from evictd.evictor.disk_victim_selection import (
     annotate_write_rates,
     find_loss,
@@ -35,23 +42,34 @@ class Selection(Struct, frozen=True, kw_only=True):
 
 
 def select_victim(
-    context: PassContext, state: EvictorState, threshold: ThresholdStatus
+    context: PassContext,
+    state: EvictorState,
+    threshold: ThresholdStatus,
+    described_max: int | None = ROWS_MAX,
 ) -> Selection:
     """Rank the active pods for a threshold and select the ones to evict.
 
     If a hard threshold finds no candidate, the host profile retries pods whose eviction failed
-    recently, because losing the host would take down every workload.
+    recently, because losing the host would take down every workload. `described_max` limits the
+    rows whose usage is put into words, by default to those that a Decision lists.
     """
-    choice = _rank_and_select(context, state, threshold, last_resort=False)
+    choice = _rank_and_select(context, state, threshold, described_max, last_resort=False)
     may_retry = is_hard_threshold(threshold) and context.rules.profile.failed_victim_moves_on
-    if choice.unit or not may_retry or stops_only_writer(context.rules, threshold.signal):
-        return choice
-    last = _rank_and_select(context, state, threshold, last_resort=True)
-    return last if last.unit else choice
+    if not choice.unit and may_retry and not stops_only_writer(context.rules, threshold.signal):
+        last = _rank_and_select(context, state, threshold, described_max, last_resort=True)
+        choice = last if last.unit else choice
+    if choice.unit and described_max and next_victim(choice.ranking[:described_max]) is None:
+        return select_victim(context, state, threshold, described_max=None)
+    return choice
 
 
 def _rank_and_select(
-    context: PassContext, state: EvictorState, threshold: ThresholdStatus, *, last_resort: bool
+    context: PassContext,
+    state: EvictorState,
+    threshold: ThresholdStatus,
+    described_max: int | None,
+    *,
+    last_resort: bool,
 ) -> Selection:
     rules, signal = context.rules, threshold.rank_by or threshold.signal
     entries = rank(rules.profile, signal, context.layout, context.active_pods)
@@ -63,6 +81,7 @@ def _rank_and_select(
         hard=is_hard_threshold(threshold),
         now=context.now,
         last_resort=last_resort,
+        described_max=described_max,
     )
     pods = {entry.pod.uid: entry.pod for entry in entries}
     relations = (

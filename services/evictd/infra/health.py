@@ -20,6 +20,8 @@ from evictd.infra.worker_loop import Inbox
 from evictd_schemas.topics import Role
 
 HEARTBEAT_SECONDS = 1.0
+HEARTBEATS_PER_WRITE = 10
+"""Liveness files expire after 30 s, and writing them is the expensive part of a heartbeat."""
 STUCK_SECONDS = 30.0
 """A worker that spends longer than this on one batch of inputs is considered stuck."""
 LAG_WINDOW_HEARTBEATS = 30
@@ -47,6 +49,7 @@ class Liveness:
         self._clock = clock
         self._thread = ThreadPoolExecutor(max_workers=1, thread_name_prefix="alive")
         self._lags = [0.0] * LAG_WINDOW_HEARTBEATS
+        self._beats = 0
         self.problem = ""
         """The last write error, or empty. The text stays the same while the failure persists."""
 
@@ -73,7 +76,9 @@ class Liveness:
         await asyncio.sleep(HEARTBEAT_SECONDS)
         self._lags = [*self._lags[1:], max(0.0, loop.time() - due_seconds)]
         alive = self.alive()
-        if self._directory is not None:
+        is_due = self.problem or self._beats % HEARTBEATS_PER_WRITE == 0
+        self._beats += 1
+        if self._directory is not None and is_due:
             self.problem = await self._write_in_thread(self._directory, alive)
         return alive
 

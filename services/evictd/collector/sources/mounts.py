@@ -1,5 +1,7 @@
 """Look up paths in the mount table, which unlike the file systems in it cannot hang."""
 
+from collections.abc import Mapping
+from functools import lru_cache
 from pathlib import Path, PurePosixPath
 
 from msgspec import Struct
@@ -19,12 +21,13 @@ class Mount(Struct, frozen=True, kw_only=True):
     read_only: bool
 
 
-def read_mounts(proc: Path) -> dict[str, Mount]:
+def read_mounts(proc: Path) -> Mapping[str, Mount]:
     """Return this process's mounts by mount point."""
     return parse_mounts(kernel_files.read_optional(proc / "self/mountinfo") or "")
 
 
-def parse_mounts(mountinfo: str) -> dict[str, Mount]:
+@lru_cache(maxsize=1)
+def parse_mounts(mountinfo: str) -> Mapping[str, Mount]:
     """Map each mount point to the latest mount on it."""
     return {
         _unescape(words[4]): Mount(device=words[2], read_only=words[-1].partition(",")[0] == "ro")
@@ -33,7 +36,7 @@ def parse_mounts(mountinfo: str) -> dict[str, Mount]:
     }
 
 
-def find_mount(mounts: dict[str, Mount], path: str | Path) -> Mount | None:
+def find_mount(mounts: Mapping[str, Mount], path: str | Path) -> Mount | None:
     """Return the deepest mount that contains a path. Symbolic links are not resolved."""
     points = map(str, (path, *PurePosixPath(path).parents, "/"))
     return next((mounts[point] for point in points if point in mounts), None)

@@ -4,7 +4,7 @@ The container engine reports the same statistics, but takes about a second per c
 kernel files take microseconds.
 """
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from msgspec import Struct, structs
@@ -58,8 +58,49 @@ class MeasuredWorkload(Struct, frozen=True, kw_only=True):
 
 def measure(workloads: Sequence[Workload], proc: Path) -> tuple[MeasuredWorkload, ...]:
     """Measure the workloads, skipping those that have exited since they were listed."""
-    results = (_measure(workload, proc) for workload in workloads)
-    return tuple(result for result in results if result is not None)
+    return WorkloadMeter(proc).measure(workloads)
+
+
+class WorkloadMeter:
+    """Measures workloads repeatedly, reusing the last result for those that were inactive."""
+
+    def __init__(self, proc: Path) -> None:
+        self._proc = proc
+        self._known: dict[str, tuple[object, MeasuredWorkload | None]] = {}
+
+    def measure(
+        self, workloads: Sequence[Workload], first: Collection[str] = ()
+    ) -> tuple[MeasuredWorkload, ...]:
+        """Measure the UIDs in `first` before the others. The result keeps the given order."""
+        ordered = sorted(workloads, key=lambda workload: workload.pod.uid not in first)
+        results = {id(workload): self._update(workload) for workload in ordered}
+        self._known = {workload.pod.uid: results[id(workload)] for workload in workloads}
+        return tuple(filter(None, (results[id(workload)][1] for workload in workloads)))
+
+    def _update(self, workload: Workload) -> tuple[object, MeasuredWorkload | None]:
+        activity = _read_activity(workload.whereabouts)
+        key, result = self._known.get(workload.pod.uid, (None, None))
+        if activity is None or key != (workload, activity) or not _is_reusable(result):
+            result = _measure(workload, self._proc)
+        return (workload, activity), result
+
+
+def _read_activity(paths: WorkloadPaths) -> int | None:
+    """Return a hash that changes with a cgroup's page faults, usage or tasks; None if unknown."""
+    try:
+        memory, pids = paths.memory_cgroup, paths.pids_cgroup
+        counters = memory and kernel_files.read_optional(f"{memory}/memory.stat")
+        if not counters or "pgfault " not in counters:
+            return None
+        return hash((counters, pids and kernel_files.read_optional(f"{pids}/pids.current")))
+    except HostError:
+        return None
+
+
+def _is_reusable(result: MeasuredWorkload | None) -> bool:
+    """Return whether the result is complete and has no stall average, which decays by itself."""
+    memory = None if result is None or result.pod.stats is None else result.pod.stats.memory
+    return memory is not None and not memory.stall_percent
 
 
 def has_exited(paths: WorkloadPaths, proc: Path) -> bool:

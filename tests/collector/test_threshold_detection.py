@@ -1,0 +1,203 @@
+"""How the collector detects a memory threshold breach, and how many reads that takes."""
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from evictd.collector.sources import kernel_files, memory
+from evictd.collector.sources.memory_gauge import MemoryGauge
+from evictd.runtimes import Workload
+from evictd.runtimes.cgroup_mounts import locate
+from evictd_schemas import Observation, Pressure, ThresholdStatus, topics
+
+pytestmark = pytest.mark.looptime
+MIB = 1 << 20
+THRESHOLD_MIB = 1000
+WORKLOADS = 12
+
+
+def publish_threshold(harness: Any, mib: int = THRESHOLD_MIB, view: str = "mem_available") -> None:
+    """Answer the last observation as an evaluator that compares `view` would."""
+    last = harness.watcher.last
+    status = ThresholdStatus(
+        signal=memory.MEMORY,
+        operator="LessThan",
+        value=f"{mib}Mi",
+        grace_period_seconds=0,
+        quantity=mib * MIB,
+        available=last.signals[memory.MEMORY].views[view],
+    )
+    pressure = Pressure(
+        node=last.node, time=last.time, sequence=last.sequence, conditions=(), thresholds=(status,)
+    )
+    harness.publish(topics.PRESSURE.at(last.node), pressure)
+
+
+def available_mib(observation: Observation) -> float:
+    return observation.signals[memory.MEMORY].views["mem_available"] / MIB
+
+
+def usage_mib(observation: Any, name: str) -> float:
+    return next(pod for pod in observation.pods if pod.name == name).stats.memory.rss_bytes / MIB
+
+
+def set_usage(host: Any, name: str, mib: int) -> Path:
+    cgroup = host.group(name, usage_mib=mib)
+    host.write(f"cgroup/{name}/memory.stat", f"anon {mib * MIB}\npgfault {mib}\n")
+    return cgroup
+
+
+@pytest.fixture
+def reads(
+    host: Any, runtime: Any, workload: Callable[..., Workload], monkeypatch: pytest.MonkeyPatch
+) -> Counter[str]:
+    """Set up workloads `w1` (smallest) to `w12` near the threshold; count reads by directory."""
+    runtime.workloads = tuple(
+        workload(f"w{n}", set_usage(host, f"w{n}", 10 * n)) for n in range(1, WORKLOADS + 1)
+    )
+    host.memory(available_mib=THRESHOLD_MIB + 50)
+    counts: Counter[str] = Counter()
+    read = kernel_files.read_optional
+
+    def count(path: Path | str) -> str | None:
+        counts[Path(path).parent.name] += 1
+        return read(path)
+
+    monkeypatch.setattr(kernel_files, "read_optional", count)
+    return counts
+
+
+async def test_breach_needs_no_listing_and_no_full_scan(
+    harness: Any, host: Any, runtime: Any, reads: Counter[str]
+) -> None:
+    async with harness.running() as watcher:
+        await asyncio.sleep(0.01)
+        publish_threshold(harness)
+        await asyncio.sleep(1)
+        reads.clear()
+        set_usage(host, "w12", 180)
+        host.memory(available_mib=THRESHOLD_MIB - 10)
+        await asyncio.sleep(0.1)
+        (_, first), (_, breach) = watcher.observations
+        assert runtime.lists == 1
+        assert {name for name in reads if name[0] == "w"} == {"w9", "w10", "w11", "w12"}
+        await asyncio.sleep(0.1)
+    assert (available_mib(breach), usage_mib(breach, "w12")) == (990, 180)
+    assert len(breach.pods) == WORKLOADS
+    assert breach.signals["nodefs.available"].time == first.time, "not passed off as fresh"
+    assert not breach.pods_complete
+    assert watcher.last.pods_complete
+
+
+@pytest.mark.usefixtures("reads")
+@pytest.mark.parametrize(
+    ("seconds", "changes", "has_event"),
+    [
+        pytest.param(1, {"w1": 70}, False, id="another workload grew"),
+        pytest.param(1, {"w12": 290, "w11": 0}, False, id="a workload is exiting"),
+        pytest.param(5, {"w12": 180}, False, id="the last sample is old"),
+        pytest.param(1, {"w12": 180}, True, id="the runtime reported a change"),
+    ],
+)
+async def test_breach_gets_a_full_sample_if_the_last_one_could_mislead(
+    harness: Any, host: Any, seconds: float, changes: dict[str, int], has_event: bool
+) -> None:
+    harness.runtimes[0].hints_after_seconds = [0.9] if has_event else []
+    async with harness.running() as watcher:
+        await asyncio.sleep(0.01)
+        publish_threshold(harness)
+        await asyncio.sleep(seconds)
+        for name, mib in changes.items():
+            set_usage(host, name, mib)
+        host.memory(available_mib=THRESHOLD_MIB - 10)
+        await asyncio.sleep(0.1)
+    _, (_, breach) = watcher.observations
+    assert breach.pods_complete
+    assert {name: usage_mib(breach, name) for name in changes} == changes
+
+
+async def test_steady_decline_is_sampled_as_it_passes_the_threshold(
+    harness: Any, host: Any
+) -> None:
+    host.memory(available_mib=1200)
+    async with harness.running() as watcher:
+        await asyncio.sleep(0.01)
+        publish_threshold(harness)
+        await asyncio.sleep(1)
+        for mib in range(1200, 950, -4):
+            host.memory(available_mib=mib)
+            await asyncio.sleep(0.005)
+    amounts = [available_mib(observation) for _, observation in watcher.observations]
+    assert next(mib for mib in amounts if mib < THRESHOLD_MIB) == 996
+
+
+async def test_flapping_at_a_threshold_is_rate_limited(harness: Any, host: Any) -> None:
+    host.memory(available_mib=THRESHOLD_MIB)
+    async with harness.running() as watcher:
+        await asyncio.sleep(0.01)
+        publish_threshold(harness)
+        for step in range(300):
+            host.memory(available_mib=THRESHOLD_MIB - step % 2)
+            await asyncio.sleep(0.007)
+    assert 2 <= len(watcher.times) <= 2 * 21
+
+
+@pytest.mark.parametrize(("view", "is_sampled"), [("working_set", True), ("mem_available", False)])
+async def test_only_the_evaluated_view_is_watched(
+    harness: Any, host: Any, view: str, is_sampled: bool
+) -> None:
+    async with harness.running() as watcher:
+        await asyncio.sleep(0.01)
+        publish_threshold(harness, 2850, view)
+        host.write("cgroup/memory.stat", f"anon {500 * MIB}\nfile {800 * MIB}\n")
+        await asyncio.sleep(5)
+    assert (len(watcher.times) > 1) is is_sampled
+
+
+@pytest.mark.parametrize(("headroom_mib", "polls"), [(8000, 60), (768, 240), (1, 600)])
+async def test_reads_per_idle_minute(
+    harness: Any, host: Any, reads: Counter[str], headroom_mib: int, polls: int
+) -> None:
+    host.memory(available_mib=THRESHOLD_MIB + headroom_mib, total_mib=16384)
+    async with harness.running() as watcher:
+        await asyncio.sleep(0.01)
+        publish_threshold(harness)
+        await asyncio.sleep(5)
+        reads.clear()
+        before = harness.collector.figures()["memory polls"]
+        await asyncio.sleep(60)
+    assert harness.collector.figures()["memory polls"] - before == pytest.approx(polls, abs=1)
+    samples = len(watcher.times) - 1
+    assert samples == 6
+    assert reads["w1"] <= 3 * samples
+    assert reads.total() <= (3 * WORKLOADS + 25) * samples, "a poll opens no file"
+
+
+async def test_inactive_workload_follows_changes_in_its_listing_and_tasks(
+    harness: Any, host: Any, runtime: Any, reads: Counter[str]
+) -> None:
+    replace = msgspec.structs.replace
+    async with harness.running() as watcher:
+        await asyncio.sleep(1)
+        first, *others = runtime.workloads
+        runtime.workloads = (replace(first, pod=replace(first.pod, protected=True)), *others)
+        host.write("cgroup/w2/pids.current", "9\n")
+        await asyncio.sleep(10)
+    assert watcher.last.pods[0].protected
+    assert watcher.last.pods[1].stats.process_stats.process_count == 9
+
+
+@pytest.mark.parametrize("scope", [None, "/pods"])
+def test_poll_agrees_with_a_sample(host: Any, scope: str | None) -> None:
+    host.write("proc/spl/kstat/zfs/arcstats", f"size 4 {300 * MIB}\nc_min 4 {100 * MIB}\n")
+    host.write("cgroup/pods/memory.max", f"{1024 * MIB}\n")
+    host.group("pods", usage_mib=300, inactive_mib=20)
+    arguments = (host.proc, locate(host.cgroups), scope)
+    gauge = MemoryGauge(*arguments, views=("working_set", "mem_available"))
+    assert gauge.read() == memory.read(*arguments)[memory.MEMORY]
+    gauge.close()
