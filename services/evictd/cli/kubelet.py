@@ -15,7 +15,7 @@ from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.ranking_input import build_snapshot
 from evictd.collector.observation import build_observation
 from evictd.collector.sources.kubelet import SUMMARY_ENDPOINT, SummaryResponse, build_readings
-from evictd.config import load_text
+from evictd.config.loader import load_kubelet_thresholds
 from evictd.core.errors import InputError, NotFoundError
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.core.pods import is_active, is_critical
@@ -155,8 +155,9 @@ def _build_snapshot(dumps: dict[str, Dump], node: str | None) -> NodeSnapshot:
         readings, node=name or "node", sequence=1, boot_id=None, interval_seconds=10
     )
     config = dumps.get("configz", Dump("defaults", "kind: KubeletConfiguration"))
-    loaded = load_text(config.text, config.source, kubelet=True)
-    print_warnings(loaded.warnings)
+    loaded = load_kubelet_thresholds(config.text, config.source)
+    if '"kubeletconfig"' not in config.text:  # /configz holds settings that are already in effect
+        print_warnings(loaded.warnings)
     return build_snapshot(loaded.configuration, observation)
 
 

@@ -65,6 +65,16 @@ def load_text(
     return _load_normalized(normalize_text(text, source, kubelet=kubelet), variables, flags)
 
 
+def load_kubelet_thresholds(text: str, source: str) -> Loaded:
+    """Load a kubelet's configuration in order to predict when and what that kubelet evicts.
+
+    The maximum pod grace period is ignored: kubelets accept a negative one, which evictd rejects.
+    """
+    return load_text(
+        text, source, variables={"EVICTD_EVICTIONMAXPODGRACEPERIOD": "0"}, kubelet=True
+    )
+
+
 def load_tree(
     tree: Node,
     variables: abc.Mapping[str, str] = NO_OVERRIDES,

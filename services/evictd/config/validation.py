@@ -517,7 +517,8 @@ def _collect_errors(configuration: Configuration, *, kubelet: bool) -> Iterator[
 
 
 def _collect_warnings(configuration: Configuration, *, kubelet: bool) -> Iterator[Note]:
-    yield from warn_about_disabled_defaults(configuration, kubelet=kubelet)
+    if not configuration.sources.runtimes.kubernetes.enabled:  # the kubelet keeps its own
+        yield from warn_about_disabled_defaults(configuration, kubelet=kubelet)
     yield from section_validation.warn_about_budgets(configuration)
     yield from section_validation.warn_about_workloads(configuration)
     yield from section_validation.warn_about_reclaim(configuration)

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from msgspec import structs
 
+from evictd.core.compiled_config import Mode
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.evictor.decision_message import Action
 from evictd.evictor.ranking_explanation import Explanation, NodeSnapshot, explain_ranking
@@ -25,13 +26,16 @@ HEADINGS: dict[str, str] = {
 
 def predict_decision(snapshot: NodeSnapshot, signal: str | None) -> tuple[Decision, Explanation]:
     """Run one eviction pass. Its Decision gets the whole ranking, even without pressure."""
-    state, _ = decide(snapshot.rules, snapshot.state, snapshot.update, snapshot.now)
+    # A kubelet always acts. The effects of the pass are discarded.
+    rules = structs.replace(snapshot.rules, mode=Mode.ACT)
+    state, _ = decide(rules, snapshot.state, snapshot.update, snapshot.now)
     decision, explanation = state.decision, explain_ranking(snapshot, signal)
     assert decision is not None  # noqa: S101 - every pass decides
-    decision = structs.replace(decision, reason=decision.reason.removesuffix("; mode is observe"))
+    decision = structs.replace(decision, mode=Mode.OBSERVE, eviction_requests=(), order=None)
     if decision.signal not in (None, explanation.signal):
         if signal is None:  # its ranking lists the pods that exceed their storage limits
-            return decision, explanation
+            names = ", ".join(qualified_name(row.pod) for row in decision.ranking)
+            return structs.replace(decision, reason=f"{names}: {decision.reason}"), explanation
         reason = f"{decision.signal} takes precedence: {decision.reason}"
         decision = structs.replace(decision, action=Action.WAIT, hard=None, reason=reason)
     ranking = explanation.ranking

@@ -5,7 +5,8 @@ from typing import TYPE_CHECKING
 from msgspec import Raw, Struct, structs
 
 from evictd.collector.sources.kubelet import SUMMARY_ENDPOINT
-from evictd.config import load_text, rules_of
+from evictd.config import rules_of
+from evictd.config.loader import load_kubelet_thresholds
 from evictd.core.errors import EvictdError
 from evictd.core.signals.kubelet_summary import Summary, readings
 from evictd.doctor.checks.kubernetes import PERMISSIONS, THRESHOLDS, KubernetesFacts
@@ -45,7 +46,7 @@ async def probe_kubernetes(configuration: Configuration, node: str) -> Kubernete
         facts.errors[PERMISSIONS] = str(error)
     try:
         text = bytes(await runtime.kubelet.get("configz", Raw)).decode(errors="replace")
-        kubelet = rules_of(load_text(text, "/configz", kubelet=True).configuration, node)
+        kubelet = rules_of(load_kubelet_thresholds(text, "/configz").configuration, node)
         signals = readings(await runtime.kubelet.get(SUMMARY_ENDPOINT, Summary))
         facts = structs.replace(facts, kubelet_thresholds=kubelet.thresholds, signals=signals)
     except EvictdError as error:

@@ -22,6 +22,9 @@ from evictd.responder.builtin.policy.kubernetes_default_responder import (
 from evictd.responder.builtin.policy.state import Phase, ResponderState
 from evictd_schemas import Eviction, Report, ResponderStatus, Setback
 
+EXPECTED_SECONDS_MAX = 365 * 86_400
+"""A pod's grace period has no limit, but a report's expected completion time does."""
+
 
 def begin(state: ResponderState, now: Now) -> ResponderState:
     """Report on a pod that is terminating or terminal even before the Eviction API is called."""
@@ -46,7 +49,8 @@ def handle_outcome(state: ResponderState, outcome: StopOutcome, now: Now) -> Res
     )
     result = handle_response(eviction, response, now.utc)
     if response.accepted:  # The repeated `Stop` effect waits for the pod to terminate.
-        return _apply(structs.replace(state, phase=Phase.STOPPING), result, now)
+        stopping = structs.replace(state, phase=Phase.STOPPING)
+        return _expect_termination(_apply(stopping, result, now), now)
     pause = result.retry_seconds or PAUSE_BASE_SECONDS
     state = structs.replace(
         state,
@@ -57,6 +61,18 @@ def handle_outcome(state: ResponderState, outcome: StopOutcome, now: Now) -> Res
     retry_time = truncate_to_second(now.utc + timedelta(seconds=pause))
     setback = Setback(cause=outcome.cause, attempts=state.attempts, next_try_time=retry_time)
     return _apply(state, result, now, setback)
+
+
+def _expect_termination(state: ResponderState, now: Now) -> ResponderState:
+    """Report the end of the grace period that has just begun as the expected completion time."""
+    own = None if state.pod is None else state.pod.termination_grace_period_seconds
+    grace = own if state.grace_seconds is None else state.grace_seconds
+    if state.report is None or grace is None:
+        return state
+    expected = truncate_to_second(now.utc) + timedelta(seconds=min(grace, EXPECTED_SECONDS_MAX))
+    return structs.replace(
+        state, report=structs.replace(state.report, expected_completion_time=expected)
+    )
 
 
 def _with_latest_message(state: ResponderState) -> Eviction:

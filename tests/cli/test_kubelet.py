@@ -1,0 +1,118 @@
+"""`evictd kubelet rank` on the responses of a kubelet 1.34 under memory pressure."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+from click.testing import CliRunner, Result
+
+from evictd.cli.commands import evictd
+from evictd.core.errors import InputError
+from evictd_schemas import Decision
+
+DUMPS = Path(__file__).parents[1] / "fixtures" / "kubelet_dumps"
+KUBELET_ORDER = ["low-over", "besteffort", "big-over-little", "high-over", "critical", "low-within"]
+"""The ranking that the kubelet logged."""
+
+
+class Dumps:
+    """Editable copies of the responses. Setting one to None omits its option."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self.summary, self.pods, self.config = (
+            json.loads((DUMPS / f"{name}.json").read_text())
+            for name in ("summary", "pods", "configz")
+        )
+
+    def find_pod(self, name: str) -> Any:
+        return next(item for item in self.pods["items"] if item["metadata"]["name"] == name)
+
+    def run(self, *options: str, encoding: str = "utf-8") -> Result:
+        for name in ("summary", "pods", "config"):
+            if (content := getattr(self, name)) is not None:
+                (self._directory / name).write_text(json.dumps(content), encoding)
+                options += (f"--{name}={self._directory / name}",)
+        return CliRunner().invoke(evictd, ["kubelet", "rank", *options], catch_exceptions=False)
+
+    def decide(self, *options: str) -> Decision:
+        return msgspec.json.decode(self.run("-ojson", *options).stdout, type=Decision)
+
+
+@pytest.fixture
+def dumps(tmp_path: Path) -> Dumps:
+    return Dumps(tmp_path)
+
+
+@pytest.mark.parametrize(("threshold", "action"), [("1500Mi", "Evict"), ("100Mi", "None")])
+def test_ranking_matches_the_kubelet(dumps: Dumps, threshold: str, action: str) -> None:
+    dumps.config["kubeletconfig"]["evictionHard"] = {"memory.available": threshold}
+    decision = dumps.decide()
+    assert (decision.node, decision.action) == ("n1", action)
+    assert [row.pod.name for row in decision.ranking] == KUBELET_ORDER
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_table_explains_the_victim(dumps: Dumps, encoding: str) -> None:
+    result = dumps.run(encoding=encoding)
+    assert "default/low-over uses 10.8Mi more than its 5Mi request" in result.stdout
+    assert result.stderr == ""
+
+
+def test_only_the_kubelets_exemptions_apply(dumps: Dumps) -> None:
+    dumps.find_pod("low-over")["metadata"] |= {
+        "uid": "f" * 32,
+        "annotations": {"kubernetes.io/config.source": "file"},
+    }
+    dumps.find_pod("besteffort")["metadata"]["ownerReferences"] = [
+        {"kind": "DaemonSet", "controller": True}
+    ]
+    dumps.find_pod("high-over")["spec"]["nodeName"] = "n2"
+    dumps.find_pod("low-within")["status"]["phase"] = "Succeeded"
+    assert dumps.run("-oname").stdout.split() == ["default/besteffort", "default/big-over-little"]
+    assert dumps.decide().ranking[0].verdict == "Critical"
+
+
+def test_storage_limits_precede_pressure(dumps: Dumps) -> None:
+    dumps.find_pod("high-over")["spec"]["containers"][0]["resources"]["limits"] = {
+        "ephemeral-storage": "1Ki"
+    }
+    assert [row.pod.name for row in dumps.decide().ranking] == ["high-over"]
+    assert "would evict now: default/high-over" in dumps.run().stdout
+
+
+def test_disk_pressure_reclaims_first(dumps: Dumps) -> None:
+    dumps.config["kubeletconfig"]["evictionHard"] = {"nodefs.available": "99%"}
+    assert dumps.decide().action == "Reclaim"
+    assert dumps.decide("--signal=memory").signal == "memory.available"
+
+
+def test_negative_maximum_grace_period_of_a_running_kubelet_is_accepted(dumps: Dumps) -> None:
+    dumps.config["kubeletconfig"]["evictionMaxPodGracePeriod"] = -1
+    assert dumps.decide().action == "Evict"
+
+
+def test_missing_priorities_cause_a_warning(dumps: Dumps) -> None:
+    del dumps.find_pod("high-over")["spec"]["priority"]
+    assert "priorities are missing for default/high-over" in dumps.run().stderr
+    dumps.pods["items"] = None
+    assert "not in the pod list" in dumps.run().stderr
+    dumps.pods = None
+    assert "priorities and requests are missing" in dumps.run().stderr
+
+
+def test_errors_name_the_file(dumps: Dumps) -> None:
+    dumps.pods["items"][1]["spec"]["overhead"] = {"memory": "1 GB"}
+    with pytest.raises(InputError, match=r"pods: items\[1\]: memory: '1 GB'"):
+        dumps.run()
+    dumps.summary = dumps.pods
+    with pytest.raises(InputError, match=r"summary: .*proxy/stats/summary"):
+        dumps.run()
+
+
+def test_another_dump_is_not_taken_for_a_default_configuration(dumps: Dumps) -> None:
+    dumps.config = dumps.summary
+    with pytest.raises(InputError, match="config"):
+        dumps.run()

@@ -1,0 +1,70 @@
+"""The built-in responder's state machine with a Kubernetes pod as its target."""
+
+from datetime import timedelta
+
+from msgspec import structs
+from tests.responder.builtin.policy.driver import GONE, POD, UID, StepDriver, eviction, only, report
+
+from evictd.core.effects import (
+    Assigned,
+    PodEvictionOutcome,
+    Publish,
+    Stop,
+    StopOutcome,
+    StopResult,
+    Tick,
+)
+from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd.responder.builtin.policy.state import LookupResult, LookUpWorkload, StopEnded
+
+FOUND = LookupResult(uid=UID, pod=structs.replace(POD, runtime="kubernetes", action="restart"))
+ACCEPTED = StopEnded(uid=UID, outcome=StopOutcome(result=StopResult.TERMINATING))
+
+
+def assign(state: str = "Active", grace: int | None = None) -> Assigned:
+    plain = eviction(state, grace)
+    metadata = structs.replace(plain.metadata, labels={DEFAULT_RESPONDER: "responder"})
+    return Assigned(eviction=structs.replace(plain, metadata=metadata))
+
+
+def refuse(retry_after_seconds: int = 0) -> StopEnded:
+    outcome = PodEvictionOutcome(
+        result=StopResult.FAILED, why="429", retry_after_seconds=retry_after_seconds
+    )
+    return StopEnded(uid=UID, outcome=outcome)
+
+
+def test_refusals_back_off_and_can_be_withdrawn() -> None:
+    responder = StepDriver()
+    responder(assign())
+    for attempt, pause in enumerate((12, 12, 20, 40, 80, 160, 320, 600, 600), 1):
+        assert only(responder(FOUND), Stop)
+        refused = report(responder(refuse(12)))
+        assert refused.message.endswith(f"subresource failed (attempts={attempt}): 429")
+        assert not refused.point_of_no_return
+        assert not only(responder(assign(), after=pause - 1), LookUpWorkload)
+        assert only(responder(Tick(), after=1), LookUpWorkload)
+    assert responder(assign("Canceled")) == ()
+
+
+def test_accepted_eviction_completes_without_a_restart_or_stopped_record() -> None:
+    responder = StepDriver()
+    responder(assign())
+    assert not only(responder(FOUND), Publish)
+    effects = responder(ACCEPTED)
+    assert [item.grace_seconds for item in effects if isinstance(item, Stop)] == [None]
+    assert report(effects).point_of_no_return
+    assert report(effects).expected_completion_time == responder.now.utc + timedelta(seconds=30)
+    effects = responder(StopEnded(uid=UID, outcome=GONE))
+    assert len(effects) == 1
+    assert report(effects).target_gone
+    assert report(effects).message == '"web" pod has been deleted and fully terminated'
+
+
+def test_repeated_call_keeps_the_grace_period_until_it_is_shortened() -> None:
+    responder = StepDriver()
+    for update in (assign(grace=20), FOUND, ACCEPTED):
+        responder(update)
+    effects = (*responder(Tick(), after=10), *responder(assign(grace=1)))
+    assert [item.grace_seconds for item in effects if isinstance(item, Stop)] == [20, 1]
+    assert report(responder(refuse())).point_of_no_return

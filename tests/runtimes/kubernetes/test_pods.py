@@ -1,0 +1,81 @@
+"""Conversion of Kubernetes Pod objects."""
+
+from typing import Any
+
+import msgspec
+import pytest
+
+from evictd.core.pods import effective_request, is_critical, local_volumes
+from evictd.runtimes.kubernetes.pods import ConfiguredPod, PodObject, configure_pod
+from evictd.runtimes.settings import WorkloadSettings
+from evictd_schemas import DeclaredResponder
+
+
+def configure(
+    annotations: dict[str, str],
+    owner: str = "ReplicaSet",
+    settings: WorkloadSettings | None = None,
+    **spec: Any,
+) -> ConfiguredPod:
+    owners = [{"kind": owner, "controller": True}]
+    metadata = {"name": "web", "uid": "1", "annotations": annotations, "ownerReferences": owners}
+    source = msgspec.convert({"metadata": metadata, "spec": spec}, PodObject)
+    return configure_pod(source, lambda *_: settings)
+
+
+def test_requests_include_sidecars_and_overhead() -> None:
+    resources = {"requests": {"memory": "0.5Gi", "cpu": "250m"}}
+    pod = configure(
+        {},
+        containers=[{"resources": resources}],
+        initContainers=[{"resources": resources, "restartPolicy": "Always"}],
+        overhead={"memory": "1e3"},
+        volumes=[
+            {"name": "disk", "emptyDir": {"sizeLimit": "1Ki"}},
+            {"name": "ram", "emptyDir": {"medium": "Memory"}},
+        ],
+    ).pod
+    assert effective_request(pod, "memory") == (1 << 30) + 1000
+    assert effective_request(pod, "cpu") == 0.5
+    assert (local_volumes(pod), pod.volumes[0].size_limit) == (("disk",), 1024)
+
+
+def test_mirror_pod_is_critical_and_has_its_static_pods_statistics() -> None:
+    pod = configure({"kubernetes.io/config.mirror": "hash", "password": "secret"}).pod
+    assert is_critical(pod)
+    assert pod.runtime_id == "hash"
+    assert "password" not in pod.annotations
+
+
+def test_responders_field_takes_precedence_over_the_annotation() -> None:
+    annotations = {"evictd.io/responders": "acme.io/drain:2000, drain"}
+    annotated = configure(annotations)
+    assert annotated.pod.eviction_responders == (
+        DeclaredResponder(name="acme.io/drain", priority=2000),
+    )
+    assert "default/web: annotation evictd.io/responders: 'drain'" in annotated.problems[0]
+    declared = configure(
+        annotations, evictionResponders=[{"name": "acme.io/move", "priority": 3000}]
+    )
+    assert [item.name for item in declared.pod.eviction_responders] == ["acme.io/move"]
+
+
+@pytest.mark.parametrize(
+    ("owner", "annotation", "setting", "protected"),
+    [
+        ("ReplicaSet", None, None, False),
+        ("ReplicaSet", "true", None, True),
+        ("ReplicaSet", "ture", None, True),
+        ("ReplicaSet", "true", False, False),
+        ("DaemonSet", None, None, True),
+        ("DaemonSet", "false", None, False),
+        ("DaemonSet", None, False, False),
+    ],
+)
+def test_protection(
+    owner: str, annotation: str | None, setting: bool | None, protected: bool
+) -> None:
+    annotations = {} if annotation is None else {"evictd.io/protect": annotation}
+    assert (
+        configure(annotations, owner, WorkloadSettings(protect=setting)).pod.protected is protected
+    )
