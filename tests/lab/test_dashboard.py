@@ -1,0 +1,327 @@
+"""Use the dashboard in Chromium, against `evictd up` and its own Mosquitto."""
+
+import json
+import re
+import shlex
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import uuid
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote, urljoin
+
+import pytest
+from playwright.sync_api import Browser, Locator, Page, Route, expect, sync_playwright
+from tests.worker_processes import TIMEOUT_SECONDS, WorkerProcesses, until
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(180)]
+
+EXAMPLES = Path(__file__).parents[2] / "examples/messages"
+TOKEN = "0123456789abcdef" * 3
+CHROMIUM_FLAGS = [
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--no-proxy-server",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+]
+
+
+@pytest.fixture(autouse=True)
+def forbid_blocking_calls() -> None:
+    """Allow blocking calls, because Playwright's synchronous API runs inside an event loop."""
+
+
+@contextmanager
+def run_evictd(directory: Path, **gateway: str) -> Iterator[WorkerProcesses]:
+    with socket.create_server(("127.0.0.1", 0)) as a, socket.create_server(("127.0.0.1", 0)) as b:
+        broker_port, port = a.getsockname()[1], b.getsockname()[1]
+    settings = {
+        "broker": f"owned:{broker_port}",
+        "gateway": {"listen": f"127.0.0.1:{port}", **gateway},
+        "sources": {"runtimes": {"docker": {"enabled": False}}},
+    }
+    processes = WorkerProcesses(folder=directory, settings=settings, node="host-1")
+
+    def is_listening() -> bool:
+        with socket.socket() as client:
+            return client.connect_ex(("127.0.0.1", port)) == 0
+
+    with processes.started("up"):
+        until("the gateway listens", is_listening)
+        yield processes
+
+
+@pytest.fixture(scope="module")
+def evictd() -> Iterator[WorkerProcesses]:
+    with tempfile.TemporaryDirectory() as directory, run_evictd(Path(directory)) as processes:
+        yield processes
+
+
+@pytest.fixture(scope="module")
+def browser() -> Iterator[Browser]:
+    executable = shutil.which("chromium") or shutil.which("chromium-browser")
+    assert executable, "install the package chromium"
+    expect.set_options(timeout=TIMEOUT_SECONDS * 1000)
+    with sync_playwright() as playwright:
+        chromium = playwright.chromium.launch(executable_path=executable, args=CHROMIUM_FLAGS)
+        yield chromium
+        chromium.close()
+
+
+@pytest.fixture
+def expected_errors() -> list[str]:
+    """Text by which to recognize the console errors that a test causes on purpose."""
+    return []
+
+
+@pytest.fixture
+def page(browser: Browser, expected_errors: list[str]) -> Iterator[Page]:
+    """Open a tab, and fail on console errors, which include content security policy violations."""
+    errors: list[str] = []
+    with browser.new_context() as context:
+        tab = context.new_page()
+        tab.on("pageerror", lambda error: errors.append(str(error)))
+        tab.on(
+            "console", lambda entry: errors.append(entry.text) if entry.type == "error" else None
+        )
+        yield tab
+    assert [error for error in errors if not any(text in error for text in expected_errors)] == []
+
+
+def visit(page: Page, evictd: WorkerProcesses, route: str = "node=host-1") -> None:
+    page.goto(f"http://{evictd.settings['gateway']['listen']}/#{route}")
+
+
+def panel(page: Page, title: str) -> Locator:
+    return page.get_by_role("region", name=title, exact=True)
+
+
+def click(page: Page, label: str) -> None:
+    page.get_by_role("button", name=label).click()
+
+
+def tab_to(page: Page, target: Locator) -> None:
+    expect(target).to_be_visible()
+    for _ in range(40):
+        page.keyboard.press("Tab")
+        if target.evaluate("element => element === document.activeElement"):
+            return
+    pytest.fail(f"{target} cannot be reached with the Tab key")
+
+
+def publish_example(page: Page, label: str, file: str) -> str:
+    """Press a button, check that it publishes the example `file`, and return the shown command."""
+    with page.expect_response("**/api/v1/demo") as response:
+        click(page, label)
+    command = response.value.json()["command"]
+    expect(page.locator("#command")).to_have_text(command)
+    assert json.loads(shlex.split(command)[-1]) == json.loads((EXAMPLES / file).read_text())
+    return command
+
+
+def observe(
+    evictd: WorkerProcesses, node: str, usage_mib: dict[str, int], available: str = "2Gi"
+) -> None:
+    pods = [
+        {"namespace": "shop", "name": name, "stats": {"memory": {"workingSetBytes": f"{mib}Mi"}}}
+        for name, mib in usage_mib.items()
+    ]
+    signals = {"memory.available": {"available": available, "capacity": "4Gi"}}
+    evictd.send(f"evictd/v1/{node}/observation", {"signals": signals, "pods": pods}, retain=False)
+
+
+def test_try_it_evicts_and_so_does_the_shown_command(page: Page, evictd: WorkerProcesses) -> None:
+    visit(page, evictd)
+    expect(panel(page, "Eviction order")).to_contain_text("No workloads found")
+    click(page, "Try it")
+    command = publish_example(page, "Report low memory", "memory-pressure.json")
+
+    evicted = page.get_by_role("log").get_by_text("Evicted", exact=True)
+    expect(evicted).to_have_count(1)
+    expect(panel(page, "Health")).to_contain_text("Memory pressure")
+    expect(panel(page, "History")).to_contain_text(re.compile("shop/web.*Evicted"))
+    expect(panel(page, "Signals")).to_contain_text("hard 500Mi")
+    expect(page.locator("svg .marker").first).to_contain_text("shop/web evicted")
+
+    subprocess.run(
+        ["sh", "-ec", command], env=evictd.environment, check=True, timeout=TIMEOUT_SECONDS
+    )
+    expect(evicted).to_have_count(2)
+
+    publish_example(page, "Report recovery", "memory-recovered.json")
+    expect(panel(page, "Health")).to_contain_text("Recovering")
+    click(page, "Remove demo node")
+    expect(page.get_by_role("heading", level=1)).not_to_have_text("demo-try")
+
+
+def test_try_it_follows_the_responder_chain(
+    page: Page, evictd: WorkerProcesses, expected_errors: list[str]
+) -> None:
+    expected_errors.append("409")
+    visit(page, evictd)
+    click(page, "Try it")
+    click(page, "Send heartbeat")
+    expect(panel(page, "Try it")).to_contain_text("no responder is active")
+
+    publish_example(page, "Start workload", "workload-with-responders.json")
+    publish_example(page, "Request eviction", "request.json")
+    chain = page.get_by_role("list", name="Responders").get_by_role("listitem")
+    expect(chain).to_contain_text(["drainActive", "backupInactive", "Built-in responderInactive"])
+    publish_example(page, "Withdraw request", "request-withdrawn.json")
+    expect(panel(page, "History")).to_contain_text("Canceled")
+
+    click(page, "Request eviction")
+    expect(chain.first).to_contain_text("Active")
+    click(page, "Send heartbeat")
+    expect(chain.first).to_contain_text(re.compile(r"Heartbeat \d+ s ago · deadline in .*closing"))
+    click(page, "Finish responder")
+    expect(chain).to_contain_text(["drainCompleted", "backupActive"])
+    click(page, "Finish responder")
+    expect(page.get_by_role("log").get_by_text("Evicted", exact=True)).to_be_visible()
+    expect(chain).to_have_count(0)
+
+
+def test_try_it_refuses_a_real_host(
+    page: Page, evictd: WorkerProcesses, expected_errors: list[str]
+) -> None:
+    expected_errors.append("409")
+    topic = "evictd/v1/demo-try/workers/all"
+    evictd.send(topic, {"worker": "all", "status": "lost", "machine": "real"}, retain=True)
+    try:
+        visit(page, evictd, "node=demo-try")
+        expect(page.get_by_role("main")).to_contain_text("evictd is not connected")
+        click(page, "Try it")
+        click(page, "Report low memory")
+        expect(panel(page, "Try it")).to_contain_text("demo-try is not a demo node")
+    finally:
+        evictd.send(topic, b"", retain=True)
+
+
+def test_html_appears_as_text(page: Page, evictd: WorkerProcesses) -> None:
+    node, name, message = "demo-<i>&%3F?", "<b>&amp;<img>", '<img src="x"><b>draining</b>'
+    root = f"evictd/v1/{node}"
+
+    def send_example(topic: str, file: str) -> None:
+        text = (EXAMPLES / file).read_text().replace('"web"', json.dumps(name))
+        evictd.send(f"{root}/{topic}", text.encode(), retain=False)
+
+    send_example("observation", "workload-with-responders.json")
+    visit(page, evictd, "nodes")
+    page.get_by_role("link", name=node).click()
+    expect(panel(page, "Next to be evicted")).to_contain_text(name)
+    send_example("evictionrequests/example.com/admin/shop/html", "request.json")
+    expect(panel(page, "Running evictions")).to_contain_text(name)
+
+    detail = page.request.get(urljoin(page.url, f"api/v1/nodes/{quote(node)}")).json()
+    metadata = detail["evictions"][0]["metadata"]
+    topic = f"{root}/evictions/shop/{metadata['name']}/responders/example.com/drain"
+    evictd.send(topic, {"evictionUid": metadata["uid"], "message": message}, retain=False)
+    expect(panel(page, "Running evictions")).to_contain_text(message)
+    expect(panel(page, "Events")).to_contain_text(name)
+    expect(page.get_by_role("main").locator("b, i, img")).to_have_count(0)
+
+
+def test_updates_keep_keyboard_focus_and_selection(page: Page, evictd: WorkerProcesses) -> None:
+    usage = {f"app-{number}": 100 - number for number in range(50)}
+    observe(evictd, "demo-keys", usage)
+    visit(page, evictd, "nodes")
+    tab_to(page, page.get_by_role("link", name="demo-keys"))
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("heading", name="demo-keys")).to_be_focused()
+    tab_to(page, page.get_by_role("img", name="Memory"))
+    page.keyboard.press("End")
+    expect(panel(page, "Signals")).to_contain_text("2Gi at")
+
+    ranking = panel(page, "Eviction order")
+    more = ranking.get_by_text("42 more candidates")
+    tab_to(page, more)
+    page.keyboard.press("Enter")
+    ranking.get_by_text("shop/app-3", exact=True).evaluate(
+        "e => getSelection().selectAllChildren(e)"
+    )
+    observe(evictd, "demo-keys", usage | {"app-3": 900})
+
+    expect(ranking.locator("strong").first).to_have_text("shop/app-3")
+    expect(ranking.get_by_text("shop/app-49", exact=True)).to_be_visible()
+    expect(more).to_be_focused()
+    assert page.evaluate("getSelection().toString()") == "shop/app-3"
+
+
+def test_long_names_fit_a_phone(page: Page, evictd: WorkerProcesses) -> None:
+    page.set_viewport_size({"width": 340, "height": 700})
+    visit(page, evictd, "node=demo-phone")
+    click(page, "Try it")
+    observe(evictd, "demo-phone", {"w" * 120: 900, "x" * 120: 100}, available="400Mi")
+    expect(panel(page, "History")).to_contain_text("w" * 120)
+    assert page.evaluate("document.documentElement.scrollWidth") == 340
+
+
+def test_disconnected_node_is_marked_stale(page: Page, evictd: WorkerProcesses) -> None:
+    observe(evictd, "demo-lost", {"web": 100})
+    stopped = {"uid": str(uuid.uuid4()), "time": "2026-01-01T00:00:00Z", "restore": "manual"}
+    evictd.send("evictd/v1/demo-lost/stopped/shop/batch", stopped, retain=True)
+    visit(page, evictd, "node=demo-lost")
+    expect(panel(page, "Health")).to_contain_text("Healthy")
+    expect(panel(page, "Stopped workloads")).to_contain_text("shop/batch")
+
+    evictd.send("evictd/v1/demo-lost/workers/all", {"worker": "all", "status": "lost"}, retain=True)
+    expect(page.get_by_role("main")).to_contain_text("Stale data: evictd is not connected")
+    expect(page.get_by_role("main")).to_have_class("stale")
+    expect(panel(page, "Health")).to_contain_text("Unknown")
+
+
+def test_silent_stream_is_marked_stale(page: Page, evictd: WorkerProcesses) -> None:
+    page.clock.install()
+    visit(page, evictd)
+    expect(panel(page, "Signals")).to_be_visible()
+    evictd.processes["up"].send_signal(signal.SIGSTOP)
+    try:
+        page.clock.fast_forward(20_000)
+        expect(page.get_by_role("alert")).to_contain_text("Stale data")
+        expect(panel(page, "Health")).to_contain_text("Unknown")
+    finally:
+        evictd.processes["up"].send_signal(signal.SIGCONT)
+    expect(page.get_by_role("status")).to_have_text("Live")
+    expect(page.get_by_role("main")).not_to_have_class("stale")
+
+
+def test_token_prompt_and_gateway_shutdown(page: Page, expected_errors: list[str]) -> None:
+    expected_errors += ["401", "net::ERR_"]
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        run_evictd(Path(directory), token=TOKEN, published="0.0.0.0:18880") as evictd,
+    ):
+        visit(page, evictd, "")
+        page.get_by_label("Token").fill("wrong")
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("main")).to_contain_text("The token was not accepted")
+        page.get_by_label("Token").fill(TOKEN)
+        page.keyboard.press("Enter")
+        expect(panel(page, "Signals")).to_be_visible()
+        page.reload()
+        expect(panel(page, "Signals")).to_be_visible()
+    expect(page.get_by_role("alert")).to_contain_text("Stale data")
+
+
+def test_table_of_a_thousand_nodes(page: Page, evictd: WorkerProcesses) -> None:
+    def replay_fleet(route: Route) -> None:
+        nodes = route.fetch(url=urljoin(route.request.url, "nodes")).json()
+        healthy: dict[str, Any] = nodes["items"][0] | {"health": "Healthy", "demo": False}
+        nodes["items"] = [healthy | {"node": f"edge-{number}"} for number in range(1000)]
+        nodes["items"][700]["health"] = "Unknown"
+        route.fulfill(body=f"event: nodes\ndata: {json.dumps(nodes)}\n\n")
+
+    page.route("**/api/v1/stream", replay_fleet)
+    visit(page, evictd, "")
+    links = panel(page, "All nodes").get_by_role("link")
+    expect(links).to_have_text([f"edge-{number}" for number in (700, *range(49))])
+    click(page, "Next")
+    expect(links.first).to_have_text("edge-49")
+    page.get_by_role("searchbox").press_sequentially("999", delay=30)
+    expect(links).to_have_text(["edge-999"])
+    page.unroute_all(behavior="wait")
