@@ -118,6 +118,8 @@ class ResponderStatus(Struct, frozen=True, kw_only=True, rename="camel", omit_de
     """The responder finished with an error, described in `message`. Its state is Completed."""
     restarting: bool = False
     """The built-in responder stopped the target in order to restart it."""
+    oom_killed: bool = False
+    """The built-in responder found that the kernel's OOM killer ended the target first."""
 
 
 class Forced(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -181,6 +183,8 @@ class Report(Struct, frozen=True, kw_only=True, rename="camel"):
     """The work ended with an error. Counts only together with `completion_time`."""
     restarting: bool = False
     """The target is being restarted. Counts only together with `target_gone`."""
+    oom_killed: bool = False
+    """The kernel's OOM killer ended the target. Counts only together with `target_gone`."""
 
 
 class LabelSelector(Struct, frozen=True, kw_only=True, rename="camel"):

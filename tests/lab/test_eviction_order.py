@@ -147,9 +147,7 @@ def test_services_are_evicted_by_priority_and_restored_in_dependency_order(
         assert not node.subscriber.oom_victims()
 
 
-def test_hung_engine_delays_the_stop_but_not_the_decision(
-    docker_engine: Any, tmp_path: Path
-) -> None:
+def test_hung_engine_does_not_hold_up_a_hard_eviction(docker_engine: Any, tmp_path: Path) -> None:
     services: dict[str, dict[str, Any]] = {
         "db": {"takes": (400, 300), "labels": labels(protect="true")},
         "batch": {"takes": (500,), "labels": labels(priority="low")},
@@ -172,10 +170,11 @@ def test_hung_engine_delays_the_stop_but_not_the_decision(
             node.until(
                 "the slow engine is reported", lambda: "docker" in worker_status_message(node), 15
             )
-            assert not node.subscriber.events("Evicted")
-        node.until("the workload is evicted", lambda: node.subscriber.events("Evicted"), 30)
+            node.until("the workload is evicted", lambda: node.subscriber.events("Evicted"), 30)
         assert subjects(node, "Evicted") == ["batch"]
-        assert home.states() == {"db": "running", "batch": "exited"}
+        node.until(
+            "the engine notices", lambda: home.states() == {"db": "running", "batch": "exited"}
+        )
         node.until("the worker status clears", lambda: not worker_status_message(node), 15)
 
 

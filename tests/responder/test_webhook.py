@@ -194,3 +194,17 @@ async def test_malformed_response_still_produces_final_message(answer: bytes, me
     async with raw_server(answer) as url, responder_harness(responder(url)) as harness:
         await harness.evict("web")
         assert (await final_message(harness)).startswith(message)
+
+
+async def test_chunked_reply_is_read_to_its_end() -> None:
+    async def chunks() -> AsyncIterator[bytes]:
+        for chunk in (b"moved ", b"to ", b"edge-8"):
+            yield chunk
+            await asyncio.sleep(0.02)
+
+    async with (
+        serving(lambda _: web.Response(body=chunks())) as server,
+        responder_harness(responder(server.url)) as harness,
+    ):
+        await harness.evict("web")
+        assert await final_message(harness) == "moved to edge-8"

@@ -246,6 +246,8 @@ def _evicted_event(rules: ControllerRules, eviction: Eviction, now: Now) -> Emit
     restarting = any(entry.restarting for entry in status.responders)
     action = "Restarting" if restarting else "Evicted"
     details = f"{_cause_suffix(eviction, requesters)}{failure_suffix(status)}"
+    if was_oom_killed(eviction):
+        details += " (the kernel OOM killer killed it first)"
     if rules.simulated:
         details += " (simulated stop on a demo node)"
     return _eviction_event(
@@ -262,6 +264,7 @@ def _evicted_event(rules: ControllerRules, eviction: Eviction, now: Now) -> Emit
             "responder": responder,
             "failedResponders": [entry.name for entry in failed_responders(status)],
             "restarting": restarting,
+            **({"oomKilled": True} if was_oom_killed(eviction) else {}),
             "forced": None if status.forced is None else msgspec.to_builtins(status.forced),
             "tookSeconds": max(0.0, duration.total_seconds()),
             **({"simulated": True} if rules.simulated else {}),
@@ -314,10 +317,15 @@ def _stale_events(rules: ControllerRules, state: TargetState, now: Now) -> Itera
     )
 
 
+def was_oom_killed(eviction: Eviction) -> bool:
+    """Return whether the kernel ended the target before a responder did."""
+    return any(entry.oom_killed for entry in eviction.status.responders)
+
+
 def last_started_responder(eviction: Eviction) -> str | None:
-    """Return the most recently activated responder, which is credited with the eviction."""
+    """Return the last activated responder, which gets the credit, or None after an OOM kill."""
     started = [item for item in eviction.status.responders if item.start_time is not None]
-    return started[-1].name if started else None
+    return started[-1].name if started and not was_oom_killed(eviction) else None
 
 
 def _subject(message: Eviction | EvictionRequest) -> str:

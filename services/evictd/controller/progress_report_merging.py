@@ -41,8 +41,9 @@ class ReportDisposition(StrEnum):
 def classify_report(state: TargetState, update: ReportUpdate, now: Now) -> ReportDisposition:
     """Decide whether to accept, ignore or reject a responder's report.
 
-    Only the Active responder's reports are accepted. Reports for another Eviction UID, slightly
-    late reports and retained reports are ignored. The rest are rejected.
+    Only the Active responder's reports are accepted, and the built-in responder's report of an OOM
+    kill. Reports for another Eviction UID, slightly late reports and retained reports are ignored.
+    The rest are rejected.
     """
     eviction = find_eviction(state, update.namespace, update.name)
     if eviction is None:
@@ -52,6 +53,8 @@ def classify_report(state: TargetState, update: ReportUpdate, now: Now) -> Repor
     current = active_responder(eviction.status.target_responders)
     if current is not None and current.name == update.responder:
         return ReportDisposition.ACCEPTED
+    if _confirms_oom_kill(eviction, update):
+        return ReportDisposition.IGNORED if current is None else ReportDisposition.ACCEPTED
     deactivated_at = _deactivation_time(state, eviction, update.responder)
     late = deactivated_at is not None and now.utc - deactivated_at <= timedelta(
         seconds=LATE_REPORT_SECONDS
@@ -65,6 +68,10 @@ def apply_report(policy: Policy, state: TargetState, update: ReportUpdate, now: 
     if eviction is None or classify_report(state, update, now) is not ReportDisposition.ACCEPTED:
         return state
     entry = responder_status(eviction.status.responders, update.responder)
+    if entry is not None and _confirms_oom_kill(eviction, update):
+        entry = structs.replace(entry, oom_killed=True)
+        eviction = _with_responder_status(eviction, entry)
+        state = with_eviction(state, eviction)
     if future_time_fields(update.report, now) or entry is None or entry.start_time is None:
         return state
     run = state.run if state.run.eviction_uid == eviction.metadata.uid else ChainState()
@@ -204,6 +211,11 @@ def _confirms_target_gone(eviction: Eviction, responder: str, report: Report) ->
     """
     real = responder == DEFAULT_RESPONDER and not eviction.status.dry_run
     return real and report.target_gone
+
+
+def _confirms_oom_kill(eviction: Eviction, update: ReportUpdate) -> bool:
+    report = update.report
+    return report.oom_killed and _confirms_target_gone(eviction, update.responder, report)
 
 
 def _clamp_time(time: datetime | None, start: datetime, now: datetime) -> datetime | None:

@@ -9,6 +9,7 @@ Both send an `EvictionNotice` as JSON:
 The operator configures the URL and topics; they never come from an MQTT message.
 """
 
+from asyncio import IncompleteReadError
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import timedelta
@@ -160,7 +161,10 @@ def _describe_error(error: aiohttp.ClientError) -> str:
 
 
 async def _read_body(response: ClientResponse) -> str:
-    body = await response.content.read(RESPONSE_BYTES_MAX)
+    try:
+        body = await response.content.readexactly(RESPONSE_BYTES_MAX)
+    except IncompleteReadError as shorter:
+        body = shorter.partial
     return body.decode(errors="replace").strip()
 
 

@@ -75,7 +75,8 @@ def read_text(path: Path) -> str:
     Invalid bytes are replaced, because process and cgroup names need not be valid UTF-8.
     """
     try:
-        return path.read_text(encoding="utf-8", errors="replace")
+        with path.open("rb", buffering=0) as file:
+            return file.readall().decode(errors="replace")
     except ValueError as error:  # an invalid path, such as one containing NUL
         raise FileNotFoundError(errno.ENOENT, str(error), str(path)) from error
 

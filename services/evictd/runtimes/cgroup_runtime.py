@@ -9,10 +9,12 @@ vanished cgroup or process gives an empty result; malformed files and denied ope
 `HostError`.
 """
 
+import asyncio
 import os
 import re
 import signal
-from collections.abc import AsyncIterator, Iterator, Sequence
+import threading
+from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence, Sized
 from contextlib import ExitStack, suppress
 from datetime import UTC, datetime
 from functools import partial
@@ -26,8 +28,12 @@ from evictd.core.errors import HostError
 from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.files import parse_number, parse_pid, parse_process_stat, split_lines
+from evictd.infra.scheduling import Urgency, limit_threads
 from evictd.runtimes import cgroup_mounts
+from evictd.runtimes.cgroup_cache import CgroupCache
 from evictd.runtimes.cgroup_mounts import Hierarchies, is_directory, try_read_text, unique_paths
+from evictd.runtimes.cgroup_oom_kills import OomKillTracker
+from evictd.runtimes.change_monitor import wait_for_change
 from evictd.runtimes.interface import (
     KILL_SECONDS,
     Change,
@@ -62,11 +68,16 @@ DEPTH_MAX = 4
 
 EXIT_POLL_SECONDS = 0.02
 """Interval between checks of whether a stopping cgroup is empty."""
+EXIT_POLLS_PER_SECOND = 250
+"""Limit for all stops together, so that waiting for many cgroups takes little CPU time."""
 DEFAULT_GRACE_SECONDS = 10
 """Grace period of a cgroup. Matches the container engines' default."""
 
 WATCH_SECONDS = 1.0
-"""Polling interval for detecting added and removed cgroups."""
+"""Polling interval for cgroups that cannot be watched."""
+RESYNC_SECONDS = 10.0
+RESYNC_SHARE = 0.1
+"""Share of the cgroups reread every `RESYNC_SECONDS`: a process moved out causes no event."""
 GROUPS_MAX = 2_000
 """Maximum child cgroups read. With more, the listing is marked incomplete."""
 
@@ -254,7 +265,8 @@ def find_nested_owner(directory: Path, *, systemd_booted: bool) -> str | None:
 def list_children(directory: Path) -> list[Path]:
     """Return the direct child cgroups, or an empty list if the directory is missing."""
     try:
-        return sorted(entry for entry in directory.iterdir() if is_directory(entry))
+        with os.scandir(directory) as entries:
+            return [directory / name for name in sorted(e.name for e in entries if e.is_dir())]
     except OSError:
         return []
 
@@ -265,12 +277,27 @@ def is_systemd_booted(run_path: Path) -> bool:
 
 
 class CgroupStop(StopOperation):
-    """Stops a cgroup's processes with SIGTERM, then SIGKILL once the grace period has passed."""
+    """Stops a cgroup's processes with SIGTERM, then SIGKILL once the grace period has passed.
 
-    def __init__(self, *, uid: str, group: Cgroup, run_blocking: RunBlocking) -> None:
+    `verify` returns the cgroup, with an outcome if it must not be signalled. `stops` holds all
+    stops in progress.
+    """
+
+    def __init__(
+        self,
+        *,
+        uid: str,
+        verify: Callable[[], tuple[Cgroup, StopOutcome | None]],
+        oom_kills: OomKillTracker,
+        stops: Sized,
+        run_blocking: RunBlocking,
+    ) -> None:
         super().__init__()
-        self.uid = uid
-        self._group = group
+        self._uid = uid
+        self._verify = verify
+        self._oom_kills = oom_kills
+        self._stops = stops
+        self._group = Cgroup(path="")
         self._run_blocking = run_blocking
 
     def _wait_seconds(self, grace_seconds: int | None) -> float:
@@ -282,13 +309,23 @@ class CgroupStop(StopOperation):
         except HostError as error:
             return StopOutcome(result=StopResult.FAILED, why=str(error))
 
+    def _verify_and_signal(self) -> StopOutcome | None:
+        self._group, outcome = self._verify()
+        if outcome is None:
+            signal_cgroup(self._group, signal.SIGTERM)
+        return outcome
+
     async def _terminate(self) -> StopOutcome:
+        queued_seconds = anyio.current_time()
+        if (outcome := await self._run_blocking(self._verify_and_signal)) is not None:
+            return outcome
         start_seconds = anyio.current_time()
-        await self._run_blocking(partial(signal_cgroup, self._group, signal.SIGTERM))
-        while await self._is_populated():
-            if anyio.current_time() >= self._deadline_seconds:
+        self._deadline_seconds += start_seconds - queued_seconds  # grace begins with the signal
+        while await self._run_blocking(self._is_populated):
+            remaining_seconds = self._deadline_seconds - anyio.current_time()
+            if remaining_seconds <= 0:
                 return await self._kill_until_empty(anyio.current_time() - start_seconds)
-            await anyio.sleep(EXIT_POLL_SECONDS)
+            await self._pause(min(remaining_seconds, self._poll_seconds()))
         return StopOutcome(result=StopResult.GONE, why="SIGTERM")
 
     async def _kill_until_empty(self, waited_seconds: float) -> StopOutcome:
@@ -298,12 +335,19 @@ class CgroupStop(StopOperation):
                 why = f"{len(members)} processes remain {KILL_SECONDS:.0f} s after SIGKILL"
                 return StopOutcome(result=StopResult.FAILED, why=why)
             await self._run_blocking(partial(kill_cgroup, self._group))
-            await anyio.sleep(EXIT_POLL_SECONDS)
+            await self._pause(self._poll_seconds())
         why = f"SIGTERM, then SIGKILL after {waited_seconds:.0f} s"
         return StopOutcome(result=StopResult.GONE, why=why)
 
-    async def _is_populated(self) -> bool:
-        return bool(await self._run_blocking(partial(read_pids, self._group)))
+    def _poll_seconds(self) -> float:
+        if self._urgency is Urgency.HARD_THRESHOLD:
+            return EXIT_POLL_SECONDS
+        return max(EXIT_POLL_SECONDS, len(self._stops) / EXIT_POLLS_PER_SECOND)
+
+    def _is_populated(self) -> bool:
+        if members := read_pids(self._group):
+            self._oom_kills.observe(self._uid, self._group.memory, members)
+        return bool(members)
 
 
 class CgroupPaths(Struct, frozen=True, kw_only=True):
@@ -336,8 +380,13 @@ class CgroupRuntime:
         self._own_process_id = own_process_id
         self._paths = places or CgroupPaths()
         self._settings_for = settings_for
-        self._run_blocking = run_blocking
-        self._stops: dict[str, CgroupStop] = {}
+        self._run_blocking = limit_threads(run_blocking)
+        self._stops: dict[PodReference, CgroupStop] = {}
+        self._oom_kills = OomKillTracker(self._paths.proc)
+        self._cache = CgroupCache()
+        self._listing = Listing()
+        self._listing_lock = threading.Lock()
+        self._wake_watcher = asyncio.Event()
         self._closed = anyio.Event()
 
     @property
@@ -346,8 +395,25 @@ class CgroupRuntime:
         return self._parent.rpartition("/")[2] or "_"
 
     async def list(self) -> Listing:
-        """List every child cgroup that contains a process."""
-        return await self._run_blocking(self._read_listing)
+        """List every child cgroup that contains a process. Cached once `watch` has been called."""
+        if self._cache.is_current() and not self._listing_lock.locked():
+            return self._listing
+        previous = self._listing
+        listing = await self._run_blocking(self._refresh_listing)
+        if listing != previous:
+            self._wake_watcher.set()
+        return listing
+
+    async def preload(self, pods: Collection[PodReference]) -> None:
+        """Read the OOM kill counters of new instances."""
+        for pod in pods:
+            if pod.uid not in self._oom_kills:
+                await self.find(pod)
+
+    async def was_oom_killed(self, pod: PodReference) -> bool:
+        """Return whether the instance ended with an OOM kill. Its cgroup must still exist."""
+        has_kill = await self._run_blocking(partial(self._oom_kills.has_new_kill, pod.uid))
+        return has_kill and await self.find(pod) is None
 
     async def find(self, pod: PodReference) -> Pod | None:
         """Read one child cgroup."""
@@ -362,38 +428,40 @@ class CgroupRuntime:
         return self._read_workload(cgroup_mounts.locate(self._paths.cgroup), name)
 
     async def watch(self) -> AsyncIterator[Change]:
-        """Yield an event whenever a child cgroup starts or stops running, polling once a second."""
+        """Yield an event whenever a child cgroup starts or stops running."""
+        await self._run_blocking(partial(self._run_locked, self._cache.start))
         previous = {item.pod.uid: item.pod.runtime_id for item in (await self.list()).workloads}
+        resync_seconds = anyio.current_time() + RESYNC_SECONDS
         while not self._closed.is_set():
-            with anyio.move_on_after(WATCH_SECONDS):
-                await self._closed.wait()
+            seconds = RESYNC_SECONDS if self._cache.is_complete else WATCH_SECONDS
+            await wait_for_change(self._cache.monitor, self._wake_watcher, seconds)
+            if anyio.current_time() >= resync_seconds:
+                resync_seconds = anyio.current_time() + RESYNC_SECONDS
+                await self._run_blocking(partial(self._refresh_listing, RESYNC_SHARE))
             current = {item.pod.uid: item.pod.runtime_id for item in (await self.list()).workloads}
             for uid in previous.keys() - current.keys():
                 yield Change(kind=ChangeKind.ENDED, runtime_id=previous[uid])
             for uid in current.keys() - previous.keys():
                 yield Change(kind=ChangeKind.STARTED, runtime_id=current[uid])
             previous = current
+            # Each listing visits every name, so a burst of stops must not cause one per exit.
+            await anyio.sleep(min(WATCH_SECONDS, len(self._stops) * EXIT_POLL_SECONDS))
 
     async def stop(self, pod: PodReference, grace_seconds: int | None) -> StopOutcome:
         """Send SIGTERM to the cgroup's processes, then SIGKILL after the grace period."""
-        running = self._stops.get(pod.name)
-        if running is not None and running.uid == pod.uid:
+        if (running := self._stops.get(pod)) is not None:
             return await running.join(grace_seconds)
-        try:
-            group, outcome = await self._run_blocking(partial(self._check_stop_target, pod))
-        except HostError as error:
-            return StopOutcome(result=StopResult.FAILED, why=str(error))
-        if outcome is not None:
-            return outcome
-        running = self._stops.get(pod.name)  # a concurrent call may have started a stop
-        if running is not None:
-            return await running.join(grace_seconds)
-        operation = CgroupStop(uid=pod.uid, group=group, run_blocking=self._run_blocking)
-        self._stops[pod.name] = operation
+        operation = self._stops[pod] = CgroupStop(
+            uid=pod.uid,
+            verify=partial(self._check_stop_target, pod),
+            oom_kills=self._oom_kills,
+            stops=self._stops,
+            run_blocking=self._run_blocking,
+        )
         try:
             return await operation.run(grace_seconds)
         finally:
-            del self._stops[pod.name]
+            del self._stops[pod]
 
     async def start(self, namespace: str, name: str, runtime_id: str) -> StartOutcome:
         """Refuse to start a stopped cgroup, because its original commands are unknown."""
@@ -403,10 +471,10 @@ class CgroupRuntime:
                 result=StartResult.NOT_FOUND, why="not a child of the configured parent cgroup"
             )
         try:
-            listing = await self.list()
+            workload = await self._run_blocking(partial(self._read_unmanaged, name))
         except HostError as error:
             return StartOutcome(result=StartResult.FAILED, why=str(error))
-        if any(workload.pod.name == name for workload in listing.workloads):
+        if workload is not None:
             return StartOutcome(result=StartResult.RUNNING)
         why = "evictd cannot start a plain cgroup; restart its processes manually"
         return StartOutcome(result=StartResult.REFUSED, why=why)
@@ -414,8 +482,20 @@ class CgroupRuntime:
     async def close(self) -> None:
         """Stop watching for changes."""
         self._closed.set()
+        self._wake_watcher.set()
+        with suppress(HostError):
+            await self._run_blocking(partial(self._run_locked, self._cache.close))
 
-    def _read_listing(self) -> Listing:
+    def _run_locked(self, function: Callable[[], None]) -> None:
+        with self._listing_lock:
+            function()
+
+    def _refresh_listing(self, expire_share: float = 0.0) -> Listing:
+        with self._listing_lock:
+            self._listing = self._read_listing(expire_share)
+            return self._listing
+
+    def _read_listing(self, expire_share: float = 0.0) -> Listing:
         hierarchies = cgroup_mounts.locate(self._paths.cgroup)
         if not hierarchies.roots:
             problem = f"no cgroup file system is mounted at {self._paths.cgroup}"
@@ -423,6 +503,8 @@ class CgroupRuntime:
         systemd_booted = is_systemd_booted(self._paths.run)
         if (owner := find_owner(self._parent, systemd_booted=systemd_booted)) is not None:
             return Listing(problems=(f"cgroup {self._parent} belongs to {owner} and is ignored",))
+        parents = [root / self._parent.strip("/") for root in hierarchies.roots]
+        self._cache.begin_listing(parents, expire_share)
         names = self._list_unmanaged_children(hierarchies)
         truncated = len(names) > GROUPS_MAX
         problems = (
@@ -440,7 +522,7 @@ class CgroupRuntime:
                 )
                 continue
             try:
-                workloads.append(self._read_workload(hierarchies, name))
+                workloads.append(self._cache.get(name, partial(self._read_workload, hierarchies)))
             except HostError as error:
                 unread.add(name)
                 problems.append(f"{self.namespace}/{name} cannot be read: {error}")
@@ -473,6 +555,7 @@ class CgroupRuntime:
         )
         if oldest_process is None or uid is None:
             return None
+        self._oom_kills.observe(uid, group.memory, members)
         pod = Pod(
             namespace=self.namespace,
             name=name,

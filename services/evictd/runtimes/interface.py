@@ -14,6 +14,7 @@ import anyio
 from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StopOutcome, StopResult
+from evictd.infra.scheduling import URGENCY, Urgency
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome
 
 KILL_SECONDS = 10.0
@@ -41,6 +42,8 @@ class StopOperation(ABC):
         self._deadline_seconds = float("inf")
         self._finished = anyio.Event()
         self._outcome = STOP_CANCELLED
+        self._changed = anyio.Event()
+        self._urgency = Urgency.NONE
 
     async def join(self, grace_seconds: int | None) -> StopOutcome:
         """Wait for a workload stop that another caller started, and return its result.
@@ -63,6 +66,18 @@ class StopOperation(ABC):
     def _shorten(self, grace_seconds: int | None) -> None:
         deadline_seconds = anyio.current_time() + self._wait_seconds(grace_seconds)
         self._deadline_seconds = min(self._deadline_seconds, deadline_seconds)
+        self._urgency = max(self._urgency, URGENCY.get())
+        self._notify()
+
+    def _notify(self) -> None:
+        self._changed.set()
+        self._changed = anyio.Event()
+
+    async def _pause(self, seconds: float) -> None:
+        """Sleep until notified or the time is up, then adopt the most urgent caller's urgency."""
+        with anyio.move_on_after(seconds):
+            await self._changed.wait()
+        URGENCY.set(self._urgency)
 
     @abstractmethod
     def _wait_seconds(self, grace_seconds: int | None) -> float:
@@ -200,7 +215,28 @@ class WorkloadFinder(Protocol):
     """A runtime that can look up one workload without listing the others."""
 
     async def find(self, pod: PodReference) -> Pod | None:
-        """Return the instance as `list` would, or None if it is not running. Raises like `list`."""
+        """Return the instance as `list` would, or None if it is not running.
+
+        Raises `EvictdError` if it cannot tell. The caller then falls back to a listing.
+        """
+        ...
+
+
+@runtime_checkable
+class Preloader(Protocol):
+    """A runtime that stops a workload faster, or reports it better, if it has read it before."""
+
+    async def preload(self, pods: Collection[PodReference]) -> None:
+        """Read the instances that are not known yet. Raises like `list`."""
+        ...
+
+
+@runtime_checkable
+class OomReporter(Protocol):
+    """A runtime that can tell whether the kernel's OOM killer ended a workload."""
+
+    async def was_oom_killed(self, pod: PodReference) -> bool:
+        """Return False if the instance still runs or there is no evidence. Raises like `list`."""
         ...
 
 

@@ -13,7 +13,7 @@ import msgspec
 
 from evictd.app.broker_address_and_credentials import state_directory_of
 from evictd.controller import demo_responder
-from evictd.controller.events import last_started_responder
+from evictd.controller.events import last_started_responder, was_oom_killed
 from evictd.controller.state import TargetState
 from evictd.core.errors import HostError, NotFoundError
 from evictd.core.protocol.constants import Intent
@@ -188,6 +188,7 @@ def build_history_item(eviction: Eviction) -> Item:
             status.node or EMPTY_CELL,
             qualified_target(eviction),
             format_outcome(eviction)
+            + (" (OOM-killed first)" if was_oom_killed(eviction) else "")
             + failure_suffix(status)
             + (" (simulated)" if is_simulated else ""),
             format_list(list_requesters(eviction)),

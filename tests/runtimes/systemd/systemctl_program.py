@@ -68,7 +68,7 @@ def stop(options: list[str], names: list[str]) -> int:
             write(part, {**read(part), "ActiveState": "deactivating", "SubState": "stop-sigterm"})
             if "DEAF" not in read(part):
                 end(part, "inactive")
-    for part in parts:
+    for part in () if "--no-block" in options else parts:
         while (now := read(part)) is not None and now["ActiveState"] == "deactivating":
             PAUSE.wait(POLL_SECONDS)
     for part in slices:  # a slice stays active until its members have stopped

@@ -170,7 +170,8 @@ async def test_oldest_records_are_dropped_beyond_limit(
 ) -> None:
     monkeypatch.setattr(dependents, "STOPPED_MAX", 2)
     for name in ("a", "b", "c"):
-        await host.unit(f"{name}.service")
+        await host.unit(f"{name}.socket")
+        await host.unit(f"{name}.service", RequiredBy=f"{name}.socket")
     systemd = make_runtime(host, select_units(units=("a", "b", "c")), memory=state_path)
     for one in (await systemd.list()).workloads:
         await systemd.stop(one.reference, 5)

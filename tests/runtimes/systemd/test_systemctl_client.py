@@ -161,7 +161,7 @@ async def test_unsuccessful_start_reports_reason(host: SystemdDouble) -> None:
 async def test_hung_systemctl_times_out(
     host: SystemdDouble, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(systemctl_client.Systemctl.run, "__kwdefaults__", {"seconds": 0.3})
+    monkeypatch.setattr(systemctl_client, "SYSTEMCTL_TIMEOUT_SECONDS", 0.3)
     await host.unit("web.service")
     await host.set_fault("hang")
     with anyio.fail_after(10):

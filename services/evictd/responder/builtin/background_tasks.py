@@ -8,7 +8,7 @@ repeats its pending effects, so those already running are skipped. The mode and 
 checked again just before a stop.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import anyio
@@ -20,14 +20,17 @@ from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import pod_reference
 from evictd.core.reclaim_restore_and_pause_types import OrderKind
 from evictd.infra.publish_and_decode import Publisher
+from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.infra.worker_loop import WorkerContext
 from evictd.responder.builtin.disk_reclaim import ReclaimExecutor
 from evictd.responder.builtin.hold_file import WHOLE_NODE, HoldFile
 from evictd.responder.builtin.policy import order_validation_and_replies
+from evictd.responder.builtin.policy.disruption_budgets import is_for_node_pressure
 from evictd.responder.builtin.policy.eviction_actions import is_hard
 from evictd.responder.builtin.policy.state import (
     LookupResult,
     LookUpWorkload,
+    OomKilled,
     ResponderEffect,
     ResponderInput,
     ResponderState,
@@ -38,13 +41,29 @@ from evictd.responder.builtin.policy.state import (
 from evictd.responder.builtin.policy.stop_state_machine import check_mode
 from evictd.responder.builtin.restore import START_SECONDS, RestoreExecutor
 from evictd.responder.builtin.runtime_executor import NetworkReattacher, append_restart_summary
-from evictd_schemas import Moment, Order, OrderStatus, PodReference, PodStatistics, topics
+from evictd_schemas import (
+    Eviction,
+    Moment,
+    Order,
+    OrderStatus,
+    Pod,
+    PodReference,
+    PodStatistics,
+    topics,
+)
 
 ORDERS_MAX = 100
 """Maximum number of concurrent orders. The evictor normally issues one at a time."""
 
 SAME_DEADLINE_SECONDS = 2.0
 """Stop deadlines this close count as equal, because grace periods are rounded to seconds."""
+
+
+def urgency_of(eviction: Eviction | None) -> Urgency:
+    """Return the queue in which an Eviction's runtime calls wait."""
+    if eviction is None or not is_hard(eviction):
+        return Urgency.SOFT
+    return Urgency.HARD_THRESHOLD if is_for_node_pressure(eviction) else Urgency.HARD
 
 
 class OrderTasks:
@@ -179,26 +198,50 @@ class RuntimeTasks:
         self._states = states
         self.statistics: Mapping[str, PodStatistics] = {}
         """The latest statistics of each workload, by UID."""
-        self._lookups: set[tuple[str, LookUpWorkload]] = set()
-        self._stopping: dict[tuple[str, str], list[float]] = {}
+        self._lookups: set[tuple[str, LookUpWorkload, Urgency]] = set()
+        self._stopping: dict[tuple[str, str, Urgency], list[float]] = {}
         self._starting: set[tuple[str, str]] = set()
+        self._observed: set[tuple[str, str]] = set()
+        self._needs_preload = False
+        self._preloading = False
+
+    def observe(self, pods: Sequence[Pod], tasks: TaskGroup) -> None:
+        """Prepare to stop new workloads, and find out why targets of Evictions have vanished."""
+        previous, self._observed = self._observed, {(pod.name, pod.uid) for pod in pods}
+        self._needs_preload |= not self._observed <= previous
+        if self._needs_preload and not self._preloading:
+            self._needs_preload, self._preloading = False, True
+            tasks.start_soon(self._preload, pods)
+        if vanished := previous - self._observed:
+            for key, state in self._states.items():
+                target = state.target
+                if target and (target.name, target.uid) in vanished and state.awaits_stop:
+                    tasks.start_soon(self._check_oom_kill, key, target)
+
+    async def note_running(self, key: str, pod: PodReference) -> None:
+        """Look up a target that other responders handle first, to rule out earlier OOM kills."""
+        self._set_urgency(key)
+        if await self._executor.look_up(pod, None) is None:
+            await self._check_oom_kill(key, pod)
 
     async def stop(self, key: str, effect: Stop) -> None:
-        """Stop the workload, unless a stop with the same or an earlier deadline is in progress."""
+        """Stop the workload, unless a stop with this urgency and no later deadline is running."""
         uid, grace_seconds = effect.pod.uid, effect.grace_seconds
         grace = float("inf") if grace_seconds is None else float(grace_seconds)
         deadline = self._context.clock.now().boot_seconds + grace
-        running = self._stopping.setdefault((key, uid), [])
+        identity = (key, uid, self._set_urgency(key))
+        running = self._stopping.setdefault(identity, [])
         if any(other <= deadline + SAME_DEADLINE_SECONDS for other in running):
             return
         running.append(deadline)
         try:
             outcome = await self._stop_if_allowed(key, effect)
+            oom_killed = outcome.ended and await self._executor.was_oom_killed(effect.pod)
         finally:
             running.remove(deadline)
             if not running:
-                self._stopping.pop((key, uid), None)
-        result = StopEnded(uid=uid, outcome=outcome)
+                self._stopping.pop(identity, None)
+        result = StopEnded(uid=uid, outcome=outcome, oom_killed=oom_killed)
         self._context.inbox.feed(key, result, slot=(StopEnded, uid, outcome.result))
 
     async def start(self, key: str, effect: Start) -> None:
@@ -219,15 +262,34 @@ class RuntimeTasks:
 
         Does nothing if the same lookup is already in progress.
         """
-        if (key, effect) in self._lookups:
+        identity = (key, effect, self._set_urgency(key))
+        if identity in self._lookups:
             return
-        self._lookups.add((key, effect))
+        self._lookups.add(identity)
         try:
             lookup = await self._query_runtimes(effect)
+            if lookup.pod is None:
+                await self._check_oom_kill(key, effect.pod)
             lookup = structs.replace(lookup, held=await self._hold_reason(key, effect.pod))
         finally:
-            self._lookups.discard((key, effect))
+            self._lookups.discard(identity)
         self._context.inbox.feed(key, lookup, slot=(LookupResult, effect.pod.uid))
+
+    def _set_urgency(self, key: str) -> Urgency:
+        """Give the current task the urgency of its Eviction, and return it."""
+        state = self._states.get(key)
+        URGENCY.set(urgency_of(None if state is None else state.eviction))
+        return URGENCY.get()
+
+    async def _preload(self, pods: Sequence[Pod]) -> None:
+        if not await self._executor.preload(pods):
+            self._needs_preload = True
+        self._preloading = False
+
+    async def _check_oom_kill(self, key: str, pod: PodReference) -> None:
+        self._set_urgency(key)
+        if await self._executor.was_oom_killed(pod):
+            self._context.inbox.feed(key, OomKilled(uid=pod.uid))
 
     async def _stop_if_allowed(self, key: str, effect: Stop) -> StopOutcome:
         """Stop the workload, unless evictd is not in `act` mode or its eviction is paused."""
@@ -256,7 +318,11 @@ class RuntimeTasks:
             pod = await self._executor.look_up(effect.pod, statistics)
             return LookupResult(uid=effect.pod.uid, pod=pod)
         workloads = await self._executor.list_all()
-        matches = (pod for pod in workloads.pods if pod_reference(pod) == effect.pod)
+        matches = (
+            pod
+            for pod in workloads.pods
+            if pod.uid == effect.pod.uid and pod_reference(pod) == effect.pod
+        )
         target = next((structs.replace(pod, stats=statistics) for pod in matches), None)
         return LookupResult(uid=effect.pod.uid, pod=target, neighbours=workloads)
 

@@ -1,9 +1,9 @@
 """Read the hold file, which lets an operator pause evictions even when the broker is down."""
 
+import asyncio
 from collections.abc import Sequence
 from pathlib import Path
 
-import anyio
 import structlog
 
 from evictd.core.errors import HostError
@@ -15,12 +15,15 @@ from evictd.core.reclaim_restore_and_pause_types import (
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.files import modification_time
+from evictd.infra.scheduling import SharedRead
 from evictd_schemas import Wish
 
 HOLD_FILE_NAME = "hold"
 """Name of the hold file within the state directory."""
 READ_SECONDS = 0.5
 """The longest that a slow disk may delay a hard eviction."""
+READ_WAITS = 10
+"""`READ_SECONDS` is split into waits, so that a busy event loop is not taken for a slow disk."""
 FILE_BYTES_MAX = 65_536
 """Maximum amount read from the hold file. A hundred holds take about 10 kB."""
 WHOLE_NODE = ""
@@ -40,6 +43,8 @@ class HoldFile:
         self._run_blocking = run_blocking
         self._clock = clock
         self._holds: Sequence[Wish] = ()
+        self._reading: asyncio.Task[str | None] | None = None
+        self._refresh = SharedRead(self._reload_in_time)
 
     async def hold_reason(self, name: str, *, hard: bool) -> str | None:
         """Return why evictions of the workload `namespace/name` are paused, or else None.
@@ -51,24 +56,34 @@ class HoldFile:
         if self._path is None:
             return None
         problem = await self._refresh()
-        if problem is not None:
-            log.warning("failed to read hold file", path=str(self._path), problem=problem)
-            if not hard:
-                return f"postponed until the hold file {self._path} can be read: {problem}"
+        if problem is not None and not hard:
+            return f"postponed until the hold file {self._path} can be read: {problem}"
         hold = find_hold(self._holds, name, hard=hard, utc=self._clock.now().utc)
         return None if hold is None else f"held {format_hold_expiry(hold)} by the file {self._path}"
 
-    async def _refresh(self) -> str | None:
-        """Reload the operator's eviction pauses from the hold file. Return any error message."""
-        with anyio.move_on_after(READ_SECONDS):
-            try:
-                self._holds = await self._run_blocking(self._read)
-            except OSError as error:
-                return error.strerror or str(error)
-            except HostError as error:
-                return str(error)
-            return None
-        return f"timed out after {READ_SECONDS:g} s"
+    async def _reload_in_time(self) -> str | None:
+        """Reload the holds and return any error. A hung read is not repeated or awaited again."""
+        problem: str | None = f"timed out after {READ_SECONDS:g} s"
+        if self._reading is not None and not self._reading.done():
+            return problem
+        self._reading = asyncio.create_task(self._reload())
+        for _ in range(READ_WAITS):
+            await asyncio.wait([self._reading], timeout=READ_SECONDS / READ_WAITS)
+            if self._reading.done():
+                problem = self._reading.result()
+                break
+        if problem is not None:
+            log.warning("failed to read hold file", path=str(self._path), problem=problem)
+        return problem
+
+    async def _reload(self) -> str | None:
+        try:
+            self._holds = await self._run_blocking(self._read)
+        except OSError as error:
+            return error.strerror or str(error)
+        except HostError as error:
+            return str(error)
+        return None
 
     def _read(self) -> Sequence[Wish]:
         """Parse the operator's eviction pauses from the hold file; a missing file contains none.

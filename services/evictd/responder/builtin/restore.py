@@ -15,7 +15,16 @@ from evictd.infra.publish_and_decode import Publisher
 from evictd.infra.worker_loop import WorkerContext
 from evictd.responder.builtin.policy import order_validation_and_replies
 from evictd.responder.builtin.runtime_executor import NetworkReattacher, append_restart_summary
-from evictd_schemas import Moment, Observation, Order, OrderStatus, PodReference, Stopped, topics
+from evictd_schemas import (
+    Moment,
+    Observation,
+    Order,
+    OrderStatus,
+    Pod,
+    PodReference,
+    Stopped,
+    topics,
+)
 
 START_SECONDS = 60.0
 """Timeout for starting a workload if the order has no deadline. Matches the evictor's value."""
@@ -50,13 +59,17 @@ class RestoreExecutor:
 
     def observe(self, observation: Observation, tasks: TaskGroup | None) -> None:
         """Clear the `Stopped` records of workloads that are running again or have been removed."""
-        for topic, target, record in self._records():
+        records = self._records()
+        pods_by_name: dict[str, list[Pod]] = {}
+        for pod in (observation.pods or ()) if records else ():
+            pods_by_name.setdefault(pod.name, []).append(pod)
+        for topic, target, record in records:
             if order_validation_and_replies.is_running_again(
-                record, target.namespace, target.name, observation.pods or ()
+                record, target.namespace, target.name, pods_by_name.get(target.name, ())
             ):
                 self._publisher.retract(topic)
         due = anyio.current_time() - self._last_check_seconds >= EXISTENCE_CHECK_SECONDS
-        if tasks is not None and due and not self._checking and self._records():
+        if tasks is not None and due and not self._checking and records:
             self._last_check_seconds = anyio.current_time()
             tasks.start_soon(self._clear_removed)
 
@@ -151,8 +164,7 @@ class RestoreExecutor:
         """Return the topic, workload reference and `Stopped` record of each stopped workload."""
         records = []
         for topic, record in self._publisher.published.items():
-            place = topics.place(topic)
-            if place is not None and isinstance(record, Stopped):
+            if isinstance(record, Stopped) and (place := topics.place(topic)) is not None:
                 names = place.names
                 target = PodReference(
                     namespace=names["namespace"], name=names["name"], uid=record.uid

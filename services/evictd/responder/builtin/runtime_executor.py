@@ -10,6 +10,7 @@ before the container is stopped, and continues even if the caller stops waiting.
 
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import anyio
@@ -19,6 +20,8 @@ from msgspec import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult, Tick
 from evictd.core.errors import EvictdError
 from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.pods import pod_reference
+from evictd.infra.scheduling import SharedRead, Throttle
 from evictd.infra.worker_loop import WorkerContext
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads
 from evictd.responder.builtin.policy.state import (
@@ -28,11 +31,15 @@ from evictd.responder.builtin.policy.state import (
     StopEnded,
 )
 from evictd.runtimes import DetachedWorkloads, Listing, NetworkSharer, Runtime, StoppedLister
-from evictd.runtimes.interface import WorkloadFinder
+from evictd.runtimes.interface import OomReporter, Preloader, WorkloadFinder
 from evictd_schemas import Pod, PodReference, PodStatistics
 
 LIST_TIMEOUT_SECONDS = 10.0
 """Upper bound for listing one runtime's workloads. The runtime's own timeouts are shorter."""
+OOM_CHECK_SECONDS = 1.0
+"""How long the question whether the kernel killed a workload may delay a report."""
+CONCURRENT_QUERIES = 8
+"""Queries about single workloads, per runtime and urgency."""
 RUNTIME_CACHE_MAX = 10_000
 """Size at which the UID-to-runtime cache is cleared. A cache miss queries every runtime."""
 STOP_PRECEDENCE = {
@@ -70,6 +77,36 @@ class RuntimeExecutor:
         self._runtimes = tuple(runtimes)
         self._runtime_by_uid: dict[str, Runtime] = {}
         self._problems: dict[str, str] = {}
+        self._throttles = {id(runtime): Throttle(CONCURRENT_QUERIES) for runtime in runtimes}
+        self._listings = {
+            id(runtime): SharedRead(partial(self._index_runtime, runtime)) for runtime in runtimes
+        }
+        self.list_all = SharedRead(self._list_all)
+
+    async def preload(self, pods: Sequence[Pod]) -> bool:
+        """Let each runtime read its observed workloads ahead of a stop. Return False on failure."""
+        succeeded = True
+        for runtime in self._runtimes:
+            # An engine is called `docker` until it has identified itself.
+            names = ("docker", "podman") if runtime.name == "docker" else (runtime.name,)
+            own = [pod_reference(pod) for pod in pods if pod.runtime in names]
+            if isinstance(runtime, Preloader):
+                for pod in own:
+                    self._remember(pod.uid, runtime)
+                try:
+                    await runtime.preload(own)
+                except EvictdError:
+                    succeeded = False
+        return succeeded
+
+    async def was_oom_killed(self, pod: PodReference) -> bool:
+        """Return whether the workload's runtime confirms that the kernel's OOM killer ended it."""
+        runtime = self._runtime_by_uid.get(pod.uid)
+        if isinstance(runtime, OomReporter):
+            async with self._throttles[id(runtime)].slot():
+                with suppress(EvictdError), anyio.move_on_after(OOM_CHECK_SECONDS):
+                    return await runtime.was_oom_killed(pod)
+        return False
 
     async def look_up(self, pod: PodReference, statistics: PodStatistics | None) -> Pod | None:
         """Return the pod from the first runtime that lists it, or None if none does.
@@ -85,12 +122,13 @@ class RuntimeExecutor:
                 matches.append(listed)
                 tasks.cancel_scope.cancel()
 
+        known = self._runtime_by_uid.get(pod.uid)
         async with anyio.create_task_group() as tasks:
-            for runtime in self._runtimes:
+            for runtime in self._runtimes if known is None else (known,):
                 tasks.start_soon(query, runtime)
         return structs.replace(matches[0], stats=statistics) if matches else None
 
-    async def list_all(self) -> NodeWorkloads:
+    async def _list_all(self) -> NodeWorkloads:
         """List the workloads of every runtime, noting any listing that is incomplete."""
         listings: list[tuple[str, Listing]] = []
 
@@ -171,9 +209,13 @@ class RuntimeExecutor:
 
     async def _find(self, runtime: Runtime, pod: PodReference) -> Pod | None:
         if isinstance(runtime, WorkloadFinder):
-            with suppress(EvictdError), anyio.move_on_after(LIST_TIMEOUT_SECONDS):
-                return await runtime.find(pod)
-        return _find(await self._list_runtime(runtime), pod)
+            async with self._throttles[id(runtime)].slot():
+                with suppress(EvictdError), anyio.move_on_after(LIST_TIMEOUT_SECONDS):
+                    return await runtime.find(pod)
+        return (await self._listings[id(runtime)]()).get(pod)
+
+    async def _index_runtime(self, runtime: Runtime) -> dict[PodReference, Pod]:
+        return {item.reference: item.pod for item in (await self._list_runtime(runtime)).workloads}
 
     async def _list_runtime(self, runtime: Runtime) -> Listing:
         """List one runtime. On failure, return an incomplete listing and log the error if new."""
@@ -194,10 +236,6 @@ class RuntimeExecutor:
         if len(self._runtime_by_uid) >= RUNTIME_CACHE_MAX:
             self._runtime_by_uid.clear()
         self._runtime_by_uid[uid] = runtime
-
-
-def _find(listing: Listing, pod: PodReference) -> Pod | None:
-    return next((workload.pod for workload in listing.workloads if workload.reference == pod), None)
 
 
 def is_reattach_key(key: str) -> bool:

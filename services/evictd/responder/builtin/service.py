@@ -21,8 +21,9 @@ from evictd.core.validation import fields
 from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery, RetainedSnapshot
 from evictd.infra.publish_and_decode import DecodedMessage, MessageDecoder, Publisher
+from evictd.infra.scheduling import Urgency
 from evictd.infra.worker_loop import WorkerContext, run_steps
-from evictd.responder.builtin.background_tasks import OrderTasks, RuntimeTasks
+from evictd.responder.builtin.background_tasks import OrderTasks, RuntimeTasks, urgency_of
 from evictd.responder.builtin.disk_reclaim import Disks, ReclaimExecutor
 from evictd.responder.builtin.hold_file import HoldFile
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads, stopped_pod
@@ -262,6 +263,10 @@ class DefaultResponder:
             return
         else:
             self._assigned.add(key)
+        if urgency_of(eviction) is Urgency.HARD_THRESHOLD:
+            self._context.inbox.pressing.add(key)
+        else:
+            self._context.inbox.pressing.discard(key)
         self._context.inbox.feed(key, Assigned(eviction=eviction))
 
     def _observe(self, decoded: DecodedMessage) -> None:
@@ -275,6 +280,8 @@ class DefaultResponder:
                 pod.uid: pod.stats for pod in observation.pods if pod.stats is not None
             }
             self.order_tasks.boot_id = observation.boot_id
+            if self._tasks is not None:
+                self.runtime_tasks.observe(observation.pods, self._tasks)
             if not decoded.listed:
                 self.order_tasks.restorer.observe(observation, self._tasks)
 
@@ -308,9 +315,15 @@ class DefaultResponder:
         if rules is None:
             return state, ()
         if isinstance(update, LookupResult) and update.neighbours is not None:
-            update = structs.replace(update, neighbours=self.unavailable.add_to(update.neighbours))
+            pod = update.pod
+            if pod is None or any(budget.covers(pod) for budget in rules.budgets):
+                update = structs.replace(
+                    update, neighbours=self.unavailable.add_to(update.neighbours)
+                )
         after, effects = respond(rules, state, update, now)
         self.unavailable.track(key, after)
+        if state.eviction is None and after.target and after.awaits_stop and not after.active:
+            self._spawn(partial(self.runtime_tasks.note_running, key, after.target))
         if is_reattach_key(key):
             self.reattacher.track(key, update)
         return after, effects

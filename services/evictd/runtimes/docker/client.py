@@ -4,8 +4,10 @@ Calls have timeouts, and every failure raises a `PeerError` that names the opera
 """
 
 import json
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
+from datetime import datetime
 from typing import Any, TypeVar
 
 import aiodocker
@@ -37,6 +39,10 @@ STATISTICS_SECONDS = 4.0
 """Timeout for a stats call. The engine samples once a second and waits for two samples."""
 STOP_MARGIN_SECONDS = 15.0
 """Time allowed after the grace period for the engine's SIGKILL and cleanup."""
+POOLED_STOPS_MAX = 32
+"""Further stops get their own connection. Each holds one for its whole grace period, and other
+calls would wait once the pool's 100 are taken.
+"""
 START_SECONDS = 30.0
 """Timeout for starting a container. Covers network and mount setup; no image is pulled."""
 PRUNE_SECONDS = 120.0
@@ -76,6 +82,7 @@ class Engine:
     def __init__(self, address: str) -> None:
         self.address = address
         self._client: aiodocker.Docker | None = None
+        self._stops = 0
 
     async def information(self) -> EngineInfo:
         """Return the engine's system information (`GET /info`)."""
@@ -127,15 +134,23 @@ class Engine:
         If `grace_seconds` is None the engine uses the container's stop timeout, which the caller
         passes as `own_grace_seconds`.
         """
-        container = self._get_client().containers.container(container_id)
+        is_pooled = self._stops < POOLED_STOPS_MAX
+        client = self._get_client() if is_pooled else self._create_client()
+        container = client.containers.container(container_id)
         wait_seconds = own_grace_seconds if grace_seconds is None else grace_seconds
 
         async def request() -> None:
             await container.stop(t=grace_seconds, timeout=None)
 
-        await self._call(
-            f"stop of container {container_id[:12]}", wait_seconds + STOP_MARGIN_SECONDS, request
-        )
+        self._stops += 1
+        try:
+            operation = f"stop of container {container_id[:12]}"
+            await self._call(operation, wait_seconds + STOP_MARGIN_SECONDS, request)
+        finally:
+            self._stops -= 1
+            if not is_pooled:
+                with anyio.CancelScope(shield=True):
+                    await client.close()
 
     async def start(self, container_id: str) -> None:
         """Start an existing container and wait until its main process is running."""
@@ -255,6 +270,20 @@ class Engine:
                 with suppress(*REQUEST_ERRORS, *MALFORMED_RESPONSE_ERRORS):
                     await events.stop()  # re-raises the stream's error; callers reconnect
                 await client.close()
+
+    async def past_exits(self, container_id: str, since: datetime) -> tuple[EngineEvent, ...]:
+        """Return the container's `oom` and `die` events that the engine still has."""
+        parameters = {
+            "filters": json.dumps({"container": [container_id], "event": ["oom", "die"]}),
+            "since": f"{since.timestamp():.9f}",
+            "until": f"{time.time():.9f}",
+        }
+
+        async def request() -> Any:
+            async with self._get_client()._query("events", params=parameters) as response:  # noqa: SLF001 - the public API allows one stream per client
+                return [json.loads(line) async for line in response.content]
+
+        return await self._fetch("events", INSPECT_SECONDS, tuple[EngineEvent, ...], request)
 
     async def _next_event(self, stream: Any) -> Any:
         """Return the next event, or None at the end. Only TCP streams need an idle timeout."""

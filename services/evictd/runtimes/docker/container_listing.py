@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterable, Mapping
 from contextlib import nullcontext
 from functools import partial
+from math import inf
 from pathlib import Path
 
 import anyio
@@ -35,6 +36,15 @@ UPPERDIR_OPTION = "upperdir="
 
 IMAGES_MAX = 1_000
 """Size of the image label cache. The cache is cleared when it is full."""
+
+LISTING_CACHE_SECONDS = 10.0
+"""Without events, one list call this often verifies that the engine responds and agrees."""
+INSPECTION_CACHE_SECONDS = 300.0
+"""Containers are inspected this often even without events."""
+SUBSCRIBE_SECONDS = 1.0
+"""Time allowed for the event stream to connect. Earlier responses are not cached."""
+ENDED_MAX = 200
+"""Number of ended instances that are remembered, to look up why they ended."""
 
 CONCURRENT_INSPECTIONS = 8
 """Additional concurrent inspect calls would only queue inside the engine."""
@@ -268,8 +278,19 @@ class ListingContext(Struct, frozen=True, kw_only=True):
     not_ready: frozenset[str] = frozenset()
 
 
+class ListedContainer(Struct, frozen=True, kw_only=True):
+    """A workload with the inspection that it was built from."""
+
+    workload: Workload
+    container: ContainerDetails
+
+
 class ContainerDiscovery:
-    """Lists an engine's containers. `container_ids` maps listed pods to their container IDs."""
+    """Lists an engine's containers, from a cache while the engine's events are followed.
+
+    `container_ids` maps listed pods to their container IDs. `listed` holds the instances that were
+    running at the last listing, and `ended` those that ran before it.
+    """
 
     def __init__(
         self,
@@ -289,10 +310,67 @@ class ContainerDiscovery:
         self._run_blocking = run_blocking
         self._unresponsive: set[str] = set()
         self.container_ids: dict[PodReference, str] = {}
+        self.listed: dict[PodReference, ListedContainer] = {}
+        self.ended: dict[PodReference, ListedContainer] = {}
+        self._following_since = inf
+        self._changes = 0
+        self._cached: tuple[float, Listing] | None = None
+        self._summaries: dict[str, object] = {}
+        self._inspections: dict[str, tuple[float, ContainerDetails | None]] = {}
+        self._unit_names: dict[str, str | None] = {}
+
+    def set_following(self, *, following: bool) -> None:
+        """State whether `invalidate` is called for each of the engine's events from now on."""
+        self._following_since = anyio.current_time() + SUBSCRIBE_SECONDS if following else inf
+
+    def invalidate(self, container_id: str) -> None:
+        """Make the next listing inspect a container that has changed."""
+        self._changes += 1
+        self._cached = None
+        self._inspections.pop(container_id, None)
 
     async def list(self) -> Listing:
         """List all running containers as workloads."""
+        if self._cached is not None and self._is_fresh(self._cached[0], LISTING_CACHE_SECONDS):
+            return self._cached[1]
+        start_seconds, changes = anyio.current_time(), self._changes
         summaries = await self._engine.containers()
+        self._drop_outdated(summaries)
+        listing = await self._build_listing(summaries) if self._cached is None else self._cached[1]
+        if listing.complete and changes == self._changes:
+            self._cached = start_seconds, listing
+        return listing
+
+    def _is_fresh(self, read_seconds: float, lifetime_seconds: float) -> bool:
+        return read_seconds > max(self._following_since, anyio.current_time() - lifetime_seconds)
+
+    def _drop_outdated(self, summaries: Iterable[ContainerSummary]) -> None:
+        """Drop what has expired or disagrees with the engine's list."""
+        previous = self._summaries
+        self._summaries = {
+            item.id: (item.names, item.state, item.is_troubled) for item in summaries
+        }
+        kept = {
+            container_id: entry
+            for container_id, entry in self._inspections.items()
+            if self._is_fresh(entry[0], INSPECTION_CACHE_SECONDS)
+            and previous.get(container_id) == self._summaries.get(container_id)
+        }
+        has_units = any(self._unit_names.values())  # these change without an engine event
+        if has_units or previous != self._summaries or len(kept) < len(self._inspections):
+            self._cached = None
+        self._inspections = kept
+
+    async def _inspect(self, container_id: str) -> ContainerDetails | None:
+        read_seconds, container = self._inspections.get(container_id, (-inf, None))
+        if container is None or not self._is_fresh(read_seconds, INSPECTION_CACHE_SECONDS):
+            pending = self._inspections[container_id] = (anyio.current_time(), None)
+            container = await self._engine.inspect(container_id)
+            if self._inspections.get(container_id) is pending:  # no event arrived meanwhile
+                self._inspections[container_id] = pending[0], container
+        return container
+
+    async def _build_listing(self, summaries: tuple[ContainerSummary, ...]) -> Listing:
         information = await self._cache.information()
         names = naming_and_protection.assign_names(summaries)
         containers, errors = await self._inspect_all(
@@ -312,6 +390,9 @@ class ContainerDiscovery:
         workloads, label_problems = await self._run_blocking(read)
         self._record_container_ids(workloads, names)
         self._forget_removed(summaries)
+        self._record_instances(workloads, containers, errors)
+        self._unit_names = {item.container.id: None for item in containers}
+        self._unit_names.update((key, unit.name) for key, unit in context.units.items())
         # Scaling a service renames its containers, so include the names they were listed under.
         unread = {names[container_id].key for container_id in errors} | {
             (pod.namespace, pod.name)
@@ -334,7 +415,9 @@ class ContainerDiscovery:
         running = {
             item.id: naming_and_protection.container_name(item)
             for item in await self._engine.containers()
-            if _may_be_running(item) and item.id != container.id
+            if _may_be_running(item)
+            and item.id != container.id
+            and self._unit_names.get(item.id, unit.name) == unit.name
         }
         names = {
             container_id: WorkloadName(namespace="", name=name)
@@ -359,7 +442,7 @@ class ContainerDiscovery:
         async def inspect(container_id: str, name: WorkloadName) -> None:
             async with nullcontext() if container_id in self._unresponsive else limit:
                 try:
-                    container = await self._engine.inspect(container_id)
+                    container = await self._inspect(container_id)
                     self._unresponsive.discard(container_id)
                     if container is None or not container.state.running:
                         return
@@ -423,6 +506,20 @@ class ContainerDiscovery:
         self.container_ids |= {
             item.reference: ids_by_name[item.pod.namespace, item.pod.name] for item in workloads
         }
+
+    def _record_instances(
+        self,
+        workloads: Iterable[Workload],
+        containers: Iterable[NamedContainer],
+        errors: Mapping[str, str],
+    ) -> None:
+        by_name = {item.name.key: item.container for item in containers}
+        listed = {pod: item for pod, item in self.listed.items() if item.container.id in errors}
+        for workload in workloads:
+            container = by_name[workload.pod.namespace, workload.pod.name]
+            listed[workload.reference] = ListedContainer(workload=workload, container=container)
+        ended = [entry for entry in (self.ended | self.listed).items() if entry[0] not in listed]
+        self.listed, self.ended = listed, dict(ended[-ENDED_MAX:])
 
     def _forget_removed(self, summaries: Iterable[ContainerSummary]) -> None:
         """Drop cached entries for containers that no longer exist."""

@@ -292,6 +292,8 @@ def build_pod(
         manager = unit.manager
     if manager is not None:
         return structs.replace(result, protected=True, managed_by=manager)
+    if container.host_config.auto_remove:  # the stop deletes it
+        result = structs.replace(result, restore=RestorePolicy.NEVER)
     opted_in = label_settings.protect is False or (
         settings is not None and settings.protect is False
     )

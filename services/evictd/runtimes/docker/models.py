@@ -46,6 +46,7 @@ class ContainerState(Struct, frozen=True, kw_only=True, rename="pascal"):
     restarting: bool = False
     pid: int = 0
     exit_code: int = 0
+    oom_killed: bool = field(default=False, name="OOMKilled")
     started_at: str = ""
     finished_at: str = ""
     health: Health | None = None
@@ -76,6 +77,7 @@ class ContainerConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     image: str = ""
     labels: dict[str, str] | None = None
     stop_timeout: int | None = None
+    stop_signal: str | int | None = None
 
 
 class LogConfig(Struct, frozen=True, kw_only=True, rename="pascal"):

@@ -5,6 +5,7 @@ It also queries the engine's slow stats endpoint for containers whose cgroups an
 visible on this host.
 """
 
+import asyncio
 import re
 from collections.abc import (
     AsyncIterator,
@@ -24,16 +25,19 @@ import anyio
 from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
-from evictd.core.errors import EvictdError, PeerError
-from evictd.infra.concurrency import RunBlocking, in_thread
+from evictd.core.errors import EvictdError, NotFoundError, PeerError
+from evictd.infra.concurrency import RunBlocking, cancel_and_wait, in_thread
+from evictd.infra.scheduling import Throttle, limit_threads
 from evictd.runtimes.docker import container_to_pod, naming_and_protection
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_listing import (
+    CONCURRENT_INSPECTIONS,
     ComponentSettings,
     ContainerDiscovery,
     DockerPaths,
     EngineCache,
 )
+from evictd.runtimes.docker.direct_stop import STOPPED_DIRECTLY, DirectStop, open_main_process
 from evictd.runtimes.docker.image_usage import ImageUsageStore
 from evictd.runtimes.docker.models import (
     ContainerDetails,
@@ -71,6 +75,11 @@ CONFIRM_SECONDS = 5.0
 CONFIRM_POLL_SECONDS = 0.05
 RECONNECT_SECONDS = (1.0, 2.0, 5.0, 10.0, 30.0)
 """Backoff delays for reopening the event stream. The last one repeats."""
+
+ENGINE_RECOVERY_SECONDS = 3_600.0
+"""How long to wait for a hung engine, in order to tell it about a direct stop."""
+OOM_EXIT_NANOSECONDS = 2 * 10**9
+"""An exit this close to an OOM kill in the container is attributed to that kill."""
 
 CHANGE_KINDS = {
     "start": ChangeKind.STARTED,
@@ -310,6 +319,14 @@ def _is_detached(container: ContainerDetails, network_owner: ContainerDetails) -
     return started is None or owner_started is None or started < owner_started
 
 
+def _is_running(pod: PodReference, container: ContainerDetails | None) -> bool:
+    return (
+        container is not None
+        and container.state.running
+        and container_to_pod.container_uid(container) == pod.uid
+    )
+
+
 def _format_not_restarted(name: WorkloadName, why: str) -> str:
     return f"{'/'.join(name.key)} shares its network and was not restarted: {why}"
 
@@ -342,6 +359,9 @@ class DockerRuntime:
         places = places or DockerPaths()
         own = ComponentSettings(names=own_names, broker=broker)
         self._engine = engine
+        self._run_blocking = run_blocking = limit_threads(run_blocking)
+        self._inspections = Throttle(CONCURRENT_INSPECTIONS)
+        self._late_stops: dict[str, asyncio.Task[None]] = {}
         self._cache = EngineCache(engine, own, places.own_process, run_blocking)
         self._units = ContainerUnits(systemd, places.proc, run_blocking)
         self._discovery = ContainerDiscovery(
@@ -373,6 +393,50 @@ class DockerRuntime:
         """List all running containers as workloads."""
         return await self._discovery.list()
 
+    async def preload(self, pods: Collection[PodReference]) -> None:
+        """List the containers if one is new, so that it can be stopped even if the engine hangs."""
+        if any(pod not in self._discovery.listed for pod in pods):
+            await self.list()
+
+    async def find(self, pod: PodReference) -> Pod | None:
+        """Check that a listed container still runs. A hard eviction asks the kernel if it can."""
+        listed = self._discovery.listed.get(pod)
+        if listed is None or listed.workload.pod.protected:
+            raise NotFoundError("the container's name and protection depend on a listing")
+        async with open_main_process(listed, self._run_blocking) as pidfd:
+            if pidfd is not None:
+                return listed.workload.pod
+        container = await self._engine.inspect(listed.container.id)
+        if container is not None and container.name != listed.container.name:
+            raise NotFoundError("the container was renamed")
+        return listed.workload.pod if _is_running(pod, container) else None
+
+    async def was_oom_killed(self, pod: PodReference) -> bool:
+        """Return whether the container exited because of an OOM kill.
+
+        Docker's `OOMKilled` flag also covers a kill that the container survived, and a restart
+        clears it, so its events decide. Podman has only the flag.
+        """
+        listed = self._discovery.listed.get(pod) or self._discovery.ended.get(pod)
+        if listed is None or listed.container.id in self._late_stops:
+            return False
+        container = await self._engine.inspect(listed.container.id)
+        if container is not None and container_to_pod.container_uid(container) == pod.uid:
+            state = container.state
+            if not state.oom_killed or (state.running and not state.restarting):
+                return False
+            if self.name == container_to_pod.PODMAN:
+                return True
+        started = parse_timestamp(listed.container.state.started_at)
+        if started is None or self.name == container_to_pod.PODMAN:
+            return False
+        events = await self._engine.past_exits(listed.container.id, started)
+        exited = min((event.time_nano for event in events if event.action == "die"), default=None)
+        return exited is not None and any(
+            event.action == "oom" and abs(event.time_nano - exited) < OOM_EXIT_NANOSECONDS
+            for event in events
+        )
+
     async def watch(self) -> AsyncIterator[Change]:
         """Yield container starts, exits and OOM kills from the engine's event stream.
 
@@ -383,10 +447,16 @@ class DockerRuntime:
         failures = 0
         while True:
             start_seconds = anyio.current_time()
-            async for event in self._engine.events(since):
-                since = max(since or 0, event.time_nano + 1)
-                if (kind := CHANGE_KINDS.get(event.action)) is not None:
-                    yield Change(kind=kind, runtime_id=event.actor.id)
+            self._discovery.set_following(following=True)
+            try:
+                async for event in self._engine.events(since):
+                    since = max(since or 0, event.time_nano + 1)
+                    if not event.action.startswith("exec"):  # as sent for every health check
+                        self._discovery.invalidate(event.actor.id)
+                    if (kind := CHANGE_KINDS.get(event.action)) is not None:
+                        yield Change(kind=kind, runtime_id=event.actor.id)
+            finally:
+                self._discovery.set_following(following=False)
             lasted_seconds = anyio.current_time() - start_seconds
             failures = 0 if lasted_seconds > RECONNECT_SECONDS[-1] else failures + 1
             await anyio.sleep(RECONNECT_SECONDS[min(failures, len(RECONNECT_SECONDS) - 1)])
@@ -405,9 +475,49 @@ class DockerRuntime:
         return None if container_id is None else await self._engine.measure_layer(container_id)
 
     async def stop(self, pod: PodReference, grace_seconds: int | None) -> StopOutcome:
-        """Stop a container through the engine or its systemd unit, which merge concurrent stops."""
+        """Stop a container through the engine or its systemd unit, which merge concurrent stops.
+
+        A hard eviction signals the container directly if the engine hangs and evictd is allowed to.
+        """
+        listed = self._discovery.listed.get(pod)
+        engine_stop = partial(self._stop_through_engine, pod, grace_seconds)
+        if listed is None:
+            return await engine_stop(anyio.Event())
+        async with open_main_process(listed, self._run_blocking) as pidfd:
+            if pidfd is None:
+                outcome = await engine_stop(anyio.Event())
+            else:
+                own_seconds = container_to_pod.grace_seconds(listed.container, self.name)
+                seconds = own_seconds if grace_seconds is None else grace_seconds
+                outcome = await DirectStop(listed, pidfd, self._run_blocking).run(
+                    engine_stop, seconds
+                )
+        container_id = listed.container.id
+        self._discovery.invalidate(container_id)
+        if outcome is STOPPED_DIRECTLY and container_id not in self._late_stops:
+            task = asyncio.create_task(self._stop_after_recovery(pod, container_id))
+            self._late_stops[container_id] = task
+            task.add_done_callback(lambda _: self._late_stops.pop(container_id))
+        return outcome
+
+    async def _stop_after_recovery(self, pod: PodReference, container_id: str) -> None:
+        """Repeat a direct stop through the engine, which would otherwise apply a restart policy."""
+        with anyio.move_on_after(ENGINE_RECOVERY_SECONDS):
+            while True:
+                retry_seconds = anyio.current_time() + RECONNECT_SECONDS[0]
+                with suppress(PeerError):
+                    if _is_running(pod, await self._engine.inspect(container_id)):
+                        await self._engine.stop(container_id, 0, 0)
+                    return
+                await anyio.sleep_until(retry_seconds)
+
+    async def _stop_through_engine(
+        self, pod: PodReference, grace_seconds: int | None, verified: anyio.Event
+    ) -> StopOutcome:
         try:
-            container = await self._find_container(pod)
+            async with self._inspections.slot():
+                container = await self._find_container(pod)
+            verified.set()
             if container is None:
                 return StopOutcome(result=StopResult.NOT_FOUND)
             if container_to_pod.container_uid(container) != pod.uid:
@@ -431,6 +541,7 @@ class DockerRuntime:
 
     async def start(self, namespace: str, name: str, runtime_id: str) -> StartOutcome:
         """Start the stopped container, or the systemd unit that runs it."""
+        await cancel_and_wait(self._late_stops.get(runtime_id))
         if is_unit(runtime_id):
             return await self._units.start(runtime_id)
         return await self._starter.start(WorkloadName(namespace=namespace, name=name), runtime_id)
@@ -478,6 +589,8 @@ class DockerRuntime:
 
     async def close(self) -> None:
         """Close the connections to the engine."""
+        for task in tuple(self._late_stops.values()):
+            await cancel_and_wait(task)
         await self._engine.close()
 
     async def _wait_until_running(self, name: WorkloadName) -> None:
@@ -554,10 +667,7 @@ class DockerRuntime:
                 container = await self._engine.inspect(container_id)
                 if container is None:
                     return StopOutcome(result=StopResult.GONE, why="stopped and removed")
-                if (
-                    container_to_pod.container_uid(container) != pod.uid
-                    or not container.state.running
-                ):
+                if not _is_running(pod, container):
                     why = f"exit code {container.state.exit_code}"
                     return StopOutcome(result=StopResult.GONE, why=why)
                 await anyio.sleep(CONFIRM_POLL_SECONDS)

@@ -79,7 +79,8 @@ class DependentsTracker:
         recorded = previous.names if previous.uid == stop_set.uid else ()
         others = [(key, entry) for key, entry in records.items() if key != name]
         entry = StopRecord(uid=stop_set.uid, names=tuple(dict.fromkeys((*recorded, *names))))
-        await self._update(dict([*others, (name, entry)][-STOPPED_MAX:]))
+        if entry.names or previous.names:  # most stops need not wait for the disk
+            await self._update(dict([*others, (name, entry)][-STOPPED_MAX:]))
 
     async def start_unit(self, name: str) -> StartOutcome:
         """Start a unit, then its dependents. A failed dependent is reported but is not fatal."""

@@ -1,11 +1,12 @@
 """Runtime that treats the configured systemd services, scopes and slices as workloads.
 
 Each `systemctl` call spawns a process, so listings are cached. The invocation symlinks in
-`/run/systemd/units` show in under a millisecond whether any unit has started or stopped. If systemd
+`/run/systemd/units` are watched to learn whether any unit has started or stopped. If systemd
 does not maintain them, every listing calls `systemctl`.
 """
 
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+import asyncio
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from fnmatch import fnmatchcase
 from functools import partial
@@ -17,12 +18,21 @@ from msgspec import Struct, structs
 
 from evictd.config.section_validation import unit_patterns
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
-from evictd.core.errors import EvictdError
+from evictd.core.errors import EvictdError, NotFoundError
 from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
-from evictd.infra.concurrency import RunBlocking, in_thread
+from evictd.infra.concurrency import RunBlocking, cancel_and_wait, in_thread
 from evictd.infra.files import split_lines
+from evictd.infra.scheduling import limit_threads
 from evictd.runtimes import cgroup_mounts, cgroup_runtime
-from evictd.runtimes.interface import Change, ChangeKind, Listing, Workload, WorkloadPaths
+from evictd.runtimes.change_monitor import ChangeMonitor, wait_for_change
+from evictd.runtimes.interface import (
+    Change,
+    ChangeKind,
+    Listing,
+    Workload,
+    WorkloadPaths,
+    instance_uid,
+)
 from evictd.runtimes.settings import SettingsFor, apply_settings, no_settings
 from evictd.runtimes.systemd import protected_units
 from evictd.runtimes.systemd.dependents import DependentsStore, DependentsTracker
@@ -41,12 +51,14 @@ NAMESPACE = "systemd"
 PROTECTED_ANNOTATION = "evictd.io/protected"
 """The annotation that explains why a unit is protected regardless of configuration."""
 
-LISTING_CACHE_SECONDS = 5.0
+UNREADY_CACHE_SECONDS = 5.0
+"""Lifetime of a listing with a unit in transition, since becoming ready changes no symlink."""
+LISTING_CACHE_SECONDS = 30.0
 """Lifetime of a cached listing while no unit starts or stops. Near a threshold the collector
 samples ten times a second, too often to spawn `systemctl` each time.
 """
 WATCH_SECONDS = 1.0
-"""Polling interval for started and stopped units, since `systemctl` has no event stream."""
+"""Polling interval for started and stopped units, if inotify is unavailable."""
 NAMED_MAX = 5
 """Maximum unit names in one message. The rest are only counted."""
 
@@ -219,37 +231,81 @@ class SystemdRuntime:
         self._engine_listed = engine_listed
         self._paths = places or SystemdPaths()
         self._settings_for = settings_for
-        self._run_blocking = run_blocking
+        self._run_blocking = limit_threads(run_blocking)
+        self._refresh: asyncio.Task[Listing] | None = None
+        self._listed: dict[str, Pod] = {}
+        self._monitor: ChangeMonitor | None = None
+        self._invocations: dict[str, str] | None = None
+        self._invocations_lock = asyncio.Lock()
+        self._wake_watcher = asyncio.Event()
         self._cached: tuple[float, Mapping[str, str], Listing] | None = None
         store = DependentsStore(self._paths.memory, run_blocking)
         self._dependents = DependentsTracker(self._manager, store)
         self._closed = anyio.Event()
 
     async def list(self) -> Listing:
-        """List the selected units that have running processes."""
+        """List the selected units that have running processes.
+
+        On a slow host the query outlives a caller that gives up, and serves the next one.
+        """
+        if self._refresh is None or self._refresh.done():
+            self._refresh = asyncio.create_task(self._read_listing())
+        return await asyncio.shield(self._refresh)
+
+    async def _read_listing(self) -> Listing:
         now_seconds = anyio.current_time()
         invocations = await self._read_invocations()
         if self._cached is not None and invocations is not None:
             cached_seconds, cached_invocations, listing = self._cached
-            if (
-                invocations == cached_invocations
-                and now_seconds - cached_seconds < LISTING_CACHE_SECONDS
-            ):
+            is_settled = all(workload.pod.ready for workload in listing.workloads)
+            lifetime = LISTING_CACHE_SECONDS if is_settled else UNREADY_CACHE_SECONDS
+            if invocations == cached_invocations and now_seconds - cached_seconds < lifetime:
                 return listing
         stop_sets = await self._manager.wholes(self._selection.patterns)
         listing = await self._run_blocking(partial(self._build_listing, stop_sets))
-        self._cached = None if invocations is None else (now_seconds, invocations, listing)
+        self._cached = None if invocations is None else (anyio.current_time(), invocations, listing)
+        self._listed = {workload.pod.name: workload.pod for workload in listing.workloads}
         return listing
 
+    async def preload(self, pods: Collection[PodReference]) -> None:
+        """List the units if one is new, so that `find` needs no `systemctl` call."""
+        if any(self._get_listed(pod) is None for pod in pods):
+            await self.list()
+
+    async def find(self, pod: PodReference) -> Pod | None:
+        """Check that a listed unit still runs, by its invocation symlink if that is conclusive."""
+        if not self._is_selected(pod):
+            return None
+        if (listed := self._get_listed(pod)) is None:
+            raise NotFoundError("only a listing shows whether the unit is a workload")
+        if not (listed.protected or pod.name.endswith(".slice")):
+            link = self._paths.run / "systemd" / "units" / f"{INVOCATION_PREFIX}{pod.name}"
+            with suppress(OSError):
+                if instance_uid(pod.name, str(await self._run_blocking(link.readlink))) == pod.uid:
+                    return listed
+        for stop_set in (await self._manager.wholes((pod.name,))).found:
+            if stop_set.runs and stop_set.uid == pod.uid:
+                rules = await self._run_blocking(self._read_stop_rules)
+                return build_pod(stop_set, self._settings_for, rules, self._listed)
+        return None
+
+    async def was_oom_killed(self, pod: PodReference) -> bool:
+        """Return whether systemd attributes the end of this invocation to an OOM kill."""
+        return self._is_selected(pod) and any(
+            unit.result == "oom-kill" and not unit.runs and StopSet(unit=unit).uid == pod.uid
+            for unit in await self._manager.show((pod.name,))
+        )
+
     async def watch(self) -> AsyncIterator[Change]:
-        """Yield changes by comparing the active units once a second.
+        """Yield changes whenever a unit starts or stops.
 
         Yields nothing without systemd's invocation symlinks; periodic sampling then finds changes.
         """
+        self._monitor = self._monitor or self._open_monitor()
         previous = await self._read_invocations() or {}
         while not self._closed.is_set():
-            with anyio.move_on_after(WATCH_SECONDS):
-                await self._closed.wait()
+            seconds = WATCH_SECONDS if self._monitor is None else LISTING_CACHE_SECONDS
+            await wait_for_change(self._monitor, self._wake_watcher, seconds)
             current = await self._read_invocations() or {}
             for name, _ in sorted(previous.items() - current.items()):
                 if self._selection.may_cover(name):
@@ -261,7 +317,7 @@ class SystemdRuntime:
 
     async def stop(self, pod: PodReference, grace_seconds: int | None) -> StopOutcome:
         """Run `systemctl stop`, then send SIGKILL to any process that outlasts the grace period."""
-        if pod.namespace != NAMESPACE or not self._selection.covers(pod.name):
+        if not self._is_selected(pod):
             return StopOutcome(result=StopResult.NOT_FOUND)
 
         async def check(stop_set: StopSet) -> StopOutcome | None:
@@ -289,9 +345,41 @@ class SystemdRuntime:
     async def close(self) -> None:
         """Stop watching for changes."""
         self._closed.set()
+        await cancel_and_wait(self._refresh)
+        self._wake_watcher.set()
+        if self._monitor is not None:
+            self._monitor.close()
+            self._monitor = None
+
+    def _is_selected(self, pod: PodReference) -> bool:
+        return pod.namespace == NAMESPACE and self._selection.covers(pod.name)
+
+    def _get_listed(self, pod: PodReference) -> Pod | None:
+        listed = self._listed.get(pod.name)
+        return listed if listed is not None and listed.uid == pod.uid else None
+
+    def _open_monitor(self) -> ChangeMonitor | None:
+        monitor = None
+        try:
+            monitor = ChangeMonitor()
+            monitor.watch_directory("units", self._paths.run / "systemd" / "units")
+        except OSError:
+            if monitor is not None:
+                monitor.close()
+            return None
+        return monitor
 
     async def _read_invocations(self) -> dict[str, str] | None:
-        return await self._run_blocking(partial(read_invocation_ids, self._paths.run))
+        read = partial(read_invocation_ids, self._paths.run)
+        async with self._invocations_lock:
+            if self._monitor is None:
+                return await self._run_blocking(read)
+            if self._monitor.take_changes() != set():
+                self._invocations = None
+                self._wake_watcher.set()
+            if self._invocations is None:
+                self._invocations = await self._run_blocking(read)
+            return self._invocations
 
     def _build_listing(self, listed: StopSets) -> Listing:
         """Convert units to workloads. Blocks on file reads."""

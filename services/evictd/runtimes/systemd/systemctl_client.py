@@ -8,7 +8,7 @@ and output size.
 import os
 import signal
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from subprocess import DEVNULL, PIPE
@@ -21,6 +21,7 @@ from msgspec import Struct
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, HostError, PeerError
 from evictd.infra.concurrency import RunBlocking, in_thread
+from evictd.infra.scheduling import SharedRead, Throttle
 from evictd.runtimes.cgroup_runtime import is_systemd_booted
 from evictd.runtimes.interface import KILL_SECONDS, StopOperation
 from evictd.runtimes.systemd import protected_units, units
@@ -35,6 +36,8 @@ from evictd.runtimes.systemd.units import (
 
 SYSTEMCTL_TIMEOUT_SECONDS = 5.0
 """Timeout for calls that do not wait for a job. systemd normally responds in milliseconds."""
+SHOW_MANY_SECONDS = 60.0
+"""Timeout for showing a pattern or several units, which are fetched one at a time."""
 OUTPUT_BYTES_MAX = 4 << 20
 """Output limit per `systemctl` call. Each unit takes about 2 KiB."""
 STDERR_CHARACTERS_MAX = 300
@@ -67,6 +70,12 @@ KILL_AGAIN_SECONDS = 1.0
 STOP_TIMEOUT_SECONDS_MAX = 3_600.0
 """Stop timeout used for units with `TimeoutStopSec=infinity`."""
 
+CONCURRENT_CALLS = 2
+"""Short `systemctl` calls per urgency. Each takes a process and a thread out of `TasksMax`."""
+BLOCKING_STOPS_MAX = 4
+"""Stops that each keep a `systemctl` process waiting. Further ones share one poll."""
+SHARED_POLL_SECONDS = 0.25
+
 START_SECONDS = 30.0
 """Time to wait for a unit to start. A slower start continues in the background."""
 
@@ -90,6 +99,7 @@ class Systemctl:
     def __init__(self, program: str = "systemctl", *, of_user: bool = False) -> None:
         self._program = program
         self._options = ("--user",) if of_user else ()
+        self._throttle = Throttle(CONCURRENT_CALLS)
 
     async def run(
         self, verb: str, *arguments: str, seconds: float | None = SYSTEMCTL_TIMEOUT_SECONDS
@@ -99,6 +109,12 @@ class Systemctl:
         Killing it does not cancel a job that systemd has queued. Raises `HostError` if the program
         cannot be run, and `PeerError` on a timeout or excessive output.
         """
+        async with nullcontext() if seconds is None else self._throttle.slot():
+            return await self._run(verb, arguments, seconds)
+
+    async def _run(
+        self, verb: str, arguments: Sequence[str], seconds: float | None
+    ) -> SystemctlResult:
         command = (self._program, *self._options, "--no-pager", "--no-ask-password", verb)
         process = await _spawn((*command, *arguments))
         try:
@@ -189,10 +205,20 @@ async def _is_any_stopping(show: Show, names: Sequence[str]) -> bool:
 
 
 class UnitStop(StopOperation):
-    """An in-progress stop of a unit together with its dependents and slice members."""
+    """An in-progress stop of a unit together with its dependents and slice members.
 
-    def __init__(self, stop_set: StopSet, systemctl: Systemctl, show: Show) -> None:
+    `poll` returns the units being stopped, by name. If it is None, `systemctl` waits for the job.
+    """
+
+    def __init__(
+        self,
+        stop_set: StopSet,
+        systemctl: Systemctl,
+        show: Show,
+        poll: SharedRead[Mapping[str, Unit]] | None = None,
+    ) -> None:
         super().__init__()
+        self._poll = poll
         self._unit = stop_set.unit
         running_dependents = (unit for unit in stop_set.dependants if unit.runs)
         self._dependents = tuple(unit.id for unit in running_dependents)
@@ -206,11 +232,6 @@ class UnitStop(StopOperation):
         self._show = show
         self._start_seconds = anyio.current_time()
         self._result: SystemctlResult | None = None
-        self._changed = anyio.Event()
-
-    def _shorten(self, grace_seconds: int | None) -> None:
-        super()._shorten(grace_seconds)
-        self._notify()
 
     def _wait_seconds(self, grace_seconds: int | None) -> float:
         # systemd enforces TimeoutStopSec itself, so without a grace period this is a fallback.
@@ -233,8 +254,15 @@ class UnitStop(StopOperation):
             return StopOutcome(result=StopResult.FAILED, why=str(error))
 
     async def _request_stop(self) -> None:
-        """Run `systemctl stop`, which blocks until the stop job finishes."""
-        self._result = await self._try_run(("stop", "--", self._unit.id), seconds=None)
+        """Run `systemctl stop` and wait until the stop job finishes."""
+        if self._poll is None:
+            result = await self._try_run(("stop", "--", self._unit.id), seconds=None)
+        else:
+            result = await self._try_run(("stop", "--no-block", "--", self._unit.id))
+            current = self._unit
+            while result.code == 0 and not self._has_ended(current):
+                current = (await self._poll()).get(self._unit.id, current)
+        self._result = result
         self._notify()
 
     async def _kill_until_stopped(self) -> None:
@@ -263,8 +291,7 @@ class UnitStop(StopOperation):
             end_seconds = self._deadline_seconds if until_seconds is None else until_seconds
             if anyio.current_time() >= end_seconds:
                 return
-            with anyio.move_on_after(end_seconds - anyio.current_time()):
-                await self._changed.wait()
+            await self._pause(end_seconds - anyio.current_time())
 
     async def _confirm_exit(self, killed_after_seconds: float | None) -> StopOutcome:
         """Ask systemd whether the unit has stopped, instead of trusting `systemctl stop`'s exit
@@ -272,7 +299,7 @@ class UnitStop(StopOperation):
         """
         shown = await self._show((self._unit.id,))
         current = next((unit for unit in shown if self._unit.id in unit.names), None)
-        if current is None or current.down or current.invocation_id != self._unit.invocation_id:
+        if current is None or self._has_ended(current):
             return StopOutcome(
                 result=StopResult.GONE, why=self._describe_stop(killed_after_seconds)
             )
@@ -293,9 +320,8 @@ class UnitStop(StopOperation):
             description += f"; {', '.join(self._unit.triggered_by)} may start it again"
         return description
 
-    def _notify(self) -> None:
-        self._changed.set()
-        self._changed = anyio.Event()
+    def _has_ended(self, current: Unit) -> bool:
+        return current.down or current.invocation_id != self._unit.invocation_id
 
 
 async def allow_stop(stop_set: StopSet) -> None:
@@ -319,6 +345,7 @@ class Manager:
         self._run_path = run_path
         self._run_blocking = run_blocking
         self._stops: dict[str, UnitStop] = {}
+        self._poll = SharedRead(self._show_stopping)
 
     async def available(self) -> bool:
         """Return whether systemd manages this host and responds to `systemctl`."""
@@ -339,7 +366,9 @@ class Manager:
         if not names:
             return ()
         properties = f"--property={','.join(units.PROPERTIES)}"
-        result = await self._systemctl.run("show", properties, "--", *names)
+        is_single = len(names) == 1 and units.check_unit_name(names[0]) is None
+        seconds = SYSTEMCTL_TIMEOUT_SECONDS if is_single else SHOW_MANY_SECONDS
+        result = await self._systemctl.run("show", properties, "--", *names, seconds=seconds)
         if result.code != 0:
             raise PeerError(f"systemctl show: {result.complaint or f'exit code {result.code}'}")
         return units.parse_units(result.output)
@@ -368,7 +397,8 @@ class Manager:
         running = self._stops.get(stop_set.unit.id)
         if running is not None:
             return await running.join(grace_seconds)
-        operation = UnitStop(stop_set, self._systemctl, self.show)
+        poll = self._poll if len(self._stops) >= BLOCKING_STOPS_MAX else None
+        operation = UnitStop(stop_set, self._systemctl, self.show, poll)
         self._stops[stop_set.unit.id] = operation
         try:
             return await operation.run(grace_seconds)
@@ -431,6 +461,13 @@ class Manager:
         state = "gone" if current is None else f"{current.active_state} ({current.sub_state})"
         why = result.complaint or f"the unit is {state} after systemctl start"
         return StartOutcome(result=StartResult.FAILED, why=why)
+
+    async def _show_stopping(self) -> Mapping[str, Unit]:
+        await anyio.sleep(SHARED_POLL_SECONDS)
+        try:
+            return {unit.id: unit for unit in await self.show(tuple(self._stops))}
+        except EvictdError:
+            return {}
 
     async def _show_one(self, name: str) -> Unit | None:
         return next((unit for unit in await self.show((name,)) if name in unit.names), None)

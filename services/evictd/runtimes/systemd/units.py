@@ -33,6 +33,7 @@ PROPERTIES = (
     "LoadState",
     "ActiveState",
     "SubState",
+    "Result",
     "InvocationID",
     "MainPID",
     "ControlGroup",
@@ -99,6 +100,7 @@ class Unit(Struct, frozen=True, kw_only=True):
     load_state: str = ""
     active_state: str = ""
     sub_state: str = ""
+    result: str = ""
     invocation_id: str = ""
     main_process_id: int | None = None
     control_group: str = ""
@@ -177,6 +179,7 @@ def _build_unit(fields: dict[str, str]) -> Unit:
         load_state=fields.get("LoadState", ""),
         active_state=fields.get("ActiveState", ""),
         sub_state=fields.get("SubState", ""),
+        result=fields.get("Result", ""),
         invocation_id=fields.get("InvocationID", ""),
         main_process_id=try_parse_number(fields.get("MainPID", ""), PROCESS_ID_MAX) or None,
         control_group=_parse_path(fields.get("ControlGroup", "")),

@@ -40,9 +40,12 @@ def stopped_pod(names: Mapping[str, str], record: Stopped) -> Pod:
 
 def are_enforced(rules: Rules, eviction: Eviction | None) -> bool:
     """Whether disruption budgets apply to an Eviction. Node-pressure evictions bypass them."""
-    if not rules.budgets or eviction is None:
-        return False
-    return not any(
+    return bool(rules.budgets) and eviction is not None and not is_for_node_pressure(eviction)
+
+
+def is_for_node_pressure(eviction: Eviction) -> bool:
+    """Whether node pressure is among the Eviction's current requesters."""
+    return any(
         requester.name == NODE_PRESSURE and requester.intent == Intent.EVICTION
         for requester in eviction.status.requesters
     )

@@ -145,7 +145,13 @@ def back_off(state: ResponderState, now: Now) -> ResponderState:
 
 
 def report_completion(
-    state: ResponderState, message: str, now: Now, *, gone: bool, restarting: bool = False
+    state: ResponderState,
+    message: str,
+    now: Now,
+    *,
+    gone: bool,
+    restarting: bool = False,
+    oom_killed: bool = False,
 ) -> ResponderState:
     """Report that the built-in responder has finished handling an Eviction.
 
@@ -158,6 +164,7 @@ def report_completion(
         completion_time=truncate_to_second(now.utc),
         target_gone=gone,
         restarting=restarting,
+        oom_killed=oom_killed,
     )
     return structs.replace(state, phase=Phase.DONE, report=report)
 
@@ -250,6 +257,11 @@ def signal_of(state: ResponderState) -> str | None:
     if state.eviction is None or state.eviction.status.reason is None:
         return None
     return state.eviction.status.reason.signal
+
+
+def describe_oom_kill(target: PodReference) -> str:
+    """Return the report message for a workload that the kernel ended."""
+    return f"the kernel OOM killer killed {qualified_name(target)} first"
 
 
 def describe_exit(target: PodReference, outcome: StopOutcome) -> str:

@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from evictd.core.effects import Assigned, BusEffect, StartOutcome, Stop, StopOutcome
 from evictd.core.pods import KUBERNETES_RUNTIME
+from evictd.core.protocol.conditions import is_eviction_finished
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.protocol.constants import ResponderState as ConstantsResponderState
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads
@@ -90,6 +91,14 @@ class ResponderState(Struct, frozen=True, kw_only=True):
         return is_active and not recorded
 
     @property
+    def awaits_stop(self) -> bool:
+        """Whether a real Eviction is running and evictd has not signalled its target."""
+        if self.eviction is None or self.dismissed or self.going:
+            return False
+        status = self.eviction.status
+        return not (status.dry_run or is_eviction_finished(status.conditions))
+
+    @property
     def is_rejoining(self) -> bool:
         """Whether this state tracks a restart to reattach a shared network."""
         return self.eviction is None and self.pod is not None
@@ -152,6 +161,13 @@ class StopEnded(Struct, frozen=True, kw_only=True, tag="StopEnded"):
 
     uid: str
     outcome: StopOutcome
+    oom_killed: bool = False
+
+
+class OomKilled(Struct, frozen=True, kw_only=True, tag="OomKilled"):
+    """Input: the kernel's OOM killer ended the workload with this UID before a stop began."""
+
+    uid: str
 
 
 class StartEnded(Struct, frozen=True, kw_only=True, tag="StartEnded"):
@@ -184,5 +200,7 @@ class LookUpWorkload(Struct, frozen=True, kw_only=True, tag="Look"):
     everyone: bool = False
 
 
-ResponderInput: TypeAlias = Assigned | LookupResult | StopEnded | StartEnded | ReattachNetwork
+ResponderInput: TypeAlias = (
+    Assigned | LookupResult | StopEnded | StartEnded | ReattachNetwork | OomKilled
+)
 ResponderEffect: TypeAlias = BusEffect | Stop | Start | LookUpWorkload

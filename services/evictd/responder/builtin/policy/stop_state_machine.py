@@ -38,6 +38,7 @@ from evictd.responder.builtin.policy import (
 from evictd.responder.builtin.policy.state import (
     LookupResult,
     LookUpWorkload,
+    OomKilled,
     Phase,
     ReattachNetwork,
     ResponderEffect,
@@ -107,13 +108,13 @@ def respond(rules: Rules, duty: ResponderState, given: ResponderInput | Tick, no
                 return _reconcile(rules, duty, now)
             return network_reattach.begin_reattach(pod, now)
         case Assigned(eviction=eviction):
-            if eviction is None:
-                return _on_eviction_deleted(rules, duty, now)
             return _on_eviction(rules, duty, eviction, now)
         case LookupResult():
             return _on_lookup(rules, duty, given, now)
-        case StopEnded(uid=uid, outcome=outcome):
-            return _on_stop_result(rules, duty, uid, outcome, now)
+        case StopEnded():
+            return _on_stop_result(rules, duty, given, now)
+        case OomKilled(uid=uid):
+            return _on_oom_kill(rules, duty, uid, now)
         case StartEnded(uid=uid, outcome=outcome):
             return _on_start_result(rules, duty, uid, outcome, now)
         case Tick():
@@ -130,8 +131,10 @@ def check_mode(rules: Rules) -> str | None:
     return None if rules.mode is Mode.ACT else f"mode is {rules.mode}"
 
 
-def _on_eviction(rules: Rules, state: ResponderState, eviction: Eviction, now: Now) -> Step:
+def _on_eviction(rules: Rules, state: ResponderState, eviction: Eviction | None, now: Now) -> Step:
     """React to an Eviction update by looking up its workload, hurrying its stop or going idle."""
+    if eviction is None:
+        return _on_eviction_deleted(rules, state, now)
     was_unconfirmed = state.doubtful
     if state.eviction is None or state.eviction.metadata.uid != eviction.metadata.uid:
         state = _replace_eviction(state, eviction, now)
@@ -260,15 +263,25 @@ def _try_stop(
     )
 
 
-def _on_stop_result(
-    rules: Rules, state: ResponderState, uid: str, outcome: StopOutcome, now: Now
-) -> Step:
+def _on_oom_kill(rules: Rules, state: ResponderState, uid: str, now: Now) -> Step:
+    """Report that the kernel ended the workload, even while another responder is Active."""
+    target = state.target
+    if not state.awaits_stop or target is None or target.uid != uid:
+        return _reconcile(rules, state, now)
+    message = progress_reports.describe_oom_kill(target)
+    state = progress_reports.report_completion(state, message, now, gone=True, oom_killed=True)
+    assert state.report is not None  # noqa: S101 - set on the previous line
+    topic = progress_reports.report_topic_of(rules, state)
+    return state, (Publish(topic=topic, message=state.report),)
+
+
+def _on_stop_result(rules: Rules, state: ResponderState, result: StopEnded, now: Now) -> Step:
     """Record a successful stop, or schedule a retry of a failed one.
 
     Success counts even after a failure or once the responder is no longer Active, because one of
     two overlapping stops may fail while the other continues.
     """
-    target = state.target
+    target, uid, outcome, oom_killed = state.target, result.uid, result.outcome, result.oom_killed
     if state.ended or state.pod is None or target is None or target.uid != uid:
         return _reconcile(rules, state, now)
     if state.is_kubernetes_pod:
@@ -286,10 +299,19 @@ def _on_stop_result(
         if state.dismissed:
             return ResponderState(), progress_reports.retract_report(rules, state)
         return _reconcile(rules, state, now)
-    message = progress_reports.describe_exit(target, outcome)
+    message = (
+        progress_reports.describe_oom_kill(target)
+        if oom_killed
+        else progress_reports.describe_exit(target, outcome)
+    )
     if check_mode(rules) is None and eviction_actions.should_restart(state, outcome):
         restarting = progress_reports.report_completion(
-            state, f"{message}; restarting it immediately", now, gone=True, restarting=True
+            state,
+            f"{message}; restarting it immediately",
+            now,
+            gone=True,
+            restarting=True,
+            oom_killed=oom_killed,
         )
         return _reconcile(rules, structs.replace(restarting, phase=Phase.STARTING), now)
     record = (
@@ -300,7 +322,9 @@ def _on_stop_result(
     if state.dismissed:
         return ResponderState(), (*progress_reports.retract_report(rules, state), *record)
     state, effects = _reconcile(
-        rules, progress_reports.report_completion(state, message, now, gone=True), now
+        rules,
+        progress_reports.report_completion(state, message, now, gone=True, oom_killed=oom_killed),
+        now,
     )
     return state, (*effects, *record)
 

@@ -1,0 +1,130 @@
+"""Signal a container without its engine, when the engine would hold up a hard eviction.
+
+This needs the engine's PID namespace and permission to signal the container's main process.
+"""
+
+import os
+import select
+import signal
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import ExitStack, asynccontextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+import anyio
+
+from evictd.core.effects import StopOutcome, StopResult
+from evictd.core.errors import HostError
+from evictd.infra.concurrency import RunBlocking
+from evictd.infra.scheduling import URGENCY, Urgency
+from evictd.runtimes.cgroup_mounts import try_read_text
+from evictd.runtimes.cgroup_runtime import Cgroup, kill_cgroup
+from evictd.runtimes.docker.container_listing import ListedContainer
+from evictd.runtimes.interface import KILL_SECONDS
+
+ENGINE_RESPONSE_SECONDS = 0.25
+"""How long the engine may take to verify the container. It normally needs milliseconds."""
+ENGINE_STOP_SECONDS = 2.0
+"""How long after the grace period an engine that did respond may take to finish the stop."""
+
+STOPPED_DIRECTLY = StopOutcome(
+    result=StopResult.GONE, why="signalled directly because the engine did not respond"
+)
+
+
+@asynccontextmanager
+async def open_main_process(
+    listed: ListedContainer, run_blocking: RunBlocking
+) -> AsyncIterator[int | None]:
+    """Yield a pidfd if the instance still runs and this eviction may signal it, else None."""
+    pod = listed.workload.pod
+    with ExitStack() as cleanup:
+        verified = None
+        if URGENCY.get() >= Urgency.HARD and not (pod.protected or pod.managed_by):
+            with suppress(OSError, HostError, OverflowError):
+                pid = listed.container.state.pid
+                pidfd = os.pidfd_open(pid)
+                cleanup.callback(os.close, pidfd)
+                # Not the configured procfs: only this one is sure to number processes as pidfds do.
+                cgroups = (
+                    await run_blocking(partial(try_read_text, Path(f"/proc/{pid}/cgroup"))) or ""
+                )
+                signal.pidfd_send_signal(pidfd, 0)
+                if listed.container.id in cgroups and not _has_exited(pidfd):
+                    verified = pidfd
+        yield verified
+
+
+class DirectStop:
+    """Supervises the engine's stop of a container, and takes over if it hangs or fails."""
+
+    def __init__(self, listed: ListedContainer, pidfd: int, run_blocking: RunBlocking) -> None:
+        self._listed = listed
+        self._pidfd = pidfd
+        self._run_blocking = run_blocking
+        self._verified = anyio.Event()
+        self._outcome = StopOutcome(
+            result=StopResult.FAILED, why=f"still running {KILL_SECONDS:g} s after SIGKILL"
+        )
+
+    async def run(
+        self, engine_stop: Callable[[anyio.Event], Awaitable[StopOutcome]], grace_seconds: int
+    ) -> StopOutcome:
+        """Stop the container. `engine_stop` sets its event once the engine has verified it."""
+
+        async def ask_engine() -> None:
+            self._outcome = await engine_stop(self._verified)
+            if self._outcome.result is not StopResult.FAILED:
+                tasks.cancel_scope.cancel()
+
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(ask_engine)
+            if await self._take_over_when_due(grace_seconds):
+                self._outcome = STOPPED_DIRECTLY
+            tasks.cancel_scope.cancel()
+        return self._outcome
+
+    async def _take_over_when_due(self, grace_seconds: int) -> bool:
+        """Send the signals that the engine is late with. Return whether the container exited."""
+        with anyio.move_on_after(ENGINE_RESPONSE_SECONDS):
+            await self._verified.wait()
+        if self._verified.is_set():
+            await anyio.sleep(grace_seconds + ENGINE_STOP_SECONDS)
+        else:
+            self._send(parse_stop_signal(self._listed.container.config.stop_signal))
+            if await self._wait_for_exit(grace_seconds):
+                return True
+        if not _has_exited(self._pidfd):  # otherwise the cgroup may hold the next instance
+            paths = self._listed.workload.whereabouts
+            self._send(signal.SIGKILL)
+            # In a shared PID namespace, the other processes outlive the main one.
+            if directory := paths.memory_cgroup or paths.unified_cgroup:
+                group = Cgroup(path=directory, memory=Path(directory))
+                with suppress(HostError):
+                    await self._run_blocking(partial(kill_cgroup, group))
+        return await self._wait_for_exit(KILL_SECONDS)
+
+    def _send(self, signum: int) -> None:
+        with suppress(OSError):  # the wait for the exit decides the outcome
+            signal.pidfd_send_signal(self._pidfd, signum)
+
+    async def _wait_for_exit(self, seconds: float) -> bool:
+        with anyio.move_on_after(seconds):
+            await anyio.wait_readable(self._pidfd)
+        return _has_exited(self._pidfd)
+
+
+def parse_stop_signal(value: str | int | None) -> int:
+    """Parse a stop signal such as `SIGQUIT`, `int`, `15` or `RTMIN+3`. The default is SIGTERM."""
+    name = str(value or "").upper().removeprefix("SIG")
+    base, _, offset = name.partition("+")
+    try:
+        return int(name) if name.isdecimal() else signal.Signals[f"SIG{base}"] + int(offset or 0)
+    except (KeyError, ValueError):
+        return signal.SIGTERM
+
+
+def _has_exited(pidfd: int) -> bool:
+    poller = select.poll()
+    poller.register(pidfd, select.POLLIN)
+    return bool(poller.poll(0))

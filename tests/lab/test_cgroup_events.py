@@ -1,0 +1,83 @@
+"""The cgroup runtime follows kernel events, and reports the kernel's OOM kills."""
+
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+import pytest
+from tests.lab.node import RESPONDER, Node, request
+from tests.lab.test_cgroup_runtime import CgroupBench
+from tests.lab.test_memory_pressure import settings
+from tests.lab.workloads import MIB, MemoryLoad, workloads
+from tests.runtimes.runtime_contract import listed, running
+from tests.runtimes.test_operation_counts import watching
+from tests.waiting import until
+
+from evictd.infra.concurrency import in_thread
+from evictd.responder.builtin.runtime_executor import RuntimeExecutor
+from evictd.runtimes import cgroup_runtime
+
+
+def limit_memory(directory: Path) -> None:
+    name = "memory.max" if (directory / "memory.max").exists() else "memory.limit_in_bytes"
+    (directory / name).write_text(str(32 * MIB))
+
+
+async def test_only_changed_cgroups_are_read(
+    capped_cgroup: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cgroup_runtime, "RESYNC_SECONDS", 3600.0)
+    bench = CgroupBench(capped_cgroup)
+    runtime, executor = bench.runtime, RuntimeExecutor([bench.runtime])
+    async with watching(runtime):
+        await running(bench, "idle")
+        web = await running(bench, "web")
+        await until(runtime._cache.is_current)
+        with patch.object(runtime, "_read_workload", wraps=runtime._read_workload) as reads:
+            await in_thread(lambda: limit_memory(capped_cgroup.memory / "web"))
+            limited = await listed(runtime, "web")
+            assert limited is not None
+            assert limited.pod.limits == {"memory": 32 * MIB}
+            assert await executor.look_up(web.reference, None) == limited.pod
+            assert (await executor.stop(web.reference, 5)).ended
+            assert await listed(runtime, "web") is None
+        assert {call.args[1] for call in reads.call_args_list} == {"web"}
+    await in_thread(bench.reap)
+
+
+@pytest.mark.parametrize("moment", ["grace period", "custom responder", "earlier and survived"])
+def test_oom_kill_is_credited_to_the_kernel(
+    capped_cgroup: Any, tmp_path: Path, moment: str
+) -> None:
+    survives = moment == "earlier and survived"
+    configuration = settings("host", capped_cgroup)
+    if moment == "custom responder":
+        drain = {"name": "acme.io/drain", "priority": 10_000}
+        configuration["workloads"] = {"web": {"responders": [drain]}}
+    loads = {"web": MemoryLoad(peak_mib=200, deaf=not survives)}
+    with (
+        workloads(capped_cgroup, tmp_path, loads) as started,
+        Node(folder=tmp_path, settings=configuration).run_single_process() as node,
+    ):
+        web = started["web"]
+        limit_memory(web.cgroup.memory)
+        node.until("web is observed", lambda: node.pod("web"))
+        if survives:
+            hog = f"open('{web.cgroup.memory}/cgroup.procs', 'w').write('0'); b'x' * (200 << 20)"
+            assert subprocess.run([sys.executable, "-c", hog], check=False).returncode == -9
+        node.publish(*request(node.pod("web") or {}, gracePeriodSeconds=60))
+        node.until("a responder is active", lambda: node.subscriber.events("ResponderActive"))
+        if moment != "custom responder":
+            web.wait_for_sigterm()
+        if not survives:
+            web.begin()
+        node.until("web is evicted", lambda: node.subscriber.events("Evicted"))
+        data = node.subscriber.events("Evicted")[0]["data"]
+        assert (data["responder"], data.get("oomKilled")) == (
+            (RESPONDER, None) if survives else (None, True)
+        )
+        assert ("OOM killer" in data["message"]) != survives
+        assert not node.subscriber.events("MessageRejected")
+    assert ("OOM-killed first" in node.call("history").stdout) != survives

@@ -1,0 +1,87 @@
+"""Stops of real containers while the engine hangs, or after the kernel has acted."""
+
+from collections.abc import AsyncIterator
+from typing import Any
+
+import pytest
+from tests.lab.test_docker_runtime import DockerBench, is_sigterm_trapped
+from tests.lab.test_eviction_order import engine_process, suspended
+from tests.runtimes.runtime_contract import listed, running
+from tests.waiting import until
+
+from evictd.core.effects import StopResult
+from evictd.infra.concurrency import in_thread
+from evictd.infra.scheduling import URGENCY, Urgency
+from evictd.responder.builtin.runtime_executor import RuntimeExecutor
+from evictd.runtimes.docker import client
+from evictd.runtimes.docker.direct_stop import STOPPED_DIRECTLY
+
+HOG = "python3 -c 'b\"x\" * (200 << 20)'"
+IDLE = "while :; do sleep 0.1; done"
+
+
+@pytest.fixture
+async def bench(docker_engine: Any) -> AsyncIterator[DockerBench]:
+    bench = DockerBench(docker_engine)
+    yield bench
+    URGENCY.set(Urgency.NONE)
+    await bench.runtime.close()
+    await bench.clear()
+
+
+@pytest.mark.parametrize(("stop_signal", "grace", "code"), [("SIGUSR1", 30, 7), ("TERM", 0, 137)])
+async def test_hard_eviction_bypasses_a_hung_engine(
+    bench: DockerBench, stop_signal: str, grace: int, code: int
+) -> None:
+    script = f"trap 'exit 7' USR1; trap '' TERM; {IDLE}"
+    container = await bench.run(
+        "web", "--restart=always", f"--stop-signal={stop_signal}", script=script
+    )
+    web = await listed(bench.runtime, "web")
+    assert web is not None
+    await until(lambda: is_sigterm_trapped(web.whereabouts.main_process_id or 0))
+    executor = RuntimeExecutor([bench.runtime])
+    URGENCY.set(Urgency.HARD)
+    with suspended(await in_thread(lambda: engine_process(bench.engine))):
+        assert await executor.look_up(web.reference, None) == web.pod
+        assert await executor.stop(web.reference, grace) == STOPPED_DIRECTLY
+
+    async def stays_stopped() -> bool:
+        state = await bench.docker("inspect", "-f{{.State.Status}} {{.State.ExitCode}}", container)
+        return state.strip() == f"exited {code}"
+
+    await until(stays_stopped)
+
+
+async def test_soft_and_protected_stops_wait_for_the_engine(
+    bench: DockerBench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    web, db = await running(bench, "web"), await running(bench, "db", protected=True)
+    with (
+        monkeypatch.context() as patched,
+        suspended(await in_thread(lambda: engine_process(bench.engine))),
+    ):
+        patched.setattr(client, "INSPECT_SECONDS", 0.5)
+        for workload, urgency in ((web, Urgency.SOFT), (db, Urgency.HARD_THRESHOLD)):
+            URGENCY.set(urgency)
+            assert (await bench.runtime.stop(workload.reference, 0)).result is StopResult.FAILED
+    assert await listed(bench.runtime, "web") == web
+    assert await listed(bench.runtime, "db") == db
+
+
+@pytest.mark.parametrize(
+    ("option", "on_sigterm"),
+    [("--restart=no", f"exec {HOG}"), ("--rm", f"exec {HOG}"), ("--rm", "exit 137")],
+)
+async def test_oom_kill_is_recognized(bench: DockerBench, option: str, on_sigterm: str) -> None:
+    script = f"end() {{ {on_sigterm}; }}; trap end TERM; {IDLE}"
+    await bench.run(
+        "web", option, "--memory=32m", script=script, labels={"evictd.protect": "false"}
+    )
+    web = await listed(bench.runtime, "web")
+    assert web is not None
+    assert (web.pod.restore == "never") == (option == "--rm")
+    await until(lambda: is_sigterm_trapped(web.whereabouts.main_process_id or 0))
+    assert not await bench.runtime.was_oom_killed(web.reference)
+    assert (await bench.runtime.stop(web.reference, 30)).ended
+    assert await bench.runtime.was_oom_killed(web.reference) == (HOG in on_sigterm)

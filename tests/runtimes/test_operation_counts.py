@@ -1,0 +1,121 @@
+"""How many calls the Docker and systemd runtimes make for a stop and for an idle listing."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import anyio
+import pytest
+from tests.runtimes.docker.engine_double import EngineDouble
+from tests.runtimes.docker.lifecycle_engine import LifecycleEngine
+from tests.runtimes.systemd.systemd_double import SystemdDouble, make_runtime
+from tests.waiting import until
+
+from evictd.core.effects import StopResult
+from evictd.infra.concurrency import cancel_and_wait, in_thread
+from evictd.responder.builtin.runtime_executor import RuntimeExecutor
+from evictd.runtimes import Change, Runtime
+from evictd.runtimes.docker import DockerRuntime, Engine, container_listing
+from evictd.runtimes.systemd import systemctl_client
+
+
+@asynccontextmanager
+async def watching(runtime: Runtime) -> AsyncIterator[list[Change]]:
+    """Follow the runtime's changes as the collector does, and close it afterwards."""
+    changes: list[Change] = []
+
+    async def record() -> None:
+        async for change in runtime.watch():
+            changes.append(change)  # noqa: PERF401 - read while it grows
+
+    task = asyncio.create_task(record())
+    try:
+        yield changes
+    finally:
+        await cancel_and_wait(task)
+        await runtime.close()
+
+
+async def test_container_stop_touches_only_its_target(
+    double: EngineDouble, docker: DockerRuntime
+) -> None:
+    ids = [double.add(digit, f"web-{digit}") for digit in "123456789"]
+    target = (await docker.list()).workloads[0]
+    double.calls.clear()
+    executor = RuntimeExecutor([docker])
+    assert await executor.look_up(target.reference, None) == target.pod
+    assert (await executor.stop(target.reference, 0)).result is StopResult.GONE
+    assert [ids[0] in call for call in double.calls] == [True] * 4
+    assert await executor.look_up(target.reference, None) is None
+
+
+async def test_only_changed_containers_are_inspected(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(container_listing, "SUBSCRIBE_SECONDS", 0.0)
+    async with LifecycleEngine(tmp_path / "docker.sock") as engine:
+        for number in range(50):
+            engine.run(f"idle-{number}")
+        docker = DockerRuntime(Engine(engine.address))
+        async with watching(docker) as changes:
+            await until(lambda: bool(engine._listeners))
+            listing = await docker.list()
+            engine.calls.clear()
+            assert await docker.list() == listing
+            assert engine.calls == []
+            new = engine.run("new")
+            await until(lambda: bool(changes))
+            assert len((await docker.list()).workloads) == 51
+            assert engine.calls[1:] == [f"GET containers/{new}/json"]
+
+
+async def test_long_grace_periods_do_not_use_up_engine_connections(tmp_path: Path) -> None:
+    async with LifecycleEngine(tmp_path / "docker.sock") as engine:
+        for number in range(110):
+            engine.run(f"deaf-{number}", deaf=True)
+        docker = DockerRuntime(Engine(engine.address))
+        victim, *others = (await docker.list()).workloads
+        stops = [asyncio.create_task(docker.stop(item.reference, 600)) for item in others]
+        await until(lambda: sum(call.endswith("/stop") for call in engine.calls) == len(others))
+        assert (await docker.stop(victim.reference, 0)).result is StopResult.GONE
+        for stop in stops:
+            await cancel_and_wait(stop)
+        await docker.close()
+
+
+async def test_unit_lookup_needs_no_systemctl_call(tmp_path: Path) -> None:
+    host = await in_thread(lambda: SystemdDouble(tmp_path))
+    await host.unit("web.service")
+    systemd = make_runtime(host)
+    (web,) = (await systemd.list()).workloads
+    assert await systemd.find(web.reference) == web.pod
+    assert len(await host.calls()) == 1
+    await host.unit("web.service")
+    assert await systemd.find(web.reference) is None
+
+
+async def test_slow_unit_listing_serves_the_next_caller(tmp_path: Path) -> None:
+    host = await in_thread(lambda: SystemdDouble(tmp_path))
+    await host.unit("web.service")
+    systemd = make_runtime(host)
+    await anyio.Path(host.root, "hang").touch()
+    impatient = asyncio.create_task(systemd.list())
+    await until(anyio.Path(host.root, "calls").exists)
+    await cancel_and_wait(impatient)
+    await anyio.Path(host.root, "hang").unlink()
+    assert len((await systemd.list()).workloads) == 1
+    assert len(await host.calls()) == 1
+
+
+async def test_further_unit_stops_keep_no_process_waiting(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(systemctl_client, "BLOCKING_STOPS_MAX", 0)
+    host = await in_thread(lambda: SystemdDouble(tmp_path))
+    await host.unit("web.service")
+    await host.unit("deaf.service", DEAF="yes")
+    systemd = make_runtime(host)
+    stops = [systemd.stop(item.reference, 0) for item in (await systemd.list()).workloads]
+    assert [outcome.result for outcome in await asyncio.gather(*stops)] == [StopResult.GONE] * 2
+    assert sum("--no-block" in call for call in await host.calls()) == 2
