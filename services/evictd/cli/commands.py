@@ -95,6 +95,10 @@ GROUPS = {
         "health": Subcommand(module="health", summary="Exit 0 if the worker is healthy."),
         "config": Subcommand(module="config", summary="Check or show the configuration."),
         "client-config": Subcommand(module="client_config", summary="Set up an MQTT client."),
+        "notify": Subcommand(module="integrations", summary="Test the notification URLs."),
+        "home-assistant": Subcommand(
+            module="integrations", summary="Remove evictd's devices from Home Assistant."
+        ),
         "access-list": Subcommand(
             module="config", summary="Print the broker's access control list."
         ),

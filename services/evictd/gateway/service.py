@@ -19,7 +19,10 @@ from evictd.core.errors import EvictdError, HostError
 from evictd.gateway import demo, read_api, write_api
 from evictd.gateway.access import load_policy
 from evictd.gateway.commands import clear_finished
+from evictd.gateway.home_assistant.publisher import Publisher
+from evictd.gateway.metrics.endpoint import Metrics
 from evictd.gateway.node_history import SIGNALS_FILE, load_local_history
+from evictd.gateway.notifications.notifier import Notifier
 from evictd.gateway.openapi import build_openapi_route
 from evictd.gateway.routing import Route
 from evictd.gateway.server import open_listener, serve
@@ -66,12 +69,17 @@ class Gateway:
             *write_api.ROUTES,
             *demo.ROUTES,
             self._stream.route,
+            Metrics(self.state).route,
         ]
         self._tasks: list[Callable[[], Awaitable[None]]] = [
             self.state.mirror.run,
             self._stream.run,
             self._save_periodically,
         ]
+        if configuration.notifications.urls:
+            self._tasks.append(Notifier(self.state).run)
+        if configuration.home_assistant.broker:
+            self._tasks.append(Publisher(self.state).run)
 
     async def run(self) -> None:
         await self._load_history()

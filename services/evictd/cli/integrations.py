@@ -1,0 +1,67 @@
+"""`evictd notify test` and `evictd home-assistant remove`."""
+
+import sys
+from pathlib import Path
+
+import click
+
+from evictd.app.host_discovery import local_node_name
+from evictd.cli.connection import run_async
+from evictd.cli.options import config_option, load_active_config
+from evictd.cli.parameter_types import Command
+from evictd.core.errors import HostError, InputError, NotFoundError, PeerError
+from evictd.core.redaction import redact
+from evictd.gateway.home_assistant.connection import remove_devices
+from evictd.gateway.notifications import apprise_process
+
+
+def _active_config_option(command: Command) -> Command:
+    return config_option(command, default="the file that evictd last started with")
+
+
+@click.group("notify")
+def notify_command() -> None:
+    """Test the notification URLs."""
+
+
+@notify_command.command("test")
+@_active_config_option
+def send_test_command(file: Path | None) -> None:
+    """Send a test message to each URL in `notifications.urls`. Exits with 5 if any fails."""
+    configuration = load_active_config(file, None)
+    if not configuration.notifications.urls:
+        raise InputError("notifications.urls is empty; add a URL such as ntfys://HOST/TOPIC")
+    if not apprise_process.is_installed():
+        raise HostError(apprise_process.NOT_INSTALLED)
+    title, has_failed = f"evictd on {local_node_name(configuration)}: test", False
+    for index, url in enumerate(configuration.notifications.urls):
+        problem = run_async(apprise_process.deliver(url, title, "Notifications work.", "info"))
+        result = "sent" if problem is None else f"failed: {redact(problem)}"
+        click.echo(f"{apprise_process.describe_target(index, url)}: {result}")
+        has_failed |= problem is not None
+    if has_failed:
+        sys.exit(PeerError.exit_code)
+
+
+@click.group("home-assistant")
+def home_assistant_command() -> None:
+    """Manage evictd's devices in Home Assistant."""
+
+
+@home_assistant_command.command("remove")
+@click.argument("node", required=False)
+@_active_config_option
+def remove_command(node: str | None, file: Path | None) -> None:
+    """Remove NODE's device, or all devices that this host's gateway has published.
+
+    Stop the gateway first unless the node no longer exists, or it publishes the devices again.
+    """
+    configuration = load_active_config(file, None)
+    gateway = local_node_name(configuration)
+    removed = run_async(remove_devices(configuration.home_assistant, gateway, node))
+    if node is not None and not removed:
+        raise NotFoundError(f"the gateway on {gateway} has published no device for {node!r}")
+    for name in removed:
+        click.echo(f"removed {name}")
+    if not removed:
+        click.echo(f"the gateway on {gateway} has published no devices")

@@ -1,0 +1,1 @@
+"""Publish nodes as Home Assistant devices through MQTT discovery."""

@@ -1,0 +1,1 @@
+"""Prometheus metrics: gauges from the retained messages, and counters from the events."""

@@ -1,0 +1,96 @@
+"""Read a node's current state as Prometheus gauges."""
+
+from collections.abc import Iterator
+
+from evictd.core.name_and_threshold_formatting import threshold_kind
+from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
+from evictd.core.signals.names import SIGNALS, STALL_SIGNALS, is_byte_signal
+from evictd.gateway.state import GatewayState
+from evictd.views.node_health import REQUIRED_ROLES, NodeHealth
+from evictd_schemas import Pressure, topics
+
+GAUGES = {
+    "node_info": "The node's mode, and whether it is a demo node.",
+    "node_status": "1 for the node's current status: Healthy, Pressure, Degraded or Unknown.",
+    "observation_age_seconds": "Time since the node's latest observation.",
+    "worker_up": "Whether the worker is connected to the broker.",
+    "workloads": "Workloads that are running, being evicted, or stopped by evictd.",
+    "signal_available_bytes": "Available memory, swap or disk space.",
+    "signal_available_objects": "Free inodes or PIDs.",
+    "signal_available_ratio": "Available share of the capacity. For PSI, the time without stalls.",
+    "signal_capacity_bytes": "Total memory, swap or disk space.",
+    "signal_capacity_objects": "Total inodes or PIDs.",
+    "threshold_bytes": "Eviction threshold for memory, swap or disk space.",
+    "threshold_objects": "Eviction threshold for inodes or PIDs.",
+    "threshold_ratio": "Eviction threshold for a PSI signal.",
+    "threshold_met": "Whether the threshold is met, including its other conditions.",
+    "condition_active": "Whether the node has the pressure condition. Absent if unknown.",
+}
+
+Sample = tuple[str, dict[str, str], float]
+"""A metric's name without the prefix, its labels other than `node`, and its value."""
+
+
+def read_gauges(state: GatewayState, node: str) -> Iterator[Sample]:
+    """Yield a node's gauges. An Unknown node has no readings, since its last ones are outdated."""
+    summary = state.summarize(node)
+    yield "node_info", {"mode": summary.mode or "", "demo": str(summary.demo).lower()}, 1
+    for health in NodeHealth:
+        yield "node_status", {"status": health.value}, health is summary.health
+    if summary.age_seconds is not None:
+        yield "observation_age_seconds", {}, summary.age_seconds
+    if not summary.demo:
+        yield from _read_workers(state, node)
+    pressure = state.mirror.get(topics.PRESSURE, node)
+    if pressure is None or summary.health is NodeHealth.UNKNOWN:
+        return
+    yield "workloads", {"state": "running"}, summary.workloads
+    yield "workloads", {"state": "evicting"}, summary.evictions
+    yield "workloads", {"state": "stopped"}, summary.stopped
+    yield from _read_signals(state, node)
+    yield from _read_pressure(pressure)
+
+
+def _read_workers(state: GatewayState, node: str) -> Iterator[Sample]:
+    statuses = [entry.message for entry in state.mirror.objects(topics.WORKER, node)]
+    for role in REQUIRED_ROLES:
+        matching = [status for status in statuses if status.worker in (role, topics.ALL)]
+        if matching:
+            is_up = any(status.status in ONLINE_STATUSES for status in matching)
+            yield "worker_up", {"worker": role.value}, is_up
+
+
+def _read_signals(state: GatewayState, node: str) -> Iterator[Sample]:
+    for reading in state.list_signals(node):
+        if reading.signal not in SIGNALS:
+            continue
+        labels = {"signal": reading.signal}
+        if reading.capacity > 0:
+            yield "signal_available_ratio", labels, reading.available / reading.capacity
+        if reading.signal not in STALL_SIGNALS:
+            yield f"signal_available_{_get_unit(reading.signal)}", labels, reading.available
+            yield f"signal_capacity_{_get_unit(reading.signal)}", labels, reading.capacity
+
+
+def _read_pressure(pressure: Pressure) -> Iterator[Sample]:
+    for name, status in {item.type: item.status for item in pressure.conditions}.items():
+        if status != ConditionStatus.UNKNOWN:
+            yield "condition_active", {"condition": name}, status == ConditionStatus.TRUE
+    # Prometheus rejects repeated label sets. Of two such thresholds, the higher is met first.
+    thresholds = {
+        (item.signal, threshold_kind(item), item.name or ""): item
+        for item in sorted(pressure.thresholds, key=lambda item: item.quantity or 0)
+    }
+    for (signal, kind, name), threshold in thresholds.items():
+        if threshold.quantity is None:
+            continue
+        labels = {"signal": signal, "kind": kind, "name": name}
+        yield "threshold_met", labels, threshold.met
+        if signal in STALL_SIGNALS:
+            yield "threshold_ratio", labels, threshold.quantity / 100
+        else:
+            yield f"threshold_{_get_unit(signal)}", labels, threshold.quantity
+
+
+def _get_unit(signal: str) -> str:
+    return "bytes" if is_byte_signal(signal) else "objects"

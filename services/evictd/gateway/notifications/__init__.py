@@ -1,0 +1,1 @@
+"""Notify the operator about evictions, restores and problems through Apprise."""

@@ -1,0 +1,68 @@
+"""Deliver one notification through Apprise, in a child process.
+
+Apprise blocks and imports over a hundred plugins. In a short-lived process it holds no memory while
+evictd is idle, and a hung service can be timed out. The URL contains credentials, so it is passed
+on standard input.
+"""
+
+import json
+import logging
+import sys
+from importlib.util import find_spec
+
+import anyio
+
+TIMEOUT_SECONDS = 60.0
+REASON_LENGTH_MAX = 300
+NOT_INSTALLED = (
+    "Apprise is not installed; in the evictd checkout, run: pip install '.[notifications]'"
+)
+
+
+def is_installed() -> bool:
+    return find_spec("apprise") is not None
+
+
+def describe_target(index: int, url: str) -> str:
+    """Identify a configured URL without revealing its credentials."""
+    return f"notifications.urls[{index}] ({url.partition('://')[0]})"
+
+
+async def deliver(url: str, title: str, body: str, severity: str) -> str | None:
+    """Send a plain-text notification. Returns the reason for a failure, or None on success."""
+    try:
+        with anyio.fail_after(TIMEOUT_SECONDS):
+            result = await anyio.run_process(
+                [sys.executable, "-P", __file__],
+                input=json.dumps([url, title, body, severity]).encode(),
+                check=False,
+            )
+    except TimeoutError:
+        return f"no response within {TIMEOUT_SECONDS:g} s"
+    except OSError as error:
+        return f"cannot start a process: {error}"
+    if result.returncode == 0:
+        return None
+    lines = result.stderr.decode(errors="replace").splitlines()
+    return lines[-1][:REASON_LENGTH_MAX] if lines else f"exit status {result.returncode}"
+
+
+def _main() -> int | str:
+    if not is_installed():
+        return NOT_INSTALLED
+    import apprise  # noqa: PLC0415 - only the child process may load it
+
+    url, title, body, severity = json.load(sys.stdin)
+    targets = apprise.Apprise()
+    if not targets.add(url):
+        return "Apprise does not accept this URL; compare it with the syntax for the service"
+    # Logging starts only now, because Apprise's parse errors quote the URL.
+    logging.basicConfig(format="%(message)s", level=logging.WARNING)
+    is_sent = targets.notify(
+        title=title, body=body, notify_type=severity, body_format=apprise.NotifyFormat.TEXT
+    )
+    return 0 if is_sent else 1
+
+
+if __name__ == "__main__":
+    sys.exit(_main())

@@ -1,0 +1,83 @@
+"""Choose the events that deserve a notification, drop repeats and combine the rest."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from evictd_schemas import Event
+from evictd_schemas.integrations import NotificationKind
+
+TEXT_LENGTH_MAX = 1_000
+KEYS_MAX = 10_000
+SEVERITIES: dict[NotificationKind, str] = {
+    "unrelieved": "failure",
+    "degraded": "failure",
+    "evicted": "warning",
+    "restored": "success",
+}
+"""Apprise's notification type for each kind, most urgent first."""
+DEGRADED_REASONS = ("ProtectionDegraded", "SourceFailed")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Notice:
+    """One occurrence to report. Notices with the same node, kind and `key` are repeats."""
+
+    node: str
+    kind: NotificationKind
+    key: str
+    title: str
+    text: str
+
+
+def notice_for_event(node: str, event: Event) -> Notice | None:
+    """Return the notice for an event, or None if the event is routine."""
+    reason, signal = event.data.get("reason"), event.data.get("signal")
+    text = str(event.data.get("message", ""))[:TEXT_LENGTH_MAX]
+    subject = (event.subject or "a workload")[:TEXT_LENGTH_MAX]
+    kind: NotificationKind
+    if reason == "Evicted":
+        kind, key, title = "evicted", event.id, f"{subject} was stopped"
+    elif reason == "Restored":
+        kind, key, title = "restored", event.id, f"{subject} is running again"
+    elif reason == "NothingLeftToEvict":
+        kind, key, title = "unrelieved", str(signal), "eviction cannot relieve the pressure"
+    elif reason == "EvictionFailed" and signal is not None:
+        kind, key, title = "unrelieved", subject, f"{subject} could not be evicted"
+    elif reason in DEGRADED_REASONS:
+        return degraded_notice(node, str(event.data.get("source", text)), text)
+    else:
+        return None
+    return Notice(node=node, kind=kind, key=key, title=title, text=text)
+
+
+def degraded_notice(node: str, key: str, text: str) -> Notice:
+    return Notice(node=node, kind="degraded", key=key, title="protection is degraded", text=text)
+
+
+class RepeatFilter:
+    """Accepts each notice at most once per interval."""
+
+    def __init__(self, interval_seconds: float) -> None:
+        self._interval_seconds = interval_seconds
+        self._accepted: dict[int, float] = {}
+
+    def accept(self, notice: Notice, now_seconds: float) -> bool:
+        key = hash((notice.node, notice.kind, notice.key))
+        if key in self._accepted and now_seconds - self._accepted[key] < self._interval_seconds:
+            return False
+        self._accepted.pop(key, None)
+        self._accepted[key] = now_seconds
+        if len(self._accepted) > KEYS_MAX:
+            del self._accepted[next(iter(self._accepted))]
+        return True
+
+
+def compose(notices: Sequence[Notice], omitted: int) -> tuple[str, str, str]:
+    """Return the title, body and severity of one message. The most urgent notice is the title."""
+    main = min(notices, key=lambda notice: list(SEVERITIES).index(notice.kind))
+    others = len(notices) + omitted - 1
+    title = f"evictd on {main.node}: {main.title}" + (f" (and {others} more)" if others else "")
+    lines = [f"{notice.node}: {notice.text}" for notice in notices]
+    if omitted:
+        lines.append(f"{omitted} more; see `evictd get events`")
+    return " ".join(title.split()), "\n".join(lines), SEVERITIES[main.kind]

@@ -1,0 +1,87 @@
+"""Follow the gateway's events and node health, and pass notices to one outbox per URL."""
+
+import time
+from dataclasses import replace
+from functools import partial
+
+import anyio
+import structlog
+
+from evictd.client import Change
+from evictd.core.signals.quantities import parse_duration
+from evictd.gateway.notifications import apprise_process
+from evictd.gateway.notifications.notices import (
+    TEXT_LENGTH_MAX,
+    Notice,
+    RepeatFilter,
+    degraded_notice,
+    notice_for_event,
+)
+from evictd.gateway.notifications.outbox import Outbox
+from evictd.gateway.state import GatewayState
+from evictd.infra.concurrency import in_thread
+from evictd_schemas import topics
+
+HEALTH_CHECK_SECONDS = 20.0
+"""A node must fail two checks in a row, so that restarting a worker notifies no one."""
+
+log = structlog.get_logger(__name__)
+
+
+class Notifier:
+    """Create it before the gateway's state receives messages, so that it misses no event."""
+
+    def __init__(self, state: GatewayState) -> None:
+        self._state = state
+        self._settings = settings = state.configuration.notifications
+        self._repeats = RepeatFilter(parse_duration(settings.repeat_interval))
+        self._sending = anyio.Lock()  # one child process at a time, since memory may be scarce
+        self._outboxes = [
+            Outbox(apprise_process.describe_target(index, url), partial(self._deliver, url))
+            for index, url in enumerate(settings.urls)
+        ]
+        state.subscribe(self._handle_change)
+
+    async def run(self) -> None:
+        if not await in_thread(apprise_process.is_installed):
+            log.error("cannot send notifications", problem=apprise_process.NOT_INSTALLED)
+        async with anyio.create_task_group() as tasks:
+            for outbox in self._outboxes:
+                tasks.start_soon(outbox.run)
+            await self._watch_health()
+
+    async def _deliver(self, url: str, title: str, body: str, severity: str) -> str | None:
+        async with self._sending:
+            return await apprise_process.deliver(url, title, body, severity)
+
+    def _handle_change(self, change: Change) -> None:
+        if change.place.kind is not topics.EVENT or change.found is None or change.listed:
+            return
+        if (notice := notice_for_event(change.place.node, change.found.message)) is not None:
+            self._add(notice)
+
+    async def _watch_health(self) -> None:
+        """Report a lasting problem once. A worker that has crashed cannot publish an event."""
+        failed_checks: dict[tuple[str, str], int] = {}
+        while True:
+            await anyio.sleep(HEALTH_CHECK_SECONDS)
+            failed_checks = {key: failed_checks.get(key, 0) + 1 for key in self._find_problems()}
+            for (node, problem), count in failed_checks.items():
+                if count == 2:
+                    self._add(degraded_notice(node, problem, problem[:TEXT_LENGTH_MAX]))
+
+    def _find_problems(self) -> list[tuple[str, str]]:
+        if not self._state.is_ready:
+            return [(self._state.local_node, "the gateway is not connected to the broker")]
+        nodes = self._state.list_nodes().items
+        return [(item.node, item.message) for item in nodes if item.message and not item.demo]
+
+    def _add(self, notice: Notice) -> None:
+        if notice.kind not in self._settings.events:
+            return
+        if self._state.is_demo(notice.node):
+            # A demo shows that notifications work, but it can repeat its evictions forever.
+            notice = replace(notice, key="demo")
+        if self._repeats.accept(notice, time.monotonic()):
+            for outbox in self._outboxes:
+                outbox.add(notice)

@@ -1,0 +1,64 @@
+"""Batch, rate-limit and retry the notifications for one URL."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+import anyio
+import structlog
+
+from evictd.core.redaction import redact
+from evictd.gateway.notifications.notices import Notice, compose
+
+log = structlog.get_logger(__name__)
+
+BATCH_SECONDS = 2.0
+"""Delay before sending. It merges related events and lets the host recover from the pressure."""
+INTERVAL_SECONDS = 60.0
+BURST = 3
+"""Messages that may follow each other closely. After that, one is sent per `INTERVAL_SECONDS`."""
+RETRY_SECONDS_MAX = 900.0
+NOTICES_MAX = 20
+"""Notices quoted in one message. Older ones are only counted."""
+
+Deliver = Callable[[str, str, str], Awaitable[str | None]]
+"""Sends a title, body and severity, and returns the reason for a failure."""
+
+
+class Outbox:
+    """Keeps notices until they are delivered. Those that have to wait share one message."""
+
+    def __init__(self, name: str, deliver: Deliver) -> None:
+        self._name = name
+        self._deliver = deliver
+        self._notices: list[Notice] = []
+        self._count = 0
+        self._added = asyncio.Event()
+
+    def add(self, notice: Notice) -> None:
+        self._notices = [*self._notices, notice][-NOTICES_MAX:]
+        self._count += 1
+        self._added.set()
+
+    async def run(self) -> None:
+        refilled_seconds = anyio.current_time()  # when a whole burst is allowed again
+        while True:
+            await self._added.wait()
+            await anyio.sleep(BATCH_SECONDS)
+            await anyio.sleep_until(refilled_seconds - (BURST - 1) * INTERVAL_SECONDS)
+            retry_seconds = INTERVAL_SECONDS / 4
+            while not await self._flush():
+                await anyio.sleep(retry_seconds)
+                retry_seconds = min(2 * retry_seconds, RETRY_SECONDS_MAX)
+            refilled_seconds = max(refilled_seconds, anyio.current_time()) + INTERVAL_SECONDS
+
+    async def _flush(self) -> bool:
+        """Send all waiting notices. After a failure, keep them and return False."""
+        notices, count = self._notices, self._count
+        self._notices, self._count = [], 0
+        self._added.clear()
+        problem = await self._deliver(*compose(notices, count - len(notices)))
+        if problem is not None:
+            log.warning("failed to send a notification", to=self._name, problem=redact(problem))
+            self._notices = (notices + self._notices)[-NOTICES_MAX:]
+            self._count += count
+        return problem is None

@@ -1,0 +1,102 @@
+"""Selection, deduplication, rate limiting and retries of notifications."""
+
+import asyncio
+from contextlib import asynccontextmanager
+from datetime import UTC, datetime
+
+import pytest
+
+from evictd.gateway.notifications.notices import RepeatFilter, compose, notice_for_event
+from evictd.gateway.notifications.outbox import NOTICES_MAX, Outbox
+from evictd.infra.concurrency import cancel_and_wait
+from evictd_schemas import Event
+
+
+def notice(reason="Evicted", event_id="1", subject="shop/web", **data):
+    event = Event(
+        id=event_id,
+        source="test",
+        type=f"evictd.{reason}.v1",
+        time=datetime(2026, 1, 1, tzinfo=UTC),
+        subject=subject,
+        data={"reason": reason, "message": f"event {event_id}", **data},
+    )
+    return notice_for_event("edge-7", event)
+
+
+@asynccontextmanager
+async def running_outbox(failures=0):
+    """Yield an outbox and the list of bodies that it has delivered."""
+    bodies, problems = [], ["unreachable"] * failures
+
+    async def deliver(title, body, severity):
+        await asyncio.sleep(1)
+        return problems.pop() if problems else bodies.append(body)
+
+    outbox = Outbox("test", deliver)
+    task = asyncio.create_task(outbox.run())
+    yield outbox, bodies
+    assert not task.done()
+    await cancel_and_wait(task)
+
+
+@pytest.mark.parametrize(
+    ("reason", "data", "kind"),
+    [
+        ("Evicted", {}, "evicted"),
+        ("Restored", {}, "restored"),
+        ("NothingLeftToEvict", {}, "unrelieved"),
+        ("EvictionFailed", {"signal": "memory.available"}, "unrelieved"),
+        ("EvictionFailed", {"signal": None}, None),
+        ("ProtectionDegraded", {}, "degraded"),
+        ("SourceFailed", {"source": ["not", "text"]}, "degraded"),
+        ("ResponderActive", {}, None),
+    ],
+)
+def test_event_maps_to_a_kind(reason, data, kind):
+    assert getattr(notice(reason, **data), "kind", None) == kind
+
+
+def test_each_eviction_is_reported_once():
+    repeats = RepeatFilter(3600)
+    assert [repeats.accept(notice(event_id=name), 0) for name in "aab"] == [True, False, True]
+
+
+def test_a_problem_is_repeated_only_after_the_interval():
+    repeats = RepeatFilter(3600)
+    accepted = [
+        seconds
+        for seconds in range(0, 8000, 100)
+        if repeats.accept(notice("NothingLeftToEvict", str(seconds)), seconds)
+    ]
+    assert accepted == [0, 3600, 7200]
+
+
+def test_title_is_one_line_about_the_most_urgent_notice():
+    title, _, severity = compose([notice("Restored"), notice(subject="a\r\nBcc: b")], omitted=3)
+    assert (title, severity) == ("evictd on edge-7: a Bcc: b was stopped (and 4 more)", "warning")
+
+
+@pytest.mark.looptime
+async def test_a_storm_is_rate_limited_without_losing_notices():
+    async with running_outbox() as (outbox, bodies):
+        for index in range(100):
+            outbox.add(notice(event_id=str(index)))
+            await asyncio.sleep(6)
+        await asyncio.sleep(120)
+    assert len(bodies) <= 3 + 10
+    assert "\n".join(bodies).splitlines() == [f"edge-7: event {index}" for index in range(100)]
+
+
+@pytest.mark.looptime
+async def test_notices_wait_for_an_unreachable_service_and_stay_bounded():
+    async with running_outbox(failures=6) as (outbox, bodies):
+        for index in range(500):
+            outbox.add(notice(event_id=str(index)))
+            await asyncio.sleep(0.5)
+        await asyncio.sleep(3600)
+    [body] = bodies
+    assert body.splitlines()[NOTICES_MAX - 1 :] == [
+        "edge-7: event 499",
+        "480 more; see `evictd get events`",
+    ]

@@ -1,0 +1,45 @@
+"""`evictd up` with a gateway and one real process that a test can have evicted."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.integration.conftest import free_port
+from tests.integration.deployment import LOCAL_NODE, Deployment, until
+from tests.integration.fake_cgroups import Workload, create_cgroups
+
+
+@dataclass
+class MonitoredNode:
+    deployment: Deployment
+    workload: Workload
+    port: int
+
+    def cause_eviction(self) -> None:
+        self.workload.set_usage(950)
+        events = self.deployment.subscriber.events
+        until("the workload is evicted", lambda: events(LOCAL_NODE, "Evicted"))
+
+    def list_holds(self) -> list[str]:
+        """Return the state of each operator command, according to the evictor."""
+        decision = self.deployment.subscriber.latest(f"{self.deployment.root}/decision") or {}
+        return [command["state"] for command in decision.get("wishes", ())]
+
+
+@contextmanager
+def run_monitored_node(directory: Path, **sections: object) -> Iterator[MonitoredNode]:
+    with create_cgroups(directory) as cgroups:
+        workload, port = cgroups.start("job"), free_port()
+        settings = {
+            "mode": "act",
+            "candidates": "all",
+            "evictionHard": {"memory.available": "200Mi"},
+            "sources": cgroups.sources,
+            "gateway": {"listen": f"127.0.0.1:{port}"},
+            **sections,
+        }
+        with Deployment(folder=directory, settings=settings).running("up") as deployment:
+            until("the gateway listens", lambda: f":{port}/" in deployment.log("up"))
+            yield MonitoredNode(deployment, workload, port)
+            assert "Traceback" not in deployment.log("up")
