@@ -14,7 +14,6 @@ from tests.worker_processes import ROLES, TIMEOUT_SECONDS, WorkerProcesses
 
 from benchmarks.sandbox import enter_sandbox
 from benchmarks.workloads import CgroupLauncher, DockerLauncher, Launcher
-from evictd_schemas.configuration import Configuration
 
 THRESHOLD_MIB = 200
 STREAM_URL = "http://127.0.0.1:18880/api/v1/stream"
@@ -67,7 +66,7 @@ def run_evictd(launcher: Launcher, options: argparse.Namespace) -> Iterator[Work
         "evictionPressureTransitionPeriod": "1s",
         "sources": {"runtimes": launcher.settings},
         "workloads": {"hog-*": {"priority": -10, "restore": "never"}},
-        **({"gateway": {"enabled": has_gateway}} if hasattr(Configuration, "gateway") else {}),
+        "gateway": {"enabled": has_gateway},
         **options.settings,
     }
     evictd = WorkerProcesses(folder=Path(tempfile.mkdtemp()), settings=settings, node="bench")

@@ -13,7 +13,8 @@ from pathlib import Path
 from tests.guest.boots import SYSTEMD
 from tests.guest.qemu import PROJECT, Guest
 
-PYTEST_ARGUMENTS = ("-s", "--timeout=0", "benchmarks/reaction/guest_scenario.py")
+SCENARIO = "benchmarks/reaction/guest_scenario.py"
+PYTEST_ARGUMENTS = ("-s", "--timeout=0", "--disable-warnings", "-Wdefault", SCENARIO)
 
 
 def main() -> None:
