@@ -342,3 +342,19 @@ async def test_connects_once_broker_is_available(broker: Any, unreachable_url: s
     process.link.stop()
     await task
     assert process.link.intake.complete.is_set()
+
+
+async def test_listener_attached_during_a_snapshot_gets_a_complete_one(broker: Any) -> None:
+    topic = topics.PRESSURE.at(NODE)
+    async with external_client(broker) as client:
+        await client.publish(topic, b"{}")
+    process, late = StubEvictor(broker.url), CommandRecorder(filters=(topic,))
+
+    async def attach_at_marker() -> None:
+        await process.link.intake.complete.wait()
+        process.router.attach(late)
+
+    attaching = asyncio.create_task(attach_at_marker())
+    async with running(process):
+        await attaching
+        assert ([item.topic for item in late.received], len(late.lists)) == ([topic], 1)

@@ -72,6 +72,8 @@ REQUESTS_MAX = 10_000
 """The most requests that one controller tracks, excluding further ones from the evictor."""
 REQUEST_BYTES_MAX = 8 << 20
 """Their total size. Evictions, events and journal rows hold several copies of each request."""
+ORPHAN_BYTES_MAX = 16 << 20
+"""The total size of the Evictions that are kept for a minute after their requests were deleted."""
 REGISTRATION_BYTES_MAX = 1 << 20
 """The total size of all responder registrations."""
 REQUESTS_OF_TARGET_MAX = 100
@@ -167,6 +169,7 @@ class TargetIndex:
     def __init__(self) -> None:
         self._requests: dict[str, tuple[str, EvictionRequest]] = {}
         self.budget = ByteBudget(REQUEST_BYTES_MAX)
+        self.orphans = ByteBudget(ORPHAN_BYTES_MAX)
         self._request_counts: Counter[str] = Counter()
         self._evictions: dict[tuple[str, str, str], str] = {}
         self._names_by_pod: dict[tuple[str, str, str], set[str]] = {}
@@ -185,6 +188,9 @@ class TargetIndex:
         """Update the lookup tables by node and Eviction name after reconciling a workload."""
         target = parse_key(key)
         self._track_target(key, target, present=new != TargetState())
+        self.orphans.release(key)
+        if new.orphaned.moments:
+            self.orphans.charge(key, len(json.encode(new.evictions)))
         if old.evictions is new.evictions:
             return
         before, after = _eviction_names(old), _eviction_names(new)
@@ -601,6 +607,9 @@ class MessageRouter:
                 )
             if self.index.request_count >= REQUESTS_MAX:
                 return (too_many("topic", REQUESTS_MAX + 1, REQUESTS_MAX),)
+            if self.index.orphans.used > ORPHAN_BYTES_MAX:
+                reason = "Evictions of deleted requests use too much memory; retry in a minute"
+                return (Problem(field="$", reason=reason),)
         return _check_budget(self.index.budget, topic, _request_size(request), "requests")
 
     def _state(self, key: str) -> TargetState:

@@ -58,3 +58,17 @@ async def test_rejections_are_rate_limited_and_counted(harness: ControllerHarnes
     await harness.advance(1)
     await harness.request(intent="Unknown")
     assert harness.event("MessageRejected")["data"]["suppressed"] == 50
+
+
+async def test_deleting_requests_does_not_evade_the_budget(
+    harness: ControllerHarness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(message_routing, "ORPHAN_BYTES_MAX", 5_000)
+    await harness.begin()
+    await harness.request("a", reason=LARGE)
+    await harness.withdraw("a")
+    await harness.request("b")
+    assert "retry in a minute" in harness.event("MessageRejected")["data"]["message"]
+    await harness.advance(61)
+    await harness.request("b")
+    assert harness.status("b") is not None

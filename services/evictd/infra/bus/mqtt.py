@@ -162,7 +162,13 @@ async def connect(
 
 
 async def subscribe(
-    client: Client, filters: Sequence[str], *, no_local: bool, listing: bool = True, qos: int = 1
+    client: Client,
+    filters: Sequence[str],
+    *,
+    no_local: bool,
+    listing: bool = True,
+    qos: int = 1,
+    seconds: float = CONNECT_SECONDS,
 ) -> None:
     """Subscribe to MQTT topic filters, also requesting retained messages if `listing` is true.
 
@@ -175,7 +181,7 @@ async def subscribe(
         if listing
         else SubscribeOptions.RETAIN_DO_NOT_SEND,
     )
-    codes = await client.subscribe([(name, options) for name in filters])
+    codes = await client.subscribe([(name, options) for name in filters], timeout=seconds)
     refused = [
         f"{name} ({code})"
         for name, code in zip(filters, codes, strict=False)
@@ -264,6 +270,7 @@ class MqttLink:
         self._stop = asyncio.Event()
         self._has_taken_over = presence is None
         self._fatal_error: EvictdError | None = None
+        self._received_at = 0.0
         self.outbox = Outbox()
         self.ledger = RevisionLedger(known)
         self.intake = Intake(
@@ -388,11 +395,12 @@ class MqttLink:
         return identity.client_id, Will(identity.topic, self._presence.will(), qos=1, retain=True)
 
     async def _receive(self, client: Client) -> None:
-        await receive(
-            client,
-            ReceiveQueue(None if self._presence is None else self._presence.member.node),
-            lambda message: self.intake.take(message.topic, message.payload, listed=message.listed),
-        )
+        def handle(message: Delivery) -> None:
+            self._received_at = asyncio.get_running_loop().time()
+            self.intake.take(message.topic, message.payload, listed=message.listed)
+
+        node = None if self._presence is None else self._presence.member.node
+        await receive(client, ReceiveQueue(node), handle)
 
     async def _end_when_replaced(self) -> None:
         await self.intake.replaced.wait()
@@ -430,13 +438,16 @@ class MqttLink:
         peer_topics = self._presence.member.peer_topics[1:] if self._presence is not None else ()
         filters = tuple(self._filters)
         if all_filters := (*peer_topics, *filters):
-            await subscribe(client, all_filters, no_local=True)
+            await subscribe(client, all_filters, no_local=True, seconds=SNAPSHOT_TIMEOUT_SECONDS)
         if self._presence is None:
             await wait_until_quiet(lambda: self.intake.listed_at)
         else:
             await self._await_marker(client, self._presence, status)
             await wait_until_quiet(lambda: self.intake.listed_at, MARKER_QUIET_SECONDS)
-        self.intake.finish_snapshot((*peer_topics, *filters))
+        if self._resubscribe.is_set():  # A new listener must not take this snapshot for its own.
+            await self._load_snapshot(client, status)
+        else:
+            self.intake.finish_snapshot((*peer_topics, *filters))
 
     async def _await_marker(self, client: Client, presence: Presence, status: str) -> None:
         self.intake.complete.clear()
@@ -489,11 +500,16 @@ class MqttLink:
         while filters:
             await anyio.sleep(PING_INTERVAL_SECONDS)
             sent_at = loop.time()
-            alarm = loop.call_later(STALL_SECONDS, self._report_stall)
-            try:
-                await subscribe(client, filters, no_local=self._presence is None, listing=False)
-            finally:
-                alarm.cancel()
+            async with anyio.create_task_group() as watchdog:
+                watchdog.start_soon(self._fail_when_silent)
+                await subscribe(
+                    client,
+                    filters,
+                    no_local=self._presence is None,
+                    listing=False,
+                    seconds=PUBLISH_SECONDS,
+                )
+                watchdog.cancel_scope.cancel()
             self.answer_seconds = loop.time() - sent_at
             if self.stalled:
                 self.stalled = False
@@ -502,9 +518,13 @@ class MqttLink:
                 )
                 self.intake.status_outdated.set()
 
-    def _report_stall(self) -> None:
+    async def _fail_when_silent(self) -> None:
+        """Report a stall and then give up, unless the ping is only queued behind messages."""
+        await wait_until_quiet(lambda: self._received_at, STALL_SECONDS)
         self.stalled = True
         log.error("the broker is not responding", broker=self._address.url)
+        await wait_until_quiet(lambda: self._received_at, CONNECT_SECONDS - STALL_SECONDS)
+        raise MqttError("the broker did not answer a ping")
 
     async def _refresh_status(self, client: Client) -> None:
         """Republish this process's status message periodically, and when changed or overwritten."""

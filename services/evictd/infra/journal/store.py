@@ -44,6 +44,8 @@ BUSY_SECONDS = 5.0
 """How long to wait for a database lock, for example while the previous process exits."""
 HISTORY_MAX = 2_000
 """Number of finished Evictions kept (a few kilobytes each). The oldest are deleted first."""
+HISTORY_BYTES_MAX = 16 << 20
+"""Total size of the unusually large ones, which cannot displace the others."""
 HISTORY_SECONDS = 90 * 86_400.0
 """Maximum age of a finished Eviction in the history."""
 RECOVERY_HINT = (
@@ -322,7 +324,7 @@ def _write_record(connection: sqlite3.Connection, topic: str, message: bytes | N
         connection.execute("INSERT OR REPLACE INTO records VALUES (?, ?)", (topic, message))
 
 
-def _add_history(connection: sqlite3.Connection, entries: Iterable[HistoryEntry]) -> None:
+def _add_history(connection: sqlite3.Connection, entries: tuple[HistoryEntry, ...]) -> None:
     """Insert the entries whose UIDs are new, then apply the age and size limits."""
     connection.executemany(
         "INSERT OR IGNORE INTO history (uid, seconds, message) VALUES (?, ?, ?)",
@@ -333,6 +335,14 @@ def _add_history(connection: sqlite3.Connection, entries: Iterable[HistoryEntry]
         "(SELECT uid FROM history ORDER BY seconds DESC LIMIT -1 OFFSET ?)",
         (time.time() - HISTORY_SECONDS, HISTORY_MAX),
     )
+    usual_bytes = HISTORY_BYTES_MAX // HISTORY_MAX
+    if any(len(entry.message) > usual_bytes for entry in entries):
+        connection.execute(
+            "DELETE FROM history WHERE uid IN (SELECT uid FROM "
+            "(SELECT uid, sum(length(message)) OVER (ORDER BY seconds DESC, uid) AS total "
+            "FROM history WHERE length(message) > ?) WHERE total > ?)",
+            (usual_bytes, HISTORY_BYTES_MAX),
+        )
 
 
 def _ignore(_problem: str) -> None:
