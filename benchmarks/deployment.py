@@ -2,6 +2,7 @@
 
 import argparse
 import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -10,13 +11,12 @@ from typing import Any
 
 import yaml
 from tests.integration.conftest import Mosquitto
-from tests.worker_processes import ROLES, TIMEOUT_SECONDS, WorkerProcesses
+from tests.worker_processes import ROLES, TIMEOUT_SECONDS, WorkerProcesses, until
 
 from benchmarks.sandbox import enter_sandbox
 from benchmarks.workloads import CgroupLauncher, DockerLauncher, Launcher
 
 THRESHOLD_MIB = 200
-STREAM_URL = "http://127.0.0.1:18880/api/v1/stream"
 
 
 def build_parser(description: str | None) -> argparse.ArgumentParser:
@@ -27,7 +27,7 @@ def build_parser(description: str | None) -> argparse.ArgumentParser:
     add("--runtime", choices=("cgroup", "docker"), default="cgroup")
     add("--workloads", type=int, default=50, help="idle workloads (default 50)")
     add("--separate", action="store_true", help="one process per worker instead of `evictd up`")
-    add("--dashboards", type=int, metavar="N", help="enable the gateway and open N event streams")
+    add("--dashboards", type=int, metavar="N", help="enable the gateway and open N dashboards")
     add("--settings", type=yaml.safe_load, default={}, metavar="YAML", help="override settings")
     add("--logs", action="store_true", help="print evictd's logs")
     return parser
@@ -86,7 +86,8 @@ def run_evictd(launcher: Launcher, options: argparse.Namespace) -> Iterator[Work
             env=evictd.environment,
             timeout=TIMEOUT_SECONDS,
         )
-        curl = ("curl", "-fsS", "--noproxy", "*", "--retry", "5", "--retry-connrefused")
-        for _ in range(options.dashboards or 0):
-            stack.enter_context(run_in_background(*curl, STREAM_URL))
+        if options.dashboards:
+            until("the gateway listens", lambda: "dashboard is ready" in evictd.log(workers[-1]))
+            clients = (sys.executable, "-m", "benchmarks.dashboards", str(options.dashboards))
+            stack.enter_context(run_in_background(*clients))
         yield evictd
