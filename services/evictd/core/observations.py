@@ -131,6 +131,11 @@ def gap_threshold_seconds(interval_seconds: float) -> float:
 
 def _merge_pods(previous: tuple[Pod, ...], listed: tuple[Pod, ...]) -> tuple[Pod, ...]:
     """Replace known pods by name, keeping their order, and append new pods."""
+    if len(previous) == len(listed) and all(
+        old is new or (old.name == new.name and old.namespace == new.namespace)
+        for old, new in zip(previous, listed, strict=True)
+    ):
+        return listed
     newest = {(pod.namespace, pod.name): pod for pod in listed}
     kept = tuple(newest.pop((pod.namespace, pod.name), pod) for pod in previous)
     return kept + tuple(newest.values())

@@ -297,7 +297,7 @@ def _detect_started_or_removed(
 
     A cleared `Stopped` record is kept until this observation, which shows which case applies.
     """
-    pods = running_pods(update)
+    pods = running_pods(update) if restores.absent else None
     if pods is None:
         return restores, ()
     effects: list[BusEffect] = []

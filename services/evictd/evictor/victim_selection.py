@@ -95,7 +95,7 @@ def _rank_and_select(
     else:
         units = groups.rank_units(relations, pods, order)
         if rules.profile.checks_relief and resource_of(threshold.signal) not in DISK_RESOURCES:
-            return _select_helpful(context, state, threshold, order, units)
+            return _select_helpful(context, state, threshold, order, units, described_max=described_max)
         unit = next(iter(units.values()), ())
     return Selection(ranking=mark_victim(order, unit[0].uid if unit else None), unit=unit)
 
@@ -121,6 +121,8 @@ def _select_helpful(
     threshold: ThresholdStatus,
     order: Sequence[RankedPod],
     units: Mapping[str, EvictionUnit],
+    *,
+    described_max: int | None,
 ) -> Selection:
     """Select the top-ranked pod or pod group whose eviction would ease memory or PID pressure.
 
@@ -132,8 +134,11 @@ def _select_helpful(
     requested = {request.pod.uid for request in state.own if not request.withdrawn}
     skipped = {} if assessment is None else find_unhelpful(assessment, units, requested)
     unit = next((unit for uid, unit in units.items() if uid not in skipped), ())
-    rows = {row.pod.uid: row for row in order}
+    # Without a victim, the reason for skipping any candidate may have to be reported.
+    rows = {row.pod.uid: row for row in order[: described_max if unit else None]}
     for uid, members in {**units, **{pod.uid: unit for pod in unit}}.items():
+        if uid not in rows:
+            continue
         reason = None if members is unit else skipped.get(uid)
         rows[uid] = structs.replace(
             rows[uid],
@@ -142,7 +147,7 @@ def _select_helpful(
             why=f"skipped: {reason}; {rows[uid].why}" if reason else rows[uid].why,
         )
     return Selection(
-        ranking=mark_victim(tuple(rows.values()), unit[0].uid if unit else None),
+        ranking=mark_victim((*rows.values(), *order[len(rows) :]), unit[0].uid if unit else None),
         unit=unit,
         shortfall=None if assessment is None else assessment.shortfall,
     )

@@ -255,11 +255,11 @@ class _Supervisor:
         self._stop.set()
 
     async def _send_heartbeats(self) -> None:
+        self._presence.read_statistics = self._health.figures
         self._notifier.notify(READY="1")
         while True:
             alive = await self._liveness.beat()
             self._save_revisions()
-            self._presence.lag = self._health.figures()
             self._set_status_message(self._health.problems())
             if len(alive) == len(self._inboxes):
                 self._notifier.notify(WATCHDOG="1")
@@ -371,6 +371,8 @@ class _Supervisor:
         restart.
         """
         changes = {} if self._link is None else self._link.ledger.take_changes()
+        if not changes:
+            return
         for spec in self._specs:
             journal, filters = self._journals.get(spec.role), self._output_filters(spec)
             if journal is not None:

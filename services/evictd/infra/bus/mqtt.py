@@ -65,7 +65,7 @@ PUBLISH_SECONDS = 60.0
 """Publish timeout. Longer than the keepalive, so that the keepalive detects dead connections."""
 SNAPSHOT_TIMEOUT_SECONDS = 30.0
 """Reconnect if the end of the retained message snapshot is not confirmed within this time."""
-PING_INTERVAL_SECONDS = 1.5
+PING_INTERVAL_SECONDS = 2.0
 STALL_SECONDS = 3.0
 """The broker is reported as unresponsive if a ping takes this long, so within 5 s of a stall."""
 STATUS_SECONDS = 30.0

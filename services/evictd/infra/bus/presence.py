@@ -5,7 +5,7 @@ no I/O.
 """
 
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
@@ -92,7 +92,7 @@ class Presence:
         self.member = member
         self.epoch = epoch
         self.connection = 0
-        self.lag: Mapping[str, float] = {}
+        self.read_statistics: Callable[[], Mapping[str, float]] = dict
         """Delays and other statistics to include in the status, by name."""
         self.message = ""
         """A description of the process's current problems; empty if it is healthy."""
@@ -174,7 +174,7 @@ class Presence:
                 start_time=self.member.start_time,
                 serves=self.member.serves,
                 message=self.message,
-                lag={**self.lag, "lists": self._snapshot_count},
+                lag={**self.read_statistics(), "lists": self._snapshot_count},
             )
         )
 
