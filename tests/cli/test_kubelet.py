@@ -104,6 +104,9 @@ def test_missing_priorities_cause_a_warning(dumps: Dumps) -> None:
 
 
 def test_errors_name_the_file(dumps: Dumps) -> None:
+    dumps.find_pod("low-over")["metadata"]["name"] = "a b"
+    with pytest.raises(InputError, match="pods: 'a b' is not a Kubernetes name"):
+        dumps.run()
     dumps.pods["items"][1]["spec"]["overhead"] = {"memory": "1 GB"}
     with pytest.raises(InputError, match=r"pods: items\[1\]: memory: '1 GB'"):
         dumps.run()

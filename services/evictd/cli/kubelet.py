@@ -85,8 +85,8 @@ def rank_command(
 ) -> None:
     """Show which pod the kubelet would evict next, and why. -o json prints a Decision."""
     signal = parse_signal(signal)
-    if node is not None and (problem := segment_problem(node)) is not None:
-        raise InputError(f"invalid node name {node!r}: {problem}")
+    if node is not None:
+        _check_names("--node", node)
     files = {SUMMARY_ENDPOINT: summary, "pods": pods, "configz": config}
     dumps = {endpoint: _read_dump(file) for endpoint, file in files.items() if file is not None}
     if summary is None:
@@ -154,11 +154,22 @@ def _build_snapshot(dumps: dict[str, Dump], node: str | None) -> NodeSnapshot:
     observation = build_observation(
         readings, node=name or "node", sequence=1, boot_id=None, interval_seconds=10
     )
+    _check_names(source, observation.node)
+    for pod in pods:
+        _check_names(
+            dumps["pods"].source if "pods" in dumps else source, pod.namespace, pod.name, pod.uid
+        )
     config = dumps.get("configz", Dump("defaults", "kind: KubeletConfiguration"))
     loaded = load_kubelet_thresholds(config.text, config.source)
     if '"kubeletconfig"' not in config.text:  # /configz holds settings that are already in effect
         print_warnings(loaded.warnings)
     return build_snapshot(loaded.configuration, observation)
+
+
+def _check_names(source: str, *names: str) -> None:
+    for name in names:
+        if (problem := segment_problem(name)) is not None:
+            raise InputError(f"{source}: {name[:80]!r} is not a Kubernetes name: {problem}")
 
 
 def _convert_pods(dump: Dump, node: str | None) -> Iterator[Pod]:
