@@ -2532,6 +2532,9 @@ components:
         restarting:
           type: boolean
           default: false
+        oomKilled:
+          type: boolean
+          default: false
       required: []
     Setback:
       title: Setback
@@ -2617,6 +2620,9 @@ components:
           type: boolean
           default: false
         restarting:
+          type: boolean
+          default: false
+        oomKilled:
           type: boolean
           default: false
       required:

@@ -18,7 +18,7 @@ DECISION = Decision(
     reason="",
     signal=SIGNAL,
     judged={SIGNAL: SAMPLED},
-    eviction_requests=("web-1",),
+    eviction_requests=("evictd.io/node-pressure/shop/web-1",),
 )
 
 

@@ -63,7 +63,7 @@ class ReactionTimer:
         if isinstance(message, Decision):
             if message.action == Action.EVICT and message.signal in message.judged:
                 sampled = message.judged[message.signal]
-                self._sampled = dict.fromkeys(message.eviction_requests, sampled)
+                self._sampled = {name.split("/")[-1]: sampled for name in message.eviction_requests}
         elif message.data.get("reason") == "EvictionRequested" and message.data.get("signal"):
             self._requested, self._activated = message, None
         elif self._is_activation(message):
