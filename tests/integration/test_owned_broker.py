@@ -97,6 +97,7 @@ PRESSURE = topics.PRESSURE.at(NODE)
         ("controller", EVICTION, STOPPED),
         ("responder", STOPPED, EVICTION),
         ("gateway", REQUEST["gateway"], REQUEST["node-pressure"]),
+        ("gateway", topics.OBSERVATION.at("demo-try"), OBSERVATION),
         ("all", EVICTION, STATUS[Role.CONTROLLER]),
         ("demo", topics.OBSERVATION.at("demo-1"), OBSERVATION),
         ("operator", REQUEST["cli"], "elsewhere/topic"),

@@ -157,6 +157,8 @@ def test_try_it_evicts_and_so_does_the_shown_command(page: Page, evictd: WorkerP
     expect(panel(page, "Health")).to_contain_text("Recovering")
     click(page, "Remove demo node")
     expect(page.get_by_role("heading", level=1)).not_to_have_text("demo-try")
+    url = urljoin(page.url, "api/v1/nodes/demo-try")
+    until("the observation is cleared", lambda: not page.request.get(url).json().get("signals"))
 
 
 def test_try_it_follows_the_responder_chain(

@@ -34,6 +34,11 @@ export function formatReason(signal, message = "") {
   );
 }
 
+/** Replace a threshold's formula, as in "min(10%,20Gi) (8Gi)", with its result. */
+export function omitFormulas(message = "") {
+  return message.replace(/threshold (?:min|max)\(\S+ \(([^\s)]+)\)/g, "threshold of $1");
+}
+
 export function formatDuration(milliseconds) {
   const total = Math.max(0, Math.round(milliseconds / 1000));
   if (total < 120) return `${total} s`;

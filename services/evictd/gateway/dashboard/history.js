@@ -2,7 +2,7 @@
 
 import { badge, disclosure, note, panel, placeholder, timeElement } from "./components.js";
 import { h } from "./dom.js";
-import { formatDay, formatDuration, formatReason, formatSecond } from "./format.js";
+import { formatDay, formatDuration, formatReason, formatSecond, omitFormulas } from "./format.js";
 
 const VISIBLE_ENTRIES = 5;
 const PRESSURE_REASONS = [
@@ -40,7 +40,7 @@ function evictionEntry(eviction) {
 
 export function eventEntry(entry) {
   const { id, time, data } = entry.event;
-  const text = typeof data.message === "string" ? data.message : "";
+  const text = typeof data.message === "string" ? omitFormulas(data.message) : "";
   return { key: id, time, title: h("strong", {}, eventReason(entry)), text };
 }
 

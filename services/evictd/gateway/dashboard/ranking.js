@@ -18,7 +18,8 @@ export function rankingPanel({ ranking: { signal, items }, detail }) {
   const candidates = items.filter((row) => row.position !== null);
   const exempt = items.filter((row) => row.position === null);
   const first = (candidates.length > 0 ? candidates : exempt).splice(0, VISIBLE_ROWS);
-  const rows = (selection) => table(COLUMNS, selection.map((row) => rankingRow(row, signal)));
+  const rows = (selection) =>
+    table(COLUMNS, selection.map((row, index) => rankingRow(row, selection[index + 1], signal)));
   const folded = (id, noun, selection) =>
     selection.length > 0 && disclosure(id, formatCount(selection.length, noun), () => rows(selection));
   return panel("Eviction order", signalButtons(detail, signal),
@@ -38,7 +39,7 @@ function signalButtons({ signals, ranking }, selected) {
   );
 }
 
-function rankingRow(row, signal) {
+function rankingRow(row, following, signal) {
   return {
     key: row.pod.uid,
     cells: [
@@ -48,7 +49,7 @@ function rankingRow(row, signal) {
           h("strong", {}, qualifiedName(row.pod)),
           row.status !== "Candidate" && badge(row.status, row.status === "Next" ? "info" : "neutral"),
         ),
-        note(row.unhelpful || row.beforeNext || row.why),
+        note(row.unhelpful || (following?.unhelpful ? row.why : row.beforeNext ?? row.why)),
       ],
       row.priority,
       formatAmount(isStallSignal(signal) ? "memory.available" : signal, row.usage),

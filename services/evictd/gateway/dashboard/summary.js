@@ -2,7 +2,7 @@
 
 import { age, note, panel } from "./components.js";
 import { h } from "./dom.js";
-import { formatCount, formatDay, formatMinute, qualifiedName } from "./format.js";
+import { formatCount, formatDay, formatMinute, omitFormulas, qualifiedName } from "./format.js";
 import { eventReason, isEvicted, isFailed, isPressureEvent } from "./history.js";
 import { RECORDS_MAX } from "./store.js";
 
@@ -37,24 +37,33 @@ function staleHealth({ observed }, now) {
 }
 
 function health(summary, { status, thresholds }, now) {
+  const isUnrelieved = !status.next && status.leaving.length === 0;
   const isRecovering = summary.health === "Pressure" && !thresholds.some(({ met }) => met);
   return [
     headline(describeHealth(summary), isRecovering ? "warning" : HEALTH_TONES[summary.health]),
     summary.health === "Healthy" && note("No memory, disk or PID pressure."),
     isRecovering
       ? note("Recovering: no threshold is met now. The condition clears after its transition period.")
-      : status.conditions.map(({ message, since }) => note(message, since && [" · began ", age(since, now)])),
-    [summary.message, status.shortfall?.consumer, ...status.warnings].filter(Boolean).map((text) => note(text)),
+      : status.conditions.map(({ message, since }) => note(omitFormulas(message), since && [" · began ", age(since, now)])),
+    [summary.message, isUnrelieved && status.shortfall?.consumer, ...status.warnings].filter(Boolean).map((text) => note(text)),
   ];
 }
 
-function nextVictim({ status: { next, mode, holds }, ranking, thresholds }) {
+function nextVictim({ status: { next, leaving, mode, holds }, ranking, thresholds }) {
+  const running = leaving.find(({ dryRun }) => !dryRun);
+  const holdNotes = holds.map((hold) => note(h("strong", {}, "Hold: "), hold));
+  if (running) {
+    const name = qualifiedName(running);
+    const row = ranking.items.find(({ pod }) => qualifiedName(pod) === name);
+    const progress = note("Its eviction is running.", next && ` After it: ${qualifiedName(next)}.`);
+    return [headline(name), note(row?.why), progress, holdNotes];
+  }
   return [
     headline(next ? qualifiedName(next) : "None"),
     note(next ? next.why : explainNoVictim(ranking.items)),
     next && mode === "act" && !thresholds.some(({ met }) => met) && note("It keeps running unless a threshold is met."),
     mode !== "act" && note(`Nothing is stopped in ${mode} mode. Set `, h("code", {}, "mode: act"), " to enable evictions."),
-    holds.map((hold) => note(h("strong", {}, "Hold: "), hold)),
+    holdNotes,
   ];
 }
 
