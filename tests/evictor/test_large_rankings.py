@@ -20,17 +20,30 @@ from evictd_schemas import MemoryStatistics, Observation, Pod, PodStatistics, Si
 def test_victim_is_explained_at_any_position(position: int) -> None:
     thresholds = (make_threshold(MEMORY, 2),)
     rules = Rules(
-        node="edge", profile=HOST, mode=Mode.DRY_RUN, candidates=Candidates.ALL, thresholds=thresholds
+        node="edge",
+        profile=HOST,
+        mode=Mode.DRY_RUN,
+        candidates=Candidates.ALL,
+        thresholds=thresholds,
     )
     stats = PodStatistics(memory=MemoryStatistics(working_set_bytes=2 * GI))
     pods = tuple(
-        Pod(namespace="shop", name=f"w{n}", uid=str(UUID(int=n)), priority=n, protected=n < position, stats=stats)
+        Pod(
+            namespace="shop",
+            name=f"w{n}",
+            uid=str(UUID(int=n)),
+            priority=n,
+            protected=n < position,
+            stats=stats,
+        )
         for n in range(ROWS_MAX + 20)
     )
     signals = {MEMORY: SignalReading(available=GI, capacity=256 * GI)}
     observation = Observation(node="edge", time=START, signals=signals, pods=pods)
     now = Now(utc=START, boot_seconds=1)
-    evaluated, _ = evaluate(rules, EvaluatorState(), ObservationUpdate(observation=observation), now)
+    evaluated, _ = evaluate(
+        rules, EvaluatorState(), ObservationUpdate(observation=observation), now
+    )
     update = PressureUpdate(pressure=evaluated.pressure, observation=observation)
     decision = decide(rules, EvictorState(), update, now)[0].decision
     assert f"shop/w{position} uses 2Gi" in decision.reason

@@ -56,7 +56,7 @@ class VolumeScanner:
         self._root = root
         self._proc = proc
         self._seconds = seconds
-        self._mounts: dict[str, Mount] = {}
+        self._mounts: Mapping[str, Mount] = {}
         self._file_systems: dict[str, str] = {}
         self._volumes: dict[str, list[_Volume]] = {}
         self._results: dict[Path, FileSystemStatistics | str] = {}

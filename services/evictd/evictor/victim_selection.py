@@ -95,7 +95,9 @@ def _rank_and_select(
     else:
         units = groups.rank_units(relations, pods, order)
         if rules.profile.checks_relief and resource_of(threshold.signal) not in DISK_RESOURCES:
-            return _select_helpful(context, state, threshold, order, units, described_max=described_max)
+            return _select_helpful(
+                context, state, threshold, order, units, described_max=described_max
+            )
         unit = next(iter(units.values()), ())
     return Selection(ranking=mark_victim(order, unit[0].uid if unit else None), unit=unit)
 
