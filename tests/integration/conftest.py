@@ -49,6 +49,7 @@ class Mosquitto:
         acl: str | None = None,
         queued_max: int = 100_000,
         inflight_max: int = 100,
+        host: str = "127.0.0.1",
     ) -> None:
         """Start the broker and wait until it accepts connections.
 
@@ -57,7 +58,7 @@ class Mosquitto:
         """
         configuration = self._directory / "mosquitto.conf"
         configuration.write_text(
-            f"listener {self.port} 127.0.0.1\nallow_anonymous true\nset_tcp_nodelay true\n"
+            f"listener {self.port} {host}\nallow_anonymous true\nset_tcp_nodelay true\n"
             f"max_queued_messages {queued_max}\nmax_inflight_messages {inflight_max}\n"
             "max_packet_size 4194304\n"
             f"persistence {'true' if persistent else 'false'}\n"

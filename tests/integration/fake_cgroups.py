@@ -7,6 +7,7 @@ as the kernel would.
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 import sys
 import threading
@@ -43,7 +44,7 @@ class Workload:
         self.sigterm_count = 0
         """Number of SIGTERMs received."""
         self.process = subprocess.Popen(
-            [sys.executable, "-c", PROGRAM, "ignore" if ignores_sigterm else "exit"],
+            [sys.executable, "-S", "-c", PROGRAM, "ignore" if ignores_sigterm else "exit"],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             text=True,
@@ -114,6 +115,11 @@ class FakeCgroups:
         """Start a workload in a new child cgroup."""
         workload = self.workloads[name] = Workload(self, name, ignores_sigterm=ignores_sigterm)
         return workload
+
+    def remove(self, name: str) -> None:
+        """Kill a workload and delete its cgroup."""
+        self.workloads.pop(name).kill()
+        shutil.rmtree(self.parent / name)
 
     def update_usage(self) -> None:
         """Set the parent cgroup's memory usage to the sum of its children's."""
