@@ -82,6 +82,8 @@ class KubernetesSource(Section, frozen=True, kw_only=True):
     """The CA bundle that verifies `kubeletUrl`. Default: the cluster's CA."""
     kubelet_insecure_skip_tls_verify: bool = False
     """Whether to accept any certificate at `kubeletUrl`. Default false."""
+    custom_resources: bool = False
+    """Whether to serve the `evictd.io` custom resources and record pod Events. Default false."""
 
 
 class RuntimeSources(Section, frozen=True, kw_only=True):

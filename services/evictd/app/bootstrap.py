@@ -59,6 +59,13 @@ class Application:
                 stack.push_async_callback(runtime.close)
             if Role.RESPONDER in self.roles and self.configuration.responders:
                 await stack.enter_async_context(self._run_responders(broker))
+            kubernetes = self.configuration.sources.runtimes.kubernetes
+            if Role.RESPONDER in self.roles and kubernetes.enabled and kubernetes.custom_resources:
+                from evictd.app.kubernetes import serve_custom_resources
+
+                await stack.enter_async_context(
+                    serve_custom_resources(self.configuration, runtimes)
+                )
             await run_workers(
                 self._build_process(broker),
                 (*self._build_worker_specs(runtimes), *self.extra_workers),

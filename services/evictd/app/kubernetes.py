@@ -1,15 +1,20 @@
-"""Build the runtime and collector of a Kubernetes node. Imported only if Kubernetes is enabled."""
+"""Build the runtime, collector and adapter of a Kubernetes node. Imported only when enabled."""
 
 from collections.abc import Sequence
+from contextlib import AbstractAsyncContextManager
 
+from evictd.app.broker_address_and_credentials import operator_address
 from evictd.app.host_discovery import local_node_name
 from evictd.collector.kubelet_collector import KubeletCollector, sample_node
 from evictd.collector.sampler import Sample
 from evictd.collector.service import SampleRequest
+from evictd.config import rules_of
+from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import BusEffect
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.infra.worker_loop import WorkerContext
+from evictd.kubernetes_adapter.service import run_adapter
 from evictd.runtimes import Runtime
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
 from evictd.runtimes.settings import build_settings_lookup
@@ -34,6 +39,16 @@ def create_collector(
     """Create a collector that shares its pod watch with the process's other workers."""
     (runtime,) = (item for item in runtimes if isinstance(item, KubernetesRuntime))
     return KubeletCollector(context, sources, runtime)
+
+
+def serve_custom_resources(
+    configuration: Configuration, runtimes: Sequence[Runtime]
+) -> AbstractAsyncContextManager[None]:
+    """Run the adapter. It logs in as the operator, because it publishes for any requester."""
+    (runtime,) = (item for item in runtimes if isinstance(item, KubernetesRuntime))
+    hard_requesters = rules_of(configuration, runtime.node).hard_requesters
+    rules = ControllerRules(node=runtime.node, hard_requesters=hard_requesters)
+    return run_adapter(runtime, operator_address(configuration), rules)
 
 
 async def sample_once(configuration: Configuration) -> Sample:

@@ -1,0 +1,187 @@
+"""Translate between custom resources and bus messages.
+
+Resources stay plain JSON, so that one invalid object cannot break a watch and an update keeps the
+fields of other writers.
+"""
+
+from collections.abc import Iterable
+from hashlib import blake2b
+from typing import Any, TypeAlias
+
+import msgspec
+
+from evictd.core.compiled_config import ControllerRules
+from evictd.core.protocol.conditions import is_condition_true, is_request_finished
+from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionType
+from evictd.core.protocol.responders import active_responder
+from evictd.core.validation.messages import published_request_problems
+from evictd_schemas import (
+    Condition,
+    Eviction,
+    EvictionRequest,
+    EvictionRequestSpec,
+    Metadata,
+    ObjectReference,
+    Report,
+)
+
+Resource: TypeAlias = dict[str, Any]
+
+GROUP = "evictd.io"
+API_VERSION = f"{GROUP}/v1alpha1"
+NODE_LABEL = f"{GROUP}/node"
+SOURCE_ANNOTATION = f"{GROUP}/resource-uid"
+"""Marks a request on the bus as the copy of a custom resource."""
+PROGRESS_FIELDS = (
+    "heartbeatTime",
+    "expectedCompletionTime",
+    "completionTime",
+    "message",
+    "pointOfNoReturn",
+    "failed",
+)
+"""The fields of an entry in `status.responders` that its responder writes."""
+FROM_BUS = "reportedOverMqtt"
+"""Marks progress that was copied from the bus, so that it is not sent back as a new report."""
+
+
+def parse_resource(content: bytes) -> Resource:
+    resource: Resource = msgspec.json.decode(content)
+    resource["metadata"].pop("managedFields", None)
+    resource.setdefault("status", {})
+    return resource
+
+
+def unique_name(metadata: Metadata | ObjectReference) -> str:
+    """Name an object's copy. The UID separates recreated objects, and those of different nodes."""
+    return f"{metadata.name[:240].rstrip('.-')}-{metadata.uid[:8]}"
+
+
+def node_label(node: str) -> str:
+    """Return the node's name, or its hash if the name is too long for a label value."""
+    return node if len(node) <= 63 else blake2b(node.encode(), digest_size=16).hexdigest()
+
+
+def read_conditions(resource: Resource) -> tuple[Condition, ...]:
+    try:
+        return msgspec.convert(resource["status"].get("conditions", ()), tuple[Condition, ...])
+    except msgspec.ValidationError:
+        return ()
+
+
+def is_settled(request: Resource) -> bool:
+    """Whether a request has its final status. Editing a failed one reopens it."""
+    conditions = read_conditions(request)
+    is_current = request["status"].get("observedGeneration") == request["metadata"]["generation"]
+    return is_condition_true(conditions, ConditionType.TARGET_EVICTED) or (
+        is_current and is_request_finished(conditions)
+    )
+
+
+def to_request(resource: Resource, rules: ControllerRules) -> EvictionRequest:
+    """Build the bus message, always for the resource's own namespace.
+
+    Raises `ValueError` for a request that the controller would reject without giving it a status.
+    """
+    source = resource["metadata"]
+    namespace, name = (
+        source["namespace"],
+        unique_name(Metadata(name=source["name"], uid=source["uid"])),
+    )
+    try:
+        spec = msgspec.convert(resource["spec"], EvictionRequestSpec)
+    except msgspec.ValidationError as error:
+        raise ValueError(f"spec: {error}") from error
+    if f".{spec.requester.partition('/')[0]}".endswith(f".{GROUP}"):
+        raise ValueError(f"spec.requester: {GROUP} is reserved; use your own domain")
+    metadata = Metadata(
+        namespace=namespace, name=name, annotations={SOURCE_ANNOTATION: source["uid"]}
+    )
+    request = EvictionRequest(metadata=metadata, spec=spec)
+    for problem in published_request_problems(
+        rules, (spec.requester, namespace, name), request, None
+    ):
+        raise ValueError(f"{problem.field}: {problem.reason}")
+    return request
+
+
+def build_request_status(
+    resource: Resource, conditions: Iterable[Condition], eviction: ObjectReference | None = None
+) -> Resource:
+    return {
+        **resource["status"],
+        **({} if eviction is None else {"eviction": unique_name(eviction)}),
+        "observedGeneration": resource["metadata"]["generation"],
+        "conditions": _merge_conditions(resource, conditions),
+    }
+
+
+def build_eviction(eviction: Eviction, node: str, requests: Iterable[Resource]) -> Resource:
+    """Return an Eviction's resource without its status. The requests for its target own it."""
+    spec, namespace = _to_json(eviction.spec), eviction.metadata.namespace
+    owners = [
+        {
+            "apiVersion": API_VERSION,
+            "kind": "EvictionRequest",
+            "name": item["metadata"]["name"],
+            "uid": item["metadata"]["uid"],
+        }
+        for item in requests
+        if (item["metadata"]["namespace"], item["spec"]["target"]) == (namespace, spec["target"])
+    ]
+    metadata = {
+        "namespace": namespace,
+        "name": unique_name(eviction.metadata),
+        "labels": {**eviction.metadata.labels, NODE_LABEL: node_label(node)},
+        "ownerReferences": owners or None,
+    }
+    return {"apiVersion": API_VERSION, "kind": "Eviction", "metadata": metadata, "spec": spec}
+
+
+def build_eviction_status(resource: Resource, eviction: Eviction) -> Resource:
+    """Return the controller's status, keeping what the Active responder wrote to the resource."""
+    status: Resource = _to_json(eviction.status)
+    status["conditions"] = _merge_conditions(resource, eviction.status.conditions)
+    name, written = _find_active_name(eviction), _read_progress(resource, eviction)
+    for entry in status.get("responders", ()):
+        if entry["name"] == name and written:
+            for field in PROGRESS_FIELDS:
+                entry.pop(field, None)
+            entry.update(written)
+        elif entry["name"] == name and entry.keys() & PROGRESS_FIELDS:
+            entry[FROM_BUS] = True
+    return status
+
+
+def to_report(resource: Resource, eviction: Eviction) -> tuple[str, Report] | None:
+    """Return the Active responder and its report, if it wrote a valid one to the resource."""
+    name, written = _find_active_name(eviction), _read_progress(resource, eviction)
+    if name is None or not written:
+        return None
+    try:
+        return name, msgspec.convert({**written, "evictionUid": eviction.metadata.uid}, Report)
+    except msgspec.ValidationError:
+        return None
+
+
+def _find_active_name(eviction: Eviction) -> str | None:
+    """Return the Active responder unless it is the built-in one, for which only evictd reports."""
+    active = active_responder(eviction.status.target_responders)
+    return None if active is None or active.name == DEFAULT_RESPONDER else active.name
+
+
+def _read_progress(resource: Resource, eviction: Eviction) -> Resource:
+    name = _find_active_name(eviction)
+    for entry in resource["status"].get("responders", ()):
+        if entry["name"] == name and "startTime" in entry and not entry.get(FROM_BUS):
+            return {field: entry[field] for field in PROGRESS_FIELDS if field in entry}
+    return {}
+
+
+def _merge_conditions(resource: Resource, conditions: Iterable[Condition]) -> list[Resource]:
+    merged = (*resource["status"].get("conditions", ()), *map(_to_json, conditions))
+    return list({item["type"]: item for item in merged}.values())
+
+
+def _to_json(message: object) -> Any:
+    return msgspec.json.decode(msgspec.json.encode(message))

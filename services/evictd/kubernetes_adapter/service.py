@@ -1,0 +1,315 @@
+"""Keep a node's custom resources and its bus in agreement. `Adapter._synchronize` shows one pass.
+
+A request names no node, so every instance watches all requests. The one that has the target pod
+claims a request by setting `status.node`. Every update carries a resource version, so only one
+claim succeeds, and a responder's concurrent write is never lost.
+"""
+
+import asyncio
+import random
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager
+from datetime import UTC, datetime
+from typing import Any
+
+import anyio
+import structlog
+from msgspec import Raw
+
+from evictd.client import Mirror
+from evictd.core.compiled_config import ControllerRules
+from evictd.core.protocol.conditions import apply_verdict, failure
+from evictd.core.protocol.constants import ConditionReason
+from evictd.core.protocol.metadata import merge_labels
+from evictd.core.time import truncate_to_second
+from evictd.infra.bus import Delivery, RetainedSnapshot, Router
+from evictd.infra.bus.address import Address
+from evictd.infra.bus.mqtt import MqttLink
+from evictd.kubernetes_adapter import resources
+from evictd.kubernetes_adapter.pod_events import build_events
+from evictd.kubernetes_adapter.resources import API_VERSION, NODE_LABEL, SOURCE_ANNOTATION, Resource
+from evictd.runtimes.kubernetes.client import ApiError, api_path
+from evictd.runtimes.kubernetes.informer import Informer
+from evictd.runtimes.kubernetes.pods import PodObject
+from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
+from evictd_schemas import Eviction, EvictionRequest, RequestStatus, topics
+
+REQUESTS, EVICTIONS = "evictionrequests", "evictions"
+RESYNC_SECONDS = 5.0
+RESTART_SECONDS = 30.0
+BATCH_SECONDS = 0.1
+"""The pause after a pass, which merges a burst of changes into one more pass."""
+REPUBLISH_SECONDS = 10.0
+"""After a connection, the time that the controller gets to republish what the broker has lost."""
+FIRST_LOOKUP_SECONDS = (2.0, 10.0)
+NEXT_LOOKUP_SECONDS = (300.0, 900.0)
+"""Random delays before a node looks up an unclaimed request's pod, so that few nodes have to."""
+
+log = structlog.get_logger(__name__)
+
+
+class _BusCache(Mirror):
+    """The node's requests, Evictions and reports, without its large observations."""
+
+    def __init__(self, router: Router, node: str, changed: asyncio.Event) -> None:
+        super().__init__(router, node)
+        self.connected_seconds = 0.0
+        self._changed = changed
+
+    @property
+    def filters(self) -> Sequence[str]:
+        kinds = (topics.REQUEST, topics.REQUEST_STATUS, topics.EVICTION, topics.REPORT)
+        return [kind.everywhere(self._node) for kind in kinds]
+
+    def deliver(self, delivery: Delivery) -> None:
+        super().deliver(delivery)
+        self._changed.set()
+
+    def listed(self, listing: RetainedSnapshot) -> None:
+        super().listed(listing)
+        self.connected_seconds = anyio.current_time()
+        self._changed.set()
+
+
+class Adapter:
+    """Forwards requests and responders' reports to the bus, and writes the results back."""
+
+    def __init__(self, runtime: KubernetesRuntime, broker: Address, rules: ControllerRules) -> None:
+        self._runtime, self._client, self._node = runtime, runtime.client, runtime.node
+        self._rules = rules
+        self._changed = asyncio.Event()
+        router = Router()
+        self._link = MqttLink(router, broker)
+        self._bus = _BusCache(router, self._node, self._changed)
+        router.attach(self._bus)
+        own = {"labelSelector": f"{NODE_LABEL}={resources.node_label(self._node)}"}
+        self._requests = Informer(self._client, REQUESTS, resources.parse_resource, api=API_VERSION)
+        self._evictions = Informer(
+            self._client, EVICTIONS, resources.parse_resource, api=API_VERSION, query=own
+        )
+        self._lookup_seconds: dict[str, float] = {}
+        self._outdated: dict[str, tuple[str, int]] = {}
+        """By resource UID, the UID and generation of the status that predates its last edit."""
+        self._recorded_events: set[str] = set()
+        self._errors: set[str] = set()
+
+    async def run(self) -> None:
+        """Serve until cancelled."""
+        async with anyio.create_task_group() as tasks:
+            for task in (self._link.run, self._requests.run, self._evictions.run):
+                tasks.start_soon(task)
+            for informer in (self._requests, self._evictions, self._runtime.pods):
+                tasks.start_soon(self._wake_on_change, informer)
+            while True:
+                with anyio.move_on_after(RESYNC_SECONDS):
+                    await self._changed.wait()
+                self._changed.clear()
+                logged = self._errors
+                self._errors = {
+                    str(item.error) for item in (self._requests, self._evictions) if item.error
+                }
+                if not self._errors and self._is_ready():
+                    await self._synchronize()
+                for error in self._errors - logged:
+                    log.warning("failed to synchronize custom resources", problem=error)
+                await anyio.sleep(BATCH_SECONDS)
+
+    def _is_ready(self) -> bool:
+        informers = (self._requests, self._evictions, self._runtime.pods)
+        return self._link.connected.is_set() and all(item.has_synced for item in informers)
+
+    async def _wake_on_change(self, informer: Informer[Any]) -> None:
+        while True:
+            await informer.changed.wait()
+            self._changed.set()
+
+    async def _synchronize(self) -> None:
+        requests = {
+            item["metadata"]["uid"]: item
+            for _, item in sorted(self._requests.objects.items())
+            if "deletionTimestamp" not in item["metadata"]
+        }
+        own = {
+            uid: item for uid, item in requests.items() if item["status"].get("node") == self._node
+        }
+        self._outdated = {uid: value for uid, value in self._outdated.items() if uid in own}
+        self._lookup_seconds = {
+            uid: due for uid, due in self._lookup_seconds.items() if uid in requests
+        }
+        self._withdraw(lambda uid: uid not in own)
+        for uid, request in requests.items():
+            if uid in own:
+                await self._attempt(self._sync_request(request))
+            elif "node" not in request["status"]:
+                await self._attempt(self._claim(request))
+
+        evictions = [entry.message for entry in self._bus.objects(topics.EVICTION)]
+        for eviction in evictions:
+            await self._attempt(self._sync_eviction(eviction, list(own.values())))
+        if anyio.current_time() - self._bus.connected_seconds > REPUBLISH_SECONDS:
+            current = {
+                (item.metadata.namespace, resources.unique_name(item.metadata))
+                for item in evictions
+            }
+            for namespace, name in self._evictions.objects.keys() - current:
+                path = api_path(EVICTIONS, namespace, name, API_VERSION)
+                await self._attempt(self._client.request("delete", EVICTIONS, path, Raw))
+        await self._record_events(evictions)
+
+    async def _attempt(self, step: Awaitable[object]) -> bool:
+        """Run a step that the next pass can repeat. Return False if it failed."""
+        try:
+            await step
+        except ApiError as error:
+            # The object has changed in the meantime, or its namespace is being deleted.
+            if (
+                error.status.code == 409
+                or error.is_not_found
+                or error.status.has_cause("NamespaceTerminating")
+            ):
+                return True
+            self._errors.add(str(error))
+            return False
+        return True
+
+    def _withdraw(self, matches: Callable[[str], bool]) -> None:
+        for entry in self._bus.objects(topics.REQUEST):
+            source = entry.message.metadata.annotations.get(SOURCE_ANNOTATION)
+            if source is not None and matches(source):
+                self._bus.clear(topics.REQUEST, self._node, **entry.place.names)
+
+    async def _claim(self, request: Resource) -> None:
+        """Claim a request for a local pod, or for no existing pod so that it gets refused."""
+        metadata, target = request["metadata"], request["spec"]["target"]["pod"]
+        local = self._runtime.pods.objects.get((metadata["namespace"], target["name"]))
+        if local is None or local.pod.uid != target["uid"]:
+            now = anyio.current_time()
+            delay = 0 if local else random.uniform(*FIRST_LOOKUP_SECONDS)  # noqa: S311
+            if now < self._lookup_seconds.setdefault(metadata["uid"], now + delay):
+                return
+            if await self._read_pod_uid(metadata["namespace"], target["name"]) == target["uid"]:
+                self._lookup_seconds[metadata["uid"]] = now + random.uniform(*NEXT_LOOKUP_SECONDS)  # noqa: S311
+                return
+        await self._write_status(REQUESTS, request, {**request["status"], "node": self._node})
+
+    async def _read_pod_uid(self, namespace: str, name: str) -> str | None:
+        try:
+            pod = await self._client.request(
+                "get", "pods", api_path("pods", namespace, name), PodObject
+            )
+        except ApiError as error:
+            if error.is_not_found:
+                return None
+            raise
+        return pod.metadata.uid
+
+    async def _sync_request(self, resource: Resource) -> None:
+        if resources.is_settled(resource):
+            return
+        try:
+            request = resources.to_request(resource, self._rules)
+        except ValueError as error:
+            self._withdraw(lambda uid: uid == resource["metadata"]["uid"])
+            verdict = failure(ConditionReason.INVALID, str(error))
+            conditions, _ = apply_verdict((), verdict, truncate_to_second(datetime.now(UTC)))
+            await self._write_status(
+                REQUESTS, resource, resources.build_request_status(resource, conditions)
+            )
+            return
+        if (status := self._forward(request)) is not None:
+            updated = resources.build_request_status(resource, status.conditions, status.eviction)
+            await self._write_status(REQUESTS, resource, updated)
+
+    def _forward(self, request: EvictionRequest) -> RequestStatus | None:
+        """Publish a new or edited request. Return its status once that covers this version.
+
+        An edit waits for the status of the previous one, so that each gets its own generation.
+        """
+        metadata, uid = request.metadata, request.metadata.annotations[SOURCE_ANNOTATION]
+        names = {
+            **topics.levels(request.spec.requester),
+            "namespace": metadata.namespace,
+            "name": metadata.name,
+        }
+        published = self._bus.get(topics.REQUEST, self._node, **names)
+        status = self._bus.get(topics.REQUEST_STATUS, self._node, **names)
+        if published is not None:
+            if status is None or self._outdated.get(uid) == (
+                status.uid,
+                status.observed_generation,
+            ):
+                return None
+            if published.spec == request.spec:
+                return status
+            self._outdated[uid] = (status.uid, status.observed_generation)
+        self._bus.publish(topics.REQUEST, request, self._node, **names)
+        return None
+
+    async def _sync_eviction(self, eviction: Eviction, requests: list[Resource]) -> None:
+        desired = resources.build_eviction(eviction, self._node, requests)
+        metadata = desired["metadata"]
+        resource = self._evictions.objects.get((metadata["namespace"], metadata["name"]))
+        if resource is None:
+            await self._write("create", EVICTIONS, desired)
+            return
+        if (written := resources.to_report(resource, eviction)) is not None:
+            responder, report = written
+            names = {
+                **topics.levels(responder),
+                "namespace": metadata["namespace"],
+                "name": eviction.metadata.name,
+            }
+            if self._bus.get(topics.REPORT, self._node, **names) != report:
+                self._bus.publish(topics.REPORT, report, self._node, **names)
+        metadata["labels"] = merge_labels(resource["metadata"]["labels"], metadata["labels"])
+        if any(resource["metadata"].get(key) != value for key, value in metadata.items()):
+            resource = await self._write(
+                "update", EVICTIONS, {**resource, "metadata": resource["metadata"] | metadata}
+            )
+        await self._write_status(
+            EVICTIONS, resource, resources.build_eviction_status(resource, eviction)
+        )
+
+    async def _record_events(self, evictions: list[Eviction]) -> None:
+        now, recorded = datetime.now(UTC), set()
+        for event in (event for item in evictions for event in build_events(item, now)):
+            name = event["metadata"]["name"]
+            if name in self._recorded_events or await self._attempt(
+                self._write("create", "events", event)
+            ):
+                recorded.add(name)
+        self._recorded_events = recorded
+
+    async def _write_status(self, plural: str, resource: Resource, status: Resource) -> None:
+        if status != resource["status"]:
+            await self._write("update", f"{plural}/status", {**resource, "status": status})
+
+    async def _write(self, verb: str, plural: str, resource: Resource) -> Resource:
+        metadata = resource["metadata"]
+        name = None if verb == "create" else metadata["name"]
+        path = api_path(plural, metadata["namespace"], name, resource.get("apiVersion", "v1"))
+        return resources.parse_resource(
+            bytes(await self._client.request(verb, plural, path, Raw, body=resource))
+        )
+
+
+@asynccontextmanager
+async def run_adapter(
+    runtime: KubernetesRuntime, broker: Address, rules: ControllerRules
+) -> AsyncIterator[None]:
+    """Run the adapter during the block. A crash restarts it and leaves the workers running."""
+
+    async def supervise() -> None:
+        while True:
+            try:
+                await Adapter(runtime, broker, rules).run()
+            except Exception:
+                log.exception("the Kubernetes adapter crashed; please report this bug")
+                await anyio.sleep(RESTART_SECONDS)
+
+    task = asyncio.create_task(supervise())
+    try:
+        yield
+    finally:
+        task.cancel()
+        await asyncio.wait([task])
