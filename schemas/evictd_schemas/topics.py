@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import cached_property
+from functools import lru_cache
 from typing import Any, Generic, TypeVar
 
 from evictd_schemas.decision import Decision
@@ -233,6 +234,11 @@ def place(topic: str) -> Place[Any] | None:
 
     An invalid node has no event topic on which a rejection could be published.
     """
+    return _parse(topic)
+
+
+@lru_cache(maxsize=16)  # Every listener parses the topic of each message.
+def _parse(topic: str) -> Place[Any] | None:
     parts = topic.split("/")
     if parts[:2] != ROOT.split("/") or len(parts) < 4:
         return None

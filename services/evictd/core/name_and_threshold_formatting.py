@@ -17,6 +17,8 @@ def qualified_name(pod: Pod | PodReference) -> str:
 
 def sanitize_text(text: str) -> str:
     """Escape line breaks and terminal control characters in untrusted text."""
+    if text.isprintable():
+        return text
     return "".join(
         character if character.isprintable() else character.encode("unicode_escape").decode()
         for character in text

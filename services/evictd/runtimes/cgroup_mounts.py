@@ -5,6 +5,7 @@ and `cgroup.kill`.
 """
 
 import errno
+import os
 from pathlib import Path
 
 from msgspec import Struct
@@ -67,6 +68,19 @@ def is_directory(path: Path) -> bool:
         return path.is_dir()
     except OSError:
         return False
+
+
+def is_leaf(directory: Path) -> bool:
+    """Return whether the link count rules out subdirectories, which saves listing many files."""
+    try:
+        return directory.stat().st_nlink == 2
+    except OSError:
+        return False
+
+
+def list_subtree(directory: Path) -> list[Path]:
+    """Return a cgroup's directory and those of its descendants."""
+    return [directory] if is_leaf(directory) else [Path(path) for path, _, _ in os.walk(directory)]
 
 
 def read_text(path: Path) -> str:

@@ -4,7 +4,6 @@ The cgroup's counter also includes kills that the workload survived, so it is co
 value when the workload was last seen alive.
 """
 
-import os
 import re
 import signal
 from collections import OrderedDict
@@ -12,7 +11,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from evictd.infra.files import try_parse_number
-from evictd.runtimes.cgroup_mounts import try_read_text
+from evictd.runtimes.cgroup_mounts import list_subtree, try_read_text
 
 INSTANCES_MAX = 4_000
 OOM_KILL_LINE = re.compile(r"^oom_kill (\d{1,20})$", re.MULTILINE)
@@ -63,7 +62,7 @@ def _count_kills(memory_cgroup: Path | None) -> int:
     if memory_cgroup is None:
         return 0
     text = try_read_text(memory_cgroup / "memory.events") or "".join(
-        try_read_text(Path(directory, "memory.oom_control")) or ""
-        for directory, _, _ in os.walk(memory_cgroup)
+        try_read_text(directory / "memory.oom_control") or ""
+        for directory in list_subtree(memory_cgroup)
     )
     return sum(map(int, OOM_KILL_LINE.findall(text)))

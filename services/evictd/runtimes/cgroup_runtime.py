@@ -28,7 +28,7 @@ from evictd.core.errors import HostError
 from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.files import parse_number, parse_pid, parse_process_stat, split_lines
-from evictd.infra.scheduling import Urgency, limit_threads
+from evictd.infra.scheduling import URGENCY, Urgency, limit_threads
 from evictd.runtimes import cgroup_mounts
 from evictd.runtimes.cgroup_cache import CgroupCache
 from evictd.runtimes.cgroup_mounts import Hierarchies, is_directory, try_read_text, unique_paths
@@ -125,8 +125,8 @@ def read_pids(group: Cgroup) -> set[int]:
     """
     pids: set[int] = set()
     for directory in group.directories:
-        for subdirectory, _, _ in os.walk(directory):
-            file = Path(subdirectory) / "cgroup.procs"
+        for subdirectory in cgroup_mounts.list_subtree(directory):
+            file = subdirectory / "cgroup.procs"
             words = (try_read_text(file) or "").split()
             pids |= {parse_pid(word, file) for word in words[:PROCESSES_MAX]}
     return pids
@@ -264,6 +264,8 @@ def find_nested_owner(directory: Path, *, systemd_booted: bool) -> str | None:
 
 def list_children(directory: Path) -> list[Path]:
     """Return the direct child cgroups, or an empty list if the directory is missing."""
+    if cgroup_mounts.is_leaf(directory):
+        return []
     try:
         with os.scandir(directory) as entries:
             return [directory / name for name in sorted(e.name for e in entries if e.is_dir())]
@@ -396,13 +398,16 @@ class CgroupRuntime:
 
     async def list(self) -> Listing:
         """List every child cgroup that contains a process. Cached once `watch` has been called."""
-        if self._cache.is_current() and not self._listing_lock.locked():
+        if self._is_listing_current():
             return self._listing
         previous = self._listing
         listing = await self._run_blocking(self._refresh_listing)
         if listing != previous:
             self._wake_watcher.set()
         return listing
+
+    def _is_listing_current(self) -> bool:
+        return self._cache.is_current() and not self._listing_lock.locked()
 
     async def preload(self, pods: Collection[PodReference]) -> None:
         """Read the OOM kill counters of new instances."""
@@ -416,7 +421,11 @@ class CgroupRuntime:
         return has_kill and await self.find(pod) is None
 
     async def find(self, pod: PodReference) -> Pod | None:
-        """Read one child cgroup."""
+        """Read one child cgroup, or use the cache if urgent: `stop` reads it again anyway."""
+        if URGENCY.get() is Urgency.HARD_THRESHOLD and self._is_listing_current():
+            for listed in self._listing.workloads:
+                if listed.pod.uid == pod.uid and listed.reference == pod:
+                    return listed.pod
         if pod.namespace != self.namespace or segment_problem(pod.name) is not None:
             return None
         workload = await self._run_blocking(partial(self._read_unmanaged, pod.name))
@@ -548,6 +557,19 @@ class CgroupRuntime:
     def _read_workload(self, hierarchies: cgroup_mounts.Hierarchies, name: str) -> Workload | None:
         """Read a child cgroup, or return None if it is empty. Malformed files raise `HostError`."""
         group = find_cgroup(hierarchies, f"{self._parent.rstrip('/')}/{name}")
+        if (identity := self._identify(group, name)) is None:
+            return None
+        pod, oldest_process = identity
+        pod = structs.replace(
+            pod,
+            start_time=read_start_time(oldest_process, self._paths.proc),
+            requests=_read_requests(group) | pod.requests,
+            limits=_read_limits(group) | pod.limits,
+        )
+        return Workload(pod=pod, whereabouts=build_workload_paths(group, oldest_process.id))
+
+    def _identify(self, group: Cgroup, name: str) -> tuple[Pod, Process] | None:
+        """Return a pod with the cgroup's UID, settings and protection, and its oldest process."""
         members = read_pids(group)
         oldest_process = find_oldest_process(members, self._paths.proc)
         uid = (
@@ -562,16 +584,13 @@ class CgroupRuntime:
             uid=uid,
             runtime=self.name,
             runtime_id=group.path,
-            start_time=read_start_time(oldest_process, self._paths.proc),
             termination_grace_period_seconds=DEFAULT_GRACE_SECONDS,
-            requests=_read_requests(group),
-            limits=_read_limits(group),
         )
         configured = apply_settings(pod, self._settings_for(self.namespace, name))
         pod = structs.replace(configured, restore=RestorePolicy.NEVER)  # cannot be started
         if (manager := self._find_manager(group, members)) is not None:
             pod = structs.replace(pod, protected=True, managed_by=manager)
-        return Workload(pod=pod, whereabouts=build_workload_paths(group, oldest_process.id))
+        return pod, oldest_process
 
     def _find_manager(self, group: Cgroup, members: set[int]) -> str | None:
         """Return the name of the software that makes this cgroup unsafe to stop, or None.
@@ -611,20 +630,21 @@ class CgroupRuntime:
             return group, StopOutcome(
                 result=StopResult.REFUSED, why=f"the cgroup belongs to {owner}"
             )
-        workload = self._read_workload(hierarchies, pod.name)
-        if workload is None:
+        group = find_cgroup(hierarchies, path)
+        if (identity := self._identify(group, pod.name)) is None:
             return group, StopOutcome(result=StopResult.NOT_FOUND)
-        if workload.pod.uid != pod.uid:
+        current, _ = identity
+        if current.uid != pod.uid:
             return group, StopOutcome(result=StopResult.OTHER_UID)
-        if workload.pod.protected:
-            manager = workload.pod.managed_by
+        if current.protected:
+            manager = current.managed_by
             why = (
                 "the cgroup is protected"
                 if manager is None
                 else f"the cgroup is managed by {manager}"
             )
             return group, StopOutcome(result=StopResult.REFUSED, why=why)
-        return find_cgroup(hierarchies, path), None
+        return group, None
 
 
 def _read_requests(group: Cgroup) -> Resources:
