@@ -305,6 +305,8 @@ async def run_steps(
     context: WorkerContext[S, G, E],
     perform: Callable[[str, E], Awaitable[None]],
     states: dict[str, S] | None = None,
+    *,
+    needs_commit: Callable[[Row[S, E]], bool] = lambda _row: True,
 ) -> None:
     """Run a worker's main loop: apply `step` to each input, save the new state, perform its
     actions.
@@ -314,7 +316,7 @@ async def run_steps(
 
     Each key (a node, a target UID or an Eviction) has its own state, which begins as `start` and is
     dropped when it equals `start` again. Pass `states` to read the current states from outside the
-    loop.
+    loop. `needs_commit` may exempt steps that have no visible effect and recur after a restart.
     """
     states = {} if states is None else states
     for row in await context.journal.rows():
@@ -328,7 +330,8 @@ async def run_steps(
             Row(key=key, state=states.get(key), effects=effects)
             for key, effects in effects_by_key.items()
         ]
-        await context.journal.commit(rows)  # Commit before the effects become visible.
+        if any(map(needs_commit, rows)):
+            await context.journal.commit(rows)  # Commit before the effects become visible.
         for key, effects in effects_by_key.items():
             for effect in effects:
                 await perform(key, effect)

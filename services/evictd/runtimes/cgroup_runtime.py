@@ -564,7 +564,7 @@ class CgroupRuntime:
             pod,
             start_time=read_start_time(oldest_process, self._paths.proc),
             requests=_read_requests(group) | pod.requests,
-            limits=_read_limits(group) | pod.limits,
+            limits=_read_limits(group),
         )
         return Workload(pod=pod, whereabouts=build_workload_paths(group, oldest_process.id))
 

@@ -20,6 +20,7 @@ from evictd.core.time import Now
 from evictd.core.validation import fields
 from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery, RetainedSnapshot
+from evictd.infra.journal.interface import Row
 from evictd.infra.publish_and_decode import DecodedMessage, MessageDecoder, Publisher
 from evictd.infra.scheduling import Urgency
 from evictd.infra.worker_loop import WorkerContext, run_steps
@@ -47,6 +48,8 @@ from evictd_schemas.topics import Place, Role
 
 EVICTIONS_MAX = 10_000
 """Maximum number of tracked Evictions. Others are counted and ignored until redelivered."""
+STOP_HEAD_START_SECONDS = 0.005
+"""How long an urgent stop's report waits, so that handling it does not delay the signal."""
 
 
 class UnavailableWorkloads:
@@ -126,6 +129,14 @@ def _eviction_problems(place: Place[Any], eviction: Eviction) -> Sequence[Proble
     return errors
 
 
+def _needs_commit(row: Row[ResponderState, ResponderEffect]) -> bool:
+    """Return False for a target's first lookup, which the retained Eviction triggers again."""
+    match row:
+        case Row(state=ResponderState(pod=None), effects=[LookUpWorkload()]):
+            return False
+    return True
+
+
 class DefaultResponder:
     """The worker that stops evicted workloads, restores them and frees disk space on this node.
 
@@ -202,7 +213,12 @@ class DefaultResponder:
             self._republish_records(records)
             try:
                 await run_steps(
-                    self._step, ResponderState(), self._context, self._perform, self.states
+                    self._step,
+                    ResponderState(),
+                    self._context,
+                    self._perform,
+                    self.states,
+                    needs_commit=_needs_commit,
                 )
             finally:
                 self._context.bus.detach(self)
@@ -326,12 +342,16 @@ class DefaultResponder:
             self._spawn(partial(self.runtime_tasks.note_running, key, after.target))
         if is_reattach_key(key):
             self.reattacher.track(key, update)
+        if key in self._context.inbox.pressing:
+            return after, sorted(effects, key=lambda effect: not isinstance(effect, Stop))
         return after, effects
 
     async def _perform(self, key: str, effect: ResponderEffect) -> None:
         match effect:
             case Stop():
                 self._spawn(partial(self.runtime_tasks.stop, key, effect))
+                if key in self._context.inbox.pressing:
+                    await anyio.sleep(STOP_HEAD_START_SECONDS)
             case Start():
                 self._spawn(partial(self.runtime_tasks.start, key, effect))
             case LookUpWorkload():
