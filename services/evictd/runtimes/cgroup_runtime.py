@@ -75,7 +75,7 @@ DEFAULT_GRACE_SECONDS = 10
 
 WATCH_SECONDS = 1.0
 """Polling interval for cgroups that cannot be watched."""
-RESYNC_SECONDS = 10.0
+RESYNC_SECONDS = 60.0
 RESYNC_SHARE = 0.1
 """Share of the cgroups reread every `RESYNC_SECONDS`: a process moved out causes no event."""
 GROUPS_MAX = 2_000
