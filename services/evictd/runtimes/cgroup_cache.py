@@ -7,7 +7,7 @@ from itertools import islice
 from math import ceil
 from pathlib import Path
 
-from evictd.runtimes.cgroup_mounts import is_directory
+from evictd.runtimes.cgroup_mounts import is_directory, is_leaf
 from evictd.runtimes.change_monitor import ChangeMonitor
 from evictd.runtimes.interface import Workload
 
@@ -104,7 +104,7 @@ class CgroupCache:
         """Watch each directory before reading it, so that no change is missed."""
         for top in filter(is_directory, (parent / name for parent in self._parents)):
             monitor.watch_directory(name, top)
-            for directory, children, _ in os.walk(top):
+            for directory, children, _ in () if is_leaf(top) else os.walk(top):
                 for child in children:
                     monitor.watch_directory(name, Path(directory, child))
         workload = read(name)

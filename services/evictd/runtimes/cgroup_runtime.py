@@ -17,7 +17,7 @@ import threading
 from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence, Sized
 from contextlib import ExitStack, suppress
 from datetime import UTC, datetime
-from functools import partial
+from functools import lru_cache, partial
 from pathlib import Path
 
 import anyio
@@ -75,6 +75,10 @@ DEFAULT_GRACE_SECONDS = 10
 
 WATCH_SECONDS = 1.0
 """Polling interval for cgroups that cannot be watched."""
+PAUSE_SECONDS_PER_WORKLOAD = 0.003
+"""Pause after reporting changes. Each report causes a sample of every workload, so a fixed pause
+would make the cost of a drain quadratic.
+"""
 RESYNC_SECONDS = 60.0
 RESYNC_SHARE = 0.1
 """Share of the cgroups reread every `RESYNC_SECONDS`: a process moved out causes no event."""
@@ -240,6 +244,7 @@ def _optional_str(directory: Path | None) -> str | None:
     return None if directory is None else str(directory)
 
 
+@lru_cache(maxsize=2 * GROUPS_MAX)
 def find_owner(path: str, *, systemd_booted: bool) -> str | None:
     """Return the container or service manager that owns a cgroup path, or None."""
     for name in path.strip("/").split("/"):
@@ -255,20 +260,20 @@ def find_nested_owner(directory: Path, *, systemd_booted: bool) -> str | None:
     """Return the container or service manager that owns a descendant cgroup, or None."""
     level = [directory]
     for _ in range(DEPTH_MAX):
-        level = [child for parent in level for child in list_children(parent)]
+        level = [parent / name for parent in level for name in list_children(parent)]
         for child in level:
             if (owner := find_owner(child.name, systemd_booted=systemd_booted)) is not None:
                 return owner
     return None
 
 
-def list_children(directory: Path) -> list[Path]:
-    """Return the direct child cgroups, or an empty list if the directory is missing."""
+def list_children(directory: Path) -> list[str]:
+    """Return the direct child cgroups' names, or an empty list if the directory is missing."""
     if cgroup_mounts.is_leaf(directory):
         return []
     try:
         with os.scandir(directory) as entries:
-            return [directory / name for name in sorted(e.name for e in entries if e.is_dir())]
+            return sorted(entry.name for entry in entries if entry.is_dir())
     except OSError:
         return []
 
@@ -452,9 +457,9 @@ class CgroupRuntime:
                 yield Change(kind=ChangeKind.ENDED, runtime_id=previous[uid])
             for uid in current.keys() - previous.keys():
                 yield Change(kind=ChangeKind.STARTED, runtime_id=current[uid])
+            if current != previous:
+                await anyio.sleep(len(current) * PAUSE_SECONDS_PER_WORKLOAD)
             previous = current
-            # Each listing visits every name, so a burst of stops must not cause one per exit.
-            await anyio.sleep(min(WATCH_SECONDS, len(self._stops) * EXIT_POLL_SECONDS))
 
     async def stop(self, pod: PodReference, grace_seconds: int | None) -> StopOutcome:
         """Send SIGTERM to the cgroup's processes, then SIGKILL after the grace period."""
@@ -545,9 +550,9 @@ class CgroupRuntime:
     def _list_unmanaged_children(self, hierarchies: cgroup_mounts.Hierarchies) -> tuple[str, ...]:
         systemd_booted = is_systemd_booted(self._paths.run)
         children = {
-            directory.name
+            name
             for root in hierarchies.roots
-            for directory in list_children(root / self._parent.strip("/"))
+            for name in list_children(root / self._parent.strip("/"))
         }
         unmanaged = (
             name for name in children if find_owner(name, systemd_booted=systemd_booted) is None
