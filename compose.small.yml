@@ -154,6 +154,7 @@ services:
     cap_add:
       - DAC_OVERRIDE # writable layers contain directories of any user
       - IPC_LOCK # stays in memory while the host thrashes
+      - KILL # lets a hard eviction signal a container while the engine hangs
     init: true # reaps the children of `command` responders
     pids_limit: 256
     stop_grace_period: 30s # lets a stop in progress finish

@@ -230,7 +230,8 @@ services:
     depends_on: *initialized
     command: ["run", "responder"]
     group_add: ["18805"]
-    cap_add: [IPC_LOCK]
+    pid: host # with KILL, lets a hard eviction signal a container while the engine hangs
+    cap_add: [IPC_LOCK, KILL]
     init: true # reaps the children of `command` responders
     pids_limit: 256
     stop_grace_period: 30s # lets a stop in progress finish

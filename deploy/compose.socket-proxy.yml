@@ -67,6 +67,7 @@ services:
 
   responder:
     <<: *no-socket
+    pid: "" # its own PID namespace, so that it can stop containers only through the proxy
     environment: {DOCKER_HOST: "tcp://engine-to-stop:2375"}
     depends_on:
       engine-to-stop: {condition: service_started}
