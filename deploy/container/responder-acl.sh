@@ -1,6 +1,7 @@
 #!/bin/sh
 # Writes the broker access rules that the configured responders need beyond the default ones.
 # bus-init appends them to deploy/mosquitto/acl, so manual changes to that file stay in effect.
+# Also writes the bridge to a central broker, if one is configured.
 set -eu
 
 # The workers report an invalid configuration; it must not keep the broker from starting.
@@ -12,3 +13,11 @@ awk '
   $1 == "topic" && !is_default[user, $0] { print user; print }
 ' /tmp/default /tmp/configured >/logins/acl.new
 mv /logins/acl.new /logins/acl
+
+# Replaced only when complete, because `docker compose restart` runs bus-init at the same time.
+mkdir -p /tmp/bridge
+if grep -q bridge /etc/evictd/evictd.yaml; then # saves starting Python once more
+  evictd fleet bridge-config /tmp/bridge --mounted-at /mosquitto/auth --config /etc/evictd/evictd.yaml
+fi
+rm -rf /logins/bridge
+mv /tmp/bridge /logins/bridge

@@ -73,6 +73,12 @@ rules=$(cat /mosquitto/config/acl && echo && cat "$LOGINS/acl")
 printf '%s\n' "$rules" | write_file "$AUTH/acl" 0400 "$BROKER"
 rm -f "$passwords"
 
+# The bridge's settings and certificates, from bus-acl.
+[ -f "$LOGINS/bridge/bridge.conf" ] || rm -f "$AUTH"/bridge*
+for file in "$LOGINS"/bridge/*; do
+  [ ! -f "$file" ] || write_file "$AUTH/${file##*/}" 0400 "$BROKER" <"$file"
+done
+
 # Copies for services that cannot read a checkout made with a restrictive umask. The modification
 # time lets deploy/container/entrypoint.sh detect an outdated copy.
 write_file "$AUTH/bus-start.sh" 0400 "$BROKER" </mosquitto/config/bus-start.sh

@@ -7,6 +7,9 @@ DATABASE=/mosquitto/data/mosquitto.db
 DATABASE_ERROR="Couldn't open database|Unable to restore persistent"
 config=/mosquitto/config/mosquitto.conf
 [ -r "$config" ] || config=/mosquitto/auth/mosquitto.conf # copied by bus-init
+if [ -f /mosquitto/auth/bridge.conf ]; then
+  (umask 077 && awk 1 "$config" /mosquitto/auth/bridge.conf >/tmp/mosquitto.conf) && config=/tmp/mosquitto.conf
+fi
 
 mosquitto -c "$config" &
 broker=$!

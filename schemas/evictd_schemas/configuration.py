@@ -8,6 +8,7 @@ from typing import Literal
 
 from msgspec import field
 
+from evictd_schemas.connections import Bridge, Tls
 from evictd_schemas.integrations import Gateway, HomeAssistant, Notifications
 from evictd_schemas.observation import DeclaredResponder
 from evictd_schemas.reclaim import Reclaim
@@ -316,6 +317,10 @@ class Configuration(NodeSettings, frozen=True, kw_only=True):
     """The broker user name. Default: the worker's role, which matches the generated access list."""
     broker_password: str | None = None
     """The broker password. Prefer a file, named in `EVICTD_BROKERPASSWORD_FILE`. Default: none."""
+    broker_tls: Tls = Tls()
+    """The CA, client certificate and key for an `mqtts://` broker. Default: the system's CAs."""
+    bridge: Bridge = Bridge()
+    """Connects this node's broker to a fleet's central broker. Default: no bridge."""
     state_folder: str | None = None
     """The directory for journals and the owned broker's data; it must survive restarts. Default
     `/var/lib/evictd` for root, otherwise `~/.local/state/evictd`.

@@ -12,11 +12,15 @@ from evictd.config.section_validation import responder_topics
 from evictd.core.errors import HostError, InputError, PeerError
 from evictd.infra.broker import owned_address
 from evictd.infra.broker.acl import OPERATOR, TopicResponder
+from evictd.infra.broker.bridge import BridgeSettings
 from evictd.infra.bus.address import PORT_MAX, Address, parse_address
+from evictd.infra.bus.tls import create_context
 from evictd.infra.files import try_parse_number
 from evictd_schemas.configuration import Configuration
+from evictd_schemas.connections import Tls
 
 CLIENTS = ("mosquitto_pub", "mosquitto_sub")
+TLS_FLAGS = {"ca": "--cafile", "certificate": "--cert", "key": "--key"}
 SIGNATURE = "# written by evictd client-config\n"
 """Marks option files written by evictd. The Mosquitto clients ignore it as a comment."""
 
@@ -24,6 +28,9 @@ SIGNATURE = "# written by evictd client-config\n"
 def worker_address(configuration: Configuration, worker: str) -> Address:
     """Return the configured broker's address, with a worker's credentials if a password is set."""
     address = parse_address(configuration.broker or "")
+    if configuration.broker_tls != Tls():
+        create_context(configuration.broker_tls)  # Fails now instead of on every reconnect.
+        address = replace(address, tls_settings=configuration.broker_tls)
     if configuration.broker_password is None:
         return address
     user = configuration.broker_user or address.username or worker
@@ -35,6 +42,24 @@ def operator_address(configuration: Configuration, login: str = OPERATOR) -> Add
     if not is_owned(configuration.broker):
         return worker_address(configuration, login)
     return owned_address(state_directory_of(configuration), login)
+
+
+def bridge_settings(configuration: Configuration) -> BridgeSettings | None:
+    """Return the settings of this node's bridge, or None if it has none."""
+    bridge = configuration.bridge
+    if not bridge.broker or configuration.node is None:
+        return None
+    address = parse_address(bridge.broker)
+    return BridgeSettings(
+        node=configuration.node,
+        address=replace(
+            address,
+            username=bridge.user or address.username,
+            password=bridge.password or address.password,
+            tls_settings=bridge.tls,
+        ),
+        responders=[responder.name for responder in configuration.responders],
+    )
 
 
 def topic_responders(configuration: Configuration) -> tuple[TopicResponder, ...]:
@@ -84,7 +109,9 @@ def broker_address(configuration: Configuration) -> Address:
     try:
         return operator_address(configuration)
     except (InputError, HostError) as error:
-        saved = saved_client_address() if is_owned(configuration.broker) else None
+        if not is_owned(configuration.broker):
+            raise
+        saved = saved_client_address()
         if saved is not None:
             return saved
         remedy = "" if isinstance(error, HostError) else f": {_connection_remedy()}"
@@ -114,5 +141,6 @@ def saved_client_address() -> Address | None:
         port=port,
         username=options.get("-u"),
         password=options.get("-P"),
-        tls="--tls-use-os-certs" in options,
+        tls="--tls-use-os-certs" in options or "--cafile" in options,
+        tls_settings=Tls(**{name: options.get(flag) for name, flag in TLS_FLAGS.items()}),
     )

@@ -8,10 +8,12 @@ from pathlib import Path
 from urllib.parse import quote
 
 import click
+from msgspec import structs
 
 from evictd.app.broker_address_and_credentials import (
     CLIENTS,
     SIGNATURE,
+    TLS_FLAGS,
     client_options_directory,
     operator_address,
 )
@@ -21,6 +23,7 @@ from evictd.core.errors import HostError, InputError
 from evictd.infra import files
 from evictd.infra.broker.acl import OPERATOR, VIEWER, WORKLOAD
 from evictd.infra.bus.address import PORT_MAX, Address
+from evictd.infra.bus.tls import is_pem
 from evictd.views.formatting import STRUCTURED, format_document
 
 COMPOSE_HOST = "bus"
@@ -100,14 +103,26 @@ def client_config_command(
     if output or print_only or (published and folder is None):
         click.echo(format_settings(published or address, output or "text"))
         return
-    text = format_option_file(address)
-    paths = [(folder or client_options_directory()) / client for client in CLIENTS]
+    directory = folder or client_options_directory()
+    paths = [directory / client for client in CLIENTS]
     for path in paths:
         if not force:
             check_overwritable(path)
+    text = format_option_file(save_pem_files(address, directory))
     for path in paths:
         write_private_file(path, text)
         click.echo(str(path))
+
+
+def save_pem_files(address: Address, directory: Path) -> Address:
+    """Move PEM text from the TLS settings to files, since the Mosquitto clients need paths."""
+    settings = address.tls_settings
+    for name, value in structs.asdict(settings).items():
+        if value and is_pem(value):
+            path = directory.absolute() / f"evictd-{name}.pem"
+            write_private_file(path, value)
+            settings = structs.replace(settings, **{name: str(path)})
+    return replace(address, tls_settings=settings)
 
 
 def read_compose_password(login: str) -> str:
@@ -170,8 +185,13 @@ def format_option_file(address: Address) -> str:
         options.append(f"-u {address.username}")
     if address.password is not None:
         options.append(f"-P {address.password}")
-    if address.tls:
+    if address.tls and address.tls_settings.ca is None:
         options.append("--tls-use-os-certs")
+    for name, value in structs.asdict(address.tls_settings).items():
+        if value and is_pem(value):
+            raise InputError(f"-o script needs brokerTls.{name} as a path; use --folder instead")
+        if value:
+            options.append(f"{TLS_FLAGS[name]} {Path(value).absolute()}")
     return SIGNATURE + "\n".join(options) + "\n"
 
 

@@ -89,6 +89,7 @@ GROUPS = {
     },
     "Set up and troubleshoot": {
         "init": Subcommand(module="init", summary="Write a starter configuration."),
+        "fleet": Subcommand(module="fleet", summary="Set up a central broker for several nodes."),
         "doctor": Subcommand(
             module="doctor", summary="Diagnose the host, engine, broker and configuration."
         ),

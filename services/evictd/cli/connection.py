@@ -22,6 +22,7 @@ from evictd.cli.options import config_option, load_config_quietly
 from evictd.cli.parameter_types import Command, Duration
 from evictd.client import Mirror
 from evictd.core.errors import InputError
+from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.infra import logs
 from evictd.infra.broker.acl import OPERATOR, USERS
 from evictd.infra.concurrency import in_thread
@@ -68,6 +69,11 @@ class BusOptions:
             raise InputError(
                 f"broker user {address.username} is read-only; use the operator login, for "
                 "example with `docker compose run --rm cli`"
+            )
+        role = (address.username or "").partition(".")[0]
+        if writable and configuration.node == CENTRAL_NODE and role in READ_ONLY_USERS:
+            raise InputError(
+                f"a {role} login cannot run this command; use the fleet's operator.yaml"
             )
         timeout = CONNECT_SECONDS if seconds is None else seconds
         logs.configure(worker="reader", node=self.node or "", level=logging.CRITICAL)

@@ -19,6 +19,7 @@ from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.restore import print_reply
 from evictd.client import Mirror
 from evictd.core.errors import HostError, InputError, NotFoundError, PeerError
+from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.reclaim_restore_and_pause_types import CommandVerb
 from evictd.core.signals.quantities import DurationError, parse_duration
 from evictd.evictor.operator_commands import describe_hold
@@ -97,6 +98,8 @@ async def _add_hold(bus: BusOptions, hold: Wish, output: str, *, only_file: bool
     Returns the command's exit code.
     """
     local_node, path = await in_thread(lambda: _locate_hold_file(bus))
+    if local_node == CENTRAL_NODE and bus.node is None and hold.target is None:
+        raise click.UsageError("at a central broker, give --node NAME or a workload")
     if only_file:
         if path is None:
             raise NotFoundError("cannot write the hold file: no responder journal on this host")
@@ -219,6 +222,8 @@ def _locate_hold_file(bus: BusOptions) -> tuple[str, Path | None]:
     The path is None if this host has no responder journal. Blocks on I/O.
     """
     configuration = bus.configuration()
+    if configuration.node == CENTRAL_NODE:
+        return CENTRAL_NODE, None
     return local_node_name(configuration), hold_file.locate(state_directory_of(configuration))
 
 

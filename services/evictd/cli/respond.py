@@ -11,9 +11,10 @@ from evictd.app.host_discovery import engine_address, last_config_path, local_no
 from evictd.cli.options import config_option, load_config, load_config_quietly
 from evictd.cli.parameter_types import Duration
 from evictd.config.section_validation import webhook_problem
+from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.protocol.responders import REGISTERED_PRIORITY
 from evictd.responder.api import TIMEOUT_SECONDS
-from evictd.responder.broker_connection import serve_until_signal
+from evictd.responder.broker_connection import ALL_NODES, serve_until_signal
 from evictd.responder.from_config import build_responders
 from evictd_schemas.configuration import ConfiguredResponder, Selector
 
@@ -114,6 +115,8 @@ def respond_command(
         raise click.UsageError("give --name and -- COMMAND..., or `responders:` in a configuration")
     responders = build_responders(entries, engine_address(configuration))
     address = operator_address(configuration)
+    if node is None and configuration.node == CENTRAL_NODE:
+        node = ALL_NODES
     asyncio.run(serve_until_signal(responders, address, node or local_node_name(configuration)))
 
 

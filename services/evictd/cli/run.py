@@ -8,6 +8,7 @@ import click
 
 from evictd.app.bootstrap import Application, build_application, ensure_state_directory
 from evictd.app.broker_address_and_credentials import (
+    bridge_settings,
     operator_address,
     topic_responders,
     worker_address,
@@ -71,7 +72,8 @@ async def run_with_broker(application: Application) -> None:
     directory = ensure_state_directory(configuration)
     port = owned_port(configuration.broker)
     await in_thread(lower_oom_score)  # before the broker starts, so that it inherits the score
-    async with OwnedBroker(directory, port, topic_responders(configuration)) as broker:
+    responders, bridge = topic_responders(configuration), bridge_settings(configuration)
+    async with OwnedBroker(directory, port, responders, bridge) as broker:
         await application.run(broker.address(application.worker))
 
 

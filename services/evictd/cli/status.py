@@ -20,7 +20,7 @@ from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.ranking_input import describe_unknown_node
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError, PeerError
-from evictd.core.protocol.constants import ConditionStatus
+from evictd.core.protocol.constants import CENTRAL_NODE, ConditionStatus
 from evictd.infra.concurrency import in_thread
 from evictd.views import workloads
 from evictd.views.formatting import STRUCTURED, Output, format_age, format_deadline, format_list
@@ -143,6 +143,13 @@ def format_other_nodes(others: tuple[OtherNode, ...]) -> Iterator[str]:
         yield f"also:        {len(others) - OTHER_NODES_MAX} more; see `evictd get nodes`"
 
 
+def format_fleet(nodes: tuple[OtherNode, ...]) -> Iterator[str]:
+    """Yield the status at a central broker: its nodes, starting with those that need attention."""
+    yield f"nodes:       {len(nodes)}; see `evictd get nodes` or `evictd status --node NAME`"
+    for entry in sorted(nodes, key=lambda entry: not entry.conditions)[:OTHER_NODES_MAX]:
+        yield f"             {entry.node}: {', '.join(entry.conditions) or 'no pressure'}"
+
+
 @click.command("status")
 @output_option(Output.TABLE, *STRUCTURED)
 @bus_options(node="the local node", timeout="for the broker. Default: 3s")
@@ -158,6 +165,8 @@ def status_command(bus: BusOptions, output: str) -> None:
     try:
         status = run_async(_fetch_status(bus, configuration, node))
     except PeerError as error:
+        if configuration.node == CENTRAL_NODE:
+            raise
         print_notice(f"evictd: {error}")
         local_node = node if bus.node is None else node_name_for_checks(configuration)
         offline = read_offline_status(
@@ -165,6 +174,9 @@ def status_command(bus: BusOptions, output: str) -> None:
         )
         _print(_with_file_holds(offline, configuration), output)
         sys.exit(error.exit_code)
+    if node == CENTRAL_NODE:
+        print_result(output, status, *format_fleet(status.others))
+        return
     if bus.node is None:  # A worker that is ready on the bus may have stalled since.
         status = structs.replace(status, late=(*status.late, *describe_stalled_workers()))
         status = _with_file_holds(status, configuration)

@@ -15,6 +15,7 @@ from typing import Any, Generic, TypeVar
 import anyio
 import msgspec
 
+from evictd.core import bridge_topics
 from evictd.core.errors import PeerError
 from evictd.core.protocol.constants import PresenceStatus
 from evictd.core.validation.decoding import decode
@@ -87,6 +88,8 @@ class Mirror:
         self._nodes: dict[str, dict[str, Found[Any]]] = {}
         """The messages by node and topic, so that reading one node never scans the others."""
         self._revisions: dict[str, Revision] = {}
+        self._bridges: dict[str, bool] = {}
+        """Whether each retained bridge state topic is `1`."""
         self._complete = asyncio.Event()
         self._watchers: list[asyncio.Queue[Change]] = []
         self.authoritative = False
@@ -120,6 +123,14 @@ class Mirror:
         entry: Found[M] | None = self._nodes.get(node, {}).get(kind.at(node, **names))
         return None if entry is None else entry.message
 
+    def is_bridge_down(self, node: str) -> bool:
+        """Return whether a node's messages reach this broker over a bridge that is disconnected."""
+        is_local = bridge_topics.build(node, bridge_topics.LOCAL) in self._bridges
+        return (
+            not is_local
+            and self._bridges.get(bridge_topics.build(node, bridge_topics.STATE)) is False
+        )
+
     async def watch(self, *kinds: Topic[Any]) -> AsyncIterator[Change]:
         """Yield a `Change` whenever an MQTT message of the given types is published or deleted.
 
@@ -148,6 +159,9 @@ class Mirror:
         """Apply a received message to the cache. Never raises for an invalid payload."""
         place = topics.place(delivery.topic)
         if place is None:
+            self._bridges.pop(delivery.topic, None)
+            if delivery.payload and bridge_topics.is_state(delivery.topic):
+                self._bridges[delivery.topic] = delivery.payload == bridge_topics.CONNECTED
             return
         self.unreadable.pop(delivery.topic, None)
         if not delivery.payload:

@@ -2,10 +2,12 @@
 
 from collections.abc import Callable, Sequence
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from evictd.core.redaction import REDACTED, redact_arguments, redact_url
+from evictd.infra.bus.tls import is_pem
 from evictd_schemas.configuration import Configuration, ConfiguredResponder
+from evictd_schemas.connections import Bridge, Tls
 from evictd_schemas.integrations import HomeAssistant
 
 _DEFAULTS = Configuration()
@@ -22,6 +24,8 @@ def redact_for_display(configuration: Configuration) -> Configuration:
         configuration,
         broker=configuration.broker and redact_url(configuration.broker),
         broker_password=None if configuration.broker_password is None else REDACTED,
+        broker_tls=_redact_tls(configuration.broker_tls),
+        bridge=_redact_bridge(configuration.bridge),
         responders=_redact_responders(configuration, redact_url, redact_arguments),
         gateway=replace(gateway, token=REDACTED) if gateway.token else gateway,
         notifications=replace(notifications, urls=urls) if urls else notifications,
@@ -39,6 +43,8 @@ def redact_for_export(configuration: Configuration) -> Configuration:
         broker=None,
         broker_user=None,
         broker_password=None,
+        broker_tls=_DEFAULTS.broker_tls,
+        bridge=_DEFAULTS.bridge,
         state_folder=None,
         gateway=_DEFAULTS.gateway,
         notifications=_DEFAULTS.notifications,
@@ -70,3 +76,19 @@ def _redact_home_assistant(settings: HomeAssistant) -> HomeAssistant:
         password=settings.password and REDACTED,
     )
     return settings if redacted == settings else redacted
+
+
+def _redact_bridge(settings: Bridge) -> Bridge:
+    redacted = replace(
+        settings,
+        broker=settings.broker and redact_url(settings.broker),
+        password=settings.password and REDACTED,
+        tls=_redact_tls(settings.tls),
+    )
+    return settings if redacted == settings else redacted
+
+
+def _redact_tls(settings: Tls) -> Tls:
+    """Hide all PEM text, because a certificate is often stored together with its key."""
+    hidden = {name: REDACTED for name, value in asdict(settings).items() if value and is_pem(value)}
+    return replace(settings, **hidden) if hidden else settings

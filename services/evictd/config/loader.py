@@ -2,13 +2,14 @@
 
 from collections import abc
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import msgspec
 from msgspec import inspect
 
 from evictd.config import validation
+from evictd.config.connections import resolve_tls_paths
 from evictd.config.env_and_flag_overrides import parse_environment, parse_flags
 from evictd.config.errors import (
     ConfigurationError,
@@ -50,7 +51,9 @@ def load(
     """
     text = "" if file is None else read_file(file)
     source = str(file or "defaults")
-    return load_text(text, source, variables=variables, flags=flags, kubelet=kubelet)
+    loaded = load_text(text, source, variables=variables, flags=flags, kubelet=kubelet)
+    directory = Path() if file is None else file.absolute().parent
+    return replace(loaded, configuration=resolve_tls_paths(loaded.configuration, directory))
 
 
 def load_text(
@@ -91,8 +94,11 @@ def _load_normalized(
     variables: abc.Mapping[str, str],
     flags: abc.Mapping[str, str | None],
 ) -> Loaded:
-    from_environment, variable_warnings = parse_environment(variables)
     base = _build_file_layer(normalized)
+    if isinstance(base, Mapping) and isinstance(base.get("bridge"), Mapping):
+        # Compose passes the host's name this way, but the bridge's login fits only the file's node.
+        variables = {name: text for name, text in variables.items() if name != "EVICTD_NODE_FILE"}
+    from_environment, variable_warnings = parse_environment(variables)
     root = merge_layers(merge_layers(base, from_environment), parse_flags(flags))
     reader = TreeReader(problems=list(normalized.errors))
     values = reader.read(root, inspect.type_info(Configuration), ())

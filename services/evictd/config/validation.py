@@ -17,6 +17,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from evictd.config import section_validation
+from evictd.config.connections import validate_connections
 from evictd.config.errors import (
     KeyPath,
     Note,
@@ -507,8 +508,13 @@ def _collect_errors(configuration: Configuration, *, kubelet: bool) -> Iterator[
     yield from validate_gateway(configuration.gateway)
     yield from validate_notifications(configuration.notifications)
     yield from validate_home_assistant(configuration.home_assistant)
-    if (broker := configuration.home_assistant.broker) and (text := _address_problem(broker)):
-        yield ("homeAssistant", "broker"), text
+    yield from validate_connections(configuration)
+    for section, broker in (
+        ("homeAssistant", configuration.home_assistant.broker),
+        ("bridge", configuration.bridge.broker),
+    ):
+        if broker and (text := _address_problem(broker)):
+            yield (section, "broker"), text
     for base, settings in _list_scopes(configuration):
         fractions = () if kubelet else _validate_threshold_sizes(settings)
         for path, text in (*_validate_node_settings(settings), *fractions):

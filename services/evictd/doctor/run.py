@@ -14,6 +14,7 @@ from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.doctor.checks import broker, disks, engine, oom, running_workers
 from evictd.doctor.checks import config as config_checks
 from evictd.doctor.checks import host as host_checks
+from evictd.doctor.checks.bridge import BridgeFacts, check_bridge
 from evictd.doctor.checks.broker import BrokerFacts
 from evictd.doctor.checks.disks import ImageFacts, StateFacts
 from evictd.doctor.checks.engine import EngineFacts, EvictdInstance, OnlineWorker
@@ -23,6 +24,7 @@ from evictd.doctor.checks.kubernetes import KubernetesFacts, check_kubernetes
 from evictd.doctor.checks.oom import OomKiller, ProtectionFacts
 from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import broker_and_engine, config, host, processes
+from evictd.doctor.probes.bridge import probe_bridge
 from evictd.doctor.probes.broker_and_engine import read_stack
 from evictd.doctor.probes.config import ConfigProbe
 from evictd.doctor.probes.kubernetes import probe_kubernetes
@@ -56,6 +58,7 @@ class InstallationFacts:
     killers: tuple[OomKiller, ...]
     instances: tuple[EvictdInstance, ...]
     stack: StackFacts | None = None
+    bridge: BridgeFacts | None = None
     kubernetes: KubernetesFacts | None = None
 
 
@@ -113,6 +116,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
         killers=processes.find_oom_killers(running),
         instances=tuple(processes.find_evictd_instances(running)),
         stack=stack,
+        bridge=asyncio.run(probe_bridge(configuration)),
         kubernetes=asyncio.run(probe_kubernetes(configuration, node)),
     )
 
@@ -145,6 +149,8 @@ def run_checks(facts: InstallationFacts) -> Iterator[Finding]:
     yield from broker.check_broker(facts.broker)
     if facts.broker_file is not None:
         yield from broker.check_mosquitto_config(*facts.broker_file)
+    if facts.bridge is not None:
+        yield check_bridge(facts.bridge)
     yield from _check_node_name(facts)
 
 

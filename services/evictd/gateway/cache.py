@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 import structlog
 
 from evictd.client import Bus, Change, Delivery, Mirror, RetainedSnapshot
+from evictd.core import bridge_topics
 from evictd_schemas import topics
 
 QUIET_SECONDS = 0.05
@@ -40,7 +41,12 @@ class DeferredCache(Mirror):
 
         A `#` would overlap theirs on a shared connection, and some brokers then deliver twice.
         """
-        return [kind.everywhere(self._node) for kind in topics.TOPICS if kind not in UNUSED_TOPICS]
+        kinds = (kind for kind in topics.TOPICS if kind not in UNUSED_TOPICS)
+        return [
+            *(kind.everywhere(self._node) for kind in kinds),
+            bridge_topics.build(self._node, bridge_topics.LOCAL),
+            bridge_topics.build(self._node, bridge_topics.STATE),
+        ]
 
     @property
     def is_complete(self) -> bool:
@@ -57,6 +63,7 @@ class DeferredCache(Mirror):
         """Return a short-lived view of one node, for functions that scan a whole cache."""
         view = Mirror(self._bus, node)
         view._nodes = {node: self._nodes.get(node, {})}  # noqa: SLF001 - the base class's index
+        view._bridges = self._bridges  # noqa: SLF001 - as above
         return view
 
     async def run(self) -> None:

@@ -68,6 +68,8 @@ def explain_unreachable(mirror: Mirror, node: str, now: datetime) -> str:
 
     An observation without a sampling interval, such as a hand-written one, never expires.
     """
+    if mirror.is_bridge_down(node):
+        return "its bridge to this broker is disconnected"
     offline = find_offline_roles(mirror, node)
     if len(offline) == len(REQUIRED_ROLES):
         return "evictd is not connected to the broker"

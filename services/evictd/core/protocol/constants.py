@@ -23,6 +23,8 @@ SUCCESS_KEPT_SECONDS = 86_400.0
 REPORT_PAUSE_SECONDS = 20.0
 """The minimum interval between Eviction updates for a responder's routine progress reports."""
 
+CENTRAL_NODE = "fleet-center"
+"""The node name of a fleet's central clients, so that their gateway replaces no node's."""
 DEFAULT_RESPONDER = "imperative-eviction.k8s.io/evictor"
 """The name of the built-in responder, which is last in every chain and stops the workload."""
 DEFAULT_PRIORITY = 100

@@ -11,6 +11,7 @@ from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from evictd.core import bridge_topics
 from evictd.core.demo_node_detection import TRY_IT_NODE
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, PRESSURE_REQUESTERS
 from evictd.core.topic_templates import TopicPair, template_filter
@@ -153,6 +154,10 @@ def _worker_rules(role: Role, process: str | None = None) -> Iterator[str]:
     yield f"topic read {ROOT}/#"
     yield f"topic readwrite {WORKER.everywhere(worker=process or role.value)}"
     yield f"topic write {EVENT.everywhere(worker=role.value)}"
+    if role is Role.EVALUATOR:
+        yield f"topic write {bridge_topics.build('+', bridge_topics.LOCAL)}"
+    if role in (Role.EVICTOR, Role.CONTROLLER, Role.RESPONDER):
+        yield f"topic write {bridge_topics.build('+', bridge_topics.CENTRAL)}#"
     for kind in TOPICS:
         if kind.writer is role:
             yield f"topic readwrite {kind.everywhere()}"

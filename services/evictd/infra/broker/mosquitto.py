@@ -40,6 +40,7 @@ from evictd.infra.broker.acl import (
     new_password,
     password_file,
 )
+from evictd.infra.broker.bridge import CONFIGURATION_FILE, BridgeSettings
 from evictd.infra.bus.address import PORT_MAX, Address
 from evictd.infra.concurrency import BackOff, cancel_and_wait, in_thread
 from evictd.infra.files import COUNTER_MAX, PROCESS_ID_MAX, parse_process_stat, quarantine
@@ -146,7 +147,12 @@ class BrokerDirectory:
         except OSError as error:
             raise HostError(f"{path} is damaged and cannot be renamed: {error}") from error
 
-    def write(self, port: int, responders: Sequence[TopicResponder] = ()) -> dict[str, str]:
+    def write(
+        self,
+        port: int,
+        responders: Sequence[TopicResponder] = (),
+        bridge: BridgeSettings | None = None,
+    ) -> dict[str, str]:
         """Write Mosquitto's configuration files and return the logins, which persist across
         restarts.
         """
@@ -156,7 +162,11 @@ class BrokerDirectory:
             logins = self.logins()
             logins |= {user: new_password() for user in users if user not in logins}
             _write_if_changed(self._logins, json.dumps(logins).encode())
-            _write_if_changed(self.configuration, self._configuration(port).encode())
+            bridge_files = {} if bridge is None else bridge.render(self.path)
+            section = bridge_files.pop(CONFIGURATION_FILE, b"")
+            _write_if_changed(self.configuration, self._configuration(port).encode() + section)
+            for name, content in bridge_files.items():
+                _write_if_changed(self.path / name, content)
             _write_if_changed(self.path / "acl", access_list(askings=responders).encode())
             _write_if_changed(self.path / "passwd", password_file(logins).encode())
             self._change_owner()
@@ -288,12 +298,17 @@ class OwnedBroker:
     """
 
     def __init__(
-        self, state_folder: Path, port: int | None = None, askings: Sequence[TopicResponder] = ()
+        self,
+        state_folder: Path,
+        port: int | None = None,
+        askings: Sequence[TopicResponder] = (),
+        bridge: BridgeSettings | None = None,
     ) -> None:
         self._state_directory = state_folder
         self._directory = BrokerDirectory(state_folder)
         self._requested_port = port
         self._responders = tuple(askings)
+        self._bridge = bridge
         self._lock: int | None = None
         self._logins: dict[str, str] = {}
         self._command: tuple[str, ...] = ()
@@ -351,7 +366,7 @@ class OwnedBroker:
         if record.get("pid"):  # The previous evictd process may have left a broker running.
             terminate_process(record["pid"], record.get("started", 0), STOP_SECONDS)
         self.port = self._requested_port or find_free_port(record.get("port"))
-        self._logins = self._directory.write(self.port, self._responders)
+        self._logins = self._directory.write(self.port, self._responders, self._bridge)
         self._command = (
             setpriv,
             "--pdeathsig=TERM",

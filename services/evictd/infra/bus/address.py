@@ -5,6 +5,7 @@ from urllib.parse import unquote, urlsplit
 
 from evictd.core.errors import InputError
 from evictd.core.redaction import ambiguous_login_problem, redact_url
+from evictd_schemas.connections import Tls
 
 PORTS = {"mqtt": 1883, "mqtts": 8883}
 PORT_MAX = 65_535
@@ -12,18 +13,20 @@ PORT_MAX = 65_535
 
 @dataclass(frozen=True, kw_only=True)
 class Address:
-    """A broker's address and credentials. TLS uses the system's certificate authorities."""
+    """A broker's address and credentials. `tls_settings` apply if `tls` is true."""
 
     host: str
     port: int = PORTS["mqtt"]
     username: str | None = None
     password: str | None = field(default=None, repr=False)
     tls: bool = False
+    tls_settings: Tls = field(default_factory=Tls, repr=False)
 
     @property
     def url(self) -> str:
         """The broker URL without credentials, safe to display."""
-        return f"{'mqtts' if self.tls else 'mqtt'}://{self.host}:{self.port}"
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"{'mqtts' if self.tls else 'mqtt'}://{host}:{self.port}"
 
     @property
     def loopback(self) -> bool:

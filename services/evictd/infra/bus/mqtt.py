@@ -12,7 +12,6 @@ import asyncio
 import logging
 import random
 import socket
-import ssl
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from contextvars import copy_context
@@ -21,13 +20,16 @@ from uuid import uuid4
 
 import anyio
 import structlog
-from aiomqtt import Client, MqttError, ProtocolVersion, Will
+from aiomqtt import Client, MqttCodeError, MqttError, ProtocolVersion, Will
 from paho.mqtt.reasoncodes import ReasonCode
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
+from evictd.core import bridge_topics
 from evictd.core.errors import EvictdError
 from evictd.core.protocol.constants import PresenceStatus
+from evictd.infra.bus import tls
 from evictd.infra.bus.address import Address
+from evictd.infra.bus.bridge_reconnect import BridgeReconnect
 from evictd.infra.bus.presence import NodeTaken, Presence, ProcessIdentity, Replaced
 from evictd.infra.bus.publish_reader import PublishReader
 from evictd.infra.bus.receive_queue import ReceiveQueue
@@ -40,8 +42,9 @@ from evictd.infra.bus.retained_message_sync import (
     skip_validation,
 )
 from evictd.infra.bus.router import Delivery, Router
-from evictd.infra.concurrency import BackOff, cancel_and_wait, leaf_exceptions
+from evictd.infra.concurrency import BackOff, cancel_and_wait, in_thread, leaf_exceptions
 from evictd_schemas import WorkerStatus
+from evictd_schemas.topics import ALL, WORKERS
 
 KEEPALIVE_SECONDS = 15
 """Exceeds the time a broker blocks while saving its database. `MqttLink` detects stalls sooner."""
@@ -58,6 +61,7 @@ MARKER_RETRY_SECONDS = 1.0
 """A broker drops the marker if the retained messages have filled its queue for this client."""
 REFUSALS_MAX = 20
 """Refused publishes are logged for at most this many topics per connection."""
+CLOSED_DURING_LOGIN = "the connection was closed during login; a TLS port needs an mqtts:// URL"
 LOGGER = logging.getLogger("evictd.mqtt")
 NO_DELAY = ((socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),)
 
@@ -106,6 +110,13 @@ class _Client(Client):
         client._max_inflight_messages = limit  # noqa: SLF001 - the setter refuses once connected
         super()._on_connect(client, userdata, flags, reason_code, properties)
 
+    def _on_disconnect(self, *arguments: Any, **settings: Any) -> None:
+        """Fail at once if the broker hangs up during login; aiomqtt would wait for its timeout."""
+        if not self._connected.done():
+            self._connected.set_exception(MqttError(CLOSED_DURING_LOGIN))
+            self._connected.exception()  # Prevents asyncio's "never retrieved" error.
+        super()._on_disconnect(*arguments, **settings)
+
     def _on_publish(
         self, client: Any, userdata: Any, mid: int, reason_code: ReasonCode, properties: Any
     ) -> None:
@@ -129,6 +140,14 @@ async def connect(
 
     Clients are never reused, because a reconnected one resends publishes it had reported as failed.
     """
+    try:
+        context = (
+            await in_thread(lambda: tls.create_context(address.tls_settings))
+            if address.tls
+            else None
+        )
+    except EvictdError as error:  # The files may be in the middle of a renewal.
+        raise MqttError(str(error)) from error
     client = _Client(
         address.host,
         address.port,
@@ -142,15 +161,21 @@ async def connect(
         timeout=CONNECT_SECONDS,
         max_queued_incoming_messages=RECEIVE_MAX,
         socket_options=NO_DELAY,
-        tls_context=ssl.create_default_context() if address.tls else None,
+        tls_context=context,
         logger=LOGGER,
         log_refusals=log_refusals,
     )
     client.pending_calls_threshold = 2 * IN_FLIGHT_MAX
     try:
         await client.__aenter__()
-    except MqttError:
+    except MqttError as error:
         client._client.disconnect()  # noqa: SLF001 - aiomqtt leaves the socket open and its task running
+        if context is not None and not isinstance(error, MqttCodeError):
+            problem = await in_thread(
+                lambda: tls.find_handshake_problem(address.host, address.port, context)
+            )
+            if problem is not None:
+                raise MqttError(problem) from error
         raise
     try:
         yield client
@@ -286,6 +311,9 @@ class MqttLink:
         """True while the connection is open but the broker is not responding."""
         self.answer_seconds = 0.0
         """The most recent round-trip time to the broker."""
+        if presence is not None and presence.member.worker in (ALL, *WORKERS):
+            paths = (bridge_topics.STATE, f"{bridge_topics.CENTRAL}#")
+            self.interested([bridge_topics.build(presence.member.node, path) for path in paths])
         router.mirror(self)
 
     def outgoing(self, topic: str, payload: bytes, *, retain: bool) -> None:
@@ -399,8 +427,18 @@ class MqttLink:
             self._received_at = asyncio.get_running_loop().time()
             self.intake.take(message.topic, message.payload, listed=message.listed)
 
-        node = None if self._presence is None else self._presence.member.node
-        await receive(client, ReceiveQueue(node), handle)
+        if self._presence is None:
+            await receive(client, ReceiveQueue(), handle)
+            return
+        identity = self._presence.member
+        bridge = BridgeReconnect(identity, self.outbox, handle, self._is_deleted)
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(receive, client, ReceiveQueue(identity.node), bridge.take)
+            await self.connected.wait()
+            await bridge.run()
+
+    def _is_deleted(self, topic: str) -> bool:
+        return topic not in self._router.retained and topic not in self._router.uncached.sizes
 
     async def _end_when_replaced(self) -> None:
         await self.intake.replaced.wait()

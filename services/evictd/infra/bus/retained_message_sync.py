@@ -13,6 +13,7 @@ from typing import Any
 
 import structlog
 
+from evictd.core import bridge_topics
 from evictd.core.protocol.constants import NODE_PRESSURE
 from evictd.infra.bus.presence import Presence, StatusVerdict
 from evictd.infra.bus.receive_queue import CONGESTED_LENGTH
@@ -245,8 +246,8 @@ class Intake:
         )
 
     def _handle_external(self, topic: str, payload: bytes, *, listed: bool) -> None:
-        """Forward a message from outside evictd's topic tree to listeners, without retaining it."""
-        if topics.is_outside(topic):
+        """Forward a workload's message or a bridge's state to listeners, without retaining it."""
+        if topics.is_outside(topic) or bridge_topics.is_state(topic):
             delivery = Delivery(topic=topic, payload=payload, listed=listed)
             self._router.incoming(delivery, retain=False)
 

@@ -21,6 +21,7 @@ import msgspec
 import structlog
 from aiomqtt import Client, MqttError
 
+from evictd.core import bridge_topics
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.connection_check import is_probe_topic
@@ -72,7 +73,7 @@ class TopicMonitor:
         """
         parsed_topic = topics.place(topic)
         if parsed_topic is None:
-            if payload and not is_probe_topic(topic):
+            if payload and not is_probe_topic(topic) and bridge_topics.parse(topic) is None:
                 self._notices.publish(topic, "UnknownTopic", _suggest_topic(topic[:400]))
         elif parsed_topic.kind is topics.WORKER:
             self._track_worker(parsed_topic.node, parsed_topic.names["worker"], payload)
