@@ -20,6 +20,7 @@ from tests.worker_processes import until
 VERSION = "1.34.3"
 PREFIX = Path(f"/var/tmp/evictd-kubernetes-{VERSION}")  # noqa: S108  # owned by root
 PROGRAMS = PREFIX / "bin"
+CHART = str(Path(__file__).parents[2] / "deploy" / "helm" / "evictd")
 INSTALL_SECONDS = 900
 TIMEOUT_SECONDS = 240
 RBAC = "/apis/rbac.authorization.k8s.io/v1"

@@ -30,7 +30,7 @@ Resource: TypeAlias = dict[str, Any]
 GROUP = "evictd.io"
 API_VERSION = f"{GROUP}/v1alpha1"
 NODE_LABEL = f"{GROUP}/node"
-SOURCE_ANNOTATION = f"{GROUP}/resource-uid"
+NAME_PREFIX = "kubernetes:"
 """Marks a request on the bus as the copy of a custom resource."""
 PROGRESS_FIELDS = (
     "heartbeatTime",
@@ -54,7 +54,13 @@ def parse_resource(content: bytes) -> Resource:
 
 def unique_name(metadata: Metadata | ObjectReference) -> str:
     """Name an object's copy. The UID separates recreated objects, and those of different nodes."""
-    return f"{metadata.name[:240].rstrip('.-')}-{metadata.uid[:8]}"
+    return f"{metadata.name[:230].rstrip('.-')}-{metadata.uid[:8]}"
+
+
+def request_name(resource: Resource) -> str:
+    """Return the name of an EvictionRequest on the bus."""
+    metadata = resource["metadata"]
+    return NAME_PREFIX + unique_name(Metadata(name=metadata["name"], uid=metadata["uid"]))
 
 
 def node_label(node: str) -> str:
@@ -83,20 +89,14 @@ def to_request(resource: Resource, rules: ControllerRules) -> EvictionRequest:
 
     Raises `ValueError` for a request that the controller would reject without giving it a status.
     """
-    source = resource["metadata"]
-    namespace, name = (
-        source["namespace"],
-        unique_name(Metadata(name=source["name"], uid=source["uid"])),
-    )
+    namespace, name = resource["metadata"]["namespace"], request_name(resource)
     try:
         spec = msgspec.convert(resource["spec"], EvictionRequestSpec)
     except msgspec.ValidationError as error:
         raise ValueError(f"spec: {error}") from error
     if f".{spec.requester.partition('/')[0]}".endswith(f".{GROUP}"):
         raise ValueError(f"spec.requester: {GROUP} is reserved; use your own domain")
-    metadata = Metadata(
-        namespace=namespace, name=name, annotations={SOURCE_ANNOTATION: source["uid"]}
-    )
+    metadata = Metadata(namespace=namespace, name=name)
     request = EvictionRequest(metadata=metadata, spec=spec)
     for problem in published_request_problems(
         rules, (spec.requester, namespace, name), request, None

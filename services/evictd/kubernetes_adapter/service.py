@@ -16,18 +16,18 @@ import anyio
 import structlog
 from msgspec import Raw
 
-from evictd.client import Mirror
+from evictd.client import Change, Mirror
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.conditions import apply_verdict, failure
 from evictd.core.protocol.constants import ConditionReason
 from evictd.core.protocol.metadata import merge_labels
 from evictd.core.time import truncate_to_second
-from evictd.infra.bus import Delivery, RetainedSnapshot, Router
+from evictd.infra.bus import RetainedSnapshot, Router
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.kubernetes_adapter import resources
 from evictd.kubernetes_adapter.pod_events import build_events
-from evictd.kubernetes_adapter.resources import API_VERSION, NODE_LABEL, SOURCE_ANNOTATION, Resource
+from evictd.kubernetes_adapter.resources import API_VERSION, NAME_PREFIX, NODE_LABEL, Resource
 from evictd.runtimes.kubernetes.client import ApiError, api_path
 from evictd.runtimes.kubernetes.informer import Informer
 from evictd.runtimes.kubernetes.pods import PodObject
@@ -61,8 +61,8 @@ class _BusCache(Mirror):
         kinds = (topics.REQUEST, topics.REQUEST_STATUS, topics.EVICTION, topics.REPORT)
         return [kind.everywhere(self._node) for kind in kinds]
 
-    def deliver(self, delivery: Delivery) -> None:
-        super().deliver(delivery)
+    def _dispatch(self, change: Change) -> None:
+        super()._dispatch(change)
         self._changed.set()
 
     def listed(self, listing: RetainedSnapshot) -> None:
@@ -89,7 +89,7 @@ class Adapter:
         )
         self._lookup_seconds: dict[str, float] = {}
         self._outdated: dict[str, tuple[str, int]] = {}
-        """By resource UID, the UID and generation of the status that predates its last edit."""
+        """By request name, the UID and generation of the status that predates its last edit."""
         self._recorded_events: set[str] = set()
         self._errors: set[str] = set()
 
@@ -125,23 +125,25 @@ class Adapter:
 
     async def _synchronize(self) -> None:
         requests = {
-            item["metadata"]["uid"]: item
+            resources.request_name(item): item
             for _, item in sorted(self._requests.objects.items())
             if "deletionTimestamp" not in item["metadata"]
         }
         own = {
-            uid: item for uid, item in requests.items() if item["status"].get("node") == self._node
+            name: item
+            for name, item in requests.items()
+            if item["status"].get("node") == self._node
         }
-        self._outdated = {uid: value for uid, value in self._outdated.items() if uid in own}
+        self._outdated = {name: value for name, value in self._outdated.items() if name in own}
         self._lookup_seconds = {
-            uid: due for uid, due in self._lookup_seconds.items() if uid in requests
+            name: due for name, due in self._lookup_seconds.items() if name in requests
         }
-        self._withdraw(lambda uid: uid not in own)
-        for uid, request in requests.items():
-            if uid in own:
-                await self._attempt(self._sync_request(request))
+        self._withdraw(lambda name: name not in own)
+        for name, request in requests.items():
+            if name in own:
+                await self._attempt(self._sync_request(name, request))
             elif "node" not in request["status"]:
-                await self._attempt(self._claim(request))
+                await self._attempt(self._claim(name, request))
 
         evictions = [entry.message for entry in self._bus.objects(topics.EVICTION)]
         for eviction in evictions:
@@ -173,22 +175,24 @@ class Adapter:
         return True
 
     def _withdraw(self, matches: Callable[[str], bool]) -> None:
-        for entry in self._bus.objects(topics.REQUEST):
-            source = entry.message.metadata.annotations.get(SOURCE_ANNOTATION)
-            if source is not None and matches(source):
-                self._bus.clear(topics.REQUEST, self._node, **entry.place.names)
+        """Clear forwarded requests by name, including those that only the controller remembers."""
+        places = [entry.place.names for entry in self._bus.objects(topics.REQUEST)]
+        places += [entry.place.names for entry in self._bus.objects(topics.REQUEST_STATUS)]
+        for names in places:
+            if names["name"].startswith(NAME_PREFIX) and matches(names["name"]):
+                self._bus.clear(topics.REQUEST, self._node, **names)
 
-    async def _claim(self, request: Resource) -> None:
+    async def _claim(self, name: str, request: Resource) -> None:
         """Claim a request for a local pod, or for no existing pod so that it gets refused."""
         metadata, target = request["metadata"], request["spec"]["target"]["pod"]
         local = self._runtime.pods.objects.get((metadata["namespace"], target["name"]))
         if local is None or local.pod.uid != target["uid"]:
             now = anyio.current_time()
             delay = 0 if local else random.uniform(*FIRST_LOOKUP_SECONDS)  # noqa: S311
-            if now < self._lookup_seconds.setdefault(metadata["uid"], now + delay):
+            if now < self._lookup_seconds.setdefault(name, now + delay):
                 return
             if await self._read_pod_uid(metadata["namespace"], target["name"]) == target["uid"]:
-                self._lookup_seconds[metadata["uid"]] = now + random.uniform(*NEXT_LOOKUP_SECONDS)  # noqa: S311
+                self._lookup_seconds[name] = now + random.uniform(*NEXT_LOOKUP_SECONDS)  # noqa: S311
                 return
         await self._write_status(REQUESTS, request, {**request["status"], "node": self._node})
 
@@ -203,13 +207,13 @@ class Adapter:
             raise
         return pod.metadata.uid
 
-    async def _sync_request(self, resource: Resource) -> None:
+    async def _sync_request(self, name: str, resource: Resource) -> None:
         if resources.is_settled(resource):
             return
         try:
             request = resources.to_request(resource, self._rules)
         except ValueError as error:
-            self._withdraw(lambda uid: uid == resource["metadata"]["uid"])
+            self._withdraw(lambda other: other == name)
             verdict = failure(ConditionReason.INVALID, str(error))
             conditions, _ = apply_verdict((), verdict, truncate_to_second(datetime.now(UTC)))
             await self._write_status(
@@ -225,7 +229,7 @@ class Adapter:
 
         An edit waits for the status of the previous one, so that each gets its own generation.
         """
-        metadata, uid = request.metadata, request.metadata.annotations[SOURCE_ANNOTATION]
+        metadata = request.metadata
         names = {
             **topics.levels(request.spec.requester),
             "namespace": metadata.namespace,
@@ -234,14 +238,14 @@ class Adapter:
         published = self._bus.get(topics.REQUEST, self._node, **names)
         status = self._bus.get(topics.REQUEST_STATUS, self._node, **names)
         if published is not None:
-            if status is None or self._outdated.get(uid) == (
+            if status is None or self._outdated.get(metadata.name) == (
                 status.uid,
                 status.observed_generation,
             ):
                 return None
             if published.spec == request.spec:
                 return status
-            self._outdated[uid] = (status.uid, status.observed_generation)
+            self._outdated[metadata.name] = (status.uid, status.observed_generation)
         self._bus.publish(topics.REQUEST, request, self._node, **names)
         return None
 

@@ -11,6 +11,7 @@ from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd_schemas import SignalReading
 
 PERMISSIONS = "kubernetes permissions"
+ACT_MODE_ACTIONS = ("get pods", "create pods/eviction")
 THRESHOLDS = "kubelet thresholds"
 
 
@@ -38,11 +39,11 @@ def check_kubernetes(facts: KubernetesFacts) -> Iterator[Finding]:
 
 def _check_permissions(facts: KubernetesFacts) -> Iterator[Finding]:
     for action in facts.denied:
-        is_needed = facts.rules.mode is Mode.ACT or action.startswith(("list", "watch"))
+        is_needed = facts.rules.mode is Mode.ACT or action not in ACT_MODE_ACTIONS
         yield (problem if is_needed else note)(
             PERMISSIONS,
             f"cannot {action}",
-            means="pods cannot be evicted",
+            means="evictions fail or go unreported" if is_needed else "`mode: act` will need it",
             remedy=f"allow `{action}` in evictd's ClusterRole",
         )
     if not facts.denied:

@@ -17,6 +17,13 @@ if TYPE_CHECKING:
     from evictd.runtimes.kubernetes.client import Client
 
 ACTIONS = ("list pods", "watch pods", "get pods", "create pods/eviction")
+ADAPTER_ACTIONS = (
+    "create events",
+    *(f"{verb} evictionrequests.evictd.io" for verb in ("list", "watch")),
+    *(f"{verb} evictions.evictd.io" for verb in ("list", "watch", "create", "update", "delete")),
+    "update evictionrequests.evictd.io/status",
+    "update evictions.evictd.io/status",
+)
 REVIEWS = "selfsubjectaccessreviews"
 
 
@@ -30,7 +37,8 @@ class _Review(Struct):
 
 async def probe_kubernetes(configuration: Configuration, node: str) -> KubernetesFacts | None:
     """Return None unless the Kubernetes runtime is enabled."""
-    if not configuration.sources.runtimes.kubernetes.enabled:
+    settings = configuration.sources.runtimes.kubernetes
+    if not settings.enabled:
         return None
     facts = KubernetesFacts(rules=rules_of(configuration, node))
     try:
@@ -40,7 +48,8 @@ async def probe_kubernetes(configuration: Configuration, node: str) -> Kubernete
     except EvictdError as error:
         return structs.replace(facts, errors=dict.fromkeys((PERMISSIONS, THRESHOLDS), str(error)))
     try:
-        denied = [action for action in ACTIONS if not await _is_allowed(runtime.client, action)]
+        actions = ACTIONS + (ADAPTER_ACTIONS if settings.custom_resources else ())
+        denied = [action for action in actions if not await _is_allowed(runtime.client, action)]
         facts = structs.replace(facts, denied=tuple(denied))
     except EvictdError as error:
         facts.errors[PERMISSIONS] = str(error)
@@ -56,12 +65,11 @@ async def probe_kubernetes(configuration: Configuration, node: str) -> Kubernete
 
 
 async def _is_allowed(client: "Client", action: str) -> bool:
-    attributes = dict(
-        zip(("verb", "resource", "subresource"), action.replace("/", " ").split(), strict=False)
-    )
-    path, body = (
-        f"/apis/authorization.k8s.io/v1/{REVIEWS}",
-        {"spec": {"resourceAttributes": attributes}},
-    )
+    verb, target = action.split()
+    qualified, _, subresource = target.partition("/")
+    resource, _, group = qualified.partition(".")
+    attributes = {"verb": verb, "group": group, "resource": resource, "subresource": subresource}
+    path = f"/apis/authorization.k8s.io/v1/{REVIEWS}"
+    body = {"spec": {"resourceAttributes": attributes}}
     review = await client.request("create", REVIEWS, path, _Review, body=body)
     return review.status.allowed

@@ -1,0 +1,6 @@
+apiVersion: v2
+name: evictd
+description: Evicts pods gracefully, with responders, before the kubelet's hard thresholds are reached.
+type: application
+version: 0.1.0
+appVersion: 0.1.0

@@ -1,0 +1,41 @@
+image:
+  # Build the repository's Dockerfile, and push the image to a registry that the nodes can reach.
+  repository: evictd
+  tag: local
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The contents of evictd.yaml. The chart sets `node`, `broker` and `sources.runtimes.kubernetes`.
+config:
+  mode: observe # `act` evicts pods, and grants the permission to do so
+
+kubelet:
+  # For IPv6, use "https://[$(HOST_IP)]:10250". If empty, the kubelet is read through the API
+  # server, which needs the much broader permission nodes/proxy.
+  url: https://$(HOST_IP):10250
+  # The PEM bundle that verifies the kubelets' certificates. Default: the cluster's CA.
+  ca: ""
+  # Accepts the self-signed kubelet certificates that kubeadm and kind create by default.
+  insecureSkipTlsVerify: false
+
+resources:
+  requests: {cpu: 20m, memory: 96Mi}
+  limits: {cpu: "1", memory: 256Mi}
+
+# Each pod has its own broker, which listens only on the pod's loopback address.
+broker:
+  image: eclipse-mosquitto:2.1.2-alpine
+  port: 1883
+  resources:
+    requests: {cpu: 5m, memory: 16Mi}
+    limits: {cpu: 500m, memory: 96Mi}
+
+# Keeps the kubelet from evicting evictd itself.
+priorityClassName: system-node-critical
+nodeSelector:
+  kubernetes.io/os: linux
+tolerations:
+  - operator: Exists
+podAnnotations: {}
+# Additional environment variables, for settings that come from Secrets.
+env: []

@@ -1,0 +1,335 @@
+"""The Helm chart and its custom resources, driven by real `helm` and `kubectl`.
+
+No kubelet runs the DaemonSet, so its containers run as processes, with the commands, environment,
+files and service account that the chart installed.
+"""
+
+import json
+import shutil
+import socket
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import pytest
+from tests.lab.control_plane import CHART, ControlPlane, Namespace
+from tests.lab.mock_kubelet import run_mock_kubelet
+from tests.worker_processes import until
+
+pytestmark = pytest.mark.timeout(600, func_only=True)
+
+DRAIN = "acme.io/drain"
+WITH_RESPONDER = {"annotations": {"evictd.io/responders": DRAIN}}
+
+
+def wait(description: str, condition: Callable[[], object]) -> None:
+    until(description, condition, 120, 0.2)
+
+
+class Release(Namespace):
+    """The chart, installed in a namespace that also holds the pods of its only node."""
+
+    def __init__(self, cluster: ControlPlane, directory: Path) -> None:
+        super().__init__(cluster)
+        self.directory = directory
+        self.resources = f"/apis/evictd.io/v1alpha1/namespaces/{self.name}"
+        self._processes: dict[str, subprocess.Popen[bytes]] = {}
+
+    def install(self, values: Any) -> None:
+        self.cluster.run(
+            "helm", "install", "evictd", CHART, "-n", self.name, "-f-", stdin=json.dumps(values)
+        )
+        self.template = json.loads(self.kubectl("get", "daemonset/evictd", "-ojson"))["spec"][
+            "template"
+        ]
+        self.containers = {item["name"]: item for item in self.template["spec"]["containers"]}
+        for name, text in self.cluster.call("GET", f"{self.path}/configmaps/evictd")[
+            "data"
+        ].items():
+            (self.directory / name).write_text(text)
+        fields = {"spec.nodeName": self.name, "status.hostIP": "127.0.0.1"}
+        self.environment = {
+            "PATH": f"{Path(sys.executable).parent}:/usr/bin:/usr/sbin",
+            "KUBECONFIG": str(
+                self.cluster.log_in(self.name, self.template["spec"]["serviceAccountName"])
+            ),
+            "RUNTIME_DIRECTORY": str(self.directory / "run"),
+            "EVICTD_STATEFOLDER": str(self.directory / "state"),
+        }
+        for item in self.containers["evictd"]["env"]:
+            value = item.get("value") or fields[item["valueFrom"]["fieldRef"]["fieldPath"]]
+            self.environment[item["name"]] = self._expand(value)
+
+    def start(self, *containers: str) -> None:
+        for name in containers:
+            container = self.containers[name]
+            command = container.get("command") or [
+                sys.executable,
+                "-m",
+                "evictd",
+                *container["args"],
+            ]
+            with (self.directory / f"{name}.log").open("ab") as log:
+                self._processes[name] = subprocess.Popen(
+                    [*map(self._expand, command)], env=self.environment, stdout=log, stderr=log
+                )
+
+    def kill(self, *containers: str) -> None:
+        for name in containers or tuple(self._processes):
+            with self._processes.pop(name) as process:
+                process.kill()
+
+    def terminate(self) -> None:
+        """Stop the pod as a kubelet would, and discard its volumes."""
+        for process in self._processes.values():
+            process.terminate()
+        assert [process.wait(60) for process in self._processes.values()] == [0, 0]
+        shutil.rmtree(self.directory / "state")
+
+    def execute(self, *command: str) -> subprocess.CompletedProcess[str]:
+        prefix = (sys.executable, "-m") if command[0] == "evictd" else ()
+        return subprocess.run(
+            [*prefix, *command], env=self.environment, capture_output=True, text=True, check=False
+        )
+
+    def kubectl(self, *arguments: str, stdin: str = "") -> str:
+        return self.cluster.run("kubectl", "-n", self.name, *arguments, stdin=stdin)
+
+    def request(self, pod: str, uid: str, *options: str, **spec: Any) -> None:
+        """Apply an EvictionRequest that has the name of its pod."""
+        manifest = {
+            "apiVersion": "evictd.io/v1alpha1",
+            "kind": "EvictionRequest",
+            "metadata": {"name": pod},
+            "spec": {
+                "target": {"pod": {"name": pod, "uid": uid}},
+                "requester": "acme.io/admin",
+                "intent": "Eviction",
+                **spec,
+            },
+        }
+        self.kubectl("apply", "-f-", *options, stdin=json.dumps(manifest))
+
+    def read_status(self, path: str) -> Any:
+        return json.loads(self.cluster.request("GET", f"{self.resources}/{path}")[1]).get(
+            "status", {}
+        )
+
+    def wait_for(self, path: str, text: str) -> None:
+        wait(f"{text} in {path}", lambda: text in json.dumps(self.read_status(path)))
+
+    def wait_for_eviction(self, pod: str, previous: str = "") -> str:
+        """Return the path of a request's Eviction, once it is not `previous` and has started."""
+
+        def find() -> str:
+            return f"evictions/{self.read_status(f'evictionrequests/{pod}').get('eviction', '')}"
+
+        wait(f"an Eviction of {pod}", lambda: find() not in ("evictions/", previous))
+        self.wait_for(find(), "startTime")
+        return find()
+
+    def report(self, eviction: str, field: str, **entry: Any) -> None:
+        """Set one of a responder's times to now."""
+        entry |= {"name": DRAIN, field: f"{datetime.now(UTC):%FT%TZ}"}
+        manifest = {
+            "apiVersion": "evictd.io/v1alpha1",
+            "kind": "Eviction",
+            "metadata": {"name": eviction.split("/")[1]},
+            "status": {"responders": [entry]},
+        }
+        self.kubectl(
+            "apply", "--server-side", "--subresource=status", "-f-", stdin=json.dumps(manifest)
+        )
+
+    def list_events(self, uid: str) -> list[str]:
+        events = self.cluster.call(
+            "GET", f"{self.path}/events?fieldSelector=involvedObject.uid={uid}"
+        )
+        return sorted(item["reason"] for item in events["items"])
+
+    def _expand(self, text: str) -> str:
+        return text.replace("/etc/evictd", str(self.directory)).replace(
+            "$(HOST_IP)", self.environment.get("HOST_IP", "")
+        )
+
+
+@pytest.fixture(scope="module")
+def release(
+    control_plane: ControlPlane, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Release]:
+    created = Release(control_plane, tmp_path_factory.mktemp("release"))
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port = listener.getsockname()[1]
+    hook = {
+        "name": "acme.io/flush",
+        "command": ["sh", "-c", "echo flushed; sleep 1"],
+        "selector": {"matchLabels": {"app": "web"}},
+        "priority": 2000,
+    }
+    with run_mock_kubelet(control_plane, created.name) as kubelet, ExitStack() as stack:
+        stack.callback(created.kill)
+        created.install(
+            {
+                "config": {"mode": "act", "responders": [hook], "sources": {"intervalSeconds": 1}},
+                "kubelet": {
+                    "url": f"https://$(HOST_IP):{kubelet.server_port}",
+                    "ca": control_plane.certificate.read_text(),
+                },
+                "broker": {"port": port},
+            }
+        )
+        created.start("broker", "evictd")
+        probe = created.containers["evictd"]["startupProbe"]["exec"]["command"]
+        wait("the startup probe passes", lambda: created.execute(*probe).returncode == 0)
+        yield created
+    assert "crashed" not in (created.directory / "evictd.log").read_text()
+
+
+def test_request_passes_responders_and_a_budget(release: Release) -> None:
+    uid = release.create_pod("web", WITH_RESPONDER)
+    budget = release.create_budget("web", 1)
+    release.request("web", uid)
+    eviction = release.wait_for_eviction("web")
+    assert DRAIN in release.kubectl("get", "evictions", "-l", f"{DRAIN}=responder")
+    release.report(eviction, "heartbeatTime", message="draining")
+    wait(
+        "the controller has the heartbeat",
+        lambda: "draining" in release.execute("evictd", "get", "evictions", "-ojson").stdout,
+    )
+    release.report(eviction, "heartbeatTime", message="almost drained")
+    release.report(eviction, "completionTime", message="drained")
+
+    release.wait_for(eviction, "HTTP 429")
+    assert "DisruptionBudget" in release.kubectl("get", eviction)
+    assert [item["state"] for item in release.read_status(eviction)["targetResponders"]] == [
+        "Completed",
+        "Completed",
+        "Active",
+    ]
+    assert not release.is_terminating("web")
+    release.cluster.call("PATCH", budget, {"spec": {"minAvailable": 0}})
+    wait("the pod terminates", lambda: release.is_terminating("web"))
+    release.remove_pod("web")
+    release.kubectl(
+        "wait", "--for=condition=TargetEvicted", "--timeout=120s", "evreq/web", eviction
+    )
+    assert release.kubectl("get", "evreq/web", eviction).count("TargetEvicted") == 2
+    wait("the last Event", lambda: "Evicted" in release.list_events(uid))
+    assert release.list_events(uid) == [
+        "Evicted",
+        "EvictionBlocked",
+        "EvictionRequested",
+        "ResponderActive",
+        "ResponderActive",
+    ]
+
+
+def test_withdrawal_by_intent_and_by_deletion(release: Release) -> None:
+    uid = release.create_pod("cache", WITH_RESPONDER)
+    release.request("cache", uid)
+    first = release.wait_for_eviction("cache")
+    release.request("cache", uid, intent="Withdrawn")
+    release.wait_for("evictionrequests/cache", "CanceledDueToNoRequesters")
+    assert release.read_status("evictionrequests/cache")["observedGeneration"] == 2
+    release.request("cache", uid)
+    second = release.wait_for_eviction("cache", first)
+    release.kubectl("delete", "evreq/cache")
+    release.wait_for(second, "CanceledDueToNoRequesters")
+    assert not release.is_terminating("cache")
+
+
+def test_recreated_pod_is_left_alone(release: Release) -> None:
+    uid = release.create_pod("db-0", WITH_RESPONDER)
+    release.request("db-0", uid)
+    eviction = release.wait_for_eviction("db-0")
+    release.remove_pod("db-0")
+    replacement = release.create_pod("db-0")
+    release.report(eviction, "completionTime")
+    release.wait_for("evictionrequests/db-0", "PodDeleted")
+    assert not release.is_terminating("db-0")
+    assert release.list_events(replacement) == []
+
+
+def test_requests_are_confined(release: Release) -> None:
+    release.request("remote", release.create_pod("remote", nodeName="another-node"))
+    uid, other = release.create_pod("secret"), Namespace(release.cluster)
+    release.request("secret", uid, "-n", other.name)
+    with pytest.raises(AssertionError, match="reserved; use your own domain"):
+        release.request("secret", uid, requester="evictd.io/node-pressure")
+    release.request("secret", uid, type="Hard")
+    release.wait_for("evictionrequests/secret", "not in hardRequesters")
+    release.kubectl(
+        "wait", "-n", other.name, "--for=condition=Failed", "--timeout=120s", "evreq/secret"
+    )
+    assert "Target pod not found" in release.kubectl("get", "-n", other.name, "evreq", "-owide")
+    assert not release.is_terminating("secret")
+    assert release.read_status("evictionrequests/remote") == {}
+
+
+def test_eviction_survives_restarts(release: Release) -> None:
+    for pod in ("queue", "kept"):
+        release.request(pod, release.create_pod(pod, WITH_RESPONDER))
+    lost, lost_kept = map(release.wait_for_eviction, ("queue", "kept"))
+    release.terminate()
+    release.start("broker", "evictd")
+    eviction, kept = (
+        release.wait_for_eviction("queue", lost),
+        release.wait_for_eviction("kept", lost_kept),
+    )
+
+    release.kill()
+    release.kubectl("delete", "evreq/kept")
+    release.start("broker", "evictd")
+    release.wait_for(kept, "CanceledDueToNoRequesters")
+    with release.cluster.outage():
+        release.kill("broker")
+        release.start("broker")
+    wait(
+        "the request is republished",
+        lambda: "kubernetes:queue" in release.execute("evictd", "get", "requests").stdout,
+    )
+    release.report(eviction, "completionTime")
+    release.wait_for(eviction, "marked for deletion")
+    wait("the lost Eviction is deleted", lambda: release.read_status(lost) == "Failure")
+
+    release.kill("evictd")
+    release.remove_pod("queue")
+    release.start("evictd")
+    release.wait_for("evictionrequests/queue", "PodDeleted")
+    release.wait_for(eviction, "PodDeleted")
+    posts = [
+        item
+        for item in release.cluster.audit(release.name)
+        if item["requestURI"].endswith("/queue/eviction")
+    ]
+    assert len(posts) == 1
+    assert not release.is_terminating("kept")
+
+
+def test_chart_is_healthy_and_restricted(release: Release) -> None:
+    cluster = release.cluster
+    cluster.run("helm", "lint", "--strict", CHART)
+    defaults = cluster.run("helm", "template", CHART)
+    assert "pods/eviction" not in defaults
+    assert "nodes/proxy" not in defaults
+    assert "nodes/proxy" in cluster.run("helm", "template", CHART, "--set=kubelet.url=")
+    restricted = Namespace(cluster)
+    cluster.call(
+        "PATCH",
+        restricted.path,
+        {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "restricted"}}},
+    )
+    restricted.create_pod("evictd", **release.template["spec"])
+    for container in release.containers.values():
+        assert release.execute(*container["livenessProbe"]["exec"]["command"]).returncode == 0
+    doctor = release.execute("evictd", "doctor")
+    assert doctor.returncode == 0, doctor.stdout
+    reads = [
+        item["requestURI"] for item in cluster.audit(release.name) if "/pods?" in item["requestURI"]
+    ]
+    assert reads
+    assert all(f"spec.nodeName%3D{release.name}" in uri for uri in reads)
