@@ -147,6 +147,20 @@ async def test_flapping_at_a_threshold_is_rate_limited(harness: Any, host: Any) 
     assert 2 <= len(watcher.times) <= 2 * 21
 
 
+async def test_slow_samples_leave_time_for_the_eviction(
+    harness: Any, host: Any, runtime: Any
+) -> None:
+    host.memory(available_mib=THRESHOLD_MIB - 1)
+    async with harness.running() as watcher:
+        await asyncio.sleep(1)
+        publish_threshold(harness)
+        runtime.takes_seconds = 0.08
+        for _ in range(100):
+            harness.publish(topics.EVICTION.at(watcher.last.node, namespace="shop", name="web"), {})
+            await asyncio.sleep(0.01)
+    assert watcher.times == [0, 1.08, 1.48, 1.88]
+
+
 @pytest.mark.parametrize(("view", "is_sampled"), [("working_set", True), ("mem_available", False)])
 async def test_only_the_evaluated_view_is_watched(
     harness: Any, host: Any, view: str, is_sampled: bool

@@ -81,6 +81,13 @@ class MemoryWatcher:
         threshold = self._next_threshold()
         return threshold if self._available < threshold else None
 
+    @property
+    def is_memory_low(self) -> bool:
+        """Whether the last sample was below any threshold."""
+        return self._sampled is not None and self._next_threshold() < max(
+            self._thresholds, default=0
+        )
+
     def on_sample(self, reading: SignalReading | None, sequence: int) -> None:
         """Note the `memory.available` that is published in observation `sequence`."""
         previous, self._sampled, self._sequence = self._sampled, reading, sequence

@@ -25,6 +25,8 @@ It is short because the first sample after a gap may not trigger an eviction.
 """
 RUNTIME_CHANGE_DELAY_SECONDS = 1.0
 """Longest delay between a runtime event and the next sample; batches bursts of container starts."""
+YIELD_RATIO = 4
+YIELD_SECONDS_MAX = 0.5
 DROP_FRACTION = 0.1
 """A drop of this fraction in available memory triggers an early sample."""
 DROP_CAPACITY_FRACTION = 1 / 256
@@ -78,6 +80,14 @@ def delay_after_pressure(latest: Pressure, intervals: SamplingIntervals) -> floa
         else min(intervals.interval_seconds, requested)
     )
     return max(intervals.minimum_seconds, delay)
+
+
+def pause_under_pressure(sample_seconds: float) -> float:
+    """Return the pause after a sample that took this long and found memory low.
+
+    On a host that is short of CPU, consecutive samples would slow down the eviction itself.
+    """
+    return min(YIELD_SECONDS_MAX, YIELD_RATIO * sample_seconds)
 
 
 def memory_poll_interval(headroom_bytes: float, decline_per_second: float = 0.0) -> float:

@@ -109,6 +109,7 @@ class Collector:
         )
         self._recent_breaches: dict[int, float] = {}
         self._sample_cost_seconds = 0.0
+        self._resume_seconds = 0.0
         self._processes = ProcessScanner(sources, outside.clock, outside.run_blocking)
         self._oom_counters = OomCounters()
         self._terminations = TerminationTracker()
@@ -197,10 +198,14 @@ class Collector:
         self._watcher.on_sample(sample.readings.signals.get(memory.MEMORY), self._sequence)
         processes = self._processes.take(tasks, self.sight.workloads, may_scan=not is_breach)
         self._publish_events(sample, self._publish(sample, processes))
+        end_seconds = clock.now().boot_seconds
+        if self._watcher.is_memory_low:
+            pause_seconds = schedule.pause_under_pressure(end_seconds - now_seconds)
+            self._resume_seconds = end_seconds + pause_seconds
         if partial is not None:
-            self._schedule_sample(clock.now().boot_seconds + self._intervals.minimum_seconds)
+            self._schedule_sample(end_seconds + self._intervals.minimum_seconds)
             return
-        self._sample_cost_seconds = clock.now().boot_seconds - now_seconds
+        self._sample_cost_seconds = end_seconds - now_seconds
         elapsed = None if last_seconds is None else now_seconds - last_seconds
         self._schedule_sample(now_seconds + schedule.delay_after_sample(elapsed, self._intervals))
         await self._arm_psi_trigger(now_seconds)
@@ -226,7 +231,9 @@ class Collector:
         """
         if self._last_seconds is None or now_seconds < self._last_seconds:
             return None
-        earliest_seconds = self._last_seconds + self._intervals.minimum_seconds
+        earliest_seconds = max(
+            self._last_seconds + self._intervals.minimum_seconds, self._resume_seconds
+        )
         margin_seconds = 2 * self._sample_cost_seconds
         is_imminent = abs(self._watcher.breach_expected_seconds - now_seconds) < margin_seconds
         if is_imminent and self.sight.can_sample_partially():
