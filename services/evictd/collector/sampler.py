@@ -55,6 +55,8 @@ GROWING_MAX = 4
 
 T = TypeVar("T")
 Signals = dict[str, SignalReading]
+Usage = tuple[frozenset[str], tuple[MeasuredWorkload, ...]]
+"""The UIDs that a scan covered, and those workloads that were still running."""
 
 
 class Coverage(Struct, frozen=True, kw_only=True):
@@ -207,6 +209,7 @@ class Sampler:
         self._devices: dict[str, str] = {}
         self._paths = filesystems.filesystem_paths(sources.file_systems)
         self._measured: tuple[MeasuredWorkload, ...] = ()
+        self._scanned: frozenset[str] = frozenset()
         self._psi: Probe[Signals] = self._make_probe("stalls", self._read_psi)
         self._gauges = self._gauge_probes()
         self._filesystems = self._filesystem_probes()
@@ -228,7 +231,7 @@ class Sampler:
         self._accounted = True
         self._pid_warning: str | None = None
         self._runtime_usage = RuntimeUsage(runtimes, clock)
-        self._usage: Probe[tuple[MeasuredWorkload, ...]] = self._make_probe(
+        self._usage: Probe[Usage] = self._make_probe(
             "workload usage", self._measure
         )
         self._meter = workloads.WorkloadMeter(self._proc)
@@ -281,7 +284,9 @@ class Sampler:
             await self._reread_signals(tasks)
         signals = self._collect_signals(now)
         disk_usage = self._take_storage(tasks, now)
-        complete = coverage.complete and self._usage.failure is None
+        # A late scan lacks the newest workloads, which readers must not take for exited.
+        is_covered = all(workload.pod.uid in self._scanned for workload in self.workloads)
+        complete = coverage.complete and is_covered and self._usage.failure is None
         measured = self._runtime_usage.fill_in(tasks, now, self._measured)
         pods, duplicates = observation.drop_duplicate_names(
             disk.with_storage(item.pod, disk_usage) for item in measured
@@ -432,7 +437,7 @@ class Sampler:
     def _take_usage(self) -> None:
         self._usage.consume()
         if self._usage.value is not None:
-            self._measured = self._usage.value
+            self._scanned, self._measured = self._usage.value
 
     def _take_storage(self, tasks: TaskGroup, now: Now) -> dict[str, DiskUsage]:
         """Return the latest disk usage results, and start a background scan if one is due."""
@@ -461,10 +466,12 @@ class Sampler:
         self._pid_warning = pids.namespace_warning(self._proc)
         return pids.read(self._proc, self.hierarchies(), self._sources.pids.cgroup)
 
-    def _measure(self) -> tuple[MeasuredWorkload, ...]:
+    def _measure(self) -> Usage:
         self._accounted = self.hierarchies().memory is not None
+        listed = self._listings.workloads
         # Growing workloads come first, so that their usage matches the signals just read.
-        return self._meter.measure(self._listings.workloads, first=self._growing)
+        measured = self._meter.measure(listed, first=self._growing)
+        return frozenset(workload.pod.uid for workload in listed), measured
 
     def _other_host_probes(self) -> list[Probe[Any]]:
         return [*self._filesystems.values(), self._mounts, self._kills]
