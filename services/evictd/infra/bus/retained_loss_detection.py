@@ -1,11 +1,12 @@
 """Read message revisions, and use them to detect that a broker has lost retained messages."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import msgspec
 from msgspec import Struct
 
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.revision_counter import EPOCH_MAX
 from evictd_schemas import topics
@@ -115,14 +116,32 @@ class RevisionLedger:
         changes, self._changes = self._changes, {}
         return changes
 
-    def is_authoritative(self, filters: Sequence[str]) -> bool:
-        """Return whether the broker's retained messages reflect every write that it
-        acknowledged.
+    def is_authoritative(self, filters: Sequence[str], owned: Iterable[str] = ()) -> bool:
+        """Return whether the broker's retained messages reflect every write that it acknowledged.
+
+        `owned` lists the topics on which this process currently retains a message.
         """
+        if any(map(self._is_request_lost, owned)):
+            return False
         return self._cleared.keys().isdisjoint(self._received) and all(
             self._has(topic, revision)
             for topic, revision in self._confirmed.items()
             if any(topics.matches(topic_filter, topic) for topic_filter in filters)
+        )
+
+    def _is_request_lost(self, topic: str) -> bool:
+        """Return whether `topic` is a request's status, and the broker has neither of the two.
+
+        A deleted request leaves its status behind. Acknowledgements cannot reveal this loss, since
+        a crash forgets the latest ones. The evictor repeats its own requests if they are needed.
+        """
+        if topic in self._received or topic.removesuffix("/status") in self._received:
+            return False
+        parsed = topics.parse(topic)
+        return (
+            parsed is not None
+            and parsed.kind is topics.REQUEST_STATUS
+            and parsed.participant not in PRESSURE_REQUESTERS
         )
 
     def _has(self, topic: str, revision: Revision) -> bool:
