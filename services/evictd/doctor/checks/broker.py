@@ -8,15 +8,19 @@ from collections.abc import Iterator, Mapping
 
 from msgspec import Struct
 
+from evictd.doctor.checks.broker_features import check_features
 from evictd.doctor.checks.findings import Finding, note, ok, problem
+from evictd.fleet.logins import LoginRole
 from evictd.infra.broker.acl import OPERATOR, USERS
 from evictd.infra.bus.connection_check import BrokerProbe
+from evictd.infra.bus.feature_check import Feature
 from evictd.infra.files import try_parse_number
 
 DEFAULT_RETAINED_LIMIT = 1_000
 """Mosquitto's default `max_queued_messages`; retained messages beyond it are dropped."""
 RETAINED_WARNING_COUNT = 800
 SLOW_SECONDS = 1.0
+RESTRICTED_FLEET_PREFIXES = tuple(f"{role}." for role in LoginRole if role != LoginRole.OPERATOR)
 
 CONFIG_CHECK = "broker file"
 EXCESSIVE_QUEUE_LENGTH = 1_000_000
@@ -39,6 +43,7 @@ class BrokerFacts(Struct, frozen=True, kw_only=True):
     - `trial`: the probe made as user `login`.
     - `anonymous`: the same probe without credentials; None if it was not run.
     - `running`, `separate`: workers run on this host, and do so as separate processes.
+    - `features`: empty if the login may not test them.
     - `apparmor_remedy`: the command that lets a confined Mosquitto use the state directory.
     """
 
@@ -53,6 +58,7 @@ class BrokerFacts(Struct, frozen=True, kw_only=True):
     separate: bool = False
     running: bool = False
     apparmor_remedy: str | None = None
+    features: Mapping[Feature, bool | None] | None = None
 
 
 def check_broker(facts: BrokerFacts) -> Iterator[Finding]:
@@ -77,6 +83,8 @@ def check_broker(facts: BrokerFacts) -> Iterator[Finding]:
         return
     yield _check_latency(facts, facts.trial)
     yield _check_retained_messages(facts.trial)
+    if facts.features is not None:
+        yield from check_features(facts.features)
     yield from _check_acl(facts, facts.trial)
     yield from _check_anonymous_access(facts)
     yield from _check_location(facts)
@@ -156,6 +164,8 @@ def _check_acl(facts: BrokerFacts, probe: BrokerProbe) -> Iterator[Finding]:
     The message must be delivered for the operator's login, and dropped for a restricted login.
     """
     is_restricted = facts.login in USERS and facts.login != OPERATOR
+    if not probe.came_back:  # On another broker, such a name may belong to an unrestricted user.
+        is_restricted |= (facts.login or "").startswith(RESTRICTED_FLEET_PREFIXES)
     if probe.came_back and is_restricted:
         yield problem(
             "broker access",

@@ -32,6 +32,7 @@ from evictd.infra.broker.acl import USERS
 from evictd.infra.broker.mosquitto import BrokerDirectory
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.connection_check import probe_broker
+from evictd.infra.bus.feature_check import probe_features
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Listing
 from evictd.runtimes.docker import DockerRuntime
@@ -72,6 +73,7 @@ async def gather_broker_facts(
         tls=address.tls,
         login=address.username,
         trial=probe,
+        features=await probe_features(address) if probe.came_back else {},
         separate=separate,
         running=running,
         apparmor_remedy=remedy,

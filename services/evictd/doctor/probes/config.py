@@ -1,6 +1,7 @@
 """Load the configuration that evictd uses on this host and resolve its thresholds."""
 
 import os
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -57,7 +58,15 @@ def resolve_config(
         errors = tuple(str(error).splitlines())
     except InputError as error:
         errors = (str(error),)
-    return ResolvedConfig(loaded=load(None), source=str(file or ""), errors=errors)
+    return ResolvedConfig(loaded=_load_fallback(broker), source=str(file or ""), errors=errors)
+
+
+def _load_fallback(broker: str | None) -> Loaded:
+    """Load the defaults with the environment and `--broker`, as far as those are valid."""
+    for variables in (dict(os.environ), {}):
+        with suppress(ConfigurationError, InputError):
+            return load(None, variables=variables, flags={"broker": broker})
+    return load(None)
 
 
 def _find_worker_config(worker: Process | None) -> Path | None:

@@ -69,11 +69,11 @@ class _Receiver:
 
     async def listen(self, client: Client) -> None:
         async for message in client.messages:
-            self.last_seconds = anyio.current_time()
             topic = str(message.topic)
             if topic == self.test_topic:
                 self.echoed.set()
             elif message.retain and isinstance(message.payload, bytes | bytearray):
+                self.last_seconds = anyio.current_time()
                 self.retained.add(topic)
                 self._record_worker(topic, bytes(message.payload))
 
@@ -91,7 +91,7 @@ class _Receiver:
             )
 
     async def wait_for_snapshot(self) -> None:
-        """Wait until the broker has stopped sending messages."""
+        """Wait until the broker has stopped sending retained messages. Live ones never stop."""
         await wait_until_quiet(lambda: self.last_seconds)
 
 
