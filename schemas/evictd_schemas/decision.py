@@ -108,6 +108,7 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     - `reclaims`: what was or would be reclaimed for each signal under pressure.
     - `relieved`: for each disk signal, the latest workload stopped during the current threshold
       breach.
+    - `candidates`: the node's setting of that name, for clients without its configuration.
     """
 
     node: str
@@ -133,5 +134,6 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     relieved: dict[str, PodReference] = {}
     shortfall: Shortfall | None = None
     reliefs: tuple[Relief, ...] = ()
+    candidates: str | None = None
     epoch: int = 0
     rev: int = 0

@@ -13,7 +13,7 @@ from evictd.views.spelling_suggestions import suggest
 
 SHORTCUTS = {"ps": ("get", "workloads"), "events": ("get", "events")}
 EQUIVALENTS = {
-    **dict.fromkeys(("evict", "delete", "drain", "stop", "kill"), "request"),
+    **dict.fromkeys(("evict", "delete", "stop", "kill"), "request"),
     **dict.fromkeys(("list", "ls"), "get"),
     **dict.fromkeys(("inspect", "show"), "describe"),
     **dict.fromkeys(("top", "stats"), "rank"),
@@ -73,6 +73,7 @@ GROUPS = {
     },
     "Control evictions": {
         "request": Subcommand(module="request", summary="Request the eviction of a workload."),
+        "drain": Subcommand(module="drain", summary="Evict every eligible workload of a node."),
         "withdraw": Subcommand(module="request", summary="Withdraw an eviction request."),
         "hold": Subcommand(module="hold", summary="Temporarily pause evictions and restores."),
         "restore": Subcommand(module="restore", summary="Restart a workload that evictd stopped."),

@@ -35,7 +35,7 @@ ELIGIBLE_VERDICTS = frozenset({Verdict.CANDIDATE, Verdict.LEAVING})
 
 def is_evictable(rules: Rules, pod: Pod) -> bool:
     """Return whether the node's configuration and the pod's settings allow its eviction."""
-    return _find_exemption(rules, pod) is None
+    return find_exemption(rules, pod) is None
 
 
 def assign_verdicts(
@@ -126,7 +126,7 @@ def _assess_eligibility(
     rules: Rules, state: EvictorState, pod: Pod, *, hard: bool, last_resort: bool, now: Now
 ) -> tuple[Verdict, str]:
     """Return the first eligibility verdict that applies to the pod, with its reason."""
-    exemption = _find_exemption(rules, pod)
+    exemption = find_exemption(rules, pod)
     if exemption is not None:
         return exemption
     hold = state.hold(pod, hard=hard, now=now) if state.wishes else None
@@ -150,7 +150,7 @@ def _can_retry(state: EvictorState, pod: Pod, failure: Failure, now: Now) -> boo
     return failure.open_boot_seconds <= now.boot_seconds and not requested
 
 
-def _find_exemption(rules: Rules, pod: Pod) -> tuple[Verdict, str] | None:
+def find_exemption(rules: Rules, pod: Pod) -> tuple[Verdict, str] | None:
     """Return the verdict and reason that exempt the pod from eviction, or None if not exempt."""
     if is_critical(pod):
         return Verdict.CRITICAL, "critical: never evicted"

@@ -63,6 +63,7 @@ def publish_decision(
         sequence=update.pressure.sequence,
         judged=state.judged,
         mode=rules.mode,
+        candidates=rules.candidates,
         action=action,
         signal=signal,
         hard=is_hard,

@@ -152,7 +152,7 @@ class Relations:
         if (members := self.members.get(pod.uid)) is None:
             return (pod,)
         if members not in self._units:
-            self._units[members] = _sort_dependents_first(self.select(members))
+            self._units[members] = sort_dependents_first(self.select(members))
         return self._units[members]
 
     def select(self, members: int) -> Iterator[Pod]:
@@ -314,7 +314,7 @@ def _walk_postorder(successors: Sequence[Sequence[int]]) -> Iterator[int]:
             stack += [(vertex, True), *((other, False) for other in successors[vertex])]
 
 
-def _sort_dependents_first(members: Iterable[Pod]) -> EvictionUnit:
+def sort_dependents_first(members: Iterable[Pod]) -> EvictionUnit:
     """Sort dependents before their dependencies, breaking cycles in ranking order."""
     remaining = {qualified_name(pod): pod for pod in members}
     ranks = {name: rank for rank, name in enumerate(remaining)}

@@ -25,7 +25,12 @@ from evictd.gateway.models import (
 from evictd.gateway.routing import NODE_PATH, Access, ApiError, Call, Route, field_errors
 from evictd.gateway.state import GatewayState
 from evictd.infra.clock import SystemClock
-from evictd.views.node_snapshot import SIGNAL_ALIASES, parse_signal, recover_snapshot
+from evictd.views.node_snapshot import (
+    SIGNAL_ALIASES,
+    parse_signal,
+    recover_snapshot,
+    with_published_candidates,
+)
 from evictd.views.ranking import (
     explain_order,
     format_rank_status,
@@ -104,7 +109,8 @@ def _build_ranking(state: GatewayState, node: str, signal: str | None) -> Rankin
     if observation is None or pressure is None:
         return Ranking(signal=signal or SIGNAL_ALIASES["memory"], items=())
     update = PressureUpdate(pressure=pressure, observation=observation)
-    snapshot = recover_snapshot(state.mirror, state.get_rules(node), update, SystemClock().now())
+    rules = with_published_candidates(state.mirror, state.get_rules(node))
+    snapshot = recover_snapshot(state.mirror, rules, update, SystemClock().now())
     explanation = explain_ranking(snapshot, signal)
     candidates, positions = list_candidates(explanation), number_candidates(explanation)
     reasons = {

@@ -45,11 +45,11 @@ def build_plan(mirror: Mirror, node: str, pod: Pod, budgets: Sequence[Budget]) -
         node=node,
         pod=pod,
         chain=preview_chain(EVICTD, pod, _index_registrations(mirror, node)),
-        budgets=tuple(check_budgets(budgets, pod, _list_node_workloads(mirror, node))),
+        budgets=tuple(check_budgets(budgets, pod, list_node_workloads(mirror, node))),
     )
 
 
-def _list_node_workloads(mirror: Mirror, node: str) -> NodeWorkloads:
+def list_node_workloads(mirror: Mirror, node: str) -> NodeWorkloads:
     """Collect a node's observed and stopped workloads for the disruption budget check."""
     observation = mirror.get(topics.OBSERVATION, node)
     stopped = mirror.objects(topics.STOPPED, node)

@@ -1,8 +1,10 @@
 """Reconstruct the evictor's view of a node from retained messages, to rank its workloads."""
 
+from msgspec import structs
+
 from evictd.client import Mirror
 from evictd.config.errors import did_you_mean
-from evictd.core.compiled_config import Rules
+from evictd.core.compiled_config import Candidates, Rules
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.signals.names import SIGNALS, resource_of
@@ -39,6 +41,14 @@ def parse_signal(signal: str | None) -> str | None:
     if signal is not None and signal not in supported:
         raise InputError(f"{signal!r} is not an eviction signal{did_you_mean(signal, supported)}")
     return signal
+
+
+def with_published_candidates(mirror: Mirror, rules: Rules) -> Rules:
+    """Apply the node's own `candidates` setting, which a remote client's configuration lacks."""
+    decision = mirror.get(topics.DECISION, rules.node)
+    published = None if decision is None else decision.candidates
+    candidates = next((value for value in Candidates if value == published), rules.candidates)
+    return structs.replace(rules, candidates=candidates)
 
 
 def recover_snapshot(

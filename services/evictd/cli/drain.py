@@ -1,0 +1,175 @@
+"""`evictd drain`: evict every eligible workload of a node."""
+
+import asyncio
+import signal
+import sys
+from collections import Counter
+from collections.abc import Sequence
+from functools import partial
+
+import anyio
+import click
+from msgspec import structs
+
+from evictd.app.host_discovery import node_name_for_checks
+from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
+from evictd.cli.options import load_active_config
+from evictd.cli.output import output_option, print_notice, print_result
+from evictd.cli.parameter_types import Duration
+from evictd.client import Mirror
+from evictd.config import rules_of
+from evictd.core.compiled_config import Candidates, Rules
+from evictd.core.errors import HostError, NotFoundError
+from evictd.core.name_and_threshold_formatting import sanitize_text
+from evictd.core.pods import pod_reference
+from evictd.core.protocol.constants import RequestType
+from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
+from evictd.operations.drain import Drain, explain_undrainable
+from evictd.operations.drain_plan import DrainState, DrainStep, plan_drain, predict_budget_refusals
+from evictd.operations.eviction_requests import RequestOptions
+from evictd.operations.reply_watcher import TimedOutError
+from evictd.views.eviction_plan import list_node_workloads
+from evictd.views.formatting import EMPTY_CELL, STRUCTURED, Output, format_table
+from evictd.views.node_snapshot import with_published_candidates
+from evictd_schemas import topics
+
+
+@click.command("drain")
+@click.option("--dry-run", is_flag=True, help="Print the plan without requesting anything.")
+@click.option(
+    "--include-unlabelled", is_flag=True, help="Also evict workloads that have not opted in."
+)
+@click.option("--deadline", type=Duration(), help="Time that each workload's responders get.")
+@click.option(
+    "--grace", "--grace-period", type=Duration(whole=True), help="Grace period of each stop."
+)
+@click.option("--reason", default="node drain", help="Human-readable reason for the evictions.")
+@output_option(Output.TABLE, *STRUCTURED)
+@bus_options(
+    node="none; it is required", timeout="for the drain, retrying refusals. Default: no limit"
+)
+def drain_command(
+    bus: BusOptions,
+    *,
+    dry_run: bool,
+    include_unlabelled: bool,
+    deadline: float | None,
+    grace: int | None,
+    reason: str,
+    output: str,
+) -> None:
+    """Evict every eligible workload of a node, dependents before their dependencies.
+
+    The workloads stay stopped until `evictd restore --all`. Exits with code 1 if a disruption
+    budget or hold keeps one running. A timeout (code 6) or Ctrl-C withdraws unfinished requests.
+    """
+    if bus.node is None:
+        raise click.UsageError("give --node NAME; `evictd get nodes` lists the nodes")
+    configuration = load_active_config(bus.file, bus.broker)
+    rules = rules_of(configuration, bus.node)
+    if dry_run and bus.node != node_name_for_checks(configuration):
+        print_notice(f"note: budgets that are configured only on {bus.node} are not previewed")
+    options = RequestOptions(
+        pod="",
+        uid=None,
+        kind=RequestType.SOFT if deadline is None else RequestType.SOFT_WITH_DEADLINE,
+        deadline=deadline,
+        grace=grace,
+        reason=reason,
+        dry_run=dry_run,
+    )
+    sys.exit(run_async(_drain(bus, rules, options, output, include_unlabelled=include_unlabelled)))
+
+
+async def _drain(
+    bus: BusOptions, rules: Rules, options: RequestOptions, output: str, *, include_unlabelled: bool
+) -> int:
+    node = rules.node
+    async with bus.connect(writable=not options.dry_run) as mirror:
+        if mirror.get(topics.OBSERVATION, node) is None:
+            raise NotFoundError(f"node {node!r} was not found; `evictd get nodes` lists the nodes")
+        rules = with_published_candidates(mirror, rules)
+        if include_unlabelled:
+            rules = structs.replace(rules, candidates=Candidates.ALL)
+        workloads = list_node_workloads(mirror, node)
+        commands = [entry.message for entry in mirror.objects(topics.WISH, node)]
+        steps = plan_drain(rules, workloads, commands, utc_now())
+        problem = explain_undrainable(mirror, node) or workloads.problem
+        if options.dry_run:
+            if problem:
+                print_notice(f"warning: {node} cannot be drained now: {problem}")
+            predict_budget_refusals(steps, rules.budgets, workloads)
+            _print_steps(node, steps, output, dry_run=True)
+            _print_hints(mirror, rules, steps)
+            return 0
+        if problem:
+            raise HostError(f"cannot drain {node}: {problem}")
+        planned = [step for step in steps if step.state is DrainState.PLANNED]
+        drain = Drain(
+            mirror=mirror,
+            node=node,
+            steps=steps,
+            options=options,
+            retries_refusals=bus.timeout is not None,
+            on_progress=partial(_print_progress, planned),
+        )
+        print_notice(f"draining {node}: evicting {len(planned)} of {len(steps)} workloads")
+        try:
+            await _run(drain, bus.timeout)
+        finally:
+            _print_steps(node, steps, output, dry_run=False)
+            _print_hints(mirror, rules, steps)
+    return 0 if _is_drained(steps) else 1
+
+
+async def _run(drain: Drain, seconds: float | None) -> None:
+    """Run a drain, treating SIGTERM like Ctrl-C so that its requests are withdrawn."""
+    asyncio.get_running_loop().add_signal_handler(
+        signal.SIGTERM, signal.raise_signal, signal.SIGINT
+    )
+    with anyio.move_on_after(seconds):
+        if problem := await drain.run():
+            raise HostError(f"stopped draining {drain.node}: {problem}")
+        return
+    raise TimedOutError(f"timed out after {seconds:g} s")
+
+
+def _is_drained(steps: Sequence[DrainStep]) -> bool:
+    return all(step.state in (DrainState.EVICTED, DrainState.SKIPPED) for step in steps)
+
+
+def _print_progress(planned: Sequence[DrainStep], step: DrainStep) -> None:
+    evicted = sum(other.state is DrainState.EVICTED for other in planned)
+    print_notice(sanitize_text(f"[{evicted}/{len(planned)}] {step.name}: {step.message}"))
+
+
+def _print_steps(node: str, steps: Sequence[DrainStep], output: str, *, dry_run: bool) -> None:
+    items, rows = [], []
+    for step in steps:
+        after = [dependent.name for dependent in step.after]
+        pod = pod_reference(step.pod)
+        items.append({"pod": pod, "state": step.state, "after": after, "message": step.message})
+        message = step.message or (f"after {', '.join(after)}" if after else EMPTY_CELL)
+        rows.append((step.name, step.state, message))
+    document = {"node": node, "dryRun": dry_run, "drained": _is_drained(steps), "workloads": items}
+    print_result(output, document, *format_table(("WORKLOAD", "STATE", "MESSAGE"), rows))
+    counts = Counter(step.state for step in steps)
+    summary = ", ".join(f"{counts[state]} {state.lower()}" for state in DrainState if counts[state])
+    print_notice(f"{node}: {summary or 'no running workloads'}{' (dry run)' if dry_run else ''}")
+
+
+def _print_hints(mirror: Mirror, rules: Rules, steps: Sequence[DrainStep]) -> None:
+    states = {step.state for step in steps}
+    if DrainState.CANCELED in states:
+        print_notice("unfinished requests are withdrawn; a stop that has begun still completes")
+    has_unlabelled = any(not step.pod.labelled and not step.pod.protected for step in steps)
+    if has_unlabelled and rules.candidates is Candidates.LABELLED:
+        print_notice("--include-unlabelled also evicts the workloads that have not opted in")
+    for entry in mirror.objects(topics.STOPPED, rules.node):
+        if entry.message.restore == RestorePolicy.AUTO:
+            print_notice(
+                f"{entry.place.namespaced_name} was stopped for resource pressure and will be "
+                "restored automatically; `evictd hold` prevents that"
+            )
+    if DrainState.EVICTED in states:
+        print_notice(f"to start the workloads again: evictd restore --all --node {rules.node}")

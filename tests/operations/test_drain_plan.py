@@ -1,0 +1,57 @@
+"""Which workloads a drain evicts, in which order, and on which nodes."""
+
+from datetime import UTC, datetime
+from typing import Any
+
+from tests.views.bus import NODE, FakeBus
+
+from evictd.config import load, rules_of
+from evictd.operations.drain import explain_undrainable
+from evictd.operations.drain_plan import plan_drain
+from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads
+from evictd_schemas import Pod, Wish
+
+
+def pod(name: str, *needs: str, labelled: bool = True, **fields: Any) -> Pod:
+    needed = tuple(f"shop/{need}" for need in needs)
+    return Pod(
+        namespace="shop", name=name, uid=name, labelled=labelled, depends_on=needed, **fields
+    )
+
+
+def plan(*pods: Pod, held: str = "") -> dict[str, str]:
+    rules, hold = rules_of(load(None).configuration, NODE), Wish(verb="Hold", target=f"shop/{held}")
+    steps = plan_drain(rules, NodeWorkloads(pods=pods), [hold], datetime.now(UTC))
+    return {
+        step.pod.name: " ".join([step.state, *(other.pod.name for other in step.after)])
+        for step in steps
+    }
+
+
+def test_dependents_precede_priority() -> None:
+    steps = plan(pod("db", priority=-9), pod("api", "db", priority=5), pod("job"))
+    assert list(steps.items()) == [("job", "Planned"), ("api", "Planned"), ("db", "Planned api")]
+
+
+def test_cycle_does_not_wait_for_itself() -> None:
+    assert plan(pod("a", "b", "a"), pod("b", "a")) == {"a": "Planned", "b": "Planned a"}
+
+
+def test_protected_workload_keeps_its_dependencies_and_their_groups() -> None:
+    steps = plan(pod("web", "db", protected=True), pod("db", group="g"), pod("log", group="g"))
+    assert steps == {"web": "Skipped", "db": "Skipped web", "log": "Skipped"}
+
+
+def test_unlabelled_and_critical_workloads_are_skipped() -> None:
+    steps = plan(pod("a", labelled=False), pod("b", critical=True), pod("c", phase="Succeeded"))
+    assert steps == {"a": "Skipped", "b": "Skipped"}
+
+
+def test_hold_blocks_dependencies_too() -> None:
+    assert plan(pod("web", "db"), pod("db"), held="web") == {"web": "Blocked", "db": "Blocked web"}
+
+
+def test_node_in_observe_mode_cannot_be_drained() -> None:
+    bus = FakeBus()
+    bus.decide(mode="observe")
+    assert "mode is observe" in explain_undrainable(bus.mirror, NODE)
