@@ -215,3 +215,21 @@ def test_poll_agrees_with_a_sample(host: Any, scope: str | None) -> None:
     gauge = MemoryGauge(*arguments, views=("working_set", "mem_available"))
     assert gauge.read() == memory.read(*arguments)[memory.MEMORY]
     gauge.close()
+
+
+@pytest.mark.usefixtures("reads")
+async def test_slow_first_listing_and_scan_are_followed_up(harness: Any, runtime: Any) -> None:
+    runtime.takes_seconds = 0.15
+    async with harness.running() as watcher:
+        probe = harness.collector.sight._usage
+        read = probe._read
+
+        async def read_slowly() -> Any:
+            result = await read()
+            probe._read, runtime.takes_seconds = read, 0
+            await asyncio.sleep(0.5)
+            return result
+
+        probe._read = read_slowly
+        await asyncio.sleep(2)
+    assert {len(item.pods) for _, item in watcher.observations if item.pods_complete} == {WORKLOADS}

@@ -231,9 +231,7 @@ class Sampler:
         self._accounted = True
         self._pid_warning: str | None = None
         self._runtime_usage = RuntimeUsage(runtimes, clock)
-        self._usage: Probe[Usage] = self._make_probe(
-            "workload usage", self._measure
-        )
+        self._usage: Probe[Usage] = self._make_probe("workload usage", self._measure)
         self._meter = workloads.WorkloadMeter(self._proc)
         self._hierarchies: Hierarchies | None = None
         self._latest: Sample | None = None
@@ -286,6 +284,8 @@ class Sampler:
         disk_usage = self._take_storage(tasks, now)
         # A late scan lacks the newest workloads, which readers must not take for exited.
         is_covered = all(workload.pod.uid in self._scanned for workload in self.workloads)
+        if not is_covered and self._usage.failure is None and not self._usage.waiting_seconds:
+            self._on_late_result(self._usage.name)
         complete = coverage.complete and is_covered and self._usage.failure is None
         measured = self._runtime_usage.fill_in(tasks, now, self._measured)
         pods, duplicates = observation.drop_duplicate_names(

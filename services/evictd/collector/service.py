@@ -26,6 +26,7 @@ from evictd.core.errors import EvictdError, HostError
 from evictd.core.reclaim_restore_and_pause_types import OrderState
 from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
+from evictd.infra.limits import TokenBucket
 from evictd.infra.publish_and_decode import MessageDecoder, Publisher
 from evictd.infra.worker_loop import WorkerContext
 from evictd.runtimes import Change, Runtime
@@ -41,6 +42,9 @@ TIMER_SLACK_SECONDS = 0.001
 """Event loop timers can fire this much too early without being rescheduled."""
 BREACH_WAIT_SECONDS_MAX = 0.3
 """How long past the minimum interval a full sample may wait for an imminent breach."""
+CHANGES_BURST = 50
+CHANGES_PER_SECOND = 0.2
+"""Rate limit for early samples caused by changes, so that a drain does not sample nonstop."""
 TOO_MANY_PODS = (
     "the observation exceeds the 1 MiB message limit; the workloads that use the least "
     "memory are omitted"
@@ -111,6 +115,8 @@ class Collector:
         self._sample_cost_seconds = 0.0
         self._resume_seconds = 0.0
         self._processes = ProcessScanner(sources, outside.clock, outside.run_blocking)
+        self._is_change_admitted = False
+        self._changes = TokenBucket(CHANGES_BURST, CHANGES_PER_SECOND)
         self._oom_counters = OomCounters()
         self._terminations = TerminationTracker()
         self._failures: dict[str, str] = {}
@@ -141,7 +147,8 @@ class Collector:
                 self._request_sample("an order finished")
             case _ if decoded.place.kind is topics.EVICTION and not decoded.listed:
                 self.sight.invalidate()
-                self._request_sample("an Eviction has changed")
+                if self._admit_change():
+                    self._request_sample("an Eviction has changed")
 
     def listed(self, listing: RetainedSnapshot) -> None:
         """Do nothing: the collector does not need retained messages in order to start."""
@@ -263,6 +270,7 @@ class Collector:
         if len(pods) > len(sample.readings.pods):
             valid, _ = observation.drop_invalid_pods(structs.replace(valid, pods=pods))
             truncated = observation.truncate(valid)
+        self._is_change_admitted = False
         self._sequence += 1
         self.looks += 1
         self.pods_cut += truncated.cut
@@ -322,9 +330,18 @@ class Collector:
     def _on_runtime_change(self, change: Change) -> None:
         del change  # The next sample lists all workloads anyway.
         self.sight.invalidate()
-        self._schedule_sample(
-            self._context.clock.now().boot_seconds + schedule.RUNTIME_CHANGE_DELAY_SECONDS
-        )
+        if self._admit_change():
+            self._schedule_sample(
+                self._context.clock.now().boot_seconds + schedule.RUNTIME_CHANGE_DELAY_SECONDS
+            )
+
+    def _admit_change(self) -> bool:
+        """Return whether a change may cause an early sample. If not, schedule a later one."""
+        now_seconds = self._context.clock.now().boot_seconds
+        self._is_change_admitted = self._is_change_admitted or self._changes.take(now_seconds)
+        if not self._is_change_admitted:
+            self._schedule_sample(now_seconds + 1 / CHANGES_PER_SECOND)
+        return self._is_change_admitted
 
     async def _arm_psi_trigger(self, now_seconds: float) -> None:
         if not self._psi_trigger.armed and now_seconds >= self._arm_seconds:
