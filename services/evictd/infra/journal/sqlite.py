@@ -302,6 +302,7 @@ class SqliteJournal(Generic[S, E]):
                 await self._in_thread(self._store.checkpoint, self._checkpoint_thread)
                 for key in finished:
                     self._finished.pop(key, None)
+                await self._in_thread(self._store.restart_log)
 
     async def _in_thread(
         self, function: Callable[[], T], threads: ThreadPoolExecutor | None = None

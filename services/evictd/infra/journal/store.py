@@ -254,6 +254,10 @@ class Store:
                 "DELETE FROM rows WHERE key = ? AND state IS NULL", [(key,) for key in keys]
             )
 
+    def restart_log(self) -> None:
+        """Make the first write after a checkpoint, which is the only one that waits for fsync."""
+        self._require_connection().execute(f"PRAGMA user_version = {FORMAT}")
+
     def checkpoint(self) -> None:
         """Checkpoint the write-ahead log on a separate connection, so that commits do not wait."""
         connection = self._connect()
