@@ -20,7 +20,7 @@ from benchmarks.reaction.measurement import (
 from benchmarks.workloads import SystemdLauncher
 
 WORKLOADS = 50
-RATES = [50.0] * 7
+RATES = [75.0] * 5
 """In MiB/s. Lower than on the host, because the guest computes many times more slowly."""
 SWAP_BYTES = 128 << 20
 WARM_UP_SECONDS = 15

@@ -204,6 +204,8 @@ class Collector:
         sample = partial or await self.sight.sample(tasks)
         self._watcher.on_sample(sample.readings.signals.get(memory.MEMORY), self._sequence)
         processes = self._processes.take(tasks, self.sight.workloads, may_scan=not is_breach)
+        if is_breach:
+            self._context.prioritize_eviction()
         self._publish_events(sample, self._publish(sample, processes))
         end_seconds = clock.now().boot_seconds
         if self._watcher.is_memory_low:

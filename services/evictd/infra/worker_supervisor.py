@@ -48,6 +48,12 @@ WORKER_SHUTDOWN_SECONDS = 2.0
 Together with disconnecting from the broker and the last journal commit, this must stay below 8 s.
 """
 
+EVICTION_ROLES = frozenset((Role.EVALUATOR, Role.EVICTOR, Role.CONTROLLER, Role.RESPONDER))
+BREACH_PAUSE_SECONDS = 0.05
+"""How long copies for the broker wait after a breach, if one process has all `EVICTION_ROLES`.
+
+Sending them and handling the acknowledgements would take a fifth of the time to SIGTERM.
+"""
 SNAPSHOT_WAIT_SECONDS = 2.0
 """How long the collector waits for the broker's retained messages before its first sample.
 
@@ -321,7 +327,12 @@ class _Supervisor:
             run_blocking=in_thread,
             rules=self._ownership.rules_of(spec.role),
             is_connected=self._is_connected,
+            prioritize_eviction=self._prioritize_eviction,
         )
+
+    def _prioritize_eviction(self) -> None:
+        if self._link is not None and self._workers.keys() >= EVICTION_ROLES:
+            self._link.outbox.pause(BREACH_PAUSE_SECONDS)
 
     def _is_connected(self) -> bool:
         return self._link is None or (self._link.connected.is_set() and not self._link.stalled)

@@ -65,6 +65,8 @@ class Outbox:
         self._in_flight = 0
         self._number = 0
         self._filled = asyncio.Event()
+        self._next_sender = asyncio.Lock()
+        self._is_paused = False
         self._drained = asyncio.Event()
         self._drained.set()
         self.dropped = 0
@@ -98,11 +100,22 @@ class Outbox:
             del self._events[oldest], self._waiting[oldest]
             self.dropped += 1
 
+    def pause(self, seconds: float) -> None:
+        """Hold messages back for `seconds`. A pause in progress is not extended."""
+        if not self._is_paused:
+            self._is_paused = True
+            asyncio.get_running_loop().call_later(seconds, self._resume)
+
+    def _resume(self) -> None:
+        self._is_paused = False
+        self._filled.set()
+
     async def take(self) -> Outgoing:
         """Wait for the next message to send. The caller must then call `confirm` or `requeue`."""
-        while not self._waiting:
-            self._filled.clear()
-            await self._filled.wait()
+        async with self._next_sender:  # so that one message does not wake every sender
+            while self._is_paused or not self._waiting:
+                self._filled.clear()
+                await self._filled.wait()
         _, outgoing = self._waiting.popitem(last=False)
         if outgoing.number is not None:
             del self._events[outgoing.number]
@@ -226,7 +239,8 @@ class Intake:
         """
         own_status = () if self._presence is None else (self._presence.member.topic,)
         if self._authoritative is None:
-            self._authoritative = self._ledger.is_authoritative((*own_status, *filters))
+            owned = (topic for topic in self._router.own if topic in self._router.retained)
+            self._authoritative = self._ledger.is_authoritative((*own_status, *filters), owned)
         missing = [
             topic for topic in self._unowned_topics(filters) if topic not in self._ledger.received
         ]
