@@ -13,7 +13,7 @@ import logging
 import random
 import socket
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from contextvars import copy_context
 from typing import Any
 from uuid import uuid4
@@ -44,7 +44,7 @@ from evictd.infra.bus.retained_message_sync import (
 from evictd.infra.bus.router import Delivery, Router
 from evictd.infra.concurrency import BackOff, cancel_and_wait, in_thread, leaf_exceptions
 from evictd_schemas import WorkerStatus
-from evictd_schemas.topics import ALL, WORKERS
+from evictd_schemas.topics import ALL, REQUEST, ROOT, WORKERS, matches
 
 KEEPALIVE_SECONDS = 15
 """Exceeds the time a broker blocks while saving its database. `MqttLink` detects stalls sooner."""
@@ -59,8 +59,11 @@ MARKER_QUIET_SECONDS = 0.15
 """The same after the marker, which can overtake retained messages on EMQX and HiveMQ."""
 MARKER_RETRY_SECONDS = 1.0
 """A broker drops the marker if the retained messages have filled its queue for this client."""
+REFETCH_TOPICS_MAX = 16
+"""Topics fetched at a time, few enough to fit in the broker's queue even at 1 MiB each."""
 REFUSALS_MAX = 20
 """Refused publishes are logged for at most this many topics per connection."""
+ALL_REQUESTS = REQUEST.everywhere().removeprefix(f"{ROOT}/+")
 CLOSED_DURING_LOGIN = "the connection was closed during login; a TLS port needs an mqtts:// URL"
 LOGGER = logging.getLogger("evictd.mqtt")
 NO_DELAY = ((socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),)
@@ -474,7 +477,8 @@ class MqttLink:
     async def _load_snapshot(self, client: Client, status: str) -> None:
         self._resubscribe.clear()
         peer_topics = self._presence.member.peer_topics[1:] if self._presence is not None else ()
-        filters = tuple(self._filters)
+        # Requests come last, so that a surplus of them displaces nothing else at the broker.
+        filters = sorted(self._filters, key=lambda name: name.endswith(ALL_REQUESTS))
         if all_filters := (*peer_topics, *filters):
             await subscribe(client, all_filters, no_local=True, seconds=SNAPSHOT_TIMEOUT_SECONDS)
         if self._presence is None:
@@ -482,10 +486,37 @@ class MqttLink:
         else:
             await self._await_marker(client, self._presence, status)
             await wait_until_quiet(lambda: self.intake.listed_at, MARKER_QUIET_SECONDS)
+            await self._refetch_missing(client, self._presence, status, filters)
         if self._resubscribe.is_set():  # A new listener must not take this snapshot for its own.
             await self._load_snapshot(client, status)
         else:
             self.intake.finish_snapshot((*peer_topics, *filters))
+
+    async def _refetch_missing(
+        self, client: Client, presence: Presence, status: str, filters: Sequence[str]
+    ) -> None:
+        """Subscribe briefly to each expected topic that is missing, before it counts as deleted.
+
+        A broker silently drops the retained messages that overflow its queue. Expected topics are
+        those received earlier, and those for which this process publishes a status.
+        """
+        router = self._router
+        known = {*router.retained, *router.uncached.sizes}
+        known |= {topic.removesuffix("/status") for topic in known & router.own}
+        subscribed = (*presence.member.peer_topics, *filters)
+        missing = [
+            topic
+            for topic in known.difference(router.own, self.ledger.received, subscribed)
+            if any(matches(name, topic) for name in filters)
+        ]
+        for start in range(0, len(missing), REFETCH_TOPICS_MAX):
+            batch = missing[start : start + REFETCH_TOPICS_MAX]
+            with suppress(SubscriptionRefusedError):
+                await subscribe(client, batch, no_local=True)
+            await self._await_marker(client, presence, status)
+            await client.unsubscribe(batch)
+        if missing:
+            await wait_until_quiet(lambda: self.intake.listed_at, MARKER_QUIET_SECONDS)
 
     async def _await_marker(self, client: Client, presence: Presence, status: str) -> None:
         self.intake.complete.clear()
