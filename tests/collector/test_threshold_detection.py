@@ -6,9 +6,11 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import anyio
 import msgspec
 import pytest
 
+from evictd.collector.sampler import Sampler
 from evictd.collector.sources import kernel_files, memory
 from evictd.collector.sources.memory_gauge import MemoryGauge
 from evictd.runtimes import Workload
@@ -119,6 +121,32 @@ async def test_breach_gets_a_full_sample_if_the_last_one_could_mislead(
     _, (_, breach) = watcher.observations
     assert breach.pods_complete
     assert {name: usage_mib(breach, name) for name in changes} == changes
+
+
+@pytest.mark.usefixtures("reads")
+async def test_late_scan_is_not_hidden_by_a_partial_sample(harness: Any, host: Any) -> None:
+    scan_seconds = 0.0
+
+    async def run_blocking(function: Callable[[], Any]) -> Any:
+        await asyncio.sleep(scan_seconds if function == sampler._measure else 0)
+        return await harness.context.run_blocking(function)
+
+    sampler = Sampler(
+        sources=harness.sources,
+        runtimes=harness.runtimes,
+        clock=harness.context.clock,
+        run_blocking=run_blocking,
+        answered=lambda _: None,
+    )
+    async with anyio.create_task_group() as tasks:
+        await sampler.sample(tasks)
+        await asyncio.sleep(10)
+        scan_seconds = 0.2
+        set_usage(host, "w1", 500)
+        await sampler.sample(tasks)
+        await asyncio.sleep(scan_seconds)
+        breach = await sampler.sample_partially(tasks) or await sampler.sample(tasks)
+    assert usage_mib(breach.readings, "w1") == 500
 
 
 async def test_steady_decline_is_sampled_as_it_passes_the_threshold(

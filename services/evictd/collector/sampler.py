@@ -320,7 +320,8 @@ class Sampler:
 
     def can_sample_partially(self) -> bool:
         """Return whether the last full sample is recent enough for `sample_partially`."""
-        if self._is_listing_outdated or self._usage.taken is None:
+        # An unseen scan finished too late for the last sample, whose usage is therefore older.
+        if self._is_listing_outdated or self._usage.unseen or self._usage.taken is None:
             return False
         return self._clock.now().boot_seconds - self._usage.taken.boot_seconds <= REUSE_SECONDS
 
