@@ -1,10 +1,13 @@
 """The cgroup runtime follows kernel events, and reports the kernel's OOM kills."""
 
+import select
 import subprocess
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
+from uuid import uuid4
 
 import pytest
 from tests.lab.node import RESPONDER, Node, request
@@ -17,7 +20,8 @@ from tests.waiting import until
 
 from evictd.infra.concurrency import in_thread
 from evictd.responder.builtin.runtime_executor import RuntimeExecutor
-from evictd.runtimes import cgroup_runtime
+from evictd.runtimes import cgroup_mounts, cgroup_runtime
+from evictd.runtimes.cgroup_cache import CgroupCache
 
 
 def limit_memory(directory: Path) -> None:
@@ -45,6 +49,26 @@ async def test_only_changed_cgroups_are_read(
             assert await listed(runtime, "web") is None
         assert {call.args[1] for call in reads.call_args_list} == {"web"}
     await in_thread(bench.reap)
+
+
+def test_population_change_is_noticed_without_a_write_to_the_cgroup() -> None:
+    """This is also all that the kernel reports for a process started with CLONE_INTO_CGROUP."""
+    root = cgroup_mounts.locate(Path("/sys/fs/cgroup")).unified
+    assert root is not None
+    parent, cache = root / f"evictd-test-{uuid4().hex}", CgroupCache()
+    with ExitStack() as cleanup:
+        for directory in (parent, parent / "web"):
+            directory.mkdir()
+            cleanup.callback(directory.rmdir)
+        with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as process:
+            (parent / "web/cgroup.procs").write_text(str(process.pid))
+            cache.start()
+            cleanup.callback(cache.close)
+            cache.begin_listing([parent], 0)
+            cache.get("web", lambda _: None)
+        assert cache.monitor is not None
+        while ("web", "cgroup.events") not in (cache.monitor.take_changes() or ()):
+            assert select.select([cache.monitor], [], [], 10)[0]
 
 
 @pytest.mark.parametrize("moment", ["grace period", "custom responder", "earlier and survived"])

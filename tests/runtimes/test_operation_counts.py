@@ -1,21 +1,23 @@
-"""How many calls the Docker and systemd runtimes make for a stop and for an idle listing."""
+"""How many calls the runtimes make for a stop and for an idle listing."""
 
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
+from unittest.mock import patch
 
 import anyio
 import pytest
 from tests.runtimes.docker.engine_double import EngineDouble
 from tests.runtimes.docker.lifecycle_engine import LifecycleEngine
 from tests.runtimes.systemd.systemd_double import SystemdDouble, make_runtime
+from tests.runtimes.test_cgroup_runtime import Tree
 from tests.waiting import until
 
 from evictd.core.effects import StopResult
 from evictd.infra.concurrency import cancel_and_wait, in_thread
 from evictd.responder.builtin.runtime_executor import RuntimeExecutor
-from evictd.runtimes import Change, Runtime
+from evictd.runtimes import Change, Runtime, cgroup_runtime
 from evictd.runtimes.docker import DockerRuntime, Engine, container_listing
 from evictd.runtimes.systemd import systemctl_client
 
@@ -35,6 +37,22 @@ async def watching(runtime: Runtime) -> AsyncIterator[list[Change]]:
     finally:
         await cancel_and_wait(task)
         await runtime.close()
+
+
+async def test_cgroup_at_its_memory_limit_is_not_listed_continuously(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cgroup_runtime, "WATCH_SECONDS", 3600.0)
+    tree = await in_thread(lambda: Tree(tmp_path))
+    cgroup = await in_thread(lambda: tree.group("pods/web", memory_events=""))
+    runtime = tree.runtime()
+    async with watching(runtime):
+        await until(runtime._is_listing_current)
+        with patch.object(runtime, "_read_listing", wraps=runtime._read_listing) as listings:
+            for count in range(30):
+                await anyio.Path(cgroup, "memory.events").write_text(f"max {count}\n")
+                await asyncio.sleep(0.03)
+    assert listings.call_count < 15
 
 
 async def test_container_stop_touches_only_its_target(

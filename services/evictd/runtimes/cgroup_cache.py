@@ -104,6 +104,7 @@ class CgroupCache:
         """Watch each directory before reading it, so that no change is missed."""
         for top in filter(is_directory, (parent / name for parent in self._parents)):
             monitor.watch_directory(name, top)
+            monitor.pin_file(name, top / "cgroup.events")
             for directory, children, _ in () if is_leaf(top) else os.walk(top):
                 for child in children:
                     monitor.watch_directory(name, Path(directory, child))

@@ -28,6 +28,7 @@ from evictd.core.errors import HostError
 from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.files import parse_number, parse_pid, parse_process_stat, split_lines
+from evictd.infra.limits import TokenBucket
 from evictd.infra.scheduling import URGENCY, Urgency, limit_threads
 from evictd.runtimes import cgroup_mounts
 from evictd.runtimes.cgroup_cache import CgroupCache
@@ -75,6 +76,10 @@ DEFAULT_GRACE_SECONDS = 10
 
 WATCH_SECONDS = 1.0
 """Polling interval for cgroups that cannot be watched."""
+IDLE_WAKEUPS_MAX = 10
+"""After this many wakeups without a change, poll instead: a cgroup at its memory limit updates
+`memory.events` continuously.
+"""
 PAUSE_SECONDS_PER_WORKLOAD = 0.003
 """Pause after reporting changes. Each report causes a sample of every workload, so a fixed pause
 would make the cost of a drain quadratic.
@@ -446,6 +451,7 @@ class CgroupRuntime:
         await self._run_blocking(partial(self._run_locked, self._cache.start))
         previous = {item.pod.uid: item.pod.runtime_id for item in (await self.list()).workloads}
         resync_seconds = anyio.current_time() + RESYNC_SECONDS
+        idle_wakeups = TokenBucket(IDLE_WAKEUPS_MAX, 1 / WATCH_SECONDS)
         while not self._closed.is_set():
             seconds = RESYNC_SECONDS if self._cache.is_complete else WATCH_SECONDS
             await wait_for_change(self._cache.monitor, self._wake_watcher, seconds)
@@ -459,6 +465,8 @@ class CgroupRuntime:
                 yield Change(kind=ChangeKind.STARTED, runtime_id=current[uid])
             if current != previous:
                 await anyio.sleep(len(current) * PAUSE_SECONDS_PER_WORKLOAD)
+            elif not idle_wakeups.take(anyio.current_time()):
+                await anyio.sleep(WATCH_SECONDS)
             previous = current
 
     async def stop(self, pod: PodReference, grace_seconds: int | None) -> StopOutcome:

@@ -43,8 +43,15 @@ class ChangeMonitor:
 
     def watch_directory(self, key: str, directory: Path | str) -> None:
         """Report changes to the directory's entries."""
-        mask = IN_MODIFY | IN_MOVE | IN_CREATE | IN_DELETE
-        watch = _check(self._libc.inotify_add_watch(self._inotify, os.fsencode(directory), mask))
+        self._add_watch(key, directory, IN_MODIFY | IN_MOVE | IN_CREATE | IN_DELETE)
+
+    def pin_file(self, key: str, file: Path) -> None:
+        """Keep a cgroup file's inode cached, or else the kernel does not report its own updates."""
+        with suppress(FileNotFoundError):
+            self._add_watch(key, file, IN_MODIFY)
+
+    def _add_watch(self, key: str, path: Path | str, mask: int) -> None:
+        watch = _check(self._libc.inotify_add_watch(self._inotify, os.fsencode(path), mask))
         self._key_by_watch[watch] = key
         self._watches.setdefault(key, set()).add(watch)
 
