@@ -2,18 +2,25 @@
 
 Under `evictd up` the bus calls its listeners from inside the other workers. This one only queues
 each message, and decodes it after the burst of messages that an eviction causes has ended.
+
+Decoded workloads would take most of a central gateway's memory, and are rarely read. Cached
+observations therefore have no `pods` and a compressed payload, except in the views from `select`.
 """
 
 import asyncio
 import time
+import zlib
 from collections import deque
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 
+import msgspec
 import structlog
+from msgspec import structs
 
 from evictd.client import Bus, Change, Delivery, Mirror, RetainedSnapshot
 from evictd.core import bridge_topics
-from evictd_schemas import topics
+from evictd_schemas import Observation, topics
 
 QUIET_SECONDS = 0.05
 QUIET_WAITS_MAX = 5
@@ -34,6 +41,7 @@ class DeferredCache(Mirror):
         self._on_change = on_change
         self._pending: deque[Delivery | RetainedSnapshot] = deque()
         self._has_arrivals = asyncio.Event()
+        self.workload_counts: dict[str, int] = {}
 
     @property
     def filters(self) -> Sequence[str]:
@@ -59,10 +67,15 @@ class DeferredCache(Mirror):
     def listed(self, listing: RetainedSnapshot) -> None:
         self._enqueue(listing)
 
-    def select(self, node: str) -> Mirror:
+    def select(self, node: str, *, with_workloads: bool = True) -> Mirror:
         """Return a short-lived view of one node, for functions that scan a whole cache."""
+        entries, topic = self._nodes.get(node, {}), topics.OBSERVATION.at(node)
+        if with_workloads and topic in entries:
+            payload = zlib.decompress(entries[topic].payload)
+            complete = msgspec.json.decode(payload, type=Observation)
+            entries = {**entries, topic: replace(entries[topic], message=complete, payload=payload)}
         view = Mirror(self._bus, node)
-        view._nodes = {node: self._nodes.get(node, {})}  # noqa: SLF001 - the base class's index
+        view._nodes = {node: entries}  # noqa: SLF001 - the base class's index
         view._bridges = self._bridges  # noqa: SLF001 - as above
         return view
 
@@ -97,5 +110,18 @@ class DeferredCache(Mirror):
             log.exception("the gateway failed to process a message", topic=item.topic)
 
     def _dispatch(self, change: Change) -> None:
+        if change.place.kind is topics.OBSERVATION:
+            self._drop_workloads(change)
         super()._dispatch(change)
         self._on_change(change)
+
+    def _drop_workloads(self, change: Change) -> None:
+        node, found = change.place.node, change.found
+        if found is None:
+            del self.workload_counts[node]
+            return
+        self.workload_counts[node] = len(found.message.pods or ())
+        signals_only = structs.replace(found.message, pods=None)
+        self._nodes[node][found.topic] = replace(
+            found, message=signals_only, payload=zlib.compress(found.payload, level=1)
+        )

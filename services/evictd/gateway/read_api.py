@@ -104,7 +104,7 @@ async def list_events(call: Call) -> EventList:
 
 
 def _build_ranking(state: GatewayState, node: str, signal: str | None) -> Ranking:
-    observation = state.mirror.get(topics.OBSERVATION, node)
+    observation = state.mirror.select(node).get(topics.OBSERVATION, node)
     pressure = state.mirror.get(topics.PRESSURE, node)
     if observation is None or pressure is None:
         return Ranking(signal=signal or SIGNAL_ALIASES["memory"], items=())

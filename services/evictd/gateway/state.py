@@ -113,7 +113,7 @@ class GatewayState:
             demo=self.is_demo(node),
             observed=None if observation is None else observation.time,
             age_seconds=observation_age_seconds(mirror, node, now),
-            workloads=0 if observation is None else len(observation.pods or ()),
+            workloads=mirror.workload_counts.get(node, 0),
             stopped=len(mirror.objects(topics.STOPPED, node)),
             evictions=len(find_evicting_uids(mirror, node)),
         )
@@ -154,7 +154,7 @@ class GatewayState:
                 log.exception("a gateway listener failed", topic=change.topic)
 
     def _update_membership(self, node: str) -> None:
-        if not list_node_names(self.mirror.select(node)):
+        if not list_node_names(self.mirror.select(node, with_workloads=False)):
             self.nodes.pop(node, None)
         elif node == self.local_node:
             self.nodes[node] = self.local_history

@@ -2,34 +2,21 @@
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Iterable
-from dataclasses import dataclass
-from functools import partial
+from collections.abc import AsyncIterator, Iterable
+from functools import lru_cache
 from itertools import chain
 
 from aiohttp import web
-from prometheus_client import Histogram, Metric, generate_latest
-from prometheus_client.core import GaugeMetricFamily
+from prometheus_client import CollectorRegistry, Gauge, Histogram, generate_latest
 
 from evictd.client import Change
 from evictd.gateway.metrics.counters import COUNTERS, EventCounts, ReactionTimer
 from evictd.gateway.metrics.gauges import GAUGES, read_gauges
 from evictd.gateway.routing import Call, Route
 from evictd.gateway.state import GatewayState
-from evictd.infra.concurrency import in_thread
 from evictd_schemas import Decision, Event
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
-
-
-@dataclass(frozen=True)
-class _Snapshot:
-    """A collector of finished metrics, which a thread can encode while the state changes."""
-
-    metrics: list[Metric]
-
-    def collect(self) -> Iterable[Metric]:
-        return self.metrics
 
 
 class Metrics:
@@ -39,39 +26,46 @@ class Metrics:
         self._state = state
         self._counts = defaultdict[str, EventCounts](EventCounts)
         self._timers = defaultdict[str, ReactionTimer](ReactionTimer)
+        self._registry = CollectorRegistry()
+        Gauge(
+            "evictd_broker_connected",
+            "Whether the gateway is connected to the broker.",
+            registry=self._registry,
+        ).set_function(lambda: state.is_ready)
         self._reaction = Histogram(
             "evictd_reaction_seconds",
             "Time from the sample that triggered an eviction to its first responder's activation.",
-            registry=None,
+            registry=self._registry,
         )
-        self._scraping = asyncio.Lock()  # bounds the memory for snapshots
+        self._scraping = asyncio.Lock()  # bounds the memory for encoding
         self.route = Route("GET", "/metrics", self.get_metrics, "text/plain")
         state.subscribe(self._handle_change)
 
     async def get_metrics(self, _call: Call) -> web.Response:
         """Return metrics in the Prometheus text format."""
         async with self._scraping:
-            body = await in_thread(partial(generate_latest, _Snapshot(await self._collect())))
+            body = _iterate([*await self._encode_nodes(), generate_latest(self._registry)])
         return web.Response(body=body, headers={"Content-Type": CONTENT_TYPE})
 
-    async def _collect(self) -> list[Metric]:
+    async def _encode_nodes(self) -> Iterable[bytearray]:
+        """Return the text of each per-node metric.
+
+        prometheus_client would build an object for every series, and then take seconds to encode
+        those of a thousand nodes.
+        """
         metrics = {
-            name: Metric(f"evictd_{name.removesuffix('_total')}", description, kind)
+            name: bytearray(f"# HELP evictd_{name} {text}\n# TYPE evictd_{name} {kind}\n".encode())
             for kind, descriptions in (("gauge", GAUGES), ("counter", COUNTERS))
-            for name, description in descriptions.items()
+            for name, text in descriptions.items()
         }
         for node in sorted(self._state.nodes):
             if node in self._state.nodes:  # A node can be removed during the loop.
                 samples = chain(read_gauges(self._state, node), self._counts[node].read())
                 for name, labels, value in samples:
-                    metrics[name].add_sample(f"evictd_{name}", {"node": node, **labels}, value)
+                    pairs = ",".join(map(_format_label, sorted([("node", node), *labels.items()])))
+                    metrics[name] += f"evictd_{name}{{{pairs}}} {float(value)}\n".encode()
             await asyncio.sleep(0)
-        connected = GaugeMetricFamily(
-            "evictd_broker_connected",
-            "Whether the gateway is connected to the broker.",
-            value=self._state.is_ready,
-        )
-        return [connected, *metrics.values(), *self._reaction.collect()]
+        return metrics.values()
 
     def _handle_change(self, change: Change) -> None:
         node, message = change.place.node, change.found and change.found.message
@@ -83,3 +77,16 @@ class Metrics:
                 self._counts[node].add(message)
             if (seconds := self._timers[node].add(message)) is not None:
                 self._reaction.observe(seconds)
+
+
+async def _iterate(parts: Iterable[bytes | bytearray]) -> AsyncIterator[bytes]:
+    """Let aiohttp send the parts one by one, which avoids copies of the whole response."""
+    for part in parts:
+        yield bytes(part)
+
+
+@lru_cache(256)
+def _format_label(label: tuple[str, str]) -> str:
+    name, value = label
+    escaped = value.replace("\\", r"\\").replace("\n", r"\n").replace('"', r"\"")
+    return f'{name}="{escaped}"'
