@@ -44,7 +44,8 @@ class StepOutcome(Struct, frozen=True, kw_only=True, rename="camel"):
 class OrderStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     """The progress of a disk cleanup, workload restore or other task that the evictor requested.
 
-    Only node statistics sampled after `finished` reflect its result.
+    Only node statistics sampled after `finished` reflect its result. `unstartable` marks a refused
+    restore for which retrying cannot help, such as that of a plain cgroup.
     """
 
     order_uid: str
@@ -52,6 +53,7 @@ class OrderStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     steps: tuple[StepOutcome, ...] = ()
     finished: Moment | None = None
     message: str = ""
+    unstartable: bool = False
     epoch: int = 0
     rev: int = 0
 

@@ -47,7 +47,8 @@ def test_central_drain_respects_the_settings_of_the_node(tmp_path: Path) -> None
         assert sum(workload.sigterm_count for workload in workloads) == 2
 
         result = fleet.evictd("restore", "--all")
-        assert (result.returncode, result.stdout.count("cannot start a plain cgroup")) == (1, 2)
+        assert result.returncode == 1
+        assert "and 1 more: evictd cannot start a plain cgroup" in result.stdout
 
         node.end()
         fleet.await_bridge("a", connected=False)

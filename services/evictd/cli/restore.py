@@ -30,7 +30,6 @@ from evictd.operations.operator_commands import (
     send_command,
 )
 from evictd.operations.reply_watcher import TimedOutError
-from evictd.operations.restore_all import send_restore_all
 from evictd.views.formatting import STRUCTURED, Output
 from evictd_schemas import Wish, topics
 
@@ -124,8 +123,7 @@ async def _restore(bus: BusOptions, pod: str | None, output: str, *, force: bool
             node=node, name=build_command_name(CommandVerb.RESTORE, target), wish=message
         )
         try:
-            send = send_restore_all if target is None else send_command
-            reply = await send(mirror, command, bus.timeout, print_notice)
+            reply = await send_command(mirror, command, bus.timeout, print_notice)
         except asyncio.CancelledError:
             print_notice(RESTORE_PENDING)
             raise

@@ -63,6 +63,7 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     - `retry_boot_seconds`: after a failed or refused order, when even a Restore command may retry.
     - `lifted`: its `Stopped` record was cleared; the next observation shows whether it is running.
     - `why`: what blocked its restore in the last pass; empty if nothing did.
+    - `refusal`: why its runtime cannot start it, if known. A new Restore command tries again.
     """
 
     stopped: Stopped
@@ -73,6 +74,7 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     retry_boot_seconds: float = 0.0
     lifted: bool = False
     why: str = ""
+    refusal: str = ""
 
 
 class StopHistory(Struct, frozen=True, kw_only=True):

@@ -14,7 +14,7 @@ from evictd.core.reclaim_restore_and_pause_types import CommandVerb, format_hold
 from evictd.core.time import Now, in_utc
 from evictd.evictor import events
 from evictd.evictor.history import StoppedWorkload
-from evictd.evictor.restore_conditions import RestoreOverrides
+from evictd.evictor.restore_conditions import RestoreOverrides, depends_on
 from evictd.evictor.state import EvictorState, Step, keep_newest
 from evictd_schemas import Wish, WishAnswer, topics
 
@@ -47,10 +47,20 @@ def record_command(state: EvictorState, topic: str, command: Wish | None) -> Evi
     answers = {name: entry for name, entry in state.answers.items() if name != topic}
     if command is not None:
         commands[topic] = command
+        if command.verb == CommandVerb.RESTORE:
+            state = _clear_refusals(state, command)
         earlier = state.answers.get(topic)
         if topic not in state.wishes and earlier is not None and _is_answer_to(earlier, command):
             answers[topic] = earlier
     return structs.replace(state, wishes=keep_newest(commands), answers=keep_newest(answers))
+
+
+def _clear_refusals(state: EvictorState, command: Wish) -> EvictorState:
+    restores = state.returns
+    for name, workload in _stopped_targets(state, command).items():
+        if workload.refusal:
+            restores = restores.changed(name, refusal="", retry_boot_seconds=0.0)
+    return structs.replace(state, returns=restores)
 
 
 def recover_answers(
@@ -137,6 +147,8 @@ def _compute_answer(
         return _build_answer(topic, command, CommandState.IN_FORCE, describe_hold(command))
     stopped = _stopped_targets(state, command)
     if stopped:
+        if command.verb == CommandVerb.RESTORE and (why := _explain_unstartable(state, stopped)):
+            return _build_answer(topic, command, CommandState.REFUSED, why)
         return _build_answer(
             topic,
             command,
@@ -165,6 +177,16 @@ def _stopped_targets(state: EvictorState, command: Wish) -> dict[str, StoppedWor
     if workload is None or (workload.lifted and command.verb == CommandVerb.FORGET):
         return {}
     return {command.target: workload}
+
+
+def _explain_unstartable(state: EvictorState, stopped: dict[str, StoppedWorkload]) -> str:
+    """Explain why none of these workloads can be started; empty if one of them still may be."""
+    refused = [name for name, workload in stopped.items() if workload.refusal]
+    for name in stopped.keys() - refused:
+        if not any(depends_on(state.returns, name, other) for other in refused):
+            return ""
+    others = f" and {len(stopped) - 1} more" if len(stopped) > 1 else ""
+    return f"cannot restore {refused[0]}{others}: {stopped[refused[0]].refusal}"
 
 
 def describe_hold(command: Wish) -> str:

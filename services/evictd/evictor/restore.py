@@ -164,6 +164,8 @@ def handle_order_status(
         return restores, (_retract_order(rules),)
     if status.order_uid != pending.order.uid or not is_order_done(status):
         return restores, ()
+    if status.unstartable and pending.name in restores.absent:
+        restores = restores.changed(pending.name, refusal=status.message or "the runtime refused")
     if status.state == OrderState.REFUSED:  # no start was attempted, so no back-off
         return _finish_order(rules, _delay_retry(restores, pending.name, now), now)
     if status.state != OrderState.FINISHED:

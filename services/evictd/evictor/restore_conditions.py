@@ -157,6 +157,8 @@ def _find_blockers(context: RestoreContext, pods: dict[str, Pod], name: str) -> 
         yield f"held {format_hold_expiry(hold)}"
     if name in pods or stopped.uid in context.leaving:
         yield "its eviction has not finished"
+    if absent.refusal:
+        yield absent.refusal
     if not requested and stopped.restore != RestorePolicy.AUTO:
         yield f"manual restore required (restore: {stopped.restore})"
     if not requested and not is_auto_restorable(stopped.signal):
@@ -261,7 +263,7 @@ def _find_unready_dependency(
         if (
             pod is None
             and dependency in absent
-            and not _depends_on(context.returns, dependency, name)
+            and not depends_on(context.returns, dependency, name)
         ):
             return dependency
     return None
@@ -278,7 +280,7 @@ def _is_ready(pod: Pod, observed: datetime) -> bool:
     return not 0 <= age_seconds < MIN_UPTIME_SECONDS
 
 
-def _depends_on(restores: RestoreState, name: str, other: str) -> bool:
+def depends_on(restores: RestoreState, name: str, other: str) -> bool:
     """Return whether `name` depends on `other`, directly or through stopped workloads."""
     remaining, visited = [name], {name}
     while remaining:

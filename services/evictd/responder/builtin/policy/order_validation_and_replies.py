@@ -105,6 +105,7 @@ def restore_result(
     if outcome.result is StartResult.UNASKED:
         return status, record
     if outcome.result is StartResult.REFUSED:
+        status = structs.replace(status, unstartable=True)
         return status, structs.replace(record, restore=RestorePolicy.MANUAL)
     attempts = record.attempts + 1
     next_try_time = at.time + timedelta(seconds=back_off_seconds(attempts))
