@@ -80,7 +80,7 @@ def _mount_lxcfs(stack: ExitStack) -> Path:
     mount = Path("/run/virtual")
     mount.mkdir()
     lxcfs = subprocess.Popen(
-        [*DIE_WITH_PARENT, "lxcfs", "--foreground", "--disable-swap", mount],
+        [*DIE_WITH_PARENT, "nice", "-n-20", "lxcfs", "--foreground", "--disable-swap", mount],
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,
     )

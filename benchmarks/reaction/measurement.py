@@ -2,6 +2,7 @@
 
 import itertools
 import math
+import os
 import random
 import select
 import subprocess
@@ -16,6 +17,7 @@ from statistics import median
 
 from benchmarks.deployment import THRESHOLD_MIB, run_in_background
 from benchmarks.workloads import Launcher
+from evictd.infra.process_protection import NICE
 
 POLL_SECONDS = 0.002
 PAUSE_SECONDS = (2.0, 3.0)
@@ -57,11 +59,13 @@ def measure_run(launcher: Launcher, rate: float, pause: tuple[float, float] = PA
         time.sleep(random.uniform(*pause))  # noqa: S311 - not a secret
         oom_kills = read_counter("/proc/vmstat", "oom_kill")
         hog.stdin.write(b"\n")
+        os.setpriority(os.PRIO_PROCESS, 0, NICE)  # a late poll would flatter the daemon
         breach = math.inf
         while breach == math.inf and not select.select([hog.stdout], [], [], POLL_SECONDS)[0]:
             now = time.monotonic()
             if read_counter("/proc/meminfo", "MemAvailable:") < THRESHOLD_MIB << 10:
                 breach = now
+        os.setpriority(os.PRIO_PROCESS, 0, 0)
         signalled = hog.stdout.readline()
     if not signalled:
         is_oom = read_counter("/proc/vmstat", "oom_kill") > oom_kills
@@ -73,7 +77,7 @@ def measure_run(launcher: Launcher, rate: float, pause: tuple[float, float] = PA
 
 def measure_earlyoom(launcher: Launcher, rates: Sequence[float]) -> list[Run]:
     """Measure one run per rate. Call only in a sandbox or guest: earlyoom may kill any process."""
-    command = ("earlyoom", "-r", "0", "-M", f"{THRESHOLD_MIB << 10},1024")
+    command = ("nice", f"-n{NICE}", "earlyoom", "-r", "0", "-M", f"{THRESHOLD_MIB << 10},1024")
     with run_in_background(*command, stderr=subprocess.DEVNULL):
         # earlyoom keeps no state between runs, so it needs no time to settle.
         return [measure_run(launcher, rate, pause=(0.3, 0.8)) for rate in rates]
