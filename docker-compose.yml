@@ -16,6 +16,7 @@ x-service: &service
   security_opt: ["no-new-privileges:true"]
   pids_limit: 64
   mem_limit: 256m
+  cpu_shares: 4096 # four times the default, so that busy workloads do not delay an eviction
   # Some engines refuse to start a container with a negative value, so oom-guard lowers it later.
   oom_score_adj: ${EVICTD_OOM_SCORE_ADJ:-0}
   labels: {evictd.protect: "true"}

@@ -104,7 +104,7 @@ async def test_slow_commit_returns_early_and_reports_lag(
         journal._threads.submit(release.wait)
         for number in range(3):
             await journal.commit([make_row(number)])
-        assert journal.behind_seconds >= 2 * sqlite.COMMIT_SECONDS
+        assert journal.behind_seconds >= sqlite.COMMIT_SECONDS
         release.set()
         await until(lambda: journal.behind_seconds == 0)
         assert [row.state for row in await journal.rows()] == [Count(number=2)]

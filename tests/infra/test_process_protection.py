@@ -1,6 +1,7 @@
 """Lowering the OOM score, and retrying and reporting protections that are not permitted."""
 
 import asyncio
+import os
 from unittest.mock import Mock
 
 import pytest
@@ -22,6 +23,15 @@ def test_score_is_lowered_unless_already_negative(score_file, before, after):
     assert int(score_file.read_text()) == after
 
 
+@pytest.mark.parametrize(("nice", "is_raised"), [(0, True), (5, False), (-5, False)])
+def test_only_the_default_cpu_priority_is_raised(monkeypatch, nice, is_raised):
+    changes = {}
+    monkeypatch.setattr(os, "getpriority", lambda *_: nice)
+    monkeypatch.setattr(os, "setpriority", lambda _, thread, value: changes.update({thread: value}))
+    process_protection.raise_cpu_priority()
+    assert (changes.get(os.getpid()) == -10) == is_raised
+
+
 @pytest.mark.parametrize(
     ("second_attempt", "warnings"),
     [
@@ -33,6 +43,7 @@ def test_only_lasting_refusals_are_logged(monkeypatch, second_attempt, warnings)
     lock_memory = Mock(side_effect=[PermissionError, second_attempt])
     monkeypatch.setattr(process_protection, "lock_memory", lock_memory)
     monkeypatch.setattr(process_protection, "ATTEMPT_DELAYS_SECONDS", (0, 0))
+    monkeypatch.setattr(process_protection, "raise_cpu_priority", Mock())
     with capture_logs() as logs:
         asyncio.run(process_protection._protect())
     assert [entry["event"].partition(",")[0] for entry in logs] == warnings

@@ -17,6 +17,8 @@ from evictd.infra.concurrency import in_thread
 OOM_SCORE_FILE = Path("/proc/self/oom_score_adj")
 OOM_SCORE_ADJ = -900
 """Lower than Docker's -500, but not -1000, which would make a leaking evictd unkillable."""
+NICE = -10
+"""Gives evictd about nine times the CPU share of an ordinary process in the same cgroup."""
 ATTEMPT_DELAYS_SECONDS = (1, 3, 10)
 """Delays before each attempt to lock memory. Under Compose, oom-guard permits it after start-up."""
 MCL_CURRENT, MCL_FUTURE, MCL_ONFAULT = 1, 2, 4
@@ -26,7 +28,7 @@ log = structlog.get_logger()
 
 @contextmanager
 def protect_process() -> Iterator[None]:
-    """Lower the OOM score and lock memory in a background task, logging what is not permitted."""
+    """Set the CPU priority and OOM score and lock memory, in a background task."""
     task = asyncio.create_task(_protect())
     try:
         yield
@@ -41,6 +43,15 @@ def lower_oom_score() -> bool:
             OOM_SCORE_FILE.write_text(str(OOM_SCORE_ADJ))
         return True
     return False
+
+
+def raise_cpu_priority() -> None:
+    """Set `NICE` if permitted, unless the operator chose a value. Linux keeps one per thread."""
+    with suppress(OSError):
+        if os.getpriority(os.PRIO_PROCESS, 0) == 0:
+            for thread in Path("/proc/self/task").iterdir():
+                with suppress(ProcessLookupError):
+                    os.setpriority(os.PRIO_PROCESS, int(thread.name), NICE)
 
 
 def lock_memory() -> None:
@@ -67,6 +78,7 @@ async def _protect() -> None:
     await in_thread(lower_oom_score)
     for seconds in ATTEMPT_DELAYS_SECONDS:
         await asyncio.sleep(seconds)
+        await in_thread(raise_cpu_priority)
         with suppress(OSError):
             await in_thread(lock_memory)
             break

@@ -150,7 +150,7 @@ class Command:
         try:
             with anyio.fail_after(self._timeout_seconds):
                 with suppress(OSError, HostError):  # the command may have exited already
-                    await in_thread(partial(_drop_oom_protection, process.pid))
+                    await in_thread(partial(_drop_protection, process.pid))
                 return await _wait_for_exit(process, output)
         finally:
             with anyio.CancelScope(shield=True):
@@ -225,11 +225,13 @@ def _decode_line(line: bytes) -> str:
     return line[:LINE_BYTES_MAX].decode(errors="replace").strip()
 
 
-def _drop_oom_protection(process_id: int) -> None:
-    """Make the OOM killer prefer the command to the worker whose protection it inherited."""
+def _drop_protection(process_id: int) -> None:
+    """Reset the CPU priority and the OOM score that the command inherited from the worker."""
     adjustment = Path(f"/proc/{process_id}/oom_score_adj")
     if int(adjustment.read_text()) < 0:
         adjustment.write_text("0")
+    if os.getpriority(os.PRIO_PGRP, process_id) < 0:
+        os.setpriority(os.PRIO_PGRP, process_id, 0)
 
 
 async def _terminate(process: Process) -> None:
