@@ -10,7 +10,6 @@ from msgspec import Struct
 
 from evictd.doctor.checks.broker_features import check_features
 from evictd.doctor.checks.findings import Finding, note, ok, problem
-from evictd.fleet.logins import LoginRole
 from evictd.infra.broker.acl import OPERATOR, USERS
 from evictd.infra.bus.connection_check import BrokerProbe
 from evictd.infra.bus.feature_check import Feature
@@ -20,7 +19,7 @@ DEFAULT_RETAINED_LIMIT = 1_000
 """Mosquitto's default `max_queued_messages`; retained messages beyond it are dropped."""
 RETAINED_WARNING_COUNT = 800
 SLOW_SECONDS = 1.0
-RESTRICTED_FLEET_PREFIXES = tuple(f"{role}." for role in LoginRole if role != LoginRole.OPERATOR)
+RESTRICTED_FLEET_PREFIXES = ("node.", "viewer.", "requester.", "responder.")
 
 CONFIG_CHECK = "broker file"
 EXCESSIVE_QUEUE_LENGTH = 1_000_000
