@@ -259,7 +259,7 @@ async def test_memory_is_reread_when_a_workload_exits_during_a_sample(
     runtime.takes_seconds = 0.05
     host.memory(available_mib=50)
     async with harness.running() as watcher:
-        await asyncio.sleep(10.02)
+        await asyncio.sleep(10.07)
         assert runtime.lists == len(watcher.observations) + 1
         runtime.workloads = ()
         host.memory(available_mib=3000)

@@ -57,7 +57,12 @@ def _with_memory(statistics: PodStatistics, memory: MemoryStatistics) -> PodStat
     return structs.replace(statistics, memory=memory, containers=containers)
 
 
+def measure_decline(before: SignalReading, after: SignalReading) -> float:
+    """Return the largest decline among the views of available memory."""
+    return max(before.views.get(name, view) - view for name, view in after.views.items())
+
+
 def _explains_decline(growth: int, before: SignalReading, after: SignalReading) -> bool:
-    decline = max(before.views.get(name, view) - view for name, view in after.views.items())
+    decline = measure_decline(before, after)
     noise = after.capacity * DROP_CAPACITY_FRACTION
     return abs(decline - growth) <= max(noise, decline * UNEXPLAINED_FRACTION)

@@ -19,6 +19,7 @@ from evictd.collector.background_reader import DEADLINE_SECONDS, Probe
 from evictd.collector.disk_usage import DiskScanner, LayerSizes
 from evictd.collector.observation import Readings
 from evictd.collector.runtime_memory_fallback import RuntimeUsage
+from evictd.collector.schedule import DROP_CAPACITY_FRACTION
 from evictd.collector.sources import disk, memory, pids, psi, workloads
 from evictd.collector.sources.disk import DiskUsage, FileSystem
 from evictd.collector.sources.workloads import MeasuredWorkload
@@ -212,6 +213,7 @@ class Sampler:
         self._scanned: frozenset[str] = frozenset()
         self._psi: Probe[Signals] = self._make_probe("stalls", self._read_psi)
         self._gauges = self._gauge_probes()
+        self._memory = self._gauges[0]
         self._filesystems = self._filesystem_probes()
         self._mounts: Probe[dict[str, str]] = self._make_probe("mounts", self._mounted_devices)
         self._kills: Probe[int | None] = self._make_probe(
@@ -271,6 +273,11 @@ class Sampler:
         # Signals and usage are read together, so that they add up even if the listing was slow.
         await self._read(tasks, [*self._gauges, self._usage])
         self._take_usage()
+        if not self._is_listing_scanned() or self._is_decline_unexplained(before):
+            # A breach that comes with outdated usage would evict the wrong workload.
+            with anyio.move_on_after(UNRESPONSIVE_SECONDS - self._usage.waiting_seconds):
+                await self._usage.refresh(tasks)
+            self._take_usage()
         after = self._memory_by_uid()
         growth = {uid: used - before.get(uid, 0) for uid, used in after.items()}
         # Ties go to the largest workloads, one of which may only have paused.
@@ -283,7 +290,7 @@ class Sampler:
         signals = self._collect_signals(now)
         disk_usage = self._take_storage(tasks, now)
         # A late scan lacks the newest workloads, which readers must not take for exited.
-        is_covered = all(workload.pod.uid in self._scanned for workload in self.workloads)
+        is_covered = self._is_listing_scanned()
         if not is_covered and self._usage.failure is None and not self._usage.waiting_seconds:
             self._on_late_result(self._usage.name)
         complete = coverage.complete and is_covered and self._usage.failure is None
@@ -317,6 +324,19 @@ class Sampler:
             ),
         )
         return self._latest
+
+    def _is_listing_scanned(self) -> bool:
+        return all(workload.pod.uid in self._scanned for workload in self.workloads)
+
+    def _is_decline_unexplained(self, usage_before: dict[str, int]) -> bool:
+        """Return whether available memory fell by much more than the measured usage grew."""
+        before = None if self._latest is None else self._latest.readings.signals.get(memory.MEMORY)
+        after = (self._memory.value or {}).get(memory.MEMORY)
+        if before is None or after is None:
+            return False
+        growth = sum(self._memory_by_uid().values()) - sum(usage_before.values())
+        noise = after.capacity * DROP_CAPACITY_FRACTION
+        return partial_sample.measure_decline(before, after) > max(noise, 2 * growth)
 
     def can_sample_partially(self) -> bool:
         """Return whether the last full sample is recent enough for `sample_partially`."""
@@ -357,6 +377,10 @@ class Sampler:
         stalls = self._read_psi() if self._psi.value else {}
         return usage, stalls | memory.read(proc, hierarchies, scope)
 
+    async def wait_for_listings(self, tasks: TaskGroup) -> None:
+        """List the workloads for the next sample, unless a runtime is unresponsive."""
+        await self._read(tasks, self._listings.probes, UNRESPONSIVE_SECONDS)
+
     async def wait_for_usage(self, tasks: TaskGroup) -> None:
         """Measure the listed workloads for the next sample, even if that is slow."""
         await self._usage.refresh(tasks)
@@ -386,10 +410,12 @@ class Sampler:
             and probe.waiting_seconds > UNRESPONSIVE_SECONDS
         ]
 
-    async def _read(self, tasks: TaskGroup, probes: Sequence[Probe[Any]]) -> None:
+    async def _read(
+        self, tasks: TaskGroup, probes: Sequence[Probe[Any]], seconds: float | None = None
+    ) -> None:
         for probe in probes:
             probe.start(tasks)
-        with anyio.move_on_after(SOURCE_WAIT_SECONDS):
+        with anyio.move_on_after(seconds or SOURCE_WAIT_SECONDS):
             for probe in probes:
                 await probe.wait()
 

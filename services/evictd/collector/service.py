@@ -170,6 +170,8 @@ class Collector:
             for runtime in self._runtimes:
                 tasks.start_soon(self._watch_runtime, runtime)
             tasks.start_soon(self._watcher.run)
+            # Without a listing, readers would rank the workloads as they were before a restart.
+            await self.sight.wait_for_listings(tasks)
             self._request_sample("start")
             async for _ in self._context.inbox:
                 await self._sample_or_defer(tasks)
