@@ -65,7 +65,7 @@ def reconcile_requests(
             )
     state = _mark_gone_targets(rules, state, update, now)
     state = _skip_restarted_victims(state, update, now)
-    state = _fail_stuck_evictions(rules, state, now)
+    state = _fail_stuck_evictions(rules, _discount_outage(rules, state, update), now)
     state = _track_cleared_signals(state, update.pressure, observed)
     state, unwanted = retract_matching(
         state, lambda request: _is_obsolete(rules, state, update, layout, request)
@@ -149,6 +149,16 @@ def _skip_restarted_victims(state: EvictorState, update: PressureUpdate, now: No
         for name, failure in restarted.items()
     }
     return structs.replace(state, victims=victims, failed={**state.failed, **restarted})
+
+
+def _discount_outage(rules: Rules, state: EvictorState, update: PressureUpdate) -> EvictorState:
+    """Restart the wait for evictions that no worker could carry out."""
+    outage = update.outage_boot_seconds
+    if outage is not None and rules.profile.failed_victim_moves_on:
+        for request in state.own:
+            if request.asked_boot_seconds < outage:
+                state = state.with_request(structs.replace(request, asked_boot_seconds=outage))
+    return state
 
 
 def _fail_stuck_evictions(rules: Rules, state: EvictorState, now: Now) -> EvictorState:

@@ -40,6 +40,8 @@ class PressureUpdate(Struct, frozen=True, kw_only=True):
     pressure: Pressure
     observation: Observation
     listed: bool = False
+    outage_boot_seconds: float | None = None
+    """When the controller or the responder was last unreachable, if ever."""
 
 
 class EvictionUpdate(Struct, frozen=True, kw_only=True):

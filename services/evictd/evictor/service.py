@@ -9,6 +9,8 @@ from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from msgspec import structs
+
 from evictd.core.effects import BusEffect, BusEffects, Tick
 from evictd.core.observations import merge_observation, observation_problems, sequence_of
 from evictd.core.pods import is_active
@@ -31,6 +33,7 @@ from evictd.evictor.input_types import (
 from evictd.evictor.message_validation import validate_message
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
+from evictd.evictor.worker_outages import WorkerOutages
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.publish_and_decode import DecodedMessage, MessageDecoder, Publisher
 from evictd.infra.worker_loop import ServedNodes, WorkerContext, run_steps
@@ -191,6 +194,7 @@ class Evictor:
         self.served = ServedNodes(outside.node, outside.rules, self._pairings)
         self._recoveries: dict[str, Recovery] = {}
         self._snapshot_count = 0
+        self._outages = WorkerOutages()
         self._handlers: Mapping[Topic[Any], MessageHandler] = {
             topics.OBSERVATION: self._handle_observation,
             topics.PRESSURE: self._handle_pressure,
@@ -199,6 +203,7 @@ class Evictor:
             topics.ORDER_STATUS: self._handle_update,
             topics.STOPPED: self._handle_update,
             topics.WISH: self._handle_update,
+            topics.WORKER: self._handle_worker_status,
             topics.DECISION: self._recover_decision,
             topics.REQUEST: self._recover_request,
         }
@@ -219,6 +224,8 @@ class Evictor:
             topics.STOPPED.everywhere(scope),
             topics.WISH.everywhere(scope),
             topics.DECISION.everywhere(scope),
+            topics.WORKER.at(self._context.node, worker=Role.CONTROLLER),
+            topics.WORKER.at(self._context.node, worker=Role.RESPONDER),
             *(topics.REQUEST.everywhere(scope, **levels) for levels in requesters),
             *(topics.REQUEST_STATUS.everywhere(scope, **levels) for levels in requesters),
         )
@@ -255,6 +262,7 @@ class Evictor:
         the evictor's own messages remain valid whether or not the broker still has them.
         """
         self._snapshot_count += 1
+        self._outages.record_reconnect(self._context.clock.now().boot_seconds)
         for node, recovery in self._recoveries.items():
             for slot, update in recovery.complete():
                 self._feed(node, update, (self._snapshot_count, slot))
@@ -276,6 +284,9 @@ class Evictor:
         elif node != self._context.node:  # the evaluator has expired a remote node
             self._pairings.pop(node, None)
             self._feed(node, NodeRemoved())
+
+    def _handle_worker_status(self, topic: str, decoded: DecodedMessage) -> None:
+        self._outages.record_status(topic, decoded.message, self._context.clock.now().boot_seconds)
 
     def _feed_if_ready(self, node: str, ready: EvictorInput | None) -> None:
         if ready is not None:
@@ -337,4 +348,8 @@ class Evictor:
         self, node: str, state: EvictorState, update: EvictorInput | Tick, now: Now
     ) -> tuple[EvictorState, BusEffects]:
         rules = self._context.rules(node)
+        if isinstance(update, PressureUpdate) and node == self._context.node:
+            is_connected = self._context.is_connected()
+            outage = self._outages.last_outage(now.boot_seconds, is_connected=is_connected)
+            update = structs.replace(update, outage_boot_seconds=outage)
         return (EvictorState(), ()) if rules is None else decide(rules, state, update, now)

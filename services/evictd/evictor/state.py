@@ -46,7 +46,7 @@ dropped.
 class TrackedRequest(Struct, frozen=True, kw_only=True):
     """An EvictionRequest that the evictor has published and not yet cleared.
 
-    - `asked_boot_seconds`: when it got its current type, soft or hard.
+    - `asked_boot_seconds`: when it got its current type, soft or hard, or a later outage ended.
     - `finished`: its dry-run Eviction has ended; the request is kept until the pressure clears.
     - `gone`: the target pod is no longer listed.
     - `following`: the group members to evict after the target.

@@ -1,0 +1,34 @@
+"""Track when a controller or responder in another process was unreachable.
+
+A hard eviction that waits for them is not stuck. Moving on would queue another victim every 30 s,
+and all of them would be stopped when the outage ends.
+"""
+
+from evictd.core.protocol.constants import PresenceStatus
+from evictd_schemas import WorkerStatus
+
+
+class WorkerOutages:
+    """The connection state of the workers that carry out the local node's evictions."""
+
+    def __init__(self) -> None:
+        self._is_ready: dict[str, bool] = {}
+        self._ended_boot_seconds: float | None = None
+
+    def record_status(self, topic: str, status: WorkerStatus | None, boot_seconds: float) -> None:
+        """Record a status. Workers never seen ready may be left over from another deployment."""
+        self._ended_boot_seconds = self.last_outage(boot_seconds)
+        if status is None:
+            self._is_ready.pop(topic, None)
+        elif (is_ready := status.status == PresenceStatus.READY) or topic in self._is_ready:
+            self._is_ready[topic] = is_ready
+
+    def record_reconnect(self, boot_seconds: float) -> None:
+        """Record the end of a broker outage, which matters only between separate processes."""
+        if self._is_ready:
+            self._ended_boot_seconds = boot_seconds
+
+    def last_outage(self, boot_seconds: float, *, is_connected: bool = True) -> float | None:
+        """Return the latest boot time at which a worker was unreachable, or None if none was."""
+        are_reachable = all(is_connected and is_ready for is_ready in self._is_ready.values())
+        return self._ended_boot_seconds if are_reachable else boot_seconds
