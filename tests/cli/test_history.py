@@ -11,7 +11,7 @@ from tests.cli.journals import evictions, journal_with
 from tests.views.bus import DRAIN, EVICTED, NODE
 
 from evictd.controller import demo_responder
-from evictd.core.errors import HostError
+from evictd.core.errors import HostError, NotFoundError
 from evictd.views import history
 from evictd_schemas import Eviction
 
@@ -35,6 +35,17 @@ def test_row_shows_outcome_requester_duration_and_reason(offline_run: Run, host_
         "node",
         "maintenance",
     ]
+
+
+@pytest.mark.parametrize("command", ["history", "report"])
+def test_fleet_center_refers_to_the_node(
+    offline_run: Run, host_root: Path, monkeypatch: pytest.MonkeyPatch, command: str
+) -> None:
+    journal_with(host_root, *evictions(*EVICTED))  # The central host is also a node.
+    monkeypatch.setenv("EVICTD_NODE", "fleet-center")
+    error = offline_run(command, "--node", "edge-2").exception
+    assert isinstance(error, NotFoundError)
+    assert "run this command on edge-2" in str(error)
 
 
 def test_simulated_stop_is_marked() -> None:

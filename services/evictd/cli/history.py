@@ -51,7 +51,7 @@ def history_command(
 
     Works without a broker. The journal keeps the newest 2000 evictions for up to 90 days.
     """
-    journal = history.find_controller_journal(load_config_quietly(file))
+    journal = history.find_node_journal(load_config_quietly(file), node)
     evictions = history.read_finished_evictions(journal)
     if (workload := workload or pod) is not None:
         targets = ((history.qualified_target(eviction), None) for eviction in evictions)

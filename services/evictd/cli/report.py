@@ -12,7 +12,7 @@ from evictd.cli.parameter_types import Duration
 from evictd.core.errors import NotFoundError
 from evictd.infra.pressure_log import read_pressure_log
 from evictd.views.formatting import STRUCTURED, Output
-from evictd.views.history import find_controller_journal
+from evictd.views.history import find_node_journal
 from evictd.views.pressure_report import build_report, format_report
 from evictd.views.spelling_suggestions import suggest
 
@@ -29,7 +29,7 @@ def report_command(file: Path | None, since: float, node: str | None, output: st
 
     Works in every mode, including observe, and needs neither a broker nor running workers.
     """
-    directory = find_controller_journal(load_config_quietly(file)).parent
+    directory = find_node_journal(load_config_quietly(file), node).parent
     records, recorded_since = read_pressure_log(directory, node)
     if recorded_since is None:
         raise NotFoundError(_describe_missing_records(directory, node))

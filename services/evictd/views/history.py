@@ -16,7 +16,7 @@ from evictd.controller import demo_responder
 from evictd.controller.events import last_started_responder, was_oom_killed
 from evictd.controller.state import TargetState
 from evictd.core.errors import HostError, NotFoundError
-from evictd.core.protocol.constants import Intent
+from evictd.core.protocol.constants import CENTRAL_NODE, Intent
 from evictd.core.protocol.responders import failure_suffix
 from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
 from evictd.infra.event_log import read_events
@@ -67,6 +67,19 @@ def read_event_items(directory: Path, node: str | None) -> list[Item]:
 def find_controller_journal(configuration: Configuration) -> Path:
     """Return the path of the local controller's journal, which may not exist."""
     return find_journal(state_directory_of(configuration), Role.CONTROLLER)
+
+
+def find_node_journal(configuration: Configuration, node: str | None) -> Path:
+    """Return the controller's journal for a command that reports on the past of `node`.
+
+    Raises `NotFoundError` at a fleet's center, where a local journal does not cover the fleet.
+    """
+    if configuration.node == CENTRAL_NODE:
+        raise NotFoundError(
+            f"each node of a fleet keeps its own records; run this command on {node or 'the node'} "
+            "with its configuration, or see recent evictions in the central gateway's dashboard"
+        )
+    return find_controller_journal(configuration)
 
 
 def find_journal(state_directory: Path, role: Role) -> Path:
