@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 
 from evictd.collector.schedule import WINDOWS_MICROSECONDS
+from evictd.doctor.checks.engine import EngineFacts, check_engine
+from evictd.doctor.checks.host import check_psi
 from evictd.doctor.checks.oom import OomKiller
 from evictd.doctor.probes import broker_and_engine, config, host, processes
 from evictd.infra.journal.store import Store
@@ -114,6 +116,17 @@ def test_psi_file_matches_monitored_memory_scope(write_tree: WriteTree) -> None:
     )
     group = host.probe_psi(sources(root, memory=MemorySource(cgroup="/pods")))
     assert (group.place, group.group) == (str(root / "cgroup/pods/memory.pressure"), "/pods")
+
+
+def test_host_psi_is_not_attributed_to_a_cgroup(write_tree: WriteTree) -> None:
+    root = write_tree({**V2, "proc/pressure/memory": ""})
+    (finding,) = check_psi(host.probe_psi(sources(root, memory=MemorySource(cgroup="/v1-only"))))
+    assert "cgroup /v1-only has no PSI" in str(finding)
+
+
+def test_disabled_engine_is_not_reported_as_missing() -> None:
+    (finding,) = check_engine(EngineFacts(disabled=True))
+    assert "docker.enabled is false" in str(finding)
 
 
 def test_missing_psi_is_reported_with_kernel_parameter(write_tree: WriteTree) -> None:

@@ -395,7 +395,7 @@ class EngineFacts(Struct, frozen=True, kw_only=True):
     """The container engine's settings and probe results.
 
     - `address`: None if no engine is monitored.
-    - `wanted`: the configuration explicitly enables the engine.
+    - `wanted`, `disabled`: the configuration explicitly enables or disables the engine.
     - `named`: `DOCKER_HOST` is set.
     - `images`, `containers`: removal of unused images or dead containers is enabled.
     - `sight`: the results of the API probe, made as the local `user`.
@@ -405,6 +405,7 @@ class EngineFacts(Struct, frozen=True, kw_only=True):
 
     address: str | None = None
     wanted: bool = False
+    disabled: bool = False
     named: bool = False
     images: bool = False
     containers: bool = False
@@ -435,6 +436,9 @@ def check_engine(facts: EngineFacts) -> Iterator[Finding]:
 
 
 def _check_missing_engine(facts: EngineFacts) -> Iterator[Finding]:
+    if facts.disabled:
+        yield ok("engine", "not used, because sources.runtimes.docker.enabled is false")
+        return
     setting = "sources.runtimes.docker.socket"
     if facts.wanted:
         yield problem(

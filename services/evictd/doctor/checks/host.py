@@ -262,6 +262,7 @@ class PsiFacts(Struct, frozen=True, kw_only=True):
     - `boot_word`: the `psi=` kernel parameter, if any.
     - `private_memory`: meminfo is virtualized (lxcfs), whereas PSI covers the whole host.
     - `group`: the cgroup monitored instead of the host, if configured.
+    - `group_lacks_psi`: `group` is not in the cgroup v2 hierarchy, so `place` is the host's file.
     - `trigger_seconds`: the shortest trigger window accepted; None if triggers are unavailable.
     """
 
@@ -271,6 +272,7 @@ class PsiFacts(Struct, frozen=True, kw_only=True):
     boot_word: str | None = None
     private_memory: bool = False
     group: str | None = None
+    group_lacks_psi: bool = False
     trigger_seconds: float | None = None
 
 
@@ -278,6 +280,14 @@ def check_psi(facts: PsiFacts) -> Iterator[Finding]:
     """Check that memory PSI is readable, matches the monitored scope and supports triggers."""
     if not facts.exists or facts.error is not None:
         yield _diagnose_missing_psi(facts)
+        return
+    if facts.group_lacks_psi:
+        yield note(
+            "stalls",
+            f"cgroup {facts.group} has no PSI, because it is not in the cgroup v2 hierarchy",
+            means=NO_PSI_IMPACT,
+            remedy="set sources.memory.cgroup to a v2 cgroup, or remove it to monitor the host",
+        )
         return
     if facts.private_memory and facts.group is None:
         yield note(

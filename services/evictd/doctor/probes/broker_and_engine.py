@@ -169,6 +169,7 @@ def locate_engine(configuration: Configuration, rules: Rules, container: str) ->
     return EngineFacts(
         address=address,
         wanted=docker.enabled is True,
+        disabled=docker.enabled is False,
         named="DOCKER_HOST" in os.environ,
         images=configuration.reclaim.unused_images.enabled,
         containers=configuration.reclaim.dead_containers.enabled,

@@ -298,6 +298,7 @@ def probe_psi(sources: Sources) -> PsiFacts:
         boot_word=parameters[-1] if parameters else None,
         private_memory=has_virtual_meminfo(proc),
         group=group,
+        group_lacks_psi=group is not None and path.is_relative_to(proc),
         trigger_seconds=probe_trigger_window(path),
     )
 
