@@ -17,6 +17,7 @@ from structlog.contextvars import bound_contextvars, merge_contextvars
 from structlog.testing import capture_logs
 from tests.waiting import until
 
+from evictd.client import connect as connect_cache
 from evictd.core.errors import HostError, InputError, PeerError
 from evictd.core.topic_templates import TopicPair
 from evictd.infra.broker import OwnedBroker, access_list, mosquitto, owned_address
@@ -138,6 +139,12 @@ async def test_missing_or_wrong_credentials_are_refused(
         with pytest.raises(MqttError):
             async with client(address):
                 pass
+
+
+async def test_refused_login_is_not_reported_as_a_missing_broker(broker: OwnedBroker) -> None:
+    url = f"mqtt://ada:revoked@127.0.0.1:{broker.address(ALL).port}"
+    with pytest.raises(PeerError, match=r"cannot log in to \S+ as ada: .*Not authorized"):
+        await connect_cache(url, seconds=3).__aenter__()
 
 
 async def test_refused_publish_is_logged_once_per_topic(

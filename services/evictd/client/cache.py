@@ -259,6 +259,9 @@ async def connect(
             await mirror.complete()
         if not link.connected.is_set():
             reason = link.problem or "no response"
+            if link.login_refused:
+                login = f"as {address.username}" if address.username else "without a user name"
+                raise PeerError(f"cannot log in to {address.url} {login}: {reason}")
             summary = "cannot read from" if link.refused else "no broker at"
             raise PeerError(f"{summary} {address.url}: {reason}")
         yield mirror

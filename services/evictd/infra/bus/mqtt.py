@@ -21,6 +21,7 @@ from uuid import uuid4
 import anyio
 import structlog
 from aiomqtt import Client, MqttCodeError, MqttError, ProtocolVersion, Will
+from aiomqtt.exceptions import MqttConnectError
 from paho.mqtt.reasoncodes import ReasonCode
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
@@ -310,6 +311,8 @@ class MqttLink:
         """Why the last connection failed; empty while connected."""
         self.refused = False
         """The last connection ended because the broker refused a subscription."""
+        self.login_refused = False
+        """The broker answered the last connection attempt with a failure code."""
         self.stalled = False
         """True while the connection is open but the broker is not responding."""
         self.answer_seconds = 0.0
@@ -384,6 +387,7 @@ class MqttLink:
             reasons = "; ".join(str(reason) for reason in leaf_exceptions(error))
             self.problem = reasons
             self.refused = error.subgroup(SubscriptionRefusedError) is not None
+            self.login_refused = error.subgroup(MqttConnectError) is not None
             summary = "subscription refused" if self.refused else "broker connection failed"
             log.warning(summary, broker=self._address.url, reason=reasons)
         finally:
