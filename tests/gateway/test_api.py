@@ -64,6 +64,23 @@ async def test_error_names_the_field(
     assert (code, error["field"]) == (status, field)
 
 
+@pytest.mark.parametrize(
+    ("path", "body", "choices"),
+    [
+        ("/ranking?signal=mem", None, "memory, disk, inodes or pids"),
+        ("/history?limt=1", None, "valid fields: limit"),
+        ("/holds", {"duration": 60}, "valid fields: seconds, workload, includeHard"),
+        ("/requests", {"type": "hard"}, "valid values: Soft, SoftWithDeadline, Hard"),
+    ],
+)
+async def test_error_lists_the_choices(
+    gateway: RunningGateway, path: str, body: dict[str, object] | None, choices: str
+) -> None:
+    method = "POST" if body else "GET"
+    _, error = await gateway.call(NODE_URL + path, method, json=body, headers=BEARER)
+    assert error["message"].endswith(choices)
+
+
 @pytest.mark.parametrize("node", [NODE, "demo-server"])
 async def test_real_nodes_are_read_only_by_default(start_gateway: StartGateway, node: str) -> None:
     gateway = await start_gateway(token=TOKEN)

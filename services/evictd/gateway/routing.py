@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import KW_ONLY, dataclass
 from enum import Enum, auto
 from http import HTTPStatus
-from typing import Any
+from typing import Any, Literal, get_args, get_origin
 
 import msgspec
 from aiohttp import web
@@ -101,8 +101,21 @@ async def parse_call(route: Route, request: web.Request, state: GatewayState) ->
     except (*DECODE_ERRORS, UnicodeError) as error:
         match = FIELD_IN_ERROR.search(str(error))
         field = match[1] if match else "body" if route.body else "query"
-        raise ApiError(HTTPStatus.BAD_REQUEST, str(error), field) from error
+        model = route.body or route.query
+        hint = _describe_choices(model, field) if match and model else ""
+        raise ApiError(HTTPStatus.BAD_REQUEST, f"{error}{hint}", field) from error
     return Call(request=request, state=state, body=body, query=query)
+
+
+def _describe_choices(model: type[Input], field: str) -> str:
+    """List the valid fields if `field` is unknown, or its values if it is an enumeration."""
+    types = {item.encode_name: item.type for item in msgspec.structs.fields(model)}
+    if field not in types:
+        return f"; valid fields: {', '.join(types)}"
+    for option in (types[field], *get_args(types[field])):
+        if get_origin(option) is Literal:
+            return f"; valid values: {', '.join(map(str, get_args(option)))}"
+    return ""
 
 
 async def _read_body(request: web.Request) -> bytes:

@@ -39,7 +39,8 @@ def parse_signal(signal: str | None) -> str | None:
         spellings = {**SIGNAL_ALIASES, **{name.casefold(): name for name in supported}}
         signal = spellings.get(signal.casefold(), signal)
     if signal is not None and signal not in supported:
-        raise InputError(f"{signal!r} is not an eviction signal{did_you_mean(signal, supported)}")
+        hint = did_you_mean(signal, supported) or "; try memory, disk, inodes or pids"
+        raise InputError(f"{signal!r} is not an eviction signal{hint}")
     return signal
 
 
