@@ -191,10 +191,11 @@ def test_peer_with_a_higher_epoch_replaces_the_process() -> None:
     assert presence.classify(own, presence.encode_status("ready")) is StatusVerdict.ECHO
 
 
-def test_combined_process_can_be_replaced_by_any_single_role() -> None:
+def test_combined_process_can_be_replaced_by_any_role_but_the_gateway() -> None:
     rivals = make_identity(ALL).peer_topics
     assert rivals[0] == topics.WORKER.at(NODE, worker=ALL)
-    assert set(rivals[1:]) == {topics.WORKER.at(NODE, worker=role) for role in topics.WORKERS}
+    roles = set(topics.WORKERS) - {topics.Role.GATEWAY}
+    assert set(rivals[1:]) == {topics.WORKER.at(NODE, worker=role) for role in roles}
 
 
 def test_takeover_fails_only_if_the_node_is_online_on_another_host() -> None:
