@@ -1432,7 +1432,8 @@ components:
         that affects the decision.\n- `shortfall`, `reliefs`: what memory or PID evictions
         must free, and what recent ones freed.\n- `reclaims`: what was or would be
         reclaimed for each signal under pressure.\n- `relieved`: for each disk signal,
-        the latest workload stopped during the current threshold\n  breach."
+        the latest workload stopped during the current threshold\n  breach.\n- `candidates`:
+        the node's setting of that name, for clients without its configuration."
       type: object
       properties:
         node:
@@ -1532,6 +1533,11 @@ components:
           items:
             $ref: '#/components/schemas/Relief'
           default: []
+        candidates:
+          anyOf:
+          - type: string
+          - type: 'null'
+          default: null
         epoch:
           type: integer
           default: 0
@@ -2760,7 +2766,10 @@ components:
         that the evictor requested.
 
 
-        Only node statistics sampled after `finished` reflect its result.'
+        Only node statistics sampled after `finished` reflect its result. `unstartable`
+        marks a refused
+
+        restore for which retrying cannot help, such as that of a plain cgroup.'
       type: object
       properties:
         orderUid:
@@ -2785,6 +2794,9 @@ components:
         message:
           type: string
           default: ''
+        unstartable:
+          type: boolean
+          default: false
         epoch:
           type: integer
           default: 0

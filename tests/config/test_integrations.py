@@ -21,6 +21,7 @@ def load_text(tmp_path, text):
         ("notifications: {repeatInterval: 60}", "notifications.repeatInterval"),
         ("homeAssistant: {broker: 'http://me:hunter2@ha:8123'}", "homeAssistant.broker"),
         ("homeAssistant: {discoveryPrefix: ha/#}", "homeAssistant.discoveryPrefix"),
+        ("homeAssistant: {password: hunter2}", "homeAssistant.password"),
         ("homeAssistant: {holdDuration: -1h}", "homeAssistant.holdDuration"),
     ],
 )

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator
@@ -22,7 +23,9 @@ from typing import Any
 import pytest
 import yaml
 from tests.lab.compose_stack import FULL, ROOT, TOPICS, WITH_PROXY, ComposeStack, build_stack
-from tests.lab.conftest import ENGINE_SCRIPT
+from tests.lab.conftest import ENGINE_SCRIPT, until
+from tests.lab.node import REQUESTER, request
+from tests.lab.test_eviction_order import engine_process, suspended
 
 pytestmark = pytest.mark.timeout(300, func_only=True)
 
@@ -81,6 +84,7 @@ def write_configuration(stack: ComposeStack, **settings: Any) -> None:
         "evictionHard": {"memory.available": "50Mi"},
         "sources": {"intervalSeconds": 2, "memory": {"cgroup": f"/{stack.engine.cgroup}"}},
         "responders": RESPONDERS,
+        "hardRequesters": ["evictd.io/node-pressure", REQUESTER],
         **settings,
     }
     document = {key: value for key, value in document.items() if value is not None}
@@ -203,6 +207,21 @@ def test_request_drains_a_container_and_then_stops_it(stack: ComposeStack) -> No
     assert stack.engine.docker("logs", "queue").split() == ["drained", "stopped"]
     assert running_workloads(stack) == set()
     assert "queue" in run_cli(stack, "history", "--evicted")
+
+
+def test_hard_eviction_finishes_while_the_engine_hangs(stack: ComposeStack, tmp_path: Path) -> None:
+    start_workload(stack, "victim", CANDIDATE, "--user=1234")
+    wait_until_observed(stack, "victim")
+    observation = host_observation(stack)
+    [pod] = [pod for pod in observation["pods"] if pod["name"] == "victim"]
+    subtopic, message = request(pod, type="Hard", gracePeriodSeconds=1)
+    publish = ["mosquitto_pub", "-q", "1", "-t", f"{TOPICS}/{observation['node']}/{subtopic}"]
+
+    with subscribe(stack, tmp_path) as events, suspended(engine_process(stack.engine)):
+        run_on_host(stack, shlex.join([*publish, "-m", json.dumps(message)]))
+        until(lambda: evicted_names(events) == ["victim"], 40)
+
+    stack.until("the engine notices", lambda: not running_workloads(stack))
 
 
 def test_container_that_fills_its_layer_is_named_and_stopped(

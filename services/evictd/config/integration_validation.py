@@ -65,6 +65,8 @@ def validate_notifications(settings: Notifications) -> Iterator[Note]:
 
 def validate_home_assistant(settings: HomeAssistant) -> Iterator[Note]:
     """Yield the section's errors, except for `broker`, which is checked with the other brokers."""
+    if settings.password and not settings.user and "@" not in (settings.broker or ""):
+        yield ("homeAssistant", "password"), "has no user name; set homeAssistant.user too"
     if any(map(segment_problem, settings.discovery_prefix.split("/"))):
         yield (
             ("homeAssistant", "discoveryPrefix"),
