@@ -53,5 +53,14 @@ def test_broker_outage_counts_only_with_separate_workers(status: str, expected: 
     outages = WorkerOutages()
     outages.record_status("responder", WorkerStatus(worker="responder", status=status), 1)
     during = outages.last_outage(5, is_connected=False)
-    outages.record_reconnect(7)
+    outages.record_reconnect(frozenset(), 7)
     assert (during, outages.last_outage(9)) == expected
+
+
+def test_worker_is_unreachable_while_a_restarted_broker_lacks_its_status() -> None:
+    outages, ready = WorkerOutages(), WorkerStatus(worker="responder", status="ready")
+    outages.record_status("responder", ready, 1)
+    outages.record_reconnect(frozenset({"responder", "pressure"}), 7)
+    assert outages.last_outage(50) == 50
+    outages.record_status("responder", ready, 60)
+    assert outages.last_outage(70) == 60

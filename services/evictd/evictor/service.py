@@ -255,14 +255,14 @@ class Evictor:
         if handler is not None and decoded is not None:
             handler(delivery.topic, decoded)
 
-    def listed(self, listing: RetainedSnapshot) -> None:  # noqa: ARG002 - see the docstring
+    def listed(self, listing: RetainedSnapshot) -> None:
         """Queue the recovered state once all retained messages have been delivered.
 
-        `listing` is unused: other workers' missing topics were already delivered as deletions, and
+        Other workers' missing topics were already delivered as deletions, and
         the evictor's own messages remain valid whether or not the broker still has them.
         """
         self._snapshot_count += 1
-        self._outages.record_reconnect(self._context.clock.now().boot_seconds)
+        self._outages.record_reconnect(listing.unconfirmed, self._context.clock.now().boot_seconds)
         for node, recovery in self._recoveries.items():
             for slot, update in recovery.complete():
                 self._feed(node, update, (self._snapshot_count, slot))

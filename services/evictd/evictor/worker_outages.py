@@ -23,8 +23,12 @@ class WorkerOutages:
         elif (is_ready := status.status == PresenceStatus.READY) or topic in self._is_ready:
             self._is_ready[topic] = is_ready
 
-    def record_reconnect(self, boot_seconds: float) -> None:
-        """Record the end of a broker outage, which matters only between separate processes."""
+    def record_reconnect(self, lost_topics: frozenset[str], boot_seconds: float) -> None:
+        """Record the end of a broker outage, which matters only between separate processes.
+
+        A broker that lost a worker's status has also lost its last will.
+        """
+        self._is_ready |= dict.fromkeys(lost_topics.intersection(self._is_ready), False)
         if self._is_ready:
             self._ended_boot_seconds = boot_seconds
 
