@@ -17,13 +17,17 @@ from benchmarks.reaction.measurement import (
     print_runs,
     read_counter,
 )
-from benchmarks.workloads import SystemdLauncher
+from benchmarks.sandbox import CGROUPS
+from benchmarks.workloads import CgroupLauncher, Launcher, SystemdLauncher
+from evictd.infra.process_protection import lock_memory
 
 WORKLOADS = 50
-RATES = [75.0] * 5
+RATES = [50.0] * 5
 """In MiB/s. Lower than on the host, because the guest computes many times more slowly."""
-SWAP_BYTES = 128 << 20
-WARM_UP_SECONDS = 15
+SWAP_BYTES = 64 << 20
+WARM_UP_SECONDS = 10
+PAUSE_SECONDS = (5.0, 6.0)
+OPTIONS = build_parser(None).parse_args(["--logs"])
 THRASH = """
 import mmap, os, random
 disk = mmap.mmap(os.open("/dev/vda", os.O_RDONLY), 700 << 20, prot=mmap.PROT_READ)
@@ -48,19 +52,44 @@ def thrash(swap: Path) -> Iterator[None]:
             print(counter, read_counter("/proc/vmstat", counter))
 
 
-def test_reaction(tmp_path: Path) -> None:
+def prepare_guest() -> None:
     if "GUEST_RESULTS_DEVICE" not in os.environ:
         sys.exit("this exhausts the host's memory; run `python -m benchmarks.reaction.guest`")
     shutil.copy("earlyoom", "/usr/local/bin")
-    launcher = SystemdLauncher()
+    lock_memory()  # so that thrashing does not delay the measurement of the breach
+
+
+def start_workloads(launcher: Launcher) -> Launcher:
     for number in range(WORKLOADS):
         launcher.start_idle(f"idle-{number}")
+    return launcher
+
+
+def measure_evictd(name: str, launcher: Launcher) -> float:
+    """Print each run as it ends, and return the median reaction time in milliseconds."""
+    runs = []
+    for rate in RATES:
+        runs.append(run := measure_run(launcher, rate, PAUSE_SECONDS))
+        print(f"{name}: {run.outcome}, {run.reaction_ms:.0f} ms")
+    return median_ms(runs)
+
+
+def test_systemd() -> None:
+    prepare_guest()
+    launcher = start_workloads(SystemdLauncher())
     print_runs("earlyoom", baseline := measure_earlyoom(launcher, RATES))
-    with run_evictd(launcher, build_parser(None).parse_args([])):
+    with run_evictd(launcher, OPTIONS):
         time.sleep(WARM_UP_SECONDS)
-        print_runs("evictd, calm", calm := [measure_run(launcher, rate) for rate in RATES])
+        print(f"evictd / earlyoom: {measure_evictd('evictd', launcher) / median_ms(baseline):.2f}")
+
+
+def test_thrashing(tmp_path: Path) -> None:
+    prepare_guest()
+    (CGROUPS / "jobs").mkdir()
+    (CGROUPS / "jobs/cgroup.subtree_control").write_text("+memory +pids")
+    launcher = start_workloads(CgroupLauncher("jobs"))
+    with run_evictd(launcher, OPTIONS):
+        time.sleep(WARM_UP_SECONDS)
+        calm_ms = measure_evictd("calm", launcher)
         with thrash(tmp_path / "swap"):
-            thrashing = [measure_run(launcher, rate) for rate in RATES]
-        print_runs("evictd, thrashing", thrashing)
-    print(f"evictd / earlyoom: {median_ms(calm) / median_ms(baseline):.2f}")
-    print(f"thrashing / calm: {median_ms(thrashing) / median_ms(calm):.2f}")
+            print(f"thrashing / calm: {measure_evictd('thrashing', launcher) / calm_ms:.2f}")
