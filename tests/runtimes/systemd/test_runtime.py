@@ -158,6 +158,16 @@ async def test_listing_is_cached_until_a_unit_starts_or_stops(
     assert len(await host.calls()) == 3
 
 
+async def test_only_a_new_unit_is_queried(host: SystemdDouble) -> None:
+    await host.unit("web.service")
+    systemd = make_runtime(host)
+    await systemd.list()
+    await host.unit("db.service")
+    listing = await systemd.list()
+    assert (await host.calls())[-1].endswith(" -- db.service")
+    assert listing == await make_runtime(host).list()
+
+
 async def test_cached_listing_expires(host: SystemdDouble, monkeypatch: pytest.MonkeyPatch) -> None:
     """A unit's limits can change while it runs."""
     monkeypatch.setattr("evictd.runtimes.systemd.runtime.LISTING_CACHE_SECONDS", 0.0)

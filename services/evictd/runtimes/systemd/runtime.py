@@ -37,7 +37,7 @@ from evictd.runtimes.settings import SettingsFor, apply_settings, no_settings
 from evictd.runtimes.systemd import protected_units
 from evictd.runtimes.systemd.dependents import DependentsStore, DependentsTracker
 from evictd.runtimes.systemd.systemctl_client import STOP_TIMEOUT_SECONDS_MAX, Manager
-from evictd.runtimes.systemd.units import UNITS_MAX, StopSet, StopSets, Unit
+from evictd.runtimes.systemd.units import UNITS_MAX, StopSet, StopSets, Unit, resolve_stop_sets
 from evictd_schemas import Pod, PodReference, Resources
 from evictd_schemas.sources import SystemdSource
 from evictd_schemas.topics import segment_problem
@@ -233,6 +233,7 @@ class SystemdRuntime:
         self._settings_for = settings_for
         self._run_blocking = limit_threads(run_blocking)
         self._refresh: asyncio.Task[Listing] | None = None
+        self._units: tuple[Unit, ...] = ()
         self._listed: dict[str, Pod] = {}
         self._monitor: ChangeMonitor | None = None
         self._invocations: dict[str, str] | None = None
@@ -255,17 +256,40 @@ class SystemdRuntime:
     async def _read_listing(self) -> Listing:
         now_seconds = anyio.current_time()
         invocations = await self._read_invocations()
+        units = None
         if self._cached is not None and invocations is not None:
             cached_seconds, cached_invocations, listing = self._cached
             is_settled = all(workload.pod.ready for workload in listing.workloads)
             lifetime = LISTING_CACHE_SECONDS if is_settled else UNREADY_CACHE_SECONDS
-            if invocations == cached_invocations and now_seconds - cached_seconds < lifetime:
-                return listing
-        stop_sets = await self._manager.wholes(self._selection.patterns)
+            if now_seconds - cached_seconds < lifetime:
+                if invocations == cached_invocations:
+                    return listing
+                changed = {name for name, _ in invocations.items() ^ cached_invocations.items()}
+                units = await self._update_units(changed)
+        if units is None:
+            units = await self._manager.show(self._selection.patterns)
+            cached_seconds = anyio.current_time()
+        stop_sets = await resolve_stop_sets(self._manager.show, units)
         listing = await self._run_blocking(partial(self._build_listing, stop_sets))
-        self._cached = None if invocations is None else (anyio.current_time(), invocations, listing)
+        self._units = units
+        self._cached = None if invocations is None else (cached_seconds, invocations, listing)
         self._listed = {workload.pod.name: workload.pod for workload in listing.workloads}
         return listing
+
+    async def _update_units(self, changed: set[str]) -> tuple[Unit, ...] | None:
+        """Query only the units that started or stopped. Return None if others may be affected.
+
+        systemd answers for one unit at a time, so a full query would delay noticing a new one.
+        """
+        kept = {unit.id: unit for unit in self._units if unit.id not in changed}
+        if any(unit.is_slice for unit in self._units) or not all(
+            map(self._selection.covers, changed)
+        ):
+            return None
+        shown = await self._manager.show(sorted(changed))
+        if any(unit.needs & kept.keys() for unit in shown):
+            return None
+        return (*kept.values(), *(unit for unit in shown if unit.load_state != "not-found"))
 
     async def preload(self, pods: Collection[PodReference]) -> None:
         """List the units if one is new, so that `find` needs no `systemctl` call."""
@@ -324,7 +348,8 @@ class SystemdRuntime:
             return await self._prepare_stop(pod, stop_set)
 
         outcome = await self._manager.stop(pod.name, grace_seconds, check)
-        self._cached = None
+        if outcome.result is not StopResult.GONE:  # an exit shows in the invocation symlinks
+            self._cached = None
         return outcome
 
     async def start(self, namespace: str, name: str, runtime_id: str) -> StartOutcome:
