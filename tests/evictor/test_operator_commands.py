@@ -250,7 +250,7 @@ def test_forget_deletes_record_and_prevents_restore() -> None:
     assert gone.retracted == [FORGET]
     assert gone.events == ["WishAnswered"]
     assert stage.observe_healthy().event_messages == [
-        "shop/web will not be restored: an operator told evictd to forget it"
+        "shop/web will not be restored: an operator asked evictd to forget it"
     ]
     assert answer(stage) == ("Done", "shop/web is forgotten and will not be restored")
 

@@ -77,7 +77,7 @@ def test_forget_clears_stopped_record(operator: Operator) -> None:
         lambda: not operator.pending_commands() and not operator.order("forget"),
     )
     operator.observe(DB)
-    expected = f"shop/{operator.name} will not be restored: an operator told evictd to forget it"
+    expected = f"shop/{operator.name} will not be restored: an operator asked evictd to forget it"
 
     def is_reported() -> bool:
         events = operator.deployment.subscriber.events(DEMO, "Forgotten")

@@ -1,6 +1,6 @@
 """Compile a node's eviction settings for CLI commands.
 
-Demo nodes have their own settings, and are told apart from real hosts as in the workers.
+Demo nodes have their own settings, and are distinguished from real hosts as in the workers.
 """
 
 from evictd.app.host_discovery import local_node_name

@@ -13,7 +13,7 @@ from evictd.views.spelling_suggestions import normalize_spelling, suggest
 Command = Callable[..., Any]
 
 
-class Choice(click.ParamType):  # type: ignore[type-arg]  # not generic in click 8.1
+class Choice(click.ParamType):  # type: ignore[type-arg]  # not generic in click 8.2
     """One of a fixed set of values. Ignores case, `-` and `_`, and suggests a fix for typos.
 
     `aliases` maps other accepted spellings to a value.
@@ -50,7 +50,7 @@ class Choice(click.ParamType):  # type: ignore[type-arg]  # not generic in click
         return []
 
 
-class Duration(click.ParamType):  # type: ignore[type-arg]  # not generic in click 8.1
+class Duration(click.ParamType):  # type: ignore[type-arg]  # not generic in click 8.2
     """A number of seconds or a duration with units, converted to seconds.
 
     `positive` rejects zero. `whole` rejects fractions of a second and returns an `int`.

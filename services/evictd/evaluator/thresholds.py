@@ -191,7 +191,7 @@ def _applicable_thresholds(
 def _is_dedicated(signal: str, layout: Layout | None, readings: Readings) -> bool:
     """Whether imagefs is separate from nodefs, or containerfs from imagefs.
 
-    Without a layout, file systems are told apart by their readings.
+    Without a layout, file systems are distinguished by their readings.
     """
     is_imagefs = signal in IMAGEFS_SIGNALS
     if layout is not None and layout.error is None:

@@ -199,7 +199,7 @@ def forgotten(rules: Rules, name: str, stopped: Stopped, *, by_operator: bool, n
 
     `by_operator` is true after a Forget command, and false if the workload was removed.
     """
-    why = "an operator told evictd to forget it" if by_operator else "it was removed"
+    why = "an operator asked evictd to forget it" if by_operator else "it was removed"
     return _build_stopped_event(
         rules,
         now,

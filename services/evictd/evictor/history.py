@@ -151,7 +151,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
         return structs.replace(self, absent=_without(self.absent, name))
 
     def is_forgotten(self, name: str) -> bool:
-        """Return whether an operator has told evictd never to restore this stopped workload."""
+        """Return whether an operator asked evictd never to restore this stopped workload."""
         absent, falls = self.absent.get(name), self.falls.get(name)
         return (
             absent is not None

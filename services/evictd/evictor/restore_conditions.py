@@ -152,7 +152,7 @@ def _find_blockers(context: RestoreContext, pods: dict[str, Pod], name: str) -> 
     absent = context.returns.absent[name]
     stopped, requested = absent.stopped, context.overrides.is_requested(name)
     if context.returns.is_forgotten(name):
-        yield "an operator told evictd to forget it"
+        yield "an operator asked evictd to forget it"
     if (hold := context.overrides.hold_for(name, context.now.utc)) is not None:
         yield f"held {format_hold_expiry(hold)}"
     if name in pods or stopped.uid in context.leaving:
