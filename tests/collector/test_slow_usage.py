@@ -62,3 +62,55 @@ async def test_decline_comes_with_current_usage(
             host.memory(available_mib=3000 - usage_mib)
             (pod,) = (await sampler.sample(tasks)).readings.pods
             assert pod.stats.memory.working_set_bytes == usage_mib << 20
+
+
+def sampler_with_changes(harness: Any, runtime: Any, changes: list[Callable[[], Any]]) -> Sampler:
+    """Return a sampler whose next scan takes a moment, and is preceded by the first change."""
+
+    async def run(function: Callable[[], Any]) -> Any:
+        if function.__name__ == "_measure" and changes:
+            await asyncio.sleep(0.01)
+            await inline(changes.pop(0))
+        return await inline(function)
+
+    return Sampler(
+        sources=harness.sources,
+        runtimes=(runtime,),
+        clock=LoopClock(),
+        run_blocking=run,
+        answered=lambda _: None,
+    )
+
+
+@pytest.mark.looptime
+async def test_first_sample_includes_memory_released_during_the_scan(
+    harness: Any, host: Any, runtime: Any, workload: Callable[..., Workload]
+) -> None:
+    def release() -> None:
+        host.group("web", usage_mib=0)
+        host.memory(available_mib=3000)
+
+    runtime.workloads = (workload("web", host.group("web", usage_mib=2900)),)
+    host.memory(available_mib=100)
+    async with anyio.create_task_group() as tasks:
+        sample = await sampler_with_changes(harness, runtime, [release]).sample(tasks)
+    assert sample.readings.signals["memory.available"].views["mem_available"] == 3000 << 20
+
+
+@pytest.mark.looptime
+async def test_scan_that_misses_one_of_two_growing_workloads_is_repeated(
+    harness: Any, host: Any, runtime: Any, workload: Callable[..., Workload]
+) -> None:
+    runtime.workloads = tuple(
+        workload(name, host.group(name, usage_mib=0)) for name in ("db", "web")
+    )
+    host.memory(available_mib=3000)
+    changes: list[Callable[[], Any]] = []
+    sampler = sampler_with_changes(harness, runtime, changes)
+    async with anyio.create_task_group() as tasks:
+        await sampler.sample(tasks)
+        host.memory(available_mib=300)
+        changes.append(lambda: host.group("db", usage_mib=1500))
+        changes.append(lambda: host.group("web", usage_mib=1200))
+        pods = (await sampler.sample(tasks)).readings.pods
+    assert [pod.stats.memory.working_set_bytes >> 20 for pod in pods] == [1500, 1200]

@@ -57,12 +57,12 @@ def _with_memory(statistics: PodStatistics, memory: MemoryStatistics) -> PodStat
     return structs.replace(statistics, memory=memory, containers=containers)
 
 
-def measure_decline(before: SignalReading, after: SignalReading) -> float:
-    """Return the largest decline among the views of available memory."""
-    return max(before.views.get(name, view) - view for name, view in after.views.items())
+def measure_decline(before: SignalReading, after: SignalReading) -> tuple[float, float]:
+    """Return the largest decline in a view of available memory, and how much may go unexplained."""
+    decline = max(before.views.get(name, view) - view for name, view in after.views.items())
+    return decline, max(after.capacity * DROP_CAPACITY_FRACTION, decline * UNEXPLAINED_FRACTION)
 
 
 def _explains_decline(growth: int, before: SignalReading, after: SignalReading) -> bool:
-    decline = measure_decline(before, after)
-    noise = after.capacity * DROP_CAPACITY_FRACTION
-    return abs(decline - growth) <= max(noise, decline * UNEXPLAINED_FRACTION)
+    decline, tolerance = measure_decline(before, after)
+    return abs(decline - growth) <= tolerance

@@ -19,7 +19,6 @@ from evictd.collector.background_reader import DEADLINE_SECONDS, Probe
 from evictd.collector.disk_usage import DiskScanner, LayerSizes
 from evictd.collector.observation import Readings
 from evictd.collector.runtime_memory_fallback import RuntimeUsage
-from evictd.collector.schedule import DROP_CAPACITY_FRACTION
 from evictd.collector.sources import disk, memory, pids, psi, workloads
 from evictd.collector.sources.disk import DiskUsage, FileSystem
 from evictd.collector.sources.workloads import MeasuredWorkload
@@ -284,8 +283,10 @@ class Sampler:
         self._growing = frozenset(
             nlargest(GROWING_MAX, after, lambda uid: (growth[uid], after[uid]))
         )
-        # A workload that exits after it was listed shows only as a drop in its usage.
-        if any(uid not in after or after[uid] < used / 2 for uid, used in before.items()):
+        # A workload that exits after it was listed shows only as a drop in its usage, which
+        # the first sample cannot see.
+        has_drop = any(uid not in after or after[uid] < used / 2 for uid, used in before.items())
+        if has_drop or (self._latest is None and self.workloads):
             await self._reread_signals(tasks)
         signals = self._collect_signals(now)
         disk_usage = self._take_storage(tasks, now)
@@ -335,8 +336,8 @@ class Sampler:
         if before is None or after is None:
             return False
         growth = sum(self._memory_by_uid().values()) - sum(usage_before.values())
-        noise = after.capacity * DROP_CAPACITY_FRACTION
-        return partial_sample.measure_decline(before, after) > max(noise, 2 * growth)
+        decline, tolerance = partial_sample.measure_decline(before, after)
+        return decline - max(growth, 0) > tolerance
 
     def can_sample_partially(self) -> bool:
         """Return whether the last full sample is recent enough for `sample_partially`."""
