@@ -116,7 +116,10 @@ def test_history_drops_the_oldest_large_evictions(tmp_path: Path) -> None:
         assert {uid for uid, _ in store.history()} == {"0", "2"}
 
 
-async def test_blocked_log_output_drops_and_counts_lines(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_blocked_log_output_drops_and_counts_lines(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level(logging.INFO)
     logger, (source, sink) = logging.getLogger(), os.pipe()
     with (
         os.fdopen(source) as reader,
@@ -124,7 +127,6 @@ async def test_blocked_log_output_drops_and_counts_lines(monkeypatch: pytest.Mon
         monkeypatch.context() as patch,
     ):
         patch.setattr(logger, "handlers", [logging.StreamHandler(writer)])
-        patch.setattr(logger, "level", logging.INFO)
         async with logs.write_in_background():
             for _ in range(30):
                 logger.info("x" * 100_000)
@@ -132,5 +134,8 @@ async def test_blocked_log_output_drops_and_counts_lines(monkeypatch: pytest.Mon
                 await asyncio.to_thread(reader.readline)
             logger.info("resumed")
             while (line := await asyncio.to_thread(reader.readline)).startswith("x"):
+                pass
+            # The thread must finish writing before the pipe is closed.
+            while await asyncio.to_thread(reader.readline) != "resumed\n":
                 pass
     assert re.fullmatch(r"log output was blocked; \d+ lines lost\n", line)

@@ -148,7 +148,7 @@ async def test_acl_restricts_observation_publishers(broker: Mosquitto) -> None:
 async def test_refused_subscription_is_an_error(
     broker: Mosquitto, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def refuse(_client: Client, filters: list[Any]) -> list[ReasonCode]:
+    async def refuse(_client: Client, filters: list[Any], **_options: Any) -> list[ReasonCode]:
         return [ReasonCode(PacketTypes.SUBACK, "Not authorized") for _ in filters]
 
     monkeypatch.setattr(Client, "subscribe", refuse)
