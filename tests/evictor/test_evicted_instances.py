@@ -36,3 +36,25 @@ def test_instance_is_forgotten_when_it_leaves_the_view() -> None:
     stage.gone("large")
     stage.observe("8Gi")
     assert stage.state.evicted == ()
+
+
+@pytest.mark.parametrize("complete", [False, True])
+def test_samples_from_before_the_stop_cause_no_eviction(*, complete: bool) -> None:
+    stage = Stage(rules_of("memory.available<1Gi", kubelet=True))
+    stage.pod("large", uses="2Gi")
+    stage.pod("small", uses="1Gi")
+    assert stage.observe("500Mi").victims == ["large"]
+    in_flight = [stage.evaluate("500Mi", after=0.1, pods_complete=complete) for _ in range(2)]
+    stage.tick(after=0.1)
+    stage.answer("large")
+    for update in in_flight:
+        assert update is not None
+        assert stage.deliver(update).victims == []
+    stage.gone("large")
+    assert stage.observe("500Mi", after=0.1).victims == ["small"]
+
+
+def test_lagging_uptime_does_not_block_the_next_eviction() -> None:
+    stage = evict_largest(kubelet=True)
+    result = stage.observe("500Mi", pods_complete=False, boot_id="two", uptime_seconds=1)
+    assert result.victims == ["small"]

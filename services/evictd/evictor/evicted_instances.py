@@ -7,8 +7,13 @@ the merged view with its last statistics. It would then outrank every running ca
 from msgspec import structs
 
 from evictd.core.compiled_config import Rules
+from evictd.core.pods import is_active
+from evictd.core.time import Now
 from evictd.evictor.input_types import PressureUpdate
 from evictd.evictor.state import ENTRIES_MAX, EvictorState
+
+IN_FLIGHT_SECONDS_MAX = 5.0
+"""How long after an eviction older samples are ignored. A remote node's uptime may always lag."""
 
 
 def record(state: EvictorState, uid: str) -> EvictorState:
@@ -16,6 +21,23 @@ def record(state: EvictorState, uid: str) -> EvictorState:
     if uid in state.evicted:
         return state
     return structs.replace(state, evicted=(*state.evicted, uid)[-ENTRIES_MAX:])
+
+
+def is_outdated(rules: Rules, state: EvictorState, update: PressureUpdate, now: Now) -> bool:
+    """Return whether the sample was taken while the last victim was still running.
+
+    An eviction's result can overtake such a sample, whose pressure the eviction may have ended.
+    """
+    sampled_seconds, gone = update.observation.uptime_seconds, state.gone
+    if rules.simulated or sampled_seconds is None or gone is None:
+        return False
+    return (
+        sampled_seconds < gone.boot_seconds
+        and now.boot_seconds - gone.boot_seconds < IN_FLIGHT_SECONDS_MAX
+        and any(
+            pod.uid in state.evicted and is_active(pod) for pod in update.observation.pods or ()
+        )
+    )
 
 
 def exclude(

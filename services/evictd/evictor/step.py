@@ -52,6 +52,8 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
         layout = Layout()  # An unreadable file system must not disable the other signals.
     if update.listed or layout is None or pressure_sort_key(update.pressure) <= state.handled:
         return state, ()
+    if evicted_instances.is_outdated(rules, state, update, now):
+        return state, ()
     state, update = evicted_instances.exclude(rules, state, update)
     is_first_act = _is_entering_act_mode(rules, state)
     configured_to_act, rules = (
