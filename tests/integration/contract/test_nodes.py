@@ -120,6 +120,7 @@ def test_invalid_or_stale_message_is_overwritten(
     )
 
 
+@pytest.mark.timeout(180)  # starts more than a hundred processes
 def test_more_than_a_hundred_nodes_are_refused_and_counted(fresh_deployment: Deployment) -> None:
     """Clearing a node's observation frees its slot for another node."""
     nodes = [NodeClient(deployment=fresh_deployment) for _ in range(NODES_MAX + 1)]
