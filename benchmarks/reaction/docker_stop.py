@@ -7,10 +7,9 @@ import socket
 import subprocess
 import sys
 import time
-from pathlib import Path
 from statistics import median
 
-from benchmarks.reaction.measurement import HOG
+from benchmarks.reaction.measurement import HOG, PYTHON
 from benchmarks.sandbox import enter_sandbox
 from benchmarks.workloads import DockerLauncher
 
@@ -18,7 +17,7 @@ RUNS = 9
 
 
 def measure_stop_ms(launcher: DockerLauncher, name: str) -> float:
-    python = (Path(sys.executable).resolve(), "-Sc", HOG.read_text(), "200", "800")
+    python = (PYTHON, "-Sc", HOG.read_text(), "200", "800")
     command = (*launcher.prefix(name), *python)
     with (
         subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as hog,

@@ -22,6 +22,7 @@ from evictd.infra.process_protection import NICE
 POLL_SECONDS = 0.002
 PAUSE_SECONDS = (2.0, 3.0)
 """Range of the pause before a run. It is random so that runs do not align with a poll interval."""
+PYTHON = str(Path(sys.executable).resolve())
 HOG = Path(__file__).with_name("hog.py")
 HOG_NAMES = (f"hog-{number}" for number in itertools.count())
 
@@ -51,7 +52,7 @@ def read_counter(file: str, key: str) -> int:
 def measure_run(launcher: Launcher, rate: float, pause: tuple[float, float] = PAUSE_SECONDS) -> Run:
     """Start a workload that allocates `rate` MiB/s, and poll available memory until it ends."""
     total_mib = read_counter("/proc/meminfo", "MemTotal:") >> 10
-    python = (Path(sys.executable).resolve(), "-Sc", HOG.read_text(), str(rate), str(total_mib))
+    python = (PYTHON, "-Sc", HOG.read_text(), str(rate), str(total_mib))
     command = (*launcher.prefix(next(HOG_NAMES)), *python)
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as hog:
         if not (hog.stdin and hog.stdout and hog.stdout.readline()):
