@@ -154,8 +154,8 @@ def _merge_report(
 ) -> ResponderStatus:
     """Return a responder's status updated from its latest report.
 
-    Heartbeat and completion times never move backward or into the future. Completion and the point
-    of no return cannot be undone.
+    Heartbeat and completion times never move backward or into the future. Completion cannot be
+    undone. Only the built-in responder can retract its point of no return, after a refused stop.
     """
     report, start = run.reports[entry.name], entry.start_time or now
     heartbeat = run.signs.get(entry.name, entry.heartbeat_time)
@@ -163,13 +163,15 @@ def _merge_report(
     completion = entry.completion_time or _clamp_time(report.completion_time, start, now)
     if completion is None and _confirms_target_gone(eviction, entry.name, report):
         completion = now
+    will_retry = entry.name == DEFAULT_RESPONDER and report.setback is not None
     updated = structs.replace(
         entry,
         heartbeat_time=heartbeat,
         expected_completion_time=expected and max(start, truncate_to_second(in_utc(expected))),
         completion_time=completion,
         message=report.message,
-        point_of_no_return=entry.point_of_no_return or report.point_of_no_return,
+        point_of_no_return=report.point_of_no_return
+        or (entry.point_of_no_return and not will_retry),
         setback=_retry_status_in_utc(report),
         failed=report.failed and completion is not None,
         restarting=report.restarting and _confirms_target_gone(eviction, entry.name, report),

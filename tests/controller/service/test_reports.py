@@ -338,3 +338,22 @@ async def test_reconnect_timeout_runs_from_first_loss_until_ready(
     await harness.advance(3)
     await harness.request()
     assert harness.states() == {DRAIN: "Interrupted", DEFAULT: "Active"}
+
+
+@pytest.mark.parametrize(
+    ("responder", "is_irreversible", "state"),
+    [(DEFAULT, False, "Canceled"), (DEFAULT, True, "Active"), (DRAIN, False, "Active")],
+)
+async def test_withdrawal_during_a_stop_takes_effect_if_the_stop_is_refused(
+    harness: ControllerHarness, responder: str, is_irreversible: bool, state: str
+) -> None:
+    await harness.begin()
+    if responder == DRAIN:
+        await harness.observe(web_with_drain())
+    await harness.request()
+    await harness.report(responder, pointOfNoReturn=True)
+    await harness.request(intent="Withdrawn")
+    assert harness.states()[responder] == "Active"
+    setback = {"cause": "DisruptionBudget", "attempts": 1, "nextTryTime": harness.time()}
+    await harness.report(responder, pointOfNoReturn=is_irreversible, setback=setback)
+    assert harness.states()[responder] == state

@@ -8,7 +8,6 @@ from tests.responder.builtin.policy.driver import GONE, POD, UID, StepDriver, ev
 from evictd.core.effects import (
     Assigned,
     PodEvictionOutcome,
-    Publish,
     Stop,
     StopOutcome,
     StopResult,
@@ -38,7 +37,9 @@ def test_refusals_back_off_and_can_be_withdrawn() -> None:
     responder = StepDriver()
     responder(assign())
     for attempt, pause in enumerate((12, 12, 20, 40, 80, 160, 320, 600, 600), 1):
-        assert only(responder(FOUND), Stop)
+        calling = responder(FOUND)
+        assert only(calling, Stop)
+        assert report(calling).point_of_no_return
         refused = report(responder(refuse(12)))
         assert refused.message.endswith(f"subresource failed (attempts={attempt}): 429")
         assert not refused.point_of_no_return
@@ -50,7 +51,7 @@ def test_refusals_back_off_and_can_be_withdrawn() -> None:
 def test_accepted_eviction_completes_without_a_restart_or_stopped_record() -> None:
     responder = StepDriver()
     responder(assign())
-    assert not only(responder(FOUND), Publish)
+    responder(FOUND)
     effects = responder(ACCEPTED)
     assert [item.grace_seconds for item in effects if isinstance(item, Stop)] == [None]
     assert report(effects).point_of_no_return
@@ -68,3 +69,10 @@ def test_repeated_call_keeps_the_grace_period_until_it_is_shortened() -> None:
     effects = (*responder(Tick(), after=10), *responder(assign(grace=1)))
     assert [item.grace_seconds for item in effects if isinstance(item, Stop)] == [20, 1]
     assert report(responder(refuse())).point_of_no_return
+
+
+def test_grace_period_shortened_during_a_refused_call_does_not_prevent_withdrawal() -> None:
+    responder = StepDriver()
+    for update in (assign(grace=20), FOUND, assign(grace=1)):
+        responder(update)
+    assert not report(responder(refuse())).point_of_no_return

@@ -1,7 +1,8 @@
 """Apply `kubernetes_default_responder` to the built-in responder's state, for Kubernetes pods.
 
-Unlike a signal, a call to the Eviction API can be refused, so the request can be withdrawn until
-the pod is terminating. The cluster replaces the pod, so there is no `Stopped` record or restart.
+Unlike a signal, a call to the Eviction API can be refused, so a withdrawal waits for the response
+and takes effect unless the pod is terminating. The cluster replaces the pod, so there is no
+`Stopped` record or restart.
 """
 
 from datetime import timedelta
@@ -27,9 +28,18 @@ EXPECTED_SECONDS_MAX = 365 * 86_400
 
 
 def begin(state: ResponderState, now: Now) -> ResponderState:
-    """Report on a pod that is terminating or terminal even before the Eviction API is called."""
+    """Report that the Eviction API is being called, or that the pod is terminating or terminal."""
     result = sync_eviction(_with_latest_message(state), state.pod, None, now.utc)
-    return _apply(state, result, now)
+    if not result.call or state.eviction is None:
+        return _apply(state, result, now)
+    # A retry keeps the last refusal, whose message holds the attempt count.
+    report = state.report or Report(
+        eviction_uid=state.eviction.metadata.uid, message="calling the Eviction API"
+    )
+    report = structs.replace(
+        report, heartbeat_time=truncate_to_second(now.utc), point_of_no_return=True
+    )
+    return structs.replace(state, report=report, heartbeat_boot_seconds=now.boot_seconds)
 
 
 def handle_outcome(state: ResponderState, outcome: StopOutcome, now: Now) -> ResponderState:
@@ -91,18 +101,22 @@ def _apply(
         return state
     time, expected = truncate_to_second(now.utc), entry.expected_completion_time
     is_gone = entry.completion_time is not None
-    was_accepted = state.report is not None and state.report.point_of_no_return
+    terminating = state.terminating or setback is None
     report = Report(
         eviction_uid=state.eviction.metadata.uid,
         heartbeat_time=time,
         expected_completion_time=expected and truncate_to_second(expected),
         completion_time=time if is_gone else None,
         message=entry.message,
-        point_of_no_return=was_accepted or setback is None,
+        point_of_no_return=terminating,
         target_gone=is_gone,
         setback=setback,
     )
     phase = Phase.DONE if is_gone else state.phase
     return structs.replace(
-        state, phase=phase, report=report, heartbeat_boot_seconds=now.boot_seconds
+        state,
+        phase=phase,
+        terminating=terminating,
+        report=report,
+        heartbeat_boot_seconds=now.boot_seconds,
     )

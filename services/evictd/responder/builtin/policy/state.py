@@ -44,6 +44,7 @@ class ResponderState(Struct, frozen=True, kw_only=True):
     - `pod`: the target as last listed by its runtime.
     - `grace_seconds`: the grace period of the current stop; None uses the workload's own.
     - `signalled`: an earlier, failed stop may have delivered a signal.
+    - `terminating`: the API server has marked the Kubernetes pod for deletion.
     - `withheld`: a disruption budget blocked the last attempt.
     - `held`: an operator's hold blocked the last attempt while the eviction was soft.
     - `found_gone`: the workload had already exited before evictd tried to stop it.
@@ -60,6 +61,7 @@ class ResponderState(Struct, frozen=True, kw_only=True):
     next_boot_seconds: float = 0.0
     heartbeat_boot_seconds: float = 0.0
     signalled: bool = False
+    terminating: bool = False
     withheld: bool = False
     held: bool = False
     found_gone: bool = False
