@@ -143,7 +143,10 @@ def build_eviction_status(resource: Resource, eviction: Eviction) -> Resource:
     status: Resource = _to_json(eviction.status)
     status["conditions"] = _merge_conditions(resource, eviction.status.conditions)
     name, written = _find_active_name(eviction), _read_progress(resource, eviction)
+    active = active_responder(eviction.status.target_responders)
     for entry in status.get("responders", ()):
+        if active is None or entry["name"] != active.name:
+            entry.pop("setback", None)  # kubectl's BLOCKED column cannot filter by state
         if entry["name"] == name and written:
             for field in PROGRESS_FIELDS:
                 entry.pop(field, None)
