@@ -119,3 +119,6 @@ def test_another_dump_is_not_taken_for_a_default_configuration(dumps: Dumps) -> 
     dumps.config = dumps.summary
     with pytest.raises(InputError, match="config"):
         dumps.run()
+    for other in (dumps.pods, {"kind": "Status", "code": 403}, {}):
+        dumps.config = other
+        assert "has no eviction settings" in dumps.run().stderr

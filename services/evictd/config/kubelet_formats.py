@@ -130,7 +130,7 @@ class _Resolver:
         root = Mapping(place=place, entries=tuple(self._combine(sections)))
         # Default thresholds must not stand in for those of a file that could not be read.
         (self.warnings if root.get(HARD) else self.errors).extend(self.unreadable)
-        if sections.flags and not (root.entries or self.errors):
+        if (sections.flags or sections.is_format_unknown) and not (root.entries or self.errors):
             text = "has no eviction settings, so the upstream kubelet's defaults apply"
             self.warnings.append(Problem(place=place, path=(), text=text))
         return NormalizedTree(

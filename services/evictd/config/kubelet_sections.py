@@ -76,6 +76,7 @@ class Sections:
     read_environment: Callable[[Scalar, bool], Text]
     fields: list[list[Entry]] = field(default_factory=list)
     flags: list[list[Entry]] = field(default_factory=list)
+    is_format_unknown: bool = False
     _unread: dict[SourceLocation, str] = field(default_factory=dict)
     _read: set[SourceLocation] = field(default_factory=set)
     """Locations inside sections. A YAML anchor elsewhere shares them and is not an error."""
@@ -107,6 +108,7 @@ class Sections:
             return
         self._search(root, ())
         if bare and isinstance(root, Mapping) and count == len(self.fields) + len(self.flags):
+            self.is_format_unknown = True
             self._add_fields(root)
 
     def problems(self) -> Iterator[Problem]:
