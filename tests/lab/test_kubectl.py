@@ -333,3 +333,9 @@ def test_chart_is_healthy_and_restricted(release: Release) -> None:
     ]
     assert reads
     assert all(f"spec.nodeName%3D{release.name}" in uri for uri in reads)
+
+
+def test_drain_suggests_cordoning_the_node(release: Release) -> None:
+    release.create_pod("drained")
+    command = ("evictd", "drain", "--dry-run", "--node", release.name)
+    wait("the hint", lambda: f"kubectl cordon {release.name}" in release.execute(*command).stderr)

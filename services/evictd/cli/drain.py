@@ -21,7 +21,7 @@ from evictd.config import rules_of
 from evictd.core.compiled_config import Candidates, Rules
 from evictd.core.errors import HostError, NotFoundError
 from evictd.core.name_and_threshold_formatting import sanitize_text
-from evictd.core.pods import pod_reference
+from evictd.core.pods import KUBERNETES_RUNTIME, pod_reference
 from evictd.core.protocol.constants import RequestType
 from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
 from evictd.operations.drain import Drain, explain_undrainable
@@ -95,6 +95,8 @@ async def _drain(
         commands = [entry.message for entry in mirror.objects(topics.WISH, node)]
         steps = plan_drain(rules, workloads, commands, utc_now())
         problem = explain_undrainable(mirror, node) or workloads.problem
+        if _has_kubernetes_pods(steps):
+            print_notice(f"note: new pods can be scheduled here until `kubectl cordon {node}`")
         if options.dry_run:
             if problem:
                 print_notice(f"warning: {node} cannot be drained now: {problem}")
@@ -134,6 +136,10 @@ async def _run(drain: Drain, seconds: float | None) -> None:
     raise TimedOutError(f"timed out after {seconds:g} s")
 
 
+def _has_kubernetes_pods(steps: Sequence[DrainStep]) -> bool:
+    return any(step.pod.runtime == KUBERNETES_RUNTIME for step in steps)
+
+
 def _is_drained(steps: Sequence[DrainStep]) -> bool:
     return all(step.state in (DrainState.EVICTED, DrainState.SKIPPED) for step in steps)
 
@@ -171,5 +177,5 @@ def _print_hints(mirror: Mirror, rules: Rules, steps: Sequence[DrainStep]) -> No
                 f"{entry.place.namespaced_name} was stopped for resource pressure and will be "
                 "restored automatically; `evictd hold` prevents that"
             )
-    if DrainState.EVICTED in states:
+    if DrainState.EVICTED in states and not _has_kubernetes_pods(steps):
         print_notice(f"to start the workloads again: evictd restore --all --node {rules.node}")
