@@ -15,6 +15,7 @@ from http.client import HTTPException, HTTPSConnection
 from pathlib import Path
 from typing import Any
 
+from tests.integration.conftest import free_port
 from tests.worker_processes import until
 
 VERSION = "1.34.3"
@@ -60,7 +61,8 @@ def install() -> None:
 def _find_free_ports(count: int) -> list[int]:
     with ExitStack() as stack:
         listeners = [
-            stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)
+            stack.enter_context(socket.create_server(("127.0.0.1", free_port())))
+            for _ in range(count)
         ]
         return [listener.getsockname()[1] for listener in listeners]
 

@@ -17,6 +17,7 @@ from urllib.parse import quote, urljoin
 
 import pytest
 from playwright.sync_api import Browser, Locator, Page, Route, expect, sync_playwright
+from tests.integration.conftest import free_port
 from tests.worker_processes import TIMEOUT_SECONDS, WorkerProcesses, until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(180)]
@@ -38,8 +39,7 @@ def forbid_blocking_calls() -> None:
 
 @contextmanager
 def run_evictd(directory: Path, **gateway: str) -> Iterator[WorkerProcesses]:
-    with socket.create_server(("127.0.0.1", 0)) as a, socket.create_server(("127.0.0.1", 0)) as b:
-        broker_port, port = a.getsockname()[1], b.getsockname()[1]
+    broker_port, port = free_port(), free_port()
     settings = {
         "broker": f"owned:{broker_port}",
         "gateway": {"listen": f"127.0.0.1:{port}", **gateway},

@@ -6,7 +6,6 @@ files and service account that the chart installed.
 
 import json
 import shutil
-import socket
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -16,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.integration.conftest import free_port
 from tests.lab.control_plane import CHART, ControlPlane, Namespace
 from tests.lab.mock_kubelet import run_mock_kubelet
 from tests.worker_processes import until
@@ -162,8 +162,6 @@ def release(
     control_plane: ControlPlane, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Release]:
     created = Release(control_plane, tmp_path_factory.mktemp("release"))
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        port = listener.getsockname()[1]
     hook = {
         "name": "acme.io/flush",
         "command": ["sh", "-c", "echo flushed; sleep 1"],
@@ -179,7 +177,7 @@ def release(
                     "url": f"https://$(HOST_IP):{kubelet.server_port}",
                     "ca": control_plane.certificate.read_text(),
                 },
-                "broker": {"port": port},
+                "broker": {"port": free_port()},
             }
         )
         created.start("broker", "evictd")
