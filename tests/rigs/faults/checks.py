@@ -1,0 +1,70 @@
+"""Check evictd's guarantees against what the workloads and an MQTT subscriber saw.
+
+Nothing here uses evictd's code, journals or logs.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from tests.integration.fake_cgroups import Workload
+from tests.worker_processes import ReceivedMessage
+
+PROTECTED = "protected"
+"""The name of the protected workload."""
+
+
+@dataclass(frozen=True)
+class Violation:
+    check: str
+    detail: str
+
+
+def has_condition(status: Any, kind: str) -> bool:
+    conditions = (status or {}).get("conditions", ())
+    return any(entry["type"] == kind and entry["status"] == "True" for entry in conditions)
+
+
+def check_untouched(workload: Workload) -> Iterator[Violation]:
+    """Check a workload that nothing may stop.
+
+    Unless it is protected, a stop means that one request or one threshold breach was served twice.
+    """
+    if workload.sigterm_count or not workload.is_running:
+        check = "protected" if workload.name == PROTECTED else "twice"
+        yield Violation(check, f"{workload.name} was signalled without cause")
+
+
+def check_signals(workload: Workload, responder_restarts: int) -> Iterator[Violation]:
+    """A restarted responder repeats SIGTERM, because it cannot know whether it was sent."""
+    if workload.sigterm_count > 1 + responder_restarts:
+        yield Violation("twice", f"{workload.name} received {workload.sigterm_count} SIGTERMs")
+
+
+def check_request(workload: Workload, status: Any) -> Iterator[Violation]:
+    if workload.is_running:
+        yield Violation("lost", f"{workload.name} is still running")
+    if not has_condition(status, "TargetEvicted"):
+        yield Violation("lost", f"the request for {workload.name} has the status {status}")
+
+
+class EvictionLog:
+    """Remembers the successful Evictions of every workload instance."""
+
+    def __init__(self) -> None:
+        self.by_instance: defaultdict[str, set[str]] = defaultdict(set)
+
+    def check(self, messages: Iterable[ReceivedMessage]) -> Iterator[Violation]:
+        for message in messages:
+            if "/evictions/" not in message.topic or not (eviction := message.content):
+                continue
+            if not has_condition(eviction.get("status"), "TargetEvicted"):
+                continue
+            pod, uid = eviction["spec"]["target"]["pod"], eviction["metadata"]["uid"]
+            known = self.by_instance[pod["uid"]]
+            if pod["name"] == PROTECTED:
+                yield Violation("protected", f"{message.topic} succeeded")
+            if known and uid not in known:
+                yield Violation("twice", f"{message.topic} is a second successful Eviction")
+            known.add(uid)
