@@ -7,6 +7,7 @@ This module mounts file systems and changes routes. It relies on the private nam
 import errno
 import os
 import signal
+import sqlite3
 import subprocess
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
@@ -140,6 +141,12 @@ class Node:
 
     @contextmanager
     def _fill_disk(self) -> Iterator[None]:
+        """Empty the write-ahead logs first, or commits would succeed by reusing their blocks."""
+        paths = self.state_directory.glob("*.journal")
+        journals = [sqlite3.connect(path, timeout=0.2) for path in paths]
+        for journal in journals:
+            with suppress(sqlite3.OperationalError):  # a paused worker may hold a lock
+                journal.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()
         filler = self.state_directory / "filler"
         with filler.open("wb", buffering=0) as file:
             try:
@@ -150,6 +157,8 @@ class Node:
                     raise
         yield
         filler.unlink()
+        for journal in journals:
+            journal.close()
 
 
 def _run(*command: str) -> None:
