@@ -114,3 +114,15 @@ async def test_scan_that_misses_one_of_two_growing_workloads_is_repeated(
         changes.append(lambda: host.group("web", usage_mib=1200))
         pods = (await sampler.sample(tasks)).readings.pods
     assert [pod.stats.memory.working_set_bytes >> 20 for pod in pods] == [1500, 1200]
+
+
+@pytest.mark.looptime
+async def test_first_sample_includes_growth_that_its_first_scan_missed(
+    harness: Any, host: Any, runtime: Any, workload: Callable[..., Workload]
+) -> None:
+    runtime.workloads = (workload("web", host.group("web", usage_mib=0)),)
+    host.memory(available_mib=3000)
+    changes = [lambda: host.memory(available_mib=100), lambda: host.group("web", usage_mib=2900)]
+    async with anyio.create_task_group() as tasks:
+        sample = await sampler_with_changes(harness, runtime, changes).sample(tasks)
+    assert [pod.stats.memory.working_set_bytes >> 20 for pod in sample.readings.pods] == [2900]

@@ -272,7 +272,11 @@ class Sampler:
         # Signals and usage are read together, so that they add up even if the listing was slow.
         await self._read(tasks, [*self._gauges, self._usage])
         self._take_usage()
-        if not self._is_listing_scanned() or self._is_decline_unexplained(before):
+        if is_first := self._latest is None and bool(self.workloads):
+            # With no earlier sample to compare with, read the signals between two scans.
+            before = self._memory_by_uid()
+            await self._reread_signals(tasks)
+        if is_first or not self._is_listing_scanned() or self._is_decline_unexplained(before):
             # A breach that comes with outdated usage would evict the wrong workload.
             with anyio.move_on_after(UNRESPONSIVE_SECONDS - self._usage.waiting_seconds):
                 await self._usage.refresh(tasks)
@@ -284,9 +288,9 @@ class Sampler:
             nlargest(GROWING_MAX, after, lambda uid: (growth[uid], after[uid]))
         )
         # A workload that exits after it was listed shows only as a drop in its usage, which
-        # the first sample cannot see.
+        # takes two scans to see.
         has_drop = any(uid not in after or after[uid] < used / 2 for uid, used in before.items())
-        if has_drop or (self._latest is None and self.workloads):
+        if has_drop or (is_first and not before):
             await self._reread_signals(tasks)
         signals = self._collect_signals(now)
         disk_usage = self._take_storage(tasks, now)
