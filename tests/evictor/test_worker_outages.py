@@ -64,3 +64,9 @@ def test_worker_is_unreachable_while_a_restarted_broker_lacks_its_status() -> No
     assert outages.last_outage(50) == 50
     outages.record_status("responder", ready, 60)
     assert outages.last_outage(70) == 60
+
+
+def test_standalone_evictor_sees_an_outage_that_began_before_it_started() -> None:
+    outages = WorkerOutages(is_standalone=True)
+    outages.record_status("responder", WorkerStatus(worker="responder", status="lost"), 1)
+    assert outages.last_outage(50) == 50

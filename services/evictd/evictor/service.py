@@ -194,7 +194,7 @@ class Evictor:
         self.served = ServedNodes(outside.node, outside.rules, self._pairings)
         self._recoveries: dict[str, Recovery] = {}
         self._snapshot_count = 0
-        self._outages = WorkerOutages()
+        self._outages = WorkerOutages(is_standalone=outside.is_standalone)
         self._handlers: Mapping[Topic[Any], MessageHandler] = {
             topics.OBSERVATION: self._handle_observation,
             topics.PRESSURE: self._handle_pressure,

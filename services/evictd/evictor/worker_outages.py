@@ -11,16 +11,19 @@ from evictd_schemas import WorkerStatus
 class WorkerOutages:
     """The connection state of the workers that carry out the local node's evictions."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_standalone: bool = False) -> None:
+        self._is_standalone = is_standalone
         self._is_ready: dict[str, bool] = {}
         self._ended_boot_seconds: float | None = None
 
     def record_status(self, topic: str, status: WorkerStatus | None, boot_seconds: float) -> None:
-        """Record a status. Workers never seen ready may be left over from another deployment."""
+        """Record a status. In a combined process, a worker never seen ready is a leftover."""
         self._ended_boot_seconds = self.last_outage(boot_seconds)
         if status is None:
             self._is_ready.pop(topic, None)
-        elif (is_ready := status.status == PresenceStatus.READY) or topic in self._is_ready:
+            return
+        is_ready = status.status == PresenceStatus.READY
+        if is_ready or self._is_standalone or topic in self._is_ready:
             self._is_ready[topic] = is_ready
 
     def record_reconnect(self, lost_topics: frozenset[str], boot_seconds: float) -> None:

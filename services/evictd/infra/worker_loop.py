@@ -297,6 +297,8 @@ class WorkerContext(Generic[S, G, E]):
     rules: Callable[[str], Rules | None]
     is_connected: Callable[[], bool] = lambda: True
     """Returns whether the broker is responding and has delivered its retained messages."""
+    is_standalone: bool = False
+    """Whether this is the only worker in its process."""
     prioritize_eviction: Callable[[], None] = lambda: None
     """Briefly postpones the process's other work, because a threshold has just been breached."""
 

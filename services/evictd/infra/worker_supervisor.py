@@ -327,6 +327,7 @@ class _Supervisor:
             run_blocking=in_thread,
             rules=self._ownership.rules_of(spec.role),
             is_connected=self._is_connected,
+            is_standalone=len(self._specs) == 1,
             prioritize_eviction=self._prioritize_eviction,
         )
 
