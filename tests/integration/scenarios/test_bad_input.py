@@ -155,6 +155,24 @@ def read_all_retained(deployment: Deployment) -> dict[str, Any]:
     return messages
 
 
+def await_retained(deployment: Deployment, expected: dict[str, Any]) -> None:
+    """Wait for these retained messages, and show the difference after a timeout."""
+    try:
+        until("the retained messages match", lambda: read_retained(deployment) == expected)
+    except AssertionError:
+        assert read_retained(deployment) == expected
+        raise
+
+
+def is_settled(deployment: Deployment) -> bool:
+    """Return whether start-up has left no transient state that would become a baseline."""
+    latest, statuses = deployment.subscriber.latest, deployment.subscriber.below(f"{ROOT}/workers/")
+    decision = latest(f"{ROOT}/decision") or {}
+    return decision.get("reason", "").startswith("no resource pressure") and not any(
+        status["message"] for status in statuses.values()
+    )
+
+
 def normalize(topic: str, payload: bytes) -> Any:
     """Drop timestamps and counters from a payload. Return its first bytes if it is malformed."""
     try:
@@ -199,7 +217,7 @@ def deployment(
             "the drain responder is Active",
             lambda: deployment.subscriber.events(LOCAL_NODE, "ResponderActive"),
         )
-        until("a Decision is published", lambda: deployment.subscriber.latest(f"{ROOT}/decision"))
+        until("the workers have settled", lambda: is_settled(deployment))
         yield deployment
 
 
@@ -225,7 +243,7 @@ def test_invalid_messages_are_rejected_once(deployment: Deployment) -> None:
     finally:
         missing, surplus = expected - rejections(deployment), rejections(deployment) - expected
         assert (missing, surplus) == (Counter(), Counter())
-    until("the retained messages are restored", lambda: read_retained(deployment) == before)
+    await_retained(deployment, before)
     assert rejections(deployment) == expected
     events = deployment.subscriber.events(LOCAL_NODE, "MessageRejected")
     assert all(event["data"]["field"] and event["data"]["message"] for event in events)
@@ -238,7 +256,7 @@ def test_unvalidated_topics_are_restored_by_owner(deployment: Deployment) -> Non
         for topic in (f"{ROOT}/decision", f"{REQUEST}/status", f"{ROOT}/workers/{worker}"):
             assert topic in before
             deployment.publish(topic, payload, retain=True)
-        until("the retained messages are restored", lambda: read_retained(deployment) == before)
+        await_retained(deployment, before)
     assert rejections(deployment) == Counter()
 
 
@@ -262,5 +280,5 @@ def test_unknown_uid_is_not_a_validation_error(deployment: Deployment) -> None:
         "the request status is cleared",
         lambda: not deployment.subscriber.latest(f"{request}/status"),
     )
-    until("the retained messages are unchanged", lambda: read_retained(deployment) == before)
+    await_retained(deployment, before)
     assert rejections(deployment) == Counter()
