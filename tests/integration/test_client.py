@@ -30,17 +30,20 @@ async def test_snapshot_completes_during_live_traffic(broker: Any) -> None:
     """Near a threshold, a node publishes ten observations per second, so traffic never pauses."""
     topic = topics.WISH.at("edge-7", **COMMAND_LEVELS)
 
-    async def publish_forever(client: Client) -> None:
-        while True:
+    # On Python 3.11, a publish loses a cancellation that arrives with its acknowledgement.
+    finished = asyncio.Event()
+
+    async def keep_publishing(client: Client) -> None:
+        while not finished.is_set():
             await client.publish(topic, b'{"verb":"Hold"}', qos=1, retain=True)
             await asyncio.sleep(0.05)
 
     async with Client("127.0.0.1", broker.port, protocol=ProtocolVersion.V5) as client:
-        publisher = asyncio.ensure_future(publish_forever(client))
+        publisher = asyncio.ensure_future(keep_publishing(client))
         async with connect(broker.url, seconds=5) as cache:
             assert cache.get(topics.WISH, "edge-7", **COMMAND_LEVELS) == Wish(verb="Hold")
-        publisher.cancel()
-        await asyncio.wait([publisher])
+        finished.set()
+        await publisher
 
 
 async def test_publishes_are_flushed_on_exit(broker: Any) -> None:
