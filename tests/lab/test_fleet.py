@@ -83,6 +83,7 @@ def test_central_requester_and_responder_evict_on_one_node(fleet: Fleet) -> None
 def test_partitioned_nodes_evict_locally_and_converge(fleet: Fleet) -> None:
     """During the outage the center restarts, b's broker is killed and c's evictd restarts."""
     operator, nodes = fleet.login(), fleet.nodes.values()
+    earlier = {node.node: node.log("up") for node in nodes}  # other tests publish invalid messages
     deleted = [request_centrally(fleet, node, "before") for node in nodes]
     with run_centrally(fleet, "run", "gateway"):
         for node in nodes:
@@ -120,8 +121,9 @@ def test_partitioned_nodes_evict_locally_and_converge(fleet: Fleet) -> None:
         await_stopped(node, "queued")
         until(f"{node.node} converges", partial(has_converged, fleet, node))
         assert node.cgroups.workloads["withdrawn"].sigterm_count == 0
-        assert "MessageRejected" not in node.log("up")
-        assert "MessageIgnored" not in node.log("up")
+        log = node.log("up").removeprefix(earlier[node.node])
+        assert "MessageRejected" not in log
+        assert "MessageIgnored" not in log
     assert not operator.retained("evictd/v1/#").keys() & {*deleted, *withdrawn, *forgotten}
     assert "Unknown" not in fleet.evictd("status").stdout
 
