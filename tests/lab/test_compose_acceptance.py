@@ -162,6 +162,13 @@ def start_workload(stack: ComposeStack, name: str, *options: str, script: str = 
     )
 
 
+def start_idle_workloads(stack: ComposeStack, count: int) -> set[str]:
+    idle = {f"idle-{number}" for number in range(count)}
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(lambda n: start_workload(stack, n, "--label=evictd.priority=high"), idle))
+    return idle
+
+
 def running_workloads(stack: ComposeStack) -> set[str]:
     listing = stack.engine.docker("ps", "--filter=label=test-workload", "--format={{.Names}}")
     return set(listing.split())
@@ -250,9 +257,7 @@ def test_memory_pressure_evicts_two_of_fifty_workloads(stack: ComposeStack, tmp_
         start_workload(stack, name, *options, script=f'python3 -uc "{code}" & {IDLE}')
         stack.until(f"{name} has allocated", lambda: "full" in stack.engine.docker("logs", name))
 
-    idle = {f"idle-{number}" for number in range(47)}
-    with ThreadPoolExecutor(4) as pool:
-        list(pool.map(lambda n: start_workload(stack, n, "--label=evictd.priority=high"), idle))
+    idle = start_idle_workloads(stack, 47)
     start_hog("first", 220, CANDIDATE)
     start_hog("second", 200, CANDIDATE)
     start_workload(stack, "patient", "--stop-timeout=-1")
@@ -308,6 +313,7 @@ def test_leaking_service_is_drained_stopped_and_restored(
     options = (CANDIDATE, "--label=drain=yes", "--restart=unless-stopped")
     start_workload(stack, "bystander", CANDIDATE)
     start_workload(stack, "leaker", *options, script=script)
+    idle = start_idle_workloads(stack, 48)
     with default_thresholds(stack), subscribe(stack, tmp_path) as events:
         wait_until_observed(stack, "leaker")
         stack.engine.docker("exec", "--detach", "leaker", "sh", "-c", leak_script(stack))
@@ -315,7 +321,7 @@ def test_leaking_service_is_drained_stopped_and_restored(
         stack.until("the service is restored", lambda: events("Restored"), seconds=120)
 
         assert evicted_names(events) == ["leaker"]
-        assert running_workloads(stack) == {"bystander", "leaker"}
+        assert running_workloads(stack) == {*idle, "bystander", "leaker"}
         log = stack.engine.docker("logs", "leaker").split()
         assert log == ["started", "drained", "stopped", "started"]
 
