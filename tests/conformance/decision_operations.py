@@ -14,8 +14,8 @@ from evictd.core.signals.filesystems import DiskPart
 from evictd.core.signals.names import Resource
 from evictd.core.signals.quantities import round_away
 from evictd.core.signals.thresholds import Threshold, ThresholdComparator, value_text
-from evictd.evictor import ranking
-from evictd.evictor.request_builder import pressure_reason
+from evictd.evictor.requests.builder import pressure_reason
+from evictd.evictor.selection import ranking
 from evictd_schemas import (
     ContainerStatistics,
     FileSystemStatistics,

@@ -26,8 +26,8 @@ from evictd.core.protocol.constants import NODE_PRESSURE
 from evictd.core.signals.kubelet_summary import readings
 from evictd.core.signals.names import ConditionType
 from evictd.core.time import Now
-from evictd.evictor.input_types import OrderStatusUpdate, RequestStatusUpdate
-from evictd.evictor.reclaim import RECHECK_SECONDS
+from evictd.evictor.disk.reclaim import RECHECK_SECONDS
+from evictd.evictor.inputs import OrderStatusUpdate, RequestStatusUpdate
 from evictd.simulation.pipeline_and_virtual_clock import DecisionPipeline, round_trip
 from evictd.simulation.runner import admits
 from evictd_schemas import (

@@ -4,7 +4,7 @@ from typing import Any
 
 from tests.evictor.stage import NODE, Stage, StepResult, amount, round_trip, rules_of, uid_of
 
-from evictd.evictor.input_types import (
+from evictd.evictor.inputs import (
     CommandUpdate,
     OrderStatusUpdate,
     RecoveredState,

@@ -19,7 +19,7 @@ from evictd.core.signals.thresholds import Amount, Threshold
 from evictd.core.time import Now
 from evictd.evaluator.state import EvaluatorState, ObservationUpdate, ReclaimUpdate
 from evictd.evaluator.step import evaluate
-from evictd.evictor.input_types import (
+from evictd.evictor.inputs import (
     EvictorInput,
     OrderStatusUpdate,
     PressureUpdate,

@@ -8,9 +8,9 @@ from tests.evictor.stage import START, Stage, StepResult, amount, pod_of, rules_
 
 from evictd.core.compiled_config import Mode
 from evictd.core.pods import pod_reference
-from evictd.evictor.disk_forecast import find_writers
-from evictd.evictor.disk_victim_selection import describe_growth
-from evictd.evictor.ranking_explanation import NodeSnapshot, explain_ranking
+from evictd.evictor.disk.forecast import find_writers
+from evictd.evictor.disk.selection import describe_growth
+from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd_schemas import (
     ContainerStatistics,
     FileSystemStatistics,

@@ -12,10 +12,10 @@ from tests.evictor.test_reclaim import limited
 from evictd.core import pods
 from evictd.core.effects import Emit
 from evictd.core.time import Now
-from evictd.evictor.eviction_loops import record_eviction
-from evictd.evictor.history import EVICTION_WINDOW_SECONDS, EvictionTime, WorkloadEvictions
-from evictd.evictor.input_types import CommandUpdate, EvictionUpdate
-from evictd.evictor.termination_grace import pressure_grace_seconds
+from evictd.evictor.inputs import CommandUpdate, EvictionUpdate
+from evictd.evictor.requests.grace import pressure_grace_seconds
+from evictd.evictor.requests.history import EVICTION_WINDOW_SECONDS, EvictionTime, WorkloadEvictions
+from evictd.evictor.requests.loops import record_eviction
 from evictd_schemas import (
     Condition,
     Container,

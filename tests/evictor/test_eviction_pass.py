@@ -6,7 +6,7 @@ import pytest
 from tests.evictor.stage import START, Stage, rules_of, uid_of
 
 from evictd.core.compiled_config import Candidates, Mode
-from evictd.evictor.input_types import CommandUpdate
+from evictd.evictor.inputs import CommandUpdate
 from evictd_schemas import Decision, Wish, topics
 
 HARD = "memory.available<1Gi"

@@ -4,7 +4,7 @@ from msgspec import structs
 from tests.evictor.stage import Stage, rules_of
 
 from evictd.core.compiled_config import HOST, Mode
-from evictd.evictor.input_types import (
+from evictd.evictor.inputs import (
     EvictionUpdate,
     NodeRemoved,
     PressureUpdate,

@@ -9,9 +9,9 @@ from tests.evictor.test_ranking_explanation import snapshot_of
 
 from evictd.core.compiled_config import Candidates, Mode
 from evictd.core.signals.names import Resource
-from evictd.evictor.input_types import sort_by_urgency
-from evictd.evictor.ranking_explanation import explain_ranking, suggest_changes
-from evictd.evictor.request_builder import pressure_reason
+from evictd.evictor.inputs import sort_by_urgency
+from evictd.evictor.requests.builder import pressure_reason
+from evictd.evictor.selection.explanation import explain_ranking, suggest_changes
 from evictd_schemas import PodResources, SignalReading, ThresholdStatus
 
 HARD = "memory.available<1Gi"

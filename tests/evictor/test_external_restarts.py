@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 from tests.evictor.restore_stage import HARD, RestoreStage
 from tests.evictor.stage import Stage, rules_of, uid_of
 
-from evictd.evictor.history import EXTERNAL_RESTART_SECONDS, SKIP_SECONDS
-from evictd.evictor.restore import RESTORE_SECONDS
+from evictd.evictor.requests.failures import EXTERNAL_RESTART_SECONDS, SKIP_SECONDS
+from evictd.evictor.restore.orders import RESTORE_SECONDS
 
 
 def evict_pod(stage: Stage, name: str = "web", *, seen_gone: bool = False) -> None:

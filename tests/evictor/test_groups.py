@@ -12,15 +12,15 @@ from tests.evictor.test_disk_victim_selection import DISK, observe_second_writer
 from evictd.core.compiled_config import Candidates, Mode
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import pod_reference
-from evictd.evictor.candidates import ELIGIBLE_VERDICTS, Verdict
-from evictd.evictor.groups import apply_relations, find_relations, rank_units
-from evictd.evictor.input_types import (
+from evictd.evictor.inputs import (
     CommandUpdate,
     RecoveredState,
     RequestStatusUpdate,
     RetainedRequest,
     StoppedUpdate,
 )
+from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict
+from evictd.evictor.selection.groups import apply_relations, find_relations, rank_units
 from evictd_schemas import (
     Condition,
     EvictionRequest,

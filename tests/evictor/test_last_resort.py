@@ -7,9 +7,9 @@ from tests.evictor.stage import Stage, StepResult, rules_of, uid_of
 
 from evictd.core.pods import pod_reference
 from evictd.core.time import BACK_OFF_SECONDS
-from evictd.evictor.eviction_progress import HARD_WAIT_SECONDS
-from evictd.evictor.history import SKIP_SECONDS, record_failure
-from evictd.evictor.input_types import CommandUpdate
+from evictd.evictor.inputs import CommandUpdate
+from evictd.evictor.requests.failures import SKIP_SECONDS, record_failure
+from evictd.evictor.requests.progress import HARD_WAIT_SECONDS
 from evictd_schemas import Wish
 
 SOFT = "memory.available<2Gi/10"

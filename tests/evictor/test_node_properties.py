@@ -13,9 +13,7 @@ from tests.evictor.stage import StepResult, amount, round_trip, rules_of, uid_of
 from evictd.core.effects import Tick
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.reclaim_restore_and_pause_types import allows_restart, find_hold
-from evictd.evictor.eviction_progress import HARD_WAIT_SECONDS
-from evictd.evictor.history import EVICTION_WINDOW_SECONDS
-from evictd.evictor.input_types import (
+from evictd.evictor.inputs import (
     CommandUpdate,
     EvictorInput,
     RecoveredState,
@@ -23,6 +21,8 @@ from evictd.evictor.input_types import (
     RetainedRequest,
     StoppedUpdate,
 )
+from evictd.evictor.requests.history import EVICTION_WINDOW_SECONDS
+from evictd.evictor.requests.progress import HARD_WAIT_SECONDS
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Condition, EvictionRequest, Order, Pod, RequestStatus, Stopped
 

@@ -13,7 +13,7 @@ from tests.evictor.restore_stage import (
 from tests.evictor.stage import START, StepResult, uid_of
 from tests.evictor.test_reclaim import limited
 
-from evictd.evictor.input_types import NodeRemoved
+from evictd.evictor.inputs import NodeRemoved
 from evictd_schemas import Order, WishAnswer
 
 FORGET = "evictd/v1/edge/orders/forget"

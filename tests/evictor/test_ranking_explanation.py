@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 from tests.evictor.stage import Stage, pod_of, rules_of, uid_of
 
 from evictd.core.compiled_config import Candidates, Mode
-from evictd.evictor.input_types import PressureUpdate
-from evictd.evictor.ranking_explanation import NodeSnapshot, explain_ranking, suggest_changes
+from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking, suggest_changes
 from evictd_schemas import Pod
 
 MEMORY = "memory.available<1Gi"

@@ -6,7 +6,7 @@ from tests.evictor.stage import Stage, StepResult, amount, pod_of, rules_of, thr
 
 from evictd.core.compiled_config import Mode
 from evictd.core.signals.thresholds import Share
-from evictd.evictor.input_types import OrderStatusUpdate
+from evictd.evictor.inputs import OrderStatusUpdate
 from evictd_schemas import (
     Container,
     ContainerStatistics,

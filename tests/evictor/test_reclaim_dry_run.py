@@ -9,7 +9,7 @@ from msgspec import structs
 from tests.evictor.stage import Stage, StepResult, amount, pod_of, rules_of
 
 from evictd.core.compiled_config import Candidates, Mode
-from evictd.evictor.input_types import OrderStatusUpdate
+from evictd.evictor.inputs import OrderStatusUpdate
 from evictd_schemas import Order, OrderStatus, StepOutcome
 
 STEPS = ("images", "logs")

@@ -6,8 +6,8 @@ import pytest
 from msgspec import structs
 from tests.evictor.stage import Stage, pod_of, round_trip, rules_of
 
-from evictd.evictor.input_types import PressureUpdate
-from evictd.evictor.ranking_explanation import NodeSnapshot, explain_ranking
+from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.views.ranking import format_explanation, format_ranking
 from evictd_schemas import HostProcess, Pod, PodStatistics, ProcessStatistics
 

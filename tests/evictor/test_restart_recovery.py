@@ -10,21 +10,23 @@ from tests.evictor.stage import START, Stage, StepResult, round_trip, rules_of, 
 
 from evictd.core.reclaim_restore_and_pause_types import ACTION_ANNOTATION
 from evictd.core.time import Now
-from evictd.evictor.history import (
+from evictd.evictor.inputs import RecoveredState
+from evictd.evictor.requests.failures import (
+    SKIP_SECONDS,
+    export_failures,
+    record_failure,
+    recover_failures,
+)
+from evictd.evictor.requests.history import (
     EVICTION_WINDOW_SECONDS,
     PUBLISHED_EVICTIONS_MAX,
-    SKIP_SECONDS,
     EvictionHistory,
     EvictionTime,
     WorkloadEvictions,
     export_evictions,
-    export_failures,
     recent_evictions,
-    record_failure,
     recover_evictions,
-    recover_failures,
 )
-from evictd.evictor.input_types import RecoveredState
 from evictd.evictor.state import EvictorState
 from evictd_schemas import PodReference
 

@@ -16,8 +16,8 @@ from tests.evictor.restore_stage import (
 from tests.evictor.stage import START, rules_of, uid_of
 
 from evictd.core.compiled_config import Mode
-from evictd.evictor import restore
-from evictd.evictor.input_types import EvictionUpdate, NodeRemoved
+from evictd.evictor.inputs import EvictionUpdate, NodeRemoved
+from evictd.evictor.restore import orders as restore_orders
 from evictd_schemas import Eviction, EvictionSpec, Metadata, Order, PodTarget, Target
 
 
@@ -38,7 +38,7 @@ def test_restore_follows_transition_period() -> None:
         "shop",
         uid_of("web 1"),
     )
-    assert order.deadline_seconds == restore.RESTORE_SECONDS
+    assert order.deadline_seconds == restore_orders.RESTORE_SECONDS
 
 
 def test_finished_restore_emits_one_event_and_clears_order() -> None:
@@ -245,7 +245,7 @@ def test_repeated_stops_double_backoff_and_emit_loop_event() -> None:
         assert not stage.observe_healthy(after=pause - 1).orders
         stage.status(only_order(stage.observe_healthy(after=1)), "Finished")
     stage.pod("web", uid=uid_of("web 5"))
-    stage.observe_healthy(after=restore.STOP_COUNT_RESET_SECONDS + 1)
+    stage.observe_healthy(after=restore_orders.STOP_COUNT_RESET_SECONDS + 1)
     assert stage.record_stop("web", instance=5).events == []
     assert restored_names(stage.observe_healthy(after=1)) == ["web"]
 

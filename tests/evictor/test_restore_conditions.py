@@ -6,8 +6,8 @@ import pytest
 from tests.evictor.restore_stage import RestoreStage, only_order, restore_stage, restored_names
 from tests.evictor.stage import uid_of
 
-from evictd.evictor.input_types import StoppedUpdate
-from evictd.evictor.restore_conditions import READY_SECONDS
+from evictd.evictor.inputs import StoppedUpdate
+from evictd.evictor.restore.conditions import READY_SECONDS
 
 
 def started(*, ready: bool) -> RestoreStage:

@@ -8,7 +8,7 @@ from tests.evictor.restore_stage import HARD, RestoreStage, restore_stage, resto
 from tests.evictor.stage import START, amount, rules_of, uid_of
 
 from evictd.core.signals.names import Resource
-from evictd.evictor.restore_headroom import EXITED_BASELINES_MAX, HALVING_SECONDS
+from evictd.evictor.restore.headroom import EXITED_BASELINES_MAX, HALVING_SECONDS
 
 
 def stop_after(samples: list[tuple[str, str]], peak: str, **fields: Any) -> RestoreStage:

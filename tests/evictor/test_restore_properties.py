@@ -6,7 +6,7 @@ from tests.evictor.restore_stage import HARD, SOFT, RestoreStage
 from tests.evictor.stage import StepResult, amount, rules_of
 
 from evictd.core.compiled_config import Mode
-from evictd.evictor.restore_headroom import HALVING_SECONDS
+from evictd.evictor.restore.headroom import HALVING_SECONDS
 from evictd_schemas import Order
 
 SAMPLES = st.lists(

@@ -2,7 +2,7 @@
 
 from tests.evictor.restore_stage import COMMAND_TOPIC, only_order, restore_stage, restored_names
 
-from evictd.evictor.input_types import OrderStatusUpdate
+from evictd.evictor.inputs import OrderStatusUpdate
 from evictd_schemas import OrderStatus
 
 

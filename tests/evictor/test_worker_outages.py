@@ -8,7 +8,7 @@ from tests.evictor import test_service
 from tests.evictor.stage import rules_of, uid_of
 from tests.evictor.test_service import GI, observation, publish, serving
 
-from evictd.evictor.worker_outages import WorkerOutages
+from evictd.evictor.requests.outages import WorkerOutages
 from evictd.infra.bus import Router
 from evictd_schemas import WorkerStatus, topics
 

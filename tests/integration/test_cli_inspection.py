@@ -16,7 +16,7 @@ from evictd.core.pods import pod_reference
 from evictd.core.time import Now
 from evictd.evaluator.state import EvaluatorState, ObservationUpdate
 from evictd.evaluator.step import evaluate
-from evictd.evictor.input_types import PressureUpdate
+from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
 from evictd.simulation.recording import read_recording

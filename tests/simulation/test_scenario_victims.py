@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from evictd.evictor.decision_message import Action
+from evictd.evictor.decision import Action
 from evictd.simulation.loader import load_scenario
 from evictd.simulation.runner import run_scenario
 

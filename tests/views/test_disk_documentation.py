@@ -8,8 +8,8 @@ import pytest
 from tests.evictor.stage import Stage, amount, pod_of, rules_of
 
 from evictd.core.compiled_config import Candidates, Mode
-from evictd.evictor.input_types import OrderStatusUpdate
-from evictd.evictor.ranking_explanation import NodeSnapshot, explain_ranking
+from evictd.evictor.inputs import OrderStatusUpdate
+from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.views import ranking
 from evictd_schemas import (
     ContainerStatistics,

@@ -19,7 +19,7 @@ from evictd.config.loader import load_kubelet_thresholds
 from evictd.core.errors import InputError, NotFoundError
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.core.pods import is_active, is_critical
-from evictd.evictor.ranking_explanation import NodeSnapshot
+from evictd.evictor.selection.explanation import NodeSnapshot
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.runtimes.kubernetes.pods import PodList, convert_pod, normalize_uid

@@ -18,7 +18,7 @@ from evictd.core.errors import HostError
 from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import ConditionType
 from evictd.core.reclaim_restore_and_pause_types import is_auto_restorable
-from evictd.evictor.ranking_explanation import explain_ranking
+from evictd.evictor.selection.explanation import explain_ranking
 from evictd.views import history, workloads
 from evictd.views.evictions import end_time, target_name
 from evictd.views.status import (

@@ -26,10 +26,10 @@ from evictd.core.time import Now
 from evictd.core.validation.decoding import decode
 from evictd.evaluator.state import EvaluatorState, ObservationUpdate
 from evictd.evaluator.step import evaluate
-from evictd.evictor.input_types import (
+from evictd.evictor.inputs import (
     PressureUpdate,
 )
-from evictd.evictor.ranking_explanation import NodeSnapshot
+from evictd.evictor.selection.explanation import NodeSnapshot
 from evictd.evictor.state import EvictorState
 from evictd.infra import logs
 from evictd.infra.clock import SystemClock

@@ -14,8 +14,8 @@ from evictd.core.name_and_threshold_formatting import (
 )
 from evictd.core.signals.names import resource_of
 from evictd.core.time import Now
-from evictd.evictor.input_types import PressureUpdate, is_hard_threshold
-from evictd.evictor.reclaim import describe_dry_run, describe_freed
+from evictd.evictor.disk.reclaim import describe_dry_run, describe_freed
+from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.state import EvictorState
 from evictd_schemas import (
     OrderStatus,

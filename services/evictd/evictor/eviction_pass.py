@@ -18,35 +18,33 @@ from evictd.core.observations import active_conditions
 from evictd.core.pods import is_critical, pod_reference, priority
 from evictd.core.reclaim_restore_and_pause_types import ACTION_ANNOTATION, EvictionAction
 from evictd.core.signals.names import resource_of
-from evictd.evictor import (
-    benefit_verification,
-    decision_message,
-    disk_victim_selection,
-    events,
-    eviction_loops,
-    history,
-    reclaim,
-)
-from evictd.evictor.candidates import Verdict, eligible_uids, is_evictable, next_victim
-from evictd.evictor.decision_message import Action
-from evictd.evictor.eviction_progress import wait_reason
-from evictd.evictor.expected_benefit import describe_shortfall
-from evictd.evictor.groups import EvictionUnit
-from evictd.evictor.input_types import (
+from evictd.evictor import decision as decision_message
+from evictd.evictor import events
+from evictd.evictor.decision import Action
+from evictd.evictor.disk import reclaim
+from evictd.evictor.disk import selection as disk_selection
+from evictd.evictor.inputs import (
     PassContext,
     acting_threshold,
     is_hard_threshold,
     sort_by_urgency,
 )
-from evictd.evictor.request_builder import (
+from evictd.evictor.relief import verification
+from evictd.evictor.relief.rules import describe_shortfall
+from evictd.evictor.requests import loops
+from evictd.evictor.requests.builder import (
     build_limit_request,
     build_pressure_request,
     pressure_reason,
     publish_request,
 )
+from evictd.evictor.requests.failures import clear_failures, find_failure
+from evictd.evictor.requests.progress import wait_reason
+from evictd.evictor.selection.candidates import Verdict, eligible_uids, is_evictable, next_victim
+from evictd.evictor.selection.groups import EvictionUnit
+from evictd.evictor.selection.storage_limits import LimitViolation, find_violations
+from evictd.evictor.selection.victim import Selection, select_victim
 from evictd.evictor.state import EvictorState, PendingReclaim, Step, TrackedRequest
-from evictd.evictor.storage_limits import LimitViolation, find_violations
-from evictd.evictor.victim_selection import Selection, select_victim
 from evictd_schemas import Pod, RankedPod, ThresholdStatus
 
 PROTECTED_NAMES_MAX = 3
@@ -57,9 +55,7 @@ def synchronize(context: PassContext, state: EvictorState) -> Step:
     """Run one eviction pass: enforce storage limits, or else reclaim or evict one victim."""
     rules, update, now = context.rules, context.update, context.now
     threshold = acting_threshold(context.fresh)
-    state = benefit_verification.track_requests(
-        benefit_verification.observe(rules, state, update.observation)
-    )
+    state = verification.track_requests(verification.observe(rules, state, update.observation))
 
     # 1. Evict all pods that exceed their own storage limits. In observe mode they never go away,
     # so they must not hide node pressure.
@@ -84,7 +80,7 @@ def synchronize(context: PassContext, state: EvictorState) -> Step:
         # 5. Wait if pods cannot be ranked, or if act mode has only just begun.
         state, effects = _wait(context, state, threshold, reason)
     elif steps := _available_reclaim_steps(context, state, threshold):
-        # 6. Reclaim disk space first. `reclaim_recheck` runs step 7 if that is not enough.
+        # 6. Reclaim disk space first. `disk.recheck` runs step 7 if that is not enough.
         state, effects = _start_reclaim(context, state, threshold, steps)
     else:
         # 7. Rank the pods and request the eviction of one victim, if that would help.
@@ -101,7 +97,7 @@ def _find_limit_violations(context: PassContext, state: EvictorState) -> tuple[L
     requested = {request.pod.uid for request in state.own if request.resource is None}
 
     def is_eligible(pod: Pod) -> bool:
-        skipped = history.find_failure(state.failed, pod, now, hard=True) is not None
+        skipped = find_failure(state.failed, pod, now, hard=True) is not None
         held = state.hold(pod, hard=True, now=now) is not None
         return is_evictable(rules, pod) and pod.uid not in requested and not (skipped or held)
 
@@ -154,9 +150,9 @@ def _pick_threshold(
         (
             threshold,
             wait_reason(context, state, threshold)
-            or benefit_verification.release_wait_reason(state, threshold),
+            or verification.release_wait_reason(state, threshold),
         )
-        for threshold in disk_victim_selection.deduplicate_by_disk(
+        for threshold in disk_selection.deduplicate_by_disk(
             context.rules, context.layout, context.fresh
         )
         if resource_of(threshold.signal) is not None
@@ -218,7 +214,7 @@ def evict(
     ranking, row = choice.ranking, next_victim(choice.ranking)
     if row is None:
         awaits_scan = choice.shortfall is None and bool(eligible_uids(ranking))
-        if awaits_scan and disk_victim_selection.is_scan_pending(context, state, threshold):
+        if awaits_scan and disk_selection.is_scan_pending(context, state, threshold):
             reason = f"{describe_breach(threshold)}: waiting for a disk usage scan"
             return _publish_decision(
                 context, state, threshold, Action.WAIT, reason=reason, choice=choice
@@ -246,10 +242,10 @@ def evict(
             context, state, threshold, f"eviction of {qualified_name(pod)} is already requested"
         )
     request = structs.replace(request, tightened=existing is not None and not existing.hard)
-    failed = history.clear_failures(state.failed, choice.unit)
+    failed = clear_failures(state.failed, choice.unit)
     state = structs.replace(state.with_request(request), failed=failed)
-    state = benefit_verification.track_requests(state)
-    if disk_victim_selection.stops_only_writer(context.rules, threshold.signal):
+    state = verification.track_requests(state)
+    if disk_selection.stops_only_writer(context.rules, threshold.signal):
         state = structs.replace(state, relieved={**state.relieved, threshold.signal: request.pod})
     state, effects = _publish_decision(
         context, state, threshold, Action.EVICT, reason=reason, choice=choice
@@ -368,9 +364,9 @@ def _report_nothing_left(
     processes are measured, or disk growth is confirmed.
     """
     already_reported = threshold.signal in state.exhausted
-    why = disk_victim_selection.explain_no_victim(context, state, threshold, choice.ranking)
-    details = disk_victim_selection.disk_event_details(context, state, threshold.signal)
-    is_cause_known = disk_victim_selection.is_disk_filling(context, state, threshold.signal)
+    why = disk_selection.explain_no_victim(context, state, threshold, choice.ranking)
+    details = disk_selection.disk_event_details(context, state, threshold.signal)
+    is_cause_known = disk_selection.is_disk_filling(context, state, threshold.signal)
     if (shortfall := choice.shortfall) is not None:
         if reason := next((row.unhelpful for row in choice.ranking if row.unhelpful), None):
             why = f"{reason} ({describe_shortfall(threshold.signal, shortfall)})"
@@ -413,7 +409,7 @@ def _describe_skipped_pods(
     context: PassContext, threshold: ThresholdStatus, ranking: Sequence[RankedPod]
 ) -> str:
     """Name the protected pods ranked ahead of the victim, which operators expect to see evicted."""
-    if disk_victim_selection.stops_only_writer(context.rules, threshold.signal):
+    if disk_selection.stops_only_writer(context.rules, threshold.signal):
         return ""
     protected = {pod.uid for pod in context.active_pods if pod.protected or is_critical(pod)}
     before = takewhile(lambda row: row.verdict != Verdict.VICTIM, ranking)
@@ -440,13 +436,13 @@ def _build_request(
     reason = pressure_reason(threshold.signal, resource, context.fresh, pod)
     if cause:
         reason = structs.replace(reason, message=f"{reason.message}Cause: {cause}. ")
-    growth = disk_victim_selection.victim_growth(
+    growth = disk_selection.victim_growth(
         context.rules, context.layout, state, threshold.signal, pod
     )
     if growth is not None:
-        writes = disk_victim_selection.describe_disk_victim(threshold.signal, pod, growth)
+        writes = disk_selection.describe_disk_victim(threshold.signal, pod, growth)
         reason = structs.replace(reason, message=f"{reason.message}{writes} ")
-    if eviction_loops.has_exhausted_restarts(state.history, pod, context.now):
+    if loops.has_exhausted_restarts(state.history, pod, context.now):
         annotations = {**reason.annotations, ACTION_ANNOTATION: EvictionAction.STOP}
         reason = structs.replace(reason, annotations=annotations)
     following = tuple(pod_reference(member) for member in members)

@@ -13,8 +13,8 @@ from evictd.core.effects import BusEffect
 from evictd.core.reclaim_restore_and_pause_types import CommandVerb, format_hold_expiry
 from evictd.core.time import Now, in_utc
 from evictd.evictor import events
-from evictd.evictor.history import StoppedWorkload
-from evictd.evictor.restore_conditions import RestoreOverrides, depends_on
+from evictd.evictor.restore.conditions import RestoreOverrides, depends_on
+from evictd.evictor.restore.state import StoppedWorkload
 from evictd.evictor.state import EvictorState, Step, keep_newest
 from evictd_schemas import Wish, WishAnswer, topics
 

@@ -18,7 +18,7 @@ from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.time import Now
 from evictd.core.validation.fields import participant_problems
 from evictd.core.validation_problem import Problem
-from evictd.evictor.input_types import (
+from evictd.evictor.inputs import (
     CommandUpdate,
     EvictionUpdate,
     EvictorInput,
@@ -31,9 +31,9 @@ from evictd.evictor.input_types import (
     StoppedUpdate,
 )
 from evictd.evictor.message_validation import validate_message
+from evictd.evictor.requests.outages import WorkerOutages
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
-from evictd.evictor.worker_outages import WorkerOutages
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.publish_and_decode import DecodedMessage, MessageDecoder, Publisher
 from evictd.infra.worker_loop import ServedNodes, WorkerContext, run_steps

@@ -14,10 +14,12 @@ from evictd.core.protocol.constants import Intent, RequestType
 from evictd.core.reclaim_restore_and_pause_types import find_hold
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import Now
-from evictd.evictor.disk_growth import GrowthTracker
-from evictd.evictor.history import EvictionHistory, Failure, RestoreState, Victim
-from evictd.evictor.input_types import PressureUpdate
-from evictd.evictor.usage_history import UsageHistory
+from evictd.evictor.disk.growth import GrowthTracker
+from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.relief.usage_history import UsageHistory
+from evictd.evictor.requests.failures import Failure, Victim
+from evictd.evictor.requests.history import EvictionHistory
+from evictd.evictor.restore.state import RestoreState
 from evictd_schemas import (
     Decision,
     EvictionRequest,

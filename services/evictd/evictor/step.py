@@ -11,20 +11,10 @@ from msgspec import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Retract, Tick
 from evictd.core.time import Now
-from evictd.evictor import (
-    evicted_instances,
-    eviction_pass,
-    eviction_progress,
-    groups,
-    observe_mode_fallback,
-    operator_commands,
-    reclaim,
-    reclaim_recheck,
-    restart_recovery,
-    restore,
-)
-from evictd.evictor.eviction_progress import reconcile_requests
-from evictd.evictor.input_types import (
+from evictd.evictor import eviction_pass, operator_commands, recovery
+from evictd.evictor import mode as mode_fallback
+from evictd.evictor.disk import recheck, reclaim
+from evictd.evictor.inputs import (
     CommandUpdate,
     EvictionUpdate,
     EvictorInput,
@@ -37,7 +27,11 @@ from evictd.evictor.input_types import (
     build_context,
     observation_times,
 )
-from evictd.evictor.restore_conditions import RestoreContext
+from evictd.evictor.requests import evicted_instances, progress
+from evictd.evictor.requests.progress import reconcile_requests
+from evictd.evictor.restore import orders as restore_orders
+from evictd.evictor.restore.conditions import RestoreContext
+from evictd.evictor.selection import groups
 from evictd.evictor.state import EvictorState, Step, apply_restore_step, pressure_sort_key
 from evictd_schemas import Layout, topics
 
@@ -58,13 +52,13 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     is_first_act = _is_entering_act_mode(rules, state)
     configured_to_act, rules = (
         rules.mode is Mode.ACT,
-        observe_mode_fallback.effective_rules(rules, state, update),
+        mode_fallback.effective_rules(rules, state, update),
     )
     handled = pressure_sort_key(update.pressure)
     state = structs.replace(state, handled=handled, layout=layout, told_to_act=configured_to_act)
     state, request_effects = reconcile_requests(rules, state, update, layout, now)
     state, group_effects = groups.evict_followers(rules, state, update, now)
-    state, cancellations = reclaim_recheck.cancel_dry_run(rules, state)
+    state, cancellations = recheck.cancel_dry_run(rules, state)
     reclaiming = state.reclaiming
     if is_first_act:
         state = _delay_existing_breaches(rules, state, update, now)
@@ -73,9 +67,10 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
         state = structs.replace(state, judged=observation_times(update.pressure))
         state, effects = eviction_pass.synchronize(context, state)
     else:
-        state, effects = reclaim_recheck.handle_pressure(rules, state, reclaiming, update, now)
+        state, effects = recheck.handle_pressure(rules, state, reclaiming, update, now)
     state, restore_effects = apply_restore_step(
-        state, restore.reconcile_restores(rules, _build_restore_context(rules, state, update, now))
+        state,
+        restore_orders.reconcile_restores(rules, _build_restore_context(rules, state, update, now)),
     )
     return state, (*request_effects, *group_effects, *cancellations, *effects, *restore_effects)
 
@@ -102,7 +97,7 @@ def _handle_command(rules: Rules, state: EvictorState, update: CommandUpdate, no
     if state.returns.latest is None:
         return state, ()
     context = _build_restore_context(rules, state, state.returns.latest, now)
-    return apply_restore_step(state, restore.start_requested(rules, context))
+    return apply_restore_step(state, restore_orders.start_requested(rules, context))
 
 
 def _is_entering_act_mode(rules: Rules, state: EvictorState) -> bool:
@@ -140,7 +135,7 @@ def decide(rules: Rules, plan: EvictorState, given: EvictorInput | Tick, now: No
     if isinstance(given, Tick | EvictionUpdate | RequestStatusUpdate | NodeRemoved):
         return plan, effects
     plan, more = _apply_commands(rules, plan, given, now)
-    return restart_recovery.attach_state(plan, (*effects, *more), now)
+    return recovery.attach_state(plan, (*effects, *more), now)
 
 
 def _dispatch(rules: Rules, state: EvictorState, update: EvictorInput | Tick, now: Now) -> Step:
@@ -148,22 +143,22 @@ def _dispatch(rules: Rules, state: EvictorState, update: EvictorInput | Tick, no
         case PressureUpdate():
             return _handle_pressure(rules, state, update, now)
         case RequestStatusUpdate():
-            return eviction_progress.handle_request_status(rules, state, update, now)
+            return progress.handle_request_status(rules, state, update, now)
         case OrderStatusUpdate():
             return _handle_order_status(rules, state, update, now)
         case EvictionUpdate():
-            state = eviction_progress.handle_eviction(state, update)
-            return eviction_progress.skip_blocked_victim(state, update, now)
+            state = progress.handle_eviction(state, update)
+            return progress.skip_blocked_victim(state, update, now)
         case CommandUpdate():
             return _handle_command(rules, state, update, now)
         case RecoveredState():
-            return restart_recovery.recover_state(rules, state, update, now)
+            return recovery.recover_state(rules, state, update, now)
         case Tick():
-            return reclaim_recheck.handle_tick(rules, state, now)
+            return recheck.handle_tick(rules, state, now)
         case StoppedUpdate(namespace=namespace, name=name, stopped=stopped):
             pod = (namespace, name)
             return apply_restore_step(
-                state, restore.handle_stopped_record(rules, state.returns, pod, stopped, now)
+                state, restore_orders.handle_stopped_record(rules, state.returns, pod, stopped, now)
             )
         case NodeRemoved():
             return _remove_node(rules, state)
@@ -175,23 +170,23 @@ def _handle_order_status(
     rules: Rules, state: EvictorState, update: OrderStatusUpdate, now: Now
 ) -> Step:
     """Dispatch the responder's report on a disk cleanup, workload restore or record deletion."""
-    if update.name == restore.FORGET_ORDER_NAME:  # success shows as a cleared Stopped record
-        return state, restore.retract_stale_forget_order(rules, state.returns, update.status)
-    if update.name == restore.RESTORE_ORDER_NAME:
+    if update.name == restore_orders.FORGET_ORDER_NAME:  # success shows as a cleared Stopped record
+        return state, restore_orders.retract_stale_forget_order(rules, state.returns, update.status)
+    if update.name == restore_orders.RESTORE_ORDER_NAME:
         return apply_restore_step(
-            state, restore.handle_order_status(rules, state.returns, update.status, now)
+            state, restore_orders.handle_order_status(rules, state.returns, update.status, now)
         )
-    return reclaim_recheck.handle_order_status(rules, state, update.status, now)
+    return recheck.handle_order_status(rules, state, update.status, now)
 
 
 def _apply_commands(
     rules: Rules, state: EvictorState, update: EvictorInput | Tick, now: Now
 ) -> Step:
     """Apply operator commands to pause (Hold) or abandon (Forget) restores; report each status."""
-    restores, forget_effects = restore.forget_workloads(
+    restores, forget_effects = restore_orders.forget_workloads(
         rules, state.returns, operator_commands.names_to_forget(state, now)
     )
-    restores, cancellations = restore.cancel_if_overridden(
+    restores, cancellations = restore_orders.cancel_if_overridden(
         rules, restores, operator_commands.restore_overrides(state, now), now
     )
     state = structs.replace(state, returns=restores)
@@ -209,8 +204,8 @@ def _remove_node(rules: Rules, state: EvictorState) -> Step:
     order = () if state.reclaiming is None else (reclaim.retract_order(rules),)
     restores = state.returns
     orders = (
-        *restore.retract_pending_order(rules, restores),
-        *restore.retract_forget_order(rules, restores),
+        *restore_orders.retract_pending_order(rules, restores),
+        *restore_orders.retract_forget_order(rules, restores),
     )
     return EvictorState(), (
         *requests,

@@ -6,8 +6,8 @@ from itertools import pairwise
 
 from msgspec import structs
 
-from evictd.evictor.input_types import PressureUpdate
-from evictd.evictor.ranking_explanation import explain_ranking
+from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.selection.explanation import explain_ranking
 from evictd.gateway.models import (
     EventList,
     EvictionList,

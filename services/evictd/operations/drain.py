@@ -14,7 +14,7 @@ from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import is_active, pod_reference
 from evictd.core.protocol.constants import RetryCause
 from evictd.core.protocol.responders import active_responder_status
-from evictd.evictor.request_builder import request_name
+from evictd.evictor.requests.builder import request_name
 from evictd.operations.drain_plan import DrainState, DrainStep
 from evictd.operations.eviction_requests import (
     RequestHandle,

@@ -11,8 +11,8 @@ from evictd.core.compiled_config import Budget, Rules
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import is_active
 from evictd.core.reclaim_restore_and_pause_types import find_hold, format_hold_expiry
-from evictd.evictor.candidates import find_exemption
-from evictd.evictor.groups import sort_dependents_first
+from evictd.evictor.selection.candidates import find_exemption
+from evictd.evictor.selection.groups import sort_dependents_first
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads, first_violation
 from evictd_schemas import Pod, Wish
 

@@ -25,7 +25,7 @@ from evictd.core.protocol.responders import (
     failure_suffix,
 )
 from evictd.core.protocol.responders import responder_error as responder_failure_reason
-from evictd.evictor.request_builder import request_name
+from evictd.evictor.requests.builder import request_name
 from evictd.operations.name_lookup import (
     find_one,
     find_workload,

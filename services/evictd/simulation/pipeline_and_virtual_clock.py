@@ -19,7 +19,7 @@ from evictd.core.observations import merge_observation, sequence_of
 from evictd.core.time import Now
 from evictd.evaluator.state import EvaluatorInput, EvaluatorState, ObservationUpdate, ReclaimUpdate
 from evictd.evaluator.step import evaluate
-from evictd.evictor.input_types import EvictorInput, PressureUpdate
+from evictd.evictor.inputs import EvictorInput, PressureUpdate
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
 from evictd.runtimes.settings import SettingsFor, apply_settings

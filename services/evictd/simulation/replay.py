@@ -28,7 +28,7 @@ from evictd.evaluator.state import (
     RecoveredPressure,
 )
 from evictd.evaluator.step import evaluate
-from evictd.evictor.input_types import EvictorInput, OrderStatusUpdate, PressureUpdate
+from evictd.evictor.inputs import EvictorInput, OrderStatusUpdate, PressureUpdate
 from evictd.evictor.service import Recovery, is_status_update, to_input
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide

@@ -12,8 +12,8 @@ from evictd.core.protocol.constants import ConditionStatus, Intent, RequestType
 from evictd.core.reclaim_restore_and_pause_types import OrderKind
 from evictd.core.signals.names import SIGNALS
 from evictd.core.signals.quantities import Format, format_canonical, format_reading
-from evictd.evictor.candidates import Verdict
-from evictd.evictor.decision_message import Action
+from evictd.evictor.decision import Action
+from evictd.evictor.selection.candidates import Verdict
 from evictd.simulation.pipeline_and_virtual_clock import DecisionPipeline, display_name
 from evictd.simulation.scenario import Scenario
 from evictd_schemas import Decision, Event, EvictionRequest, Number, Order, PodReference, Pressure

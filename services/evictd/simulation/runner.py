@@ -34,14 +34,14 @@ from evictd.core.reclaim_restore_and_pause_types import (
 )
 from evictd.core.signals.names import ConditionType, Resource, resource_of
 from evictd.core.time import Now
-from evictd.evictor.input_types import (
+from evictd.evictor.disk.reclaim import RECLAIM_ORDER_NAME
+from evictd.evictor.inputs import (
     CommandUpdate,
     OrderStatusUpdate,
     RequestStatusUpdate,
     StoppedUpdate,
 )
-from evictd.evictor.reclaim import RECLAIM_ORDER_NAME
-from evictd.evictor.restore import FORGET_ORDER_NAME, RESTORE_ORDER_NAME
+from evictd.evictor.restore.orders import FORGET_ORDER_NAME, RESTORE_ORDER_NAME
 from evictd.simulation.pipeline_and_virtual_clock import (
     DecisionPipeline,
     PodRegistry,

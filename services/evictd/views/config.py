@@ -55,7 +55,7 @@ from evictd.core.signals.thresholds import (
 from evictd.evaluator.reading_plausibility import effective_readings
 from evictd.evaluator.state import EvaluatorState
 from evictd.evaluator.thresholds import comparator_for, effective_thresholds
-from evictd.evictor.candidates import is_evictable
+from evictd.evictor.selection.candidates import is_evictable
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings
 

@@ -13,10 +13,10 @@ import msgspec
 from evictd.core.name_and_threshold_formatting import sanitize_text
 from evictd.core.signals.names import DISK_RESOURCES, NODEFS_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit
-from evictd.evictor.disk_growth import growth_of
-from evictd.evictor.disk_victim_selection import describe_growth, format_rate, format_writes
-from evictd.evictor.ranking_explanation import Explanation, NodeSnapshot
-from evictd.evictor.reclaim import format_reclaimed, unit_of
+from evictd.evictor.disk.growth import growth_of
+from evictd.evictor.disk.reclaim import format_reclaimed, unit_of
+from evictd.evictor.disk.selection import describe_growth, format_rate, format_writes
+from evictd.evictor.selection.explanation import Explanation, NodeSnapshot
 from evictd.views.formatting import EMPTY_CELL, format_age, format_list
 from evictd_schemas import Loss, Pod, ReclaimOutcome, StepOutcome
 

@@ -6,8 +6,8 @@ Used by `evictd status`, `evictd rank` and `evictd explain`.
 from collections.abc import Iterator, Sequence
 
 from evictd.core.name_and_threshold_formatting import sanitize_text
-from evictd.evictor.benefit_verification import describe_relief
-from evictd.evictor.expected_benefit import describe_shortfall
+from evictd.evictor.relief.rules import describe_shortfall
+from evictd.evictor.relief.verification import describe_relief
 from evictd_schemas import Relief, Shortfall
 
 RELIEFS_SHOWN = 3

@@ -6,8 +6,8 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Mode
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
-from evictd.evictor.decision_message import Action
-from evictd.evictor.ranking_explanation import Explanation, NodeSnapshot, explain_ranking
+from evictd.evictor.decision import Action
+from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
 from evictd.evictor.step import decide
 from evictd.views.formatting import Output
 from evictd.views.ranking import (

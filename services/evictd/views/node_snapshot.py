@@ -9,7 +9,7 @@ from evictd.core.errors import InputError
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.signals.names import SIGNALS, resource_of
 from evictd.core.time import Now
-from evictd.evictor.input_types import (
+from evictd.evictor.inputs import (
     CommandUpdate,
     EvictionUpdate,
     EvictorInput,
@@ -18,7 +18,7 @@ from evictd.evictor.input_types import (
     RetainedRequest,
     StoppedUpdate,
 )
-from evictd.evictor.ranking_explanation import NodeSnapshot
+from evictd.evictor.selection.explanation import NodeSnapshot
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
 from evictd_schemas import topics

@@ -8,10 +8,10 @@ import msgspec
 
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.core.signals.quantities import format_reading, format_rounded
-from evictd.evictor.benefit_verification import format_amount
-from evictd.evictor.candidates import ELIGIBLE_VERDICTS, Verdict
-from evictd.evictor.ranking import explain_order as ranking_explain_order
-from evictd.evictor.ranking_explanation import Explanation, NodeSnapshot, suggest_changes
+from evictd.evictor.relief.verification import format_amount
+from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict
+from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
+from evictd.evictor.selection.ranking import explain_order as ranking_explain_order
 from evictd.views import disk_usage
 from evictd.views.formatting import EMPTY_CELL, format_table
 from evictd.views.freed_resources import format_relief

@@ -15,10 +15,10 @@ from evictd.core.observations import all_conditions_unknown
 from evictd.core.protocol.constants import ConditionStatus, PresenceStatus
 from evictd.core.protocol.responders import active_responder
 from evictd.core.time import Now
-from evictd.evictor.candidates import Verdict
-from evictd.evictor.disk_victim_selection import stops_only_writer
-from evictd.evictor.input_types import PressureUpdate
-from evictd.evictor.ranking_explanation import NodeSnapshot, explain_ranking
+from evictd.evictor.disk.selection import stops_only_writer
+from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.selection.candidates import Verdict
+from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.state import EvictorState
 from evictd.views import workloads
 from evictd.views.evictions import end_time, next_deadline, target_name

@@ -28,7 +28,7 @@ from evictd.core.signals.thresholds import (
     threshold_identity,
     value_text,
 )
-from evictd.evictor.input_types import acting_threshold, sort_by_urgency
+from evictd.evictor.inputs import acting_threshold, sort_by_urgency
 from evictd_schemas import Layout, SignalReading
 
 MEMORY = "memory.available"

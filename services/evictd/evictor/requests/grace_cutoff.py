@@ -5,8 +5,8 @@ from msgspec import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect
 from evictd.core.signals.names import PSI_MEMORY_FULL, Resource
-from evictd.evictor.input_types import PressureUpdate, is_hard_threshold
-from evictd.evictor.request_builder import publish_request
+from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
+from evictd.evictor.requests.builder import publish_request
 from evictd.evictor.state import EvictorState, Step, TrackedRequest
 
 CUTOFF_THRESHOLD_FRACTION = 0.5

@@ -24,10 +24,10 @@ from evictd.core.protocol.constants import (
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_bytes, format_exact
 from evictd.core.time import Now
-from evictd.evictor.input_types import RetainedRequest
+from evictd.evictor.inputs import RetainedRequest
+from evictd.evictor.requests.grace import pressure_grace_seconds
+from evictd.evictor.selection.storage_limits import LimitViolation
 from evictd.evictor.state import TrackedRequest
-from evictd.evictor.storage_limits import LimitViolation
-from evictd.evictor.termination_grace import pressure_grace_seconds
 from evictd_schemas import (
     ContainerStatistics,
     EvictionRequest,

@@ -9,7 +9,7 @@ from msgspec import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.pods import is_active
 from evictd.core.time import Now
-from evictd.evictor.input_types import PressureUpdate
+from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state import ENTRIES_MAX, EvictorState
 
 IN_FLIGHT_SECONDS_MAX = 5.0

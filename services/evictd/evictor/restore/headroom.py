@@ -19,7 +19,7 @@ from evictd.core.signals.names import (
     Resource,
     resource_of,
 )
-from evictd.evictor.input_types import PressureUpdate
+from evictd.evictor.inputs import PressureUpdate
 from evictd_schemas import Number, Pod, Pressure, Stopped, ThresholdStatus
 
 HEADROOM_MARGIN = 0.1

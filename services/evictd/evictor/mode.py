@@ -7,8 +7,8 @@ must be restored.
 from msgspec import structs
 
 from evictd.core.compiled_config import Candidates, Mode, Rules
-from evictd.evictor.candidates import is_evictable
-from evictd.evictor.input_types import PressureUpdate
+from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.selection.candidates import is_evictable
 from evictd.evictor.state import EvictorState
 
 NO_CANDIDATES_HINT = (

@@ -14,7 +14,7 @@ from evictd.core.signals.filesystems import NODEFS_SIGNALS, reclaim_steps
 from evictd.core.signals.names import DISK_RESOURCES, NODEFS_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.time import Now, is_same_boot
-from evictd.evictor.input_types import PressureUpdate
+from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state import PendingReclaim
 from evictd_schemas import (
     Layout,

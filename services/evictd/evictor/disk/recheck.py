@@ -11,17 +11,15 @@ from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Emit, WakeAt
 from evictd.core.reclaim_restore_and_pause_types import OrderState
 from evictd.core.time import Now
-from evictd.evictor import (
-    decision_message,
-    disk_growth,
-    disk_victim_selection,
-    events,
-    observe_mode_fallback,
-    reclaim,
-)
-from evictd.evictor.decision_message import Action
+from evictd.evictor import decision as decision_message
+from evictd.evictor import events
+from evictd.evictor import mode as mode_fallback
+from evictd.evictor.decision import Action
+from evictd.evictor.disk import growth as disk_growth
+from evictd.evictor.disk import reclaim
+from evictd.evictor.disk import selection as disk_selection
 from evictd.evictor.eviction_pass import evict, synchronize
-from evictd.evictor.input_types import (
+from evictd.evictor.inputs import (
     PassContext,
     PressureUpdate,
     acting_threshold,
@@ -29,8 +27,8 @@ from evictd.evictor.input_types import (
     observation_times,
     sort_by_urgency,
 )
+from evictd.evictor.selection.victim import select_victim
 from evictd.evictor.state import EvictorState, PendingReclaim, Step
-from evictd.evictor.victim_selection import select_victim
 from evictd_schemas import Layout, OrderStatus, ReclaimOutcome, StepOutcome
 
 
@@ -159,7 +157,7 @@ def _resume_eviction(
     state = structs.replace(state, reclaiming=None)
     retraction = (reclaim.retract_order(rules),)
     interrupted = reclaiming.given or newest
-    if disk_victim_selection.stops_only_writer(rules, reclaiming.signal):
+    if disk_selection.stops_only_writer(rules, reclaiming.signal):
         interrupted = newest or interrupted  # growth shows in the newer samples
     if interrupted is None:
         return state, retraction
@@ -225,4 +223,4 @@ def _rules_for_resumed_pass(rules: Rules, state: EvictorState, reclaiming: Pendi
     Its mode is lowered from `act` to `observe` if no workload has opted in to eviction yet.
     """
     update = reclaiming.latest or reclaiming.given
-    return rules if update is None else observe_mode_fallback.effective_rules(rules, state, update)
+    return rules if update is None else mode_fallback.effective_rules(rules, state, update)

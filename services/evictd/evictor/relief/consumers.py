@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.core.pods import is_critical
 from evictd.core.signals.names import PID_AVAILABLE
-from evictd.evictor.benefit_verification import format_amount
-from evictd.evictor.usage_history import UsageSample, growth_by_workload, sustained_growth
+from evictd.evictor.relief.usage_history import UsageSample, growth_by_workload, sustained_growth
+from evictd.evictor.relief.verification import format_amount
 from evictd_schemas import HostProcess, Pod
 
 PROCESS_NAMES_MAX = 3

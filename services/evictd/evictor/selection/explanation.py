@@ -16,14 +16,14 @@ from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.signals.thresholds import LESS_THAN
 from evictd.core.time import Now
-from evictd.evictor import reclaim
-from evictd.evictor.candidates import Verdict, is_evictable, next_victim
-from evictd.evictor.disk_victim_selection import find_loss, stops_only_writer
+from evictd.evictor.disk import reclaim
+from evictd.evictor.disk.selection import find_loss, stops_only_writer
 from evictd.evictor.eviction_pass import rank_for_threshold
-from evictd.evictor.input_types import PassContext, PressureUpdate, sort_by_urgency
-from evictd.evictor.ranking import RankingEntry, explain_order, rank
+from evictd.evictor.inputs import PassContext, PressureUpdate, sort_by_urgency
+from evictd.evictor.selection.candidates import Verdict, is_evictable, next_victim
+from evictd.evictor.selection.ranking import RankingEntry, explain_order, rank
+from evictd.evictor.selection.victim import select_victim
 from evictd.evictor.state import EvictorState
-from evictd.evictor.victim_selection import select_victim
 from evictd_schemas import (
     Layout,
     Loss,

@@ -1,8 +1,8 @@
 """Select the victim for a threshold, together with the pods that must be evicted with it.
 
 `select_victim` takes the first eligible pod in the ranking. The host profile skips pods whose
-eviction would not help (see `expected_relief`). Under disk pressure it selects by write rate
-instead (see `disk_selection`), because a stop frees no space.
+eviction would not help (see `relief.rules`). Under disk pressure it selects by write rate
+instead (see `disk.selection`), because a stop frees no space.
 """
 
 from collections.abc import Mapping, Sequence
@@ -10,25 +10,25 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct, structs
 
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
-from evictd.evictor import groups
-from evictd.evictor.candidates import (
+from evictd.evictor.decision import ROWS_MAX
+from evictd.evictor.disk.selection import (
+    annotate_write_rates,
+    find_loss,
+    select_disk_victims,
+    stops_only_writer,
+)
+from evictd.evictor.inputs import PassContext, is_hard_threshold
+from evictd.evictor.relief.rules import assess, expected_relief, find_unhelpful
+from evictd.evictor.selection import groups
+from evictd.evictor.selection.candidates import (
     Verdict,
     assign_verdicts,
     eligible_uids,
     mark_victim,
     next_victim,
 )
-from evictd.evictor.decision_message import ROWS_MAX
-from evictd.evictor.disk_victim_selection import (
-    annotate_write_rates,
-    find_loss,
-    select_disk_victims,
-    stops_only_writer,
-)
-from evictd.evictor.expected_benefit import assess, expected_relief, find_unhelpful
-from evictd.evictor.groups import EvictionUnit, Relations
-from evictd.evictor.input_types import PassContext, is_hard_threshold
-from evictd.evictor.ranking import rank
+from evictd.evictor.selection.groups import EvictionUnit, Relations
+from evictd.evictor.selection.ranking import rank
 from evictd.evictor.state import EvictorState
 from evictd_schemas import RankedPod, Shortfall, ThresholdStatus
 

@@ -12,8 +12,8 @@ from evictd.core.observations import active_conditions, all_conditions_unknown
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.time import Now, elapsed_seconds
-from evictd.evictor.input_types import PressureUpdate, is_hard_threshold
-from evictd.evictor.observe_mode_fallback import describe_mode_fallback
+from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
+from evictd.evictor.mode import describe_mode_fallback
 from evictd.evictor.state import EvictorState
 from evictd_schemas import (
     Decision,

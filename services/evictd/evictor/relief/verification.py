@@ -15,14 +15,14 @@ from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.signals.names import PID_AVAILABLE, STALL_SIGNALS
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.time import elapsed_seconds, has_rebooted
-from evictd.evictor.state import EvictorState
-from evictd.evictor.usage_history import (
+from evictd.evictor.relief.usage_history import (
     UsageSample,
     gauge_of,
     record_observation,
     sustained_growth,
     update_archive,
 )
+from evictd.evictor.state import EvictorState
 from evictd_schemas import Observation, PodReference, Relief, ThresholdStatus
 
 RELEASE_SECONDS = 10.0

@@ -12,13 +12,13 @@ from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.reclaim_restore_and_pause_types import EvictionAction
 from evictd.core.time import Now, back_off_seconds
 from evictd.evictor.events import eviction_loop
-from evictd.evictor.history import (
+from evictd.evictor.requests.history import (
     EvictionHistory,
     EvictionTime,
-    StopHistory,
     WorkloadEvictions,
     recent_evictions,
 )
+from evictd.evictor.restore.state import StopHistory
 from evictd_schemas import Pod, PodReference, Stopped
 
 LOOP_EVICTIONS = 3

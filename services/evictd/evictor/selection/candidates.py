@@ -11,9 +11,8 @@ from evictd.core.reclaim_restore_and_pause_types import format_hold_expiry
 from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.time import Now
-from evictd.evictor import history
-from evictd.evictor.history import Failure
-from evictd.evictor.ranking import RankingEntry
+from evictd.evictor.requests.failures import Failure, describe_failure, find_failure
+from evictd.evictor.selection.ranking import RankingEntry
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Pod, RankedPod
 
@@ -132,12 +131,12 @@ def _assess_eligibility(
     hold = state.hold(pod, hard=hard, now=now) if state.wishes else None
     if hold is not None:
         return Verdict.HELD, f"held {format_hold_expiry(hold)}"
-    failure = history.find_failure(state.failed, pod, now, hard=hard) if state.failed else None
+    failure = find_failure(state.failed, pod, now, hard=hard) if state.failed else None
     if failure is not None:
         if last_resort and _can_retry(state, pod, failure, now):
             why = failure.told.why
             return Verdict.CANDIDATE, f"eligible as a last resort, although {why}"
-        return Verdict.FAILED, history.describe_failure(failure, now)
+        return Verdict.FAILED, describe_failure(failure, now)
     is_requested = state.own and any(request.pod.uid == pod.uid for request in state.own)
     if is_requested or pod.uid in state.leaving.values():
         return Verdict.LEAVING, "eviction already requested"

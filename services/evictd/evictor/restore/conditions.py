@@ -30,13 +30,13 @@ from evictd.core.signals.names import (
 )
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.time import BACK_OFF_SECONDS_MAX, Now, back_off_seconds
-from evictd.evictor.history import RestoreState
-from evictd.evictor.input_types import PressureUpdate, is_hard_threshold
-from evictd.evictor.restore_headroom import (
+from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
+from evictd.evictor.restore.headroom import (
     estimate_unknown_usage,
     measure_headroom,
     relevant_resource,
 )
+from evictd.evictor.restore.state import RestoreState
 from evictd_schemas import Number, Pod, Stopped, Wish
 
 PAUSE_SECONDS = 30.0

@@ -18,11 +18,16 @@ from evictd.core.effects import BusEffect, Retract
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import is_active
 from evictd.core.time import Now
-from evictd.evictor import history
-from evictd.evictor.candidates import ELIGIBLE_VERDICTS, Verdict, eligible_uids, is_evictable
-from evictd.evictor.disk_victim_selection import describe_disk_victim, victim_growth
-from evictd.evictor.input_types import PressureUpdate
-from evictd.evictor.request_builder import build_pressure_request, publish_request
+from evictd.evictor.disk.selection import describe_disk_victim, victim_growth
+from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.requests.builder import build_pressure_request, publish_request
+from evictd.evictor.requests.failures import find_failure
+from evictd.evictor.selection.candidates import (
+    ELIGIBLE_VERDICTS,
+    Verdict,
+    eligible_uids,
+    is_evictable,
+)
 from evictd.evictor.state import EvictorState, FollowerQueue, Step, TrackedRequest
 from evictd_schemas import Layout, Pod, PodReference, RankedPod, Reason
 
@@ -106,7 +111,7 @@ def _remaining_followers(
         if pod is None:
             continue
         request = _find_request(state, reference)
-        failure = history.find_failure(state.failed, pod, now, hard=following.hard)
+        failure = find_failure(state.failed, pod, now, hard=following.hard)
         if failure is not None or (request is not None and request.withdrawn):
             return ()
         if request is not None or _can_evict(rules, state, pod, following, now):

@@ -22,23 +22,35 @@ from evictd.core.protocol.constants import (
 from evictd.core.reclaim_restore_and_pause_types import allows_restart
 from evictd.core.signals.names import condition_of, resource_of
 from evictd.core.time import Now, elapsed_seconds, has_rebooted, observation_moment
-from evictd.evictor import disk_growth, evicted_instances, eviction_loops, groups, history
-from evictd.evictor.grace_period_shortening import cut_grace_periods
-from evictd.evictor.input_types import (
+from evictd.evictor.disk import growth as disk_growth
+from evictd.evictor.inputs import (
     EvictionUpdate,
     PassContext,
     PressureUpdate,
     RequestStatusUpdate,
     is_hard_threshold,
 )
-from evictd.evictor.request_builder import (
+from evictd.evictor.requests import evicted_instances, loops
+from evictd.evictor.requests.builder import (
     RequestOutcome,
     mark_withdrawn,
     publish_request,
     request_outcome,
 )
+from evictd.evictor.requests.failures import (
+    SKIP_SECONDS,
+    Failure,
+    Victim,
+    add_victim,
+    delay_retry,
+    detect_external_restarts,
+    prune_failures,
+    record_failure,
+)
+from evictd.evictor.requests.grace_cutoff import cut_grace_periods
+from evictd.evictor.selection import groups
+from evictd.evictor.selection.storage_limits import find_violations
 from evictd.evictor.state import EvictorState, Instant, Step, TrackedRequest, keep_newest
-from evictd.evictor.storage_limits import find_violations
 from evictd_schemas import Layout, Moment, Pressure, ThresholdStatus
 
 HARD_WAIT_SECONDS = 30.0
@@ -129,23 +141,21 @@ def _watch_for_restart(
     """Remember an evicted pod, if the profile skips workloads that are restarted externally."""
     if not rules.profile.failed_victim_moves_on:
         return state
-    victim = history.Victim(
+    victim = Victim(
         pod=request.pod,
         boot_seconds=now.boot_seconds,
         for_good=not allows_restart(request.request.spec.reason),
     )
     name = qualified_name(request.pod)
-    victims = history.add_victim(state.victims, name, victim)
+    victims = add_victim(state.victims, name, victim)
     return structs.replace(state, victims=victims)
 
 
 def _skip_restarted_victims(state: EvictorState, update: PressureUpdate, now: Now) -> EvictorState:
     pods = update.observation.pods or ()
-    victims, restarted = history.detect_external_restarts(state.victims, state.returns, pods, now)
+    victims, restarted = detect_external_restarts(state.victims, state.returns, pods, now)
     restarted = {
-        name: history.delay_retry(
-            failure, now, eviction_loops.last_resort_delay_seconds(state.history, name, now)
-        )
+        name: delay_retry(failure, now, loops.last_resort_delay_seconds(state.history, name, now))
         for name, failure in restarted.items()
     }
     return structs.replace(state, victims=victims, failed={**state.failed, **restarted})
@@ -163,17 +173,15 @@ def _discount_outage(rules: Rules, state: EvictorState, update: PressureUpdate) 
 
 def _fail_stuck_evictions(rules: Rules, state: EvictorState, now: Now) -> EvictorState:
     """Treat overdue hard evictions as failed, if the profile then moves on to another victim."""
-    failed = history.prune_failures(state.failed, now)
+    failed = prune_failures(state.failed, now)
     if rules.profile.failed_victim_moves_on:
         for request in state.own:
             if qualified_name(request.pod) not in failed and _is_stuck(request, now):
-                failed |= history.record_failure(
-                    request.pod, now, retry_delay_seconds=HARD_WAIT_SECONDS
-                )
+                failed |= record_failure(request.pod, now, retry_delay_seconds=HARD_WAIT_SECONDS)
     return structs.replace(state, failed=failed)
 
 
-def _build_failure_entry(request: TrackedRequest, now: Now) -> dict[str, history.Failure]:
+def _build_failure_entry(request: TrackedRequest, now: Now) -> dict[str, Failure]:
     """Record a failed eviction, so that victim selection temporarily skips the surviving pod.
 
     If the request was only just escalated, the failure may belong to the earlier soft request. It
@@ -181,9 +189,7 @@ def _build_failure_entry(request: TrackedRequest, now: Now) -> dict[str, history
     """
     soft = not request.hard or (request.tightened and not _is_stuck(request, now))
     retry_delay_seconds = 0.0 if soft else HARD_WAIT_SECONDS
-    return history.record_failure(
-        request.pod, now, soft=soft, retry_delay_seconds=retry_delay_seconds
-    )
+    return record_failure(request.pod, now, soft=soft, retry_delay_seconds=retry_delay_seconds)
 
 
 def _is_stuck(request: TrackedRequest, now: Now) -> bool:
@@ -342,7 +348,7 @@ def skip_blocked_victim(state: EvictorState, update: EvictionUpdate, now: Now) -
     for request in state.own:
         if request.pod.uid == target.uid and request.resource is not None and not request.withdrawn:
             withdrawal = mark_withdrawn(request)
-            failed = history.record_failure(
+            failed = record_failure(
                 request.pod, now, retry_delay_seconds=HARD_WAIT_SECONDS, why=why
             )
             state, _ = _skip_failed_victim(state.with_request(withdrawal), request, failed)
@@ -355,9 +361,7 @@ def _record_outcome(
 ) -> Step:
     if outcome is RequestOutcome.EVICTED:
         gone = Instant(moment=state.observed, boot_seconds=now.boot_seconds)
-        evictions, events = eviction_loops.record_eviction(
-            rules, state.history, request.pod, now.utc, now
-        )
+        evictions, events = loops.record_eviction(rules, state.history, request.pod, now.utc, now)
         state = structs.replace(state, history=evictions, gone=state.gone if request.gone else gone)
         state = groups.queue_followers(state, request)
         if request.gone:  # already recorded when it left the pod list
@@ -367,11 +371,11 @@ def _record_outcome(
         ), events
     moves_on = rules.profile.failed_victim_moves_on
     if outcome is RequestOutcome.REFUSED:
-        retry_delay_seconds = history.SKIP_SECONDS
+        retry_delay_seconds = SKIP_SECONDS
         return _skip_failed_victim(
             state,
             request,
-            history.record_failure(request.pod, now, retry_delay_seconds=retry_delay_seconds),
+            record_failure(request.pod, now, retry_delay_seconds=retry_delay_seconds),
         )
     if outcome is RequestOutcome.FAILED and moves_on:
         return _skip_failed_victim(state, request, _build_failure_entry(request, now))
@@ -379,7 +383,7 @@ def _record_outcome(
 
 
 def _skip_failed_victim(
-    state: EvictorState, request: TrackedRequest, failed: dict[str, history.Failure]
+    state: EvictorState, request: TrackedRequest, failed: dict[str, Failure]
 ) -> Step:
     """Temporarily skip a pod whose eviction failed, and unlist it as stopped for disk pressure."""
     relieved = {signal: pod for signal, pod in state.relieved.items() if pod.uid != request.pod.uid}

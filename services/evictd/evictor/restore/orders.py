@@ -1,7 +1,7 @@
 """Restore workloads that evictd stopped, or forget them on an operator's command.
 
 This module tracks `Stopped` records and publishes one restore order at a time, which the responder
-carries out. `restore_conditions` decides which workloads may be started.
+carries out. `conditions` decides which workloads may be started.
 
 The responder owns the records, so forgetting one also takes an order. That order stays retained
 until the record is gone, across restarts of either worker.
@@ -18,18 +18,11 @@ from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, Retract
 from evictd.core.reclaim_restore_and_pause_types import OrderKind, OrderState
 from evictd.core.time import Now, past_boot_seconds
-from evictd.evictor import events, eviction_loops
-from evictd.evictor.history import (
-    LastRestore,
-    PendingRestore,
-    RestoreState,
-    StopHistory,
-    StoppedWorkload,
-    instance_reference,
-)
-from evictd.evictor.input_types import PressureUpdate
-from evictd.evictor.reclaim import is_order_done
-from evictd.evictor.restore_conditions import (
+from evictd.evictor import events
+from evictd.evictor.disk.reclaim import is_order_done
+from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.requests import loops
+from evictd.evictor.restore.conditions import (
     PAUSE_SECONDS,
     RestoreContext,
     RestoreOverrides,
@@ -38,7 +31,15 @@ from evictd.evictor.restore_conditions import (
     restore_queue,
     running_pods,
 )
-from evictd.evictor.restore_headroom import derive_normal_usage, update_baselines
+from evictd.evictor.restore.headroom import derive_normal_usage, update_baselines
+from evictd.evictor.restore.state import (
+    LastRestore,
+    PendingRestore,
+    RestoreState,
+    StopHistory,
+    StoppedWorkload,
+    instance_reference,
+)
 from evictd_schemas import Fall, Order, OrderStatus, PodReference, Stopped, topics
 
 FORGET_ORDER_NAME = "forget"
@@ -147,7 +148,7 @@ def handle_stopped_record(
         stopped=stopped, since_boot_seconds=since, not_before_boot_seconds=earliest
     )
     restores = restores.with_fall(name, absent, stops)
-    return restores, eviction_loops.detect_stop_loop(rules, stopped, earlier, stops, now)
+    return restores, loops.detect_stop_loop(rules, stopped, earlier, stops, now)
 
 
 def handle_order_status(

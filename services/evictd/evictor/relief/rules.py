@@ -14,12 +14,12 @@ from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import is_critical, memory_bytes, priority
 from evictd.core.signals.names import STALL_SIGNALS
 from evictd.core.time import elapsed_seconds, observation_moment
-from evictd.evictor import benefit_verification, unevictable_consumers, usage_history
-from evictd.evictor.benefit_verification import ReliefState, format_amount
-from evictd.evictor.groups import EvictionUnit
-from evictd.evictor.input_types import PassContext, is_hard_threshold
+from evictd.evictor.inputs import PassContext, is_hard_threshold
+from evictd.evictor.relief import consumers, usage_history, verification
+from evictd.evictor.relief.usage_history import UsageSample, gauge_of, sustained_growth
+from evictd.evictor.relief.verification import ReliefState, format_amount
+from evictd.evictor.selection.groups import EvictionUnit
 from evictd.evictor.state import EvictorState
-from evictd.evictor.usage_history import UsageSample, gauge_of, sustained_growth
 from evictd_schemas import Pod, Relief, Shortfall, ThresholdStatus
 
 HORIZON_SECONDS = 60.0
@@ -110,7 +110,7 @@ def assess(
         running = {qualified_name(pod) for pod in context.active_pods}
         stops = [
             relief
-            for relief in benefit_verification.completed_stops(state, signal)
+            for relief in verification.completed_stops(state, signal)
             if qualified_name(relief.pod) not in running
         ]
         ineffective = _find_ineffective(stops, threshold, sample)
@@ -120,7 +120,7 @@ def assess(
         )
         candidates = (pod for pod in context.active_pods if pod.uid in eligible)
         exempt = [pod for pod in context.active_pods if pod.uid not in eligible]
-        consumer = unevictable_consumers.find_consumer(samples, exempt)
+        consumer = consumers.find_consumer(samples, exempt)
         archive = state.usage_archive.get(gauge_of(signal), ())
         priority_limit = None
         if _is_relief_used_up(stops, sample) and (
@@ -146,9 +146,7 @@ def assess(
             minimum_relief=minimum,
             priority_limit=priority_limit,
             skips_unmeasured=sum(item.expected is None for item in ineffective) >= INEFFECTIVE_MAX,
-            consumer=unevictable_consumers.describe_consumer(
-                signal, sample, consumer, observation.processes
-            ),
+            consumer=consumers.describe_consumer(signal, sample, consumer, observation.processes),
         )
     return Assessment(signal=signal, shortfall=shortfall, reserve=reserve, capacity=sample.capacity)
 
@@ -289,7 +287,7 @@ def _are_candidates_steady(
 
 
 def _is_still_growing(last: Relief, samples: Sequence[UsageSample]) -> bool:
-    since = benefit_verification.samples_since(last, samples)
+    since = verification.samples_since(last, samples)
     declines = [max(0, earlier.free - later.free) for earlier, later in pairwise(since)]
     # One jump is not growth, even if a sample falls in the middle of it.
     repeated = sum(declines) - max(map(sum, pairwise([0, *declines])), default=0)

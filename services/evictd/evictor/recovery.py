@@ -11,21 +11,20 @@ from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, WakeAt
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.time import Now, add_seconds, past_boot_seconds
-from evictd.evictor import (
-    disk_victim_selection,
-    eviction_loops,
-    history,
-    operator_commands,
-    reclaim,
-)
-from evictd.evictor.benefit_verification import RELIEFS_MAX
-from evictd.evictor.decision_message import ROWS_MAX
-from evictd.evictor.eviction_progress import is_from_other_mode, retract_matching
-from evictd.evictor.history import RestoreState, StopHistory, instance_reference
-from evictd.evictor.input_types import RecoveredState
-from evictd.evictor.request_builder import recover_request
-from evictd.evictor.restore import STOP_COUNT_RESET_SECONDS, add_stop
-from evictd.evictor.restore_conditions import restore_delay_seconds
+from evictd.evictor import operator_commands
+from evictd.evictor.decision import ROWS_MAX
+from evictd.evictor.disk import reclaim
+from evictd.evictor.disk import selection as disk_selection
+from evictd.evictor.inputs import RecoveredState
+from evictd.evictor.relief.verification import RELIEFS_MAX
+from evictd.evictor.requests import loops
+from evictd.evictor.requests.builder import recover_request
+from evictd.evictor.requests.failures import export_failures, recover_failures, recover_victims
+from evictd.evictor.requests.history import export_evictions, recover_evictions
+from evictd.evictor.requests.progress import is_from_other_mode, retract_matching
+from evictd.evictor.restore.conditions import restore_delay_seconds
+from evictd.evictor.restore.orders import STOP_COUNT_RESET_SECONDS, add_stop
+from evictd.evictor.restore.state import RestoreState, StopHistory, instance_reference
 from evictd.evictor.state import EvictorState, PendingReclaim, Step
 from evictd_schemas import AbsentPod, Decision, Fall, PodReference
 
@@ -63,7 +62,7 @@ def _recover_stops_and_commands(
         if name in recent:
             merged[name] = _merge_stops(recent[name], stop)
             if (absent := state.returns.absent.get(name)) is not None:
-                loop = eviction_loops.detect_stop_loop(
+                loop = loops.detect_stop_loop(
                     rules, absent.stopped, recent[name], merged[name], now
                 )
                 effects.extend(loop)
@@ -103,8 +102,8 @@ def _with_persistent_state(state: EvictorState, decision: Decision, now: Now) ->
         decision,
         absent=tuple(_export_stopped(restores, name) for name in list(restores.absent)[-ROWS_MAX:]),
         falls=tuple(stops.told for stops in list(restores.falls.values())[-ROWS_MAX:]),
-        evictions=history.export_evictions(state.history, now)[-ROWS_MAX:],
-        passed_over=history.export_failures(state.failed, now)[-ROWS_MAX:],
+        evictions=export_evictions(state.history, now)[-ROWS_MAX:],
+        passed_over=export_failures(state.failed, now)[-ROWS_MAX:],
         relieved=state.relieved,
         wishes=tuple(
             state.answers[topic]
@@ -149,7 +148,7 @@ def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, n
         rules, _apply_decision(state, decision, now), decision, now
     )
     if rules.profile.failed_victim_moves_on:
-        victims = {**history.recover_victims(state.returns, now), **state.victims}
+        victims = {**recover_victims(state.returns, now), **state.victims}
         state = structs.replace(state, victims=victims)
     if state.reclaiming is not None:
         effects = (*effects, WakeAt(boot_seconds=state.reclaiming.deadline_boot_seconds))
@@ -174,12 +173,12 @@ def _disk_victims_from_requests(rules: Rules, state: EvictorState) -> dict[str, 
     return {
         request.signal: request.pod
         for request in sorted(state.own, key=lambda request: bool(request.following))
-        if disk_victim_selection.stops_only_writer(rules, request.signal) and not request.withdrawn
+        if disk_selection.stops_only_writer(rules, request.signal) and not request.withdrawn
     }
 
 
 def _apply_decision(state: EvictorState, decision: Decision, now: Now) -> EvictorState:
-    failed = history.recover_failures(decision.passed_over, now)
+    failed = recover_failures(decision.passed_over, now)
     reclaiming = None
     if decision.order is not None and decision.signal is not None:
         reclaiming = PendingReclaim(
@@ -194,7 +193,7 @@ def _apply_decision(state: EvictorState, decision: Decision, now: Now) -> Evicto
         judged=decision.judged,
         reliefs=decision.reliefs[-RELIEFS_MAX:],
         failed={**failed, **state.failed},
-        history=history.recover_evictions(state.history, decision.evictions, now),
+        history=recover_evictions(state.history, decision.evictions, now),
         reclaiming=state.reclaiming or reclaiming,
         reclaimed={**{outcome.signal: outcome for outcome in decision.reclaims}, **state.reclaimed},
         decision=decision,

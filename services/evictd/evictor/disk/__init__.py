@@ -1,0 +1,1 @@
+"""Reclaim disk space and find the workloads that fill a file system."""

@@ -1,0 +1,1 @@
+"""Publish EvictionRequests and follow them until they end."""

@@ -1,0 +1,1 @@
+"""Start stopped workloads again when there is headroom for them."""

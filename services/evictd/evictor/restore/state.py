@@ -1,0 +1,143 @@
+"""The stopped workloads of a node, and the progress of restoring them.
+
+Everything is keyed by `namespace/name`, because each start creates a new UID. Records hold
+wall-clock times, which are published in the Decision and survive a restart, and boot-clock times
+(`*boot_seconds`), which drive the timers.
+"""
+
+from typing import Any, TypeVar
+
+from msgspec import Struct, structs
+
+from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.restore.headroom import Baselines
+from evictd_schemas import Fall, Order, PodReference, Stopped
+
+V = TypeVar("V")
+
+NAMES_MAX = 1_000
+"""Maximum number of workload names tracked.
+
+Beyond it the oldest are dropped, and have to be started manually if they are stopped.
+"""
+
+
+class StoppedWorkload(Struct, frozen=True, kw_only=True):
+    """A workload that evictd stopped and has not restored yet.
+
+    - `since_boot_seconds`: when it was stopped.
+    - `failures`: failed restore attempts, the last at `failed_boot_seconds`.
+    - `not_before_boot_seconds`: the earliest retry time set by the responder.
+    - `retry_boot_seconds`: after a failed or refused order, when even a Restore command may retry.
+    - `lifted`: its `Stopped` record was cleared; the next observation shows whether it is running.
+    - `why`: what blocked its restore in the last pass; empty if nothing did.
+    - `refusal`: why its runtime cannot start it, if known. A new Restore command tries again.
+    """
+
+    stopped: Stopped
+    since_boot_seconds: float
+    failures: int = 0
+    failed_boot_seconds: float | None = None
+    not_before_boot_seconds: float = 0.0
+    retry_boot_seconds: float = 0.0
+    lifted: bool = False
+    why: str = ""
+    refusal: str = ""
+
+
+class StopHistory(Struct, frozen=True, kw_only=True):
+    """How often evictd recently stopped one workload.
+
+    `told` is the entry published in the Decision, with times from the `Stopped` records.
+    `first_boot_seconds` and `boot_seconds` are when the evictor saw the first and the last stop.
+    """
+
+    told: Fall
+    first_boot_seconds: float
+    boot_seconds: float
+
+    def changed(self, **changes: Any) -> "StopHistory":
+        """Return a copy of a workload's stop history with published fields (`told`) replaced."""
+        return structs.replace(self, told=structs.replace(self.told, **changes))
+
+
+class PendingRestore(Struct, frozen=True, kw_only=True):
+    """An unfinished request to the responder to start a stopped workload, with its deadline."""
+
+    name: str
+    order: Order
+    deadline_boot_seconds: float
+
+
+class LastRestore(Struct, frozen=True, kw_only=True):
+    """The workload that evictd restored most recently, and when."""
+
+    name: str
+    boot_seconds: float
+
+
+class RestoreState(Struct, frozen=True, kw_only=True):
+    """A node's stopped workloads and the progress of restoring them.
+
+    - `absent`, `falls`: stopped workloads and stop counts, by `namespace/name`.
+    - `returning`: the restore order in progress.
+    - `last`: the last workload restored; the next restore waits for it to be ready.
+    - `next_boot_seconds`: the earliest time of the next restore.
+    - `forgetting`: the workload whose `Stopped` record is being deleted.
+    - `swept`: any restore order left by a previous evictor process has been cleared.
+    - `baselines`: the usage of running workloads, from which their normal usage is derived.
+    - `latest`: the update received at `latest_boot_seconds`, for a Restore command that arrives
+      between samples. None outside `act` mode, and once an order has been based on it.
+    """
+
+    absent: dict[str, StoppedWorkload] = {}
+    falls: dict[str, StopHistory] = {}
+    returning: PendingRestore | None = None
+    last: LastRestore | None = None
+    next_boot_seconds: float = 0.0
+    forgetting: str | None = None
+    swept: bool = False
+    baselines: Baselines = {}
+    latest: PressureUpdate | None = None
+    latest_boot_seconds: float = 0.0
+
+    def with_fall(self, name: str, absent: StoppedWorkload, falls: StopHistory) -> "RestoreState":
+        """Return a copy with a newly stopped workload, keeping the newest `NAMES_MAX`."""
+        return structs.replace(
+            self,
+            absent=_keep_newest({**_without(self.absent, name), name: absent}),
+            falls=_keep_newest({**_without(self.falls, name), name: falls}),
+        )
+
+    def changed(self, name: str, **changes: Any) -> "RestoreState":
+        """Return a copy with the given fields of one stopped workload replaced."""
+        changed = structs.replace(self.absent[name], **changes)
+        return structs.replace(self, absent={**self.absent, name: changed})
+
+    def without(self, name: str) -> "RestoreState":
+        """Return a copy in which the workload is no longer listed as stopped."""
+        return structs.replace(self, absent=_without(self.absent, name))
+
+    def is_forgotten(self, name: str) -> bool:
+        """Return whether an operator asked evictd never to restore this stopped workload."""
+        absent, falls = self.absent.get(name), self.falls.get(name)
+        return (
+            absent is not None
+            and falls is not None
+            and falls.told.forgotten
+            and falls.told.pod.uid == absent.stopped.uid
+        )
+
+
+def instance_reference(name: str, uid: str) -> PodReference:
+    """Build a pod reference from `namespace/name` and a UID."""
+    namespace, _, pod_name = name.partition("/")
+    return PodReference(namespace=namespace, name=pod_name, uid=uid)
+
+
+def _without(entries: dict[str, V], name: str) -> dict[str, V]:
+    return {key: entry for key, entry in entries.items() if key != name}
+
+
+def _keep_newest(entries: dict[str, V]) -> dict[str, V]:
+    return dict(list(entries.items())[-NAMES_MAX:])

@@ -1,0 +1,1 @@
+"""Rank workloads, decide which are eligible and select the victim."""
