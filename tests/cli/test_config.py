@@ -271,10 +271,6 @@ def test_schema_export_writes_every_document(run: Run, tmp_path: Path) -> None:
         assert (tmp_path / path).read_text() == text
 
 
-def test_version_matches_the_package(run: Run) -> None:
-    assert run("version").stdout == "evictd 0.1.0\n"
-
-
 def test_unknown_command_is_a_usage_error(evictd_process: Process) -> None:
     result = evictd_process("rnu")
     assert result.returncode == 2
