@@ -32,15 +32,18 @@ for name in tuple(os.environ):
 # see the Ctrl-C that some tests send; an installed handler is reset to the default on exec.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
-# Test hosts are noisy, so examples have no deadline. CI uses the same examples on every run; local
-# runs draw new ones.
+# Test hosts are noisy, so examples have no deadline. Every run uses the same examples, except that
+# `./test fuzz` selects the profile that draws new ones.
 settings.register_profile(
-    "evictd",
-    deadline=None,
-    derandomize="CI" in os.environ,
-    suppress_health_check=[HealthCheck.too_slow],
+    "evictd", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
+)
+settings.register_profile(
+    "explore", settings.get_profile("evictd"), derandomize=False, print_blob=True
 )
 settings.load_profile("evictd")
+
+ORDER_SEED = 1
+"""Shuffles the tests in the same way in every run, unless `--randomly-seed` is given."""
 
 REAL_IO_EVENTS = frozenset(
     {
@@ -73,6 +76,13 @@ class RealIoGuard:
 
 
 GUARD = RealIoGuard()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_configure(config: pytest.Config) -> None:
+    """Seed pytest-randomly. An entry in `addopts` would fail wherever the plugin is disabled."""
+    if config.getoption("randomly_seed", None) == "default":
+        config.option.randomly_seed = ORDER_SEED
 
 
 @pytest.fixture(scope="session", autouse=True)
