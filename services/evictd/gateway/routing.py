@@ -1,8 +1,9 @@
 """Describe HTTP endpoints. One `Route` drives input validation, access control and OpenAPI."""
 
 import asyncio
+import json
 import re
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import KW_ONLY, dataclass
 from enum import Enum, auto
@@ -92,12 +93,16 @@ def field_errors(field: str) -> Iterator[None]:
 
 async def parse_call(route: Route, request: web.Request, state: GatewayState) -> Call:
     """Decode and validate a request's query and body. Raises `ApiError`."""
+    if route.method != "GET":
+        _reject_unread_input(route, request)
     body = query = None
     try:
         if route.query is not None:
             query = msgspec.convert(dict(request.query), route.query, strict=False)
         if route.body is not None:
-            body = msgspec.json.decode(await _read_body(request), type=route.body)
+            content = await _read_body(request)
+            body = msgspec.json.decode(content, type=route.body)
+            json.loads(content, object_pairs_hook=_reject_repeated_names)
     except (*DECODE_ERRORS, UnicodeError) as error:
         match = FIELD_IN_ERROR.search(str(error))
         field = match[1] if match else "body" if route.body else "query"
@@ -105,6 +110,28 @@ async def parse_call(route: Route, request: web.Request, state: GatewayState) ->
         hint = _describe_choices(model, field) if match and model else ""
         raise ApiError(HTTPStatus.BAD_REQUEST, f"{error}{hint}", field) from error
     return Call(request=request, state=state, body=body, query=query)
+
+
+def _reject_unread_input(route: Route, request: web.Request) -> None:
+    """Refuse input that the route would not read, since it may be meant to limit the write."""
+    if route.query is None and request.query:
+        name = next(iter(request.query))
+        remedy = "remove it" if route.body is None else "put the options in the JSON body"
+        message = f"this endpoint does not take the query parameter {name!r}; {remedy}"
+        raise ApiError(HTTPStatus.BAD_REQUEST, message, name)
+    if route.body is None and request.body_exists:
+        remedy = "remove it" if route.query is None else "put the options in the query"
+        raise ApiError(HTTPStatus.BAD_REQUEST, f"this endpoint takes no body; {remedy}", "body")
+    _reject_repeated_names(request.query.items())
+
+
+def _reject_repeated_names(pairs: Iterable[tuple[str, object]]) -> None:
+    """Refuse a repeated parameter or field, because decoding keeps only one of its values."""
+    seen = set()
+    for name, _ in pairs:
+        if name in seen:
+            raise ApiError(HTTPStatus.BAD_REQUEST, f"{name!r} is given more than once", name)
+        seen.add(name)
 
 
 def _describe_choices(model: type[Input], field: str) -> str:
