@@ -2,11 +2,12 @@
 
 import asyncio
 import json
+import socket
 from typing import Any
 from urllib.parse import urlsplit
 
 import pytest
-from aiohttp import ClientResponse
+from aiohttp import ClientPayloadError, ClientResponse
 from tests.gateway.conftest import NODE_URL, RunningGateway
 from tests.views.bus import NODE, ago
 from tests.waiting import until
@@ -89,6 +90,36 @@ async def test_client_that_does_not_read_loses_its_slot(
             await until(lambda: not gateway.worker.state.mirror._pending)
         async with gateway.http.get(URL) as response:
             assert response.status == 200
+
+
+async def test_new_stream_replaces_the_oldest_on_a_quiet_node(
+    gateway: RunningGateway, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(stream, "STREAMS_MAX", 2)
+    async with gateway.http.get(URL) as oldest, gateway.http.get(URL) as second:
+        assert (await gateway.call(URL))[0] == 429
+        monkeypatch.setattr(stream, "RESERVED_SECONDS", 0)
+        async with gateway.http.get(URL) as newest:
+            emit(gateway, "later")
+            assert await receive(newest, "later") == await receive(second, "later")
+            with pytest.raises(ClientPayloadError):
+                await oldest.read()
+
+
+async def test_stream_that_accepts_no_data_is_closed(
+    gateway: RunningGateway, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The event fits in the gateway's send buffer, so no write blocks and no backlog builds up."""
+    monkeypatch.setattr(stream, "STALL_SECONDS", 0.2)
+    loop, clients = asyncio.get_running_loop(), gateway.worker._stream._clients
+    with socket.socket() as client:
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)
+        client.setblocking(False)
+        await loop.sock_connect(client, ("127.0.0.1", urlsplit(gateway.worker.url).port))
+        await loop.sock_sendall(client, f"GET {URL} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+        await until(lambda: clients)
+        emit(gateway, "large", "x" * 10_000)
+        await until(lambda: not clients)
 
 
 async def test_idle_connection_is_closed_before_a_stream(

@@ -5,9 +5,11 @@ falls behind is disconnected, and catches up when it reconnects.
 """
 
 import asyncio
+import socket
 import time
 from collections import deque
 from contextlib import suppress
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from http import HTTPStatus
 
@@ -29,8 +31,20 @@ BATCH_SECONDS = 0.5
 KEEPALIVE_SECONDS = 4.0
 BACKLOG_MAX = 20
 """Number of batches that may wait for one client."""
+STALL_SECONDS = 30.0
+"""A stream is closed once its client has accepted no data for this long."""
+RESERVED_SECONDS = 30.0
+"""After this long, a stream gives up its slot if a new one finds none free."""
 EVENTS_MAX = 500
 """Number of events kept for the next batch and for clients that reconnect."""
+
+
+@dataclass(frozen=True)
+class _Client:
+    """The batches that wait for one stream, and the monotonic time at which it was opened."""
+
+    queue: asyncio.Queue[bytes] = field(default_factory=lambda: asyncio.Queue(BACKLOG_MAX))
+    opened_seconds: float = field(default_factory=time.monotonic)
 
 
 class Stream:
@@ -38,7 +52,7 @@ class Stream:
 
     def __init__(self, state: GatewayState) -> None:
         self._state = state
-        self._clients: dict[asyncio.Transport, asyncio.Queue[bytes]] = {}
+        self._clients: dict[asyncio.Transport, _Client] = {}
         self._changed: set[str] = set()
         self._unreachable: set[str] = set()
         self._wake = asyncio.Event()
@@ -60,27 +74,42 @@ class Stream:
         last_id = request.headers.get("Last-Event-ID") or str(self._sent_id)
         if not (last_id.isdecimal() and len(last_id) <= 20):
             raise ApiError(HTTPStatus.BAD_REQUEST, "expected the `id` of an event", "Last-Event-ID")
-        if len(self._clients) >= STREAMS_MAX:
-            raise ApiError(
-                HTTPStatus.TOO_MANY_REQUESTS, f"{STREAMS_MAX} streams are open; close one"
-            )
         response = web.StreamResponse(
             headers={"Content-Type": MEDIA_TYPE, "X-Accel-Buffering": "no"}
         )
         if transport is None or request.method == "HEAD":
             return response
+        self._free_slot()
+        _close_when_stalled(transport)
         first = _encode_nodes(self._state.list_nodes()) + self._join_events(int(last_id))
-        queue = self._clients[transport] = asyncio.Queue(BACKLOG_MAX)
+        client = self._clients[transport] = _Client()
         self._wake.set()
         try:
-            with suppress(ConnectionError):
+            with suppress(ConnectionError, TimeoutError):
                 await response.prepare(request)
                 await response.write(first)
                 while True:
-                    await response.write(await queue.get())
+                    await response.write(await client.queue.get())
         finally:
-            del self._clients[transport]
+            self._clients.pop(transport, None)
         return response
+
+    def _free_slot(self) -> None:
+        """At the limit, close the oldest stream. Raises `ApiError` if its slot is still reserved.
+
+        A client that has stopped reading looks like any other until its receive buffer is full,
+        which takes an hour or more on a quiet node. A client that does read reconnects.
+        """
+        if len(self._clients) < STREAMS_MAX:
+            return
+        transport, oldest = next(iter(self._clients.items()))
+        if time.monotonic() - oldest.opened_seconds < RESERVED_SECONDS:
+            message = (
+                f"{STREAMS_MAX} streams are open; close one or retry in {RESERVED_SECONDS:g} s"
+            )
+            raise ApiError(HTTPStatus.TOO_MANY_REQUESTS, message)
+        del self._clients[transport]
+        transport.abort()
 
     async def run(self) -> None:
         """Send batches until cancelled. Without clients, this never wakes up."""
@@ -123,16 +152,26 @@ class Stream:
         changed, self._changed = self._changed, set()
         previous_id, self._sent_id = self._sent_id, self._last_id
         batch = _encode_nodes(self._state.list_nodes(changed)) + self._join_events(previous_id)
-        for transport, queue in self._clients.items():
-            if queue.full():
+        for transport, client in self._clients.items():
+            if client.queue.full():
                 transport.abort()
             else:
-                queue.put_nowait(batch)
+                client.queue.put_nowait(batch)
 
     def _join_events(self, after_id: int) -> bytes:
         return b"".join(
             frame for number, frame in self._events if after_id < number <= self._sent_id
         )
+
+
+def _close_when_stalled(transport: asyncio.Transport) -> None:
+    """Make the kernel end the connection if the client stops accepting data or disappears.
+
+    A quiet node would take hours to fill the send buffer, so no write would block before then.
+    """
+    transport.get_extra_info("socket").setsockopt(
+        socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(STALL_SECONDS * 1000)
+    )
 
 
 def _encode_nodes(nodes: NodeList) -> bytes:
