@@ -83,7 +83,7 @@ class OomGuard:
 
     def _apply_protection(self, pid: str) -> None:
         file = self._proc / pid / "oom_score_adj"
-        if int(file.read_text()) == self._score:
+        if read_score(file) == self._score:
             return
         created = self._call(
             f"/containers/{self._own_container}/exec",
@@ -98,7 +98,7 @@ class OomGuard:
         )
         with self._request(f"/exec/{created['Id']}/start", {"Tty": True}) as response:
             output = response.read()
-        if int(file.read_text()) != self._score:
+        if read_score(file) != self._score:
             raise EngineError(output.decode(errors="replace").strip())
 
     def _call(self, path: str, body: object = None) -> Any:
@@ -126,6 +126,12 @@ class OomGuard:
 
 def _encode_filters(**filters: list[str]) -> str:
     return urlencode({"filters": json.dumps(filters)})
+
+
+def read_score(file: Path) -> int:
+    """Read `oom_score_adj` in one call; a second call would return the end of a newer value."""
+    with file.open("rb", buffering=0) as stream:
+        return int(stream.read(64))
 
 
 def main() -> None:

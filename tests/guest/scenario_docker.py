@@ -16,6 +16,8 @@ from tests.lab.conftest import until
 from tests.lab.node import Node
 from tests.lab.projects import HOLD
 
+from evictd.infra.kernel_values import read_kernel_integer
+
 THRESHOLD_MIB = 400
 HELD_MIB = {"db": 200, "batch": 450, "web": 60}
 """Breaches the threshold but stays above half of it, where grace periods would be cut."""
@@ -125,14 +127,14 @@ def test_oom_guard_lowers_the_score_of_compose_services(engine: Engine) -> None:
     )
     worker = engine.docker(*service, "--user=10001", IMAGE, "sleep", "600")
     score = Path("/proc", engine.docker("inspect", "-f", "{{.State.Pid}}", worker), "oom_score_adj")
-    assert int(score.read_text()) == 0
+    assert read_kernel_integer(score) == 0
 
     engine.docker(
         *(*service, "--pid=host", f"--volume={engine.socket}:/var/run/docker.sock"),
         *(f"--volume={guard}:/guard.py:ro", IMAGE, "python3", "-I", "-S", "/guard.py", "-900"),
     )
 
-    until(lambda: int(score.read_text()) == -900, START_SECONDS)
+    until(lambda: read_kernel_integer(score) == -900, START_SECONDS)
     assert "Max locked memory unlimited" in " ".join(score.with_name("limits").read_text().split())
 
 

@@ -27,6 +27,8 @@ from tests.lab.conftest import ENGINE_SCRIPT, until
 from tests.lab.node import REQUESTER, request
 from tests.lab.test_eviction_order import engine_process, suspended
 
+from evictd.infra.kernel_values import read_kernel_integer
+
 pytestmark = pytest.mark.timeout(300, func_only=True)
 
 OWNER = 1234
@@ -385,7 +387,7 @@ def test_workers_get_oom_protection_where_the_engine_permits_it(stack: ComposeSt
         lambda: f"responder-1{outcome}" in stack.compose("logs", "oom-guard"),
     )
     pids = stack.engine.docker("top", stack.inspect("responder")["Id"], "-o", "pid").split()[1:3]
-    scores = {int(Path(f"/proc/{pid}/oom_score_adj").read_text()) for pid in pids}
+    scores = {read_kernel_integer(Path(f"/proc/{pid}/oom_score_adj")) for pid in pids}
     assert scores == {-900 if is_permitted else 0}
 
 

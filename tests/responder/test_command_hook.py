@@ -13,6 +13,7 @@ from evictd.responder import Responder
 from evictd.responder.command_hook import Command, CommandSlots
 from evictd.testing import ResponderHarness, responder_harness
 from evictd_schemas import Reason
+from evictd_schemas.configuration import Configuration
 
 NAME = "acme.io/script"
 
@@ -48,12 +49,12 @@ async def test_silent_command_reports_done() -> None:
         assert await final_message(harness) == "done"
 
 
-async def test_environment_has_eviction_details_and_no_broker_credentials(
+async def test_environment_has_eviction_details_and_no_evictd_settings(
     tmp_path: Path, monkeypatch: Any
 ) -> None:
-    monkeypatch.setenv("EVICTD_BROKER", "mqtt://me:secret@127.0.0.1")
-    monkeypatch.setenv("EVICTD_BROKERPASSWORD", "secret")
-    monkeypatch.setenv("EVICTD_BROKERPASSWORD_FILE", "/etc/secret")
+    for key in Configuration.__struct_encode_fields__:
+        monkeypatch.setenv(f"EVICTD_{key.upper()}", "secret")
+        monkeypatch.setenv(f"EVICTD_{key.upper()}_FILE", "/etc/secret")
     env_file = tmp_path / "env"
     async with responder_harness(script(f'env -0 >"{env_file}"')) as harness:
         pod = await harness.add("web")
@@ -79,7 +80,7 @@ async def test_environment_has_eviction_details_and_no_broker_credentials(
         "EVICTION_RESUMED": "",
     }
     assert lines["PATH"] == os.environ["PATH"]
-    assert not [name for name in lines if name.startswith("EVICTD_BROKER")]
+    assert not [name for name in lines if name.startswith("EVICTD_")]
 
 
 async def test_nonzero_exit_is_reported_as_failure() -> None:

@@ -13,6 +13,7 @@ from pathlib import Path
 import structlog
 
 from evictd.infra.concurrency import in_thread
+from evictd.infra.kernel_values import read_kernel_integer
 
 OOM_SCORE_FILE = Path("/proc/self/oom_score_adj")
 OOM_SCORE_ADJ = -900
@@ -39,7 +40,7 @@ def protect_process() -> Iterator[None]:
 def lower_oom_score() -> bool:
     """Lower `oom_score_adj` unless it is already negative. Return whether it is negative now."""
     with suppress(OSError):
-        if int(OOM_SCORE_FILE.read_text()) >= 0:
+        if read_kernel_integer(OOM_SCORE_FILE) >= 0:
             OOM_SCORE_FILE.write_text(str(OOM_SCORE_ADJ))
         return True
     return False

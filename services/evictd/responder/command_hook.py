@@ -19,6 +19,7 @@ from anyio.abc import ByteReceiveStream, Process
 
 from evictd.core.errors import HostError
 from evictd.infra.concurrency import in_thread
+from evictd.infra.kernel_values import read_kernel_integer
 from evictd.responder.api import TIMEOUT_SECONDS, Work
 from evictd_schemas import PodReference
 
@@ -30,8 +31,10 @@ LINE_BYTES_MAX = 4_000
 """Output lines are truncated to the maximum size of a report message."""
 CONCURRENT_COMMANDS_MAX = 4
 """Limit on concurrent commands per process, because the host may already be low on memory."""
-PRIVATE_PREFIXES = ("EVICTD_BROKER", "NOTIFY_SOCKET", "WATCHDOG_PID", "WATCHDOG_USEC")
-"""Variables that commands do not inherit: broker credentials and the worker's link to systemd."""
+PRIVATE_PREFIXES = ("EVICTD_", "NOTIFY_SOCKET", "WATCHDOG_PID", "WATCHDOG_USEC")
+"""Variables that commands do not inherit: evictd's link to systemd and all of its settings, because
+many sections can contain a password, a token or a secret URL.
+"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -228,7 +231,7 @@ def _decode_line(line: bytes) -> str:
 def _drop_protection(process_id: int) -> None:
     """Reset the CPU priority and the OOM score that the command inherited from the worker."""
     adjustment = Path(f"/proc/{process_id}/oom_score_adj")
-    if int(adjustment.read_text()) < 0:
+    if read_kernel_integer(adjustment) < 0:
         adjustment.write_text("0")
     if os.getpriority(os.PRIO_PGRP, process_id) < 0:
         os.setpriority(os.PRIO_PGRP, process_id, 0)

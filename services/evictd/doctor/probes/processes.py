@@ -16,6 +16,7 @@ from evictd.core.errors import HostError
 from evictd.doctor.checks.engine import EvictdInstance
 from evictd.doctor.checks.oom import KILLER_CHECKS, EssentialProcess, OomKiller
 from evictd.infra.files import PROCESS_ID_MAX, split_lines, try_parse_number
+from evictd.infra.kernel_values import read_kernel_value
 from evictd.runtimes.cgroup_mounts import exists, locate, try_read_text
 
 FILE_BYTES_MAX = 1 << 20
@@ -158,7 +159,10 @@ def find_essential_processes(
             continue
         path = proc / str(process.pid)
         status = _read_status(path)
-        adjusted = (try_read_text(path / "oom_score_adj") or "").strip()
+        try:
+            adjusted = read_kernel_value(path / "oom_score_adj")
+        except OSError:
+            adjusted = ""
         if not adjusted and not exists(path):  # the process has exited
             continue
         yield EssentialProcess(
