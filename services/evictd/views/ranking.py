@@ -1,5 +1,6 @@
 """Present the eviction order as a table, a JSON document or a configuration block."""
 
+import glob
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from typing import Any
@@ -236,13 +237,19 @@ def format_workloads_block(
         yield "workloads: {}"
         return
     yield "workloads:"
-    names = [f'"{qualified_name(row.pod)}":' for row in rows]
+    names = [f"{format_workload_key(qualified_name(row.pod))}:" for row in rows]
     width = max(len(name) for name in names)
     for name, row in zip(names, rows, strict=True):
         settings = f"priority: {row.priority}"
         if row.verdict == Verdict.PROTECTED and _is_protected(snapshot, row):
             settings += ", protect: true"
         yield f"  {name.ljust(width)} {{{settings}}}  # {sanitize_text(row.why)}"
+
+
+def format_workload_key(name: str) -> str:
+    """Format a quoted YAML key for `workloads:` that matches this name and no other."""
+    escaped = glob.escape(name).replace("\\", "\\\\").replace('"', '\\"')
+    return f'"{sanitize_text(escaped)}"'
 
 
 def _is_protected(snapshot: NodeSnapshot, row: RankedPod) -> bool:

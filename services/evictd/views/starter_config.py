@@ -1,6 +1,5 @@
 """Generate the commented configuration file that `evictd init` writes."""
 
-import glob
 import re
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -15,7 +14,7 @@ from evictd.core.pods import is_active, is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
 from evictd.views.formatting import format_yaml
-from evictd.views.ranking import OWN_COMPONENTS
+from evictd.views.ranking import OWN_COMPONENTS, format_workload_key
 from evictd.views.workloads import memory_used
 from evictd_schemas import Pod
 
@@ -114,7 +113,7 @@ def _format_entries(base: Loaded, pods: Sequence[Pod]) -> Iterator[str]:
         else:
             setting, reason = _suggest_setting(pod, is_dependency=name in dependencies)
             comment = "; ".join(filter(None, (_describe_usage(pod), reason)))
-            key = sanitize_text(msgspec.json.encode(glob.escape(name)).decode())
+            key = format_workload_key(name)
             yield f"{key}: {{{setting}}}  # {comment}"
 
 
