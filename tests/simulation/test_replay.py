@@ -232,3 +232,16 @@ def test_invalid_recording_reports_line_number(
 def test_truncated_last_line_is_ignored(tmp_path: Path) -> None:
     head = encode_header(configuration(), "test", START)
     assert parse_recording([head, b'{"topic":'], "test").lines == ()
+
+
+@pytest.mark.looptime
+@pytest.mark.parametrize("late", [("observation",), ("pressure",), ("observation", "pressure")])
+async def test_causes_that_arrive_after_their_decision_are_no_difference(
+    late: tuple[str, ...],
+) -> None:
+    recording = await record_run(configuration())
+    lines = sorted(recording.lines, key=lambda line: (line.boot_seconds, line.topic.endswith(late)))
+    assert tuple(lines) != recording.lines
+    report = replay(msgspec.structs.replace(recording, lines=tuple(lines)))
+    assert report.differences == ()
+    assert report.compared == replay(recording).compared

@@ -34,6 +34,7 @@ from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
 from evictd.infra.bus.presence import read_status
 from evictd.infra.concurrency import DECODE_ERRORS
+from evictd.simulation.causal_order import restore_causal_order
 from evictd.simulation.recording import RULES_REVISION, RecordedMessage, Recording
 from evictd_schemas import Decision, Observation, Pressure, topics
 from evictd_schemas.configuration import Configuration
@@ -86,7 +87,7 @@ def replay(recording: Recording, configuration: Configuration | None = None) -> 
     """Recompute all decisions using `configuration`, or the recorded configuration if None."""
     effective = recording.header.configuration if configuration is None else configuration
     nodes: dict[str, _NodeReplay] = {}
-    for number, line in enumerate(recording.lines, start=2):
+    for number, line in restore_causal_order(enumerate(recording.lines, start=2)):
         parsed = topics.place(line.topic)
         if parsed is not None:
             if parsed.node not in nodes:
