@@ -282,6 +282,15 @@ class StoppedLister(Protocol):
         ...
 
 
+@runtime_checkable
+class RestartSuppressor(Protocol):
+    """A runtime whose stop can be followed by a short-lived instance, which it stops as well."""
+
+    def is_unwanted_restart(self, pod: Pod) -> bool:
+        """Return whether the runtime is stopping this instance, or has stopped it, on its own."""
+        ...
+
+
 class DetachedWorkloads(Struct, frozen=True, kw_only=True):
     """Workloads that lost a shared network namespace when its owner restarted.
 

@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
+from msgspec import structs
 from tests.responder.builtin.fake_node import NODE, WEB, FakeNode, evict_web, eviction, topic
 
 from evictd.core.compiled_config import Mode, Rules
@@ -236,3 +237,22 @@ async def test_eviction_during_unconfirmed_start_keeps_new_record() -> None:
     record = node.stopped()
     assert record is not None
     assert record.uid == again.reference.uid
+
+
+class SlowToConfirm(FakeRuntime):
+    """A runtime that is stopping an instance that a restart policy created."""
+
+    def is_unwanted_restart(self, pod: Pod) -> bool:
+        return pod.uid == "unwanted"
+
+
+async def test_unwanted_restart_is_recorded_as_stopped_instead_of_restored() -> None:
+    node = FakeNode(runtime := SlowToConfirm())
+    node.runtime = runtime
+    async with node.run_responder():
+        await evict_web(node)
+        for sequence, (uid, recorded) in enumerate((("unwanted", "unwanted"), ("manual", None)), 1):
+            running = observation(structs.replace(WEB, uid=uid), sequence=sequence)
+            node.publish(running, topics.OBSERVATION.at(NODE))
+            await asyncio.sleep(1)
+            assert getattr(node.stopped(), "uid", None) == recorded

@@ -9,6 +9,7 @@ from typing import Any
 
 import anyio
 from anyio.abc import TaskGroup
+from msgspec import structs
 
 from evictd.core.effects import StartOutcome, StartResult
 from evictd.infra.publish_and_decode import Publisher
@@ -31,7 +32,7 @@ START_SECONDS = 60.0
 EXISTENCE_CHECK_SECONDS = 5.0
 """Interval between checks that stopped workloads still exist. Each costs one engine request."""
 MISSES_BEFORE_REMOVAL = 2
-"""Consecutive checks that must miss a container, since recreating one removes it briefly."""
+"""Consecutive checks that must miss a workload, since recreating one removes it briefly."""
 
 
 class RestoreExecutor:
@@ -64,10 +65,14 @@ class RestoreExecutor:
         for pod in (observation.pods or ()) if records else ():
             pods_by_name.setdefault(pod.name, []).append(pod)
         for topic, target, record in records:
-            if order_validation_and_replies.is_running_again(
-                record, target.namespace, target.name, pods_by_name.get(target.name, ())
-            ):
-                self._publisher.retract(topic)
+            for pod in pods_by_name.get(target.name, ()):
+                if order_validation_and_replies.is_running_again(
+                    record, target.namespace, target.name, (pod,)
+                ):
+                    # The evictor takes any instance but the recorded one for a restore.
+                    is_unwanted = self._executor.is_unwanted_restart(pod)
+                    updated = structs.replace(record, uid=pod.uid) if is_unwanted else None
+                    self._update_record(topic, record, updated)
         due = anyio.current_time() - self._last_check_seconds >= EXISTENCE_CHECK_SECONDS
         if tasks is not None and due and not self._checking and records:
             self._last_check_seconds = anyio.current_time()

@@ -31,7 +31,7 @@ from evictd.responder.builtin.policy.state import (
     StopEnded,
 )
 from evictd.runtimes import DetachedWorkloads, Listing, NetworkSharer, Runtime, StoppedLister
-from evictd.runtimes.interface import OomReporter, Preloader, WorkloadFinder
+from evictd.runtimes.interface import OomReporter, Preloader, RestartSuppressor, WorkloadFinder
 from evictd_schemas import Pod, PodReference, PodStatistics
 
 LIST_TIMEOUT_SECONDS = 10.0
@@ -188,12 +188,19 @@ class RuntimeExecutor:
 
     async def exists(self, pod: PodReference, runtime_id: str) -> bool | None:
         """Return whether a stopped workload still exists, or None if no runtime knows."""
-        for runtime in self._runtimes:
-            if isinstance(runtime, StoppedLister):
-                answer = await runtime.keeps(pod.namespace, pod.name, runtime_id)
-                if answer is not None:
-                    return answer
-        return None
+        answers = [
+            await runtime.keeps(pod.namespace, pod.name, runtime_id)
+            for runtime in self._runtimes
+            if isinstance(runtime, StoppedLister)
+        ]
+        return max((answer for answer in answers if answer is not None), default=None)
+
+    def is_unwanted_restart(self, pod: Pod) -> bool:
+        """Return whether an observed instance only ran until its runtime completed a stop."""
+        return any(
+            isinstance(runtime, RestartSuppressor) and runtime.is_unwanted_restart(pod)
+            for runtime in self._runtimes
+        )
 
     async def find_detached(self, pod: PodReference, runtime_id: str) -> DetachedWorkloads:
         """Find the workloads that lost their shared network namespace when `pod` restarted."""

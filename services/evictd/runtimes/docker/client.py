@@ -16,6 +16,7 @@ import anyio
 import msgspec
 
 from evictd.core.errors import PeerError
+from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.runtimes.docker.models import (
     CacheRecord,
     ContainerDetails,
@@ -35,6 +36,8 @@ LIST_SECONDS = 5.0
 """Timeout for list calls, which a healthy engine answers in milliseconds."""
 INSPECT_SECONDS = 2.0
 """Timeout for one inspect call, kept short so a hung container does not delay the others."""
+HARD_INSPECT_SECONDS = 8.0
+"""Timeout for inspecting the target of a hard eviction. Pressure makes an engine slow."""
 STATISTICS_SECONDS = 4.0
 """Timeout for a stats call. The engine samples once a second and waits for two samples."""
 STOP_MARGIN_SECONDS = 15.0
@@ -99,11 +102,19 @@ class Engine:
 
     async def inspect(self, container_id: str) -> ContainerDetails | None:
         """Inspect a container, or return None if it does not exist."""
+        return await self._inspect(container_id, INSPECT_SECONDS)
+
+    async def inspect_for_stop(self, container_id: str) -> ContainerDetails | None:
+        """Inspect a container that is being evicted. A hard eviction waits longer for the reply."""
+        is_hard = URGENCY.get() >= Urgency.HARD
+        return await self._inspect(
+            container_id, HARD_INSPECT_SECONDS if is_hard else INSPECT_SECONDS
+        )
+
+    async def _inspect(self, container_id: str, seconds: float) -> ContainerDetails | None:
         container = self._get_client().containers.container(container_id)
         operation = f"container {container_id[:12]}"
-        return await self._fetch_optional(
-            operation, INSPECT_SECONDS, ContainerDetails, container.show
-        )
+        return await self._fetch_optional(operation, seconds, ContainerDetails, container.show)
 
     async def image(self, image_id: str) -> Image | None:
         """Inspect an image, or return None if it does not exist."""

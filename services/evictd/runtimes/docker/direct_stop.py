@@ -20,6 +20,7 @@ from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.runtimes.cgroup_mounts import try_read_text
 from evictd.runtimes.cgroup_runtime import Cgroup, kill_cgroup
 from evictd.runtimes.docker.container_listing import ListedContainer
+from evictd.runtimes.docker.late_stops import LateStops
 from evictd.runtimes.interface import KILL_SECONDS
 
 ENGINE_RESPONSE_SECONDS = 0.25
@@ -58,11 +59,16 @@ async def open_main_process(
 class DirectStop:
     """Supervises the engine's stop of a container, and takes over if it hangs or fails."""
 
-    def __init__(self, listed: ListedContainer, pidfd: int, run_blocking: RunBlocking) -> None:
+    def __init__(
+        self, listed: ListedContainer, pidfd: int, late_stops: LateStops, run_blocking: RunBlocking
+    ) -> None:
         self._listed = listed
         self._pidfd = pidfd
+        self._late_stops = late_stops
         self._run_blocking = run_blocking
         self._verified = anyio.Event()
+        self._finished = anyio.Event()
+        self._engine_scope = anyio.CancelScope()
         self._outcome = StopOutcome(
             result=StopResult.FAILED, why=f"still running {KILL_SECONDS:g} s after SIGKILL"
         )
@@ -73,25 +79,33 @@ class DirectStop:
         """Stop the container. `engine_stop` sets its event once the engine has verified it."""
 
         async def ask_engine() -> None:
-            self._outcome = await engine_stop(self._verified)
-            if self._outcome.result is not StopResult.FAILED:
-                tasks.cancel_scope.cancel()
+            with self._engine_scope:
+                self._outcome = await engine_stop(self._verified)
+                if self._outcome.result is not StopResult.FAILED:
+                    tasks.cancel_scope.cancel()
 
-        async with anyio.create_task_group() as tasks:
-            tasks.start_soon(ask_engine)
-            if await self._take_over_when_due(grace_seconds):
-                self._outcome = STOPPED_DIRECTLY
-            tasks.cancel_scope.cancel()
+        try:
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(ask_engine)
+                if await self._take_over_when_due(grace_seconds):
+                    self._outcome = STOPPED_DIRECTLY
+                tasks.cancel_scope.cancel()
+        finally:
+            self._finished.set()
         return self._outcome
 
     async def _take_over_when_due(self, grace_seconds: int) -> bool:
         """Send the signals that the engine is late with. Return whether the container exited."""
+        container = self._listed.container
         with anyio.move_on_after(ENGINE_RESPONSE_SECONDS):
             await self._verified.wait()
         if self._verified.is_set():
             await anyio.sleep(grace_seconds + ENGINE_STOP_SECONDS)
+            self._late_stops.begin(container.id, 0, self._finished)
         else:
-            self._send(parse_stop_signal(self._listed.container.config.stop_signal))
+            self._send(parse_stop_signal(container.config.stop_signal))
+            self._engine_scope.cancel()
+            self._late_stops.begin(container.id, grace_seconds, self._finished)
             if await self._wait_for_exit(grace_seconds):
                 return True
         if not _has_exited(self._pidfd):  # otherwise the cgroup may hold the next instance

@@ -5,7 +5,6 @@ It also queries the engine's slow stats endpoint for containers whose cgroups an
 visible on this host.
 """
 
-import asyncio
 import re
 from collections.abc import (
     AsyncIterator,
@@ -26,7 +25,7 @@ from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError, PeerError
-from evictd.infra.concurrency import RunBlocking, cancel_and_wait, in_thread
+from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.scheduling import Throttle, limit_threads
 from evictd.runtimes.docker import container_to_pod, naming_and_protection
 from evictd.runtimes.docker.client import Engine
@@ -37,8 +36,9 @@ from evictd.runtimes.docker.container_listing import (
     DockerPaths,
     EngineCache,
 )
-from evictd.runtimes.docker.direct_stop import STOPPED_DIRECTLY, DirectStop, open_main_process
+from evictd.runtimes.docker.direct_stop import DirectStop, open_main_process
 from evictd.runtimes.docker.image_usage import ImageUsageStore
+from evictd.runtimes.docker.late_stops import LateStops
 from evictd.runtimes.docker.models import (
     ContainerDetails,
     ContainerSummary,
@@ -76,8 +76,8 @@ CONFIRM_POLL_SECONDS = 0.05
 RECONNECT_SECONDS = (1.0, 2.0, 5.0, 10.0, 30.0)
 """Backoff delays for reopening the event stream. The last one repeats."""
 
-ENGINE_RECOVERY_SECONDS = 3_600.0
-"""How long to wait for a hung engine, in order to tell it about a direct stop."""
+LATE_STOP_SECONDS = 30.0
+"""How long a start waits for the engine to confirm a direct stop, which would undo the start."""
 OOM_EXIT_NANOSECONDS = 2 * 10**9
 """An exit this close to an OOM kill in the container is attributed to that kill."""
 
@@ -361,7 +361,7 @@ class DockerRuntime:
         self._engine = engine
         self._run_blocking = run_blocking = limit_threads(run_blocking)
         self._inspections = Throttle(CONCURRENT_INSPECTIONS)
-        self._late_stops: dict[str, asyncio.Task[None]] = {}
+        self._late_stops = LateStops(engine)
         self._cache = EngineCache(engine, own, places.own_process, run_blocking)
         self._units = ContainerUnits(systemd, places.proc, run_blocking)
         self._discovery = ContainerDiscovery(
@@ -406,7 +406,7 @@ class DockerRuntime:
         async with open_main_process(listed, self._run_blocking) as pidfd:
             if pidfd is not None:
                 return listed.workload.pod
-        container = await self._engine.inspect(listed.container.id)
+        container = await self._engine.inspect_for_stop(listed.container.id)
         if container is not None and container.name != listed.container.name:
             raise NotFoundError("the container was renamed")
         return listed.workload.pod if _is_running(pod, container) else None
@@ -489,27 +489,14 @@ class DockerRuntime:
             else:
                 own_seconds = container_to_pod.grace_seconds(listed.container, self.name)
                 seconds = own_seconds if grace_seconds is None else grace_seconds
-                outcome = await DirectStop(listed, pidfd, self._run_blocking).run(
-                    engine_stop, seconds
-                )
-        container_id = listed.container.id
-        self._discovery.invalidate(container_id)
-        if outcome is STOPPED_DIRECTLY and container_id not in self._late_stops:
-            task = asyncio.create_task(self._stop_after_recovery(pod, container_id))
-            self._late_stops[container_id] = task
-            task.add_done_callback(lambda _: self._late_stops.pop(container_id))
+                direct_stop = DirectStop(listed, pidfd, self._late_stops, self._run_blocking)
+                outcome = await direct_stop.run(engine_stop, seconds)
+        self._discovery.invalidate(listed.container.id)
         return outcome
 
-    async def _stop_after_recovery(self, pod: PodReference, container_id: str) -> None:
-        """Repeat a direct stop through the engine, which would otherwise apply a restart policy."""
-        with anyio.move_on_after(ENGINE_RECOVERY_SECONDS):
-            while True:
-                retry_seconds = anyio.current_time() + RECONNECT_SECONDS[0]
-                with suppress(PeerError):
-                    if _is_running(pod, await self._engine.inspect(container_id)):
-                        await self._engine.stop(container_id, 0, 0)
-                    return
-                await anyio.sleep_until(retry_seconds)
+    def is_unwanted_restart(self, pod: Pod) -> bool:
+        """Return whether a restart policy created this instance after a direct stop."""
+        return self._late_stops.covers(pod.runtime_id, pod.uid)
 
     async def _stop_through_engine(
         self, pod: PodReference, grace_seconds: int | None, verified: anyio.Event
@@ -541,7 +528,9 @@ class DockerRuntime:
 
     async def start(self, namespace: str, name: str, runtime_id: str) -> StartOutcome:
         """Start the stopped container, or the systemd unit that runs it."""
-        await cancel_and_wait(self._late_stops.get(runtime_id))
+        if not await self._late_stops.wait(runtime_id, LATE_STOP_SECONDS):
+            why = "the engine has not confirmed the container's stop yet"
+            return StartOutcome(result=StartResult.UNASKED, why=why)
         if is_unit(runtime_id):
             return await self._units.start(runtime_id)
         return await self._starter.start(WorkloadName(namespace=namespace, name=name), runtime_id)
@@ -589,8 +578,7 @@ class DockerRuntime:
 
     async def close(self) -> None:
         """Close the connections to the engine."""
-        for task in tuple(self._late_stops.values()):
-            await cancel_and_wait(task)
+        await self._late_stops.close()
         await self._engine.close()
 
     async def _wait_until_running(self, name: WorkloadName) -> None:
@@ -613,7 +601,7 @@ class DockerRuntime:
             return await find_by_name(
                 self._engine, WorkloadName(namespace=pod.namespace, name=pod.name)
             )
-        return await self._engine.inspect(container_id)
+        return await self._engine.inspect_for_stop(container_id)
 
     async def _check_removal(self, name: WorkloadName, container: ContainerDetails) -> str | None:
         """Return the reason an exited container must not be removed, or None."""
@@ -662,14 +650,14 @@ class DockerRuntime:
 
     async def _confirm_exit(self, pod: PodReference, container_id: str) -> StopOutcome:
         """Poll the engine until this container instance is no longer running."""
-        with anyio.move_on_after(CONFIRM_SECONDS):
-            while True:
-                container = await self._engine.inspect(container_id)
-                if container is None:
-                    return StopOutcome(result=StopResult.GONE, why="stopped and removed")
-                if not _is_running(pod, container):
-                    why = f"exit code {container.state.exit_code}"
-                    return StopOutcome(result=StopResult.GONE, why=why)
-                await anyio.sleep(CONFIRM_POLL_SECONDS)
+        deadline_seconds = anyio.current_time() + CONFIRM_SECONDS
+        while anyio.current_time() < deadline_seconds:
+            container = await self._engine.inspect_for_stop(container_id)
+            if container is None:
+                return StopOutcome(result=StopResult.GONE, why="stopped and removed")
+            if not _is_running(pod, container):
+                why = f"exit code {container.state.exit_code}"
+                return StopOutcome(result=StopResult.GONE, why=why)
+            await anyio.sleep(CONFIRM_POLL_SECONDS)
         why = f"the container is still running {CONFIRM_SECONDS:g} s after it was stopped"
         return StopOutcome(result=StopResult.FAILED, why=why)
