@@ -1,11 +1,13 @@
 """The cgroup runtime: ownership detection and reading of each cgroup layout."""
 
 import os
+import shutil
 from pathlib import Path
 
 import pytest
 
 from evictd.core.effects import StartResult
+from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Listing, cgroup_mounts, cgroup_runtime
 from evictd.runtimes.cgroup_runtime import CgroupPaths, CgroupRuntime
 from evictd.runtimes.settings import WorkloadSettings
@@ -218,3 +220,15 @@ async def test_cgroup_cannot_be_started(pods: CgroupRuntime) -> None:
     assert outcomes["ended"].why == (
         "evictd cannot start a plain cgroup; restart its processes manually"
     )
+
+
+async def test_stopped_cgroup_exists_until_its_directory_is_removed(
+    tree: Tree, pods: CgroupRuntime
+) -> None:
+    directory = await in_thread(lambda: tree.group("pods/job"))
+    assert await pods.keeps("pods", "job", "/pods/job") is True
+    await in_thread(lambda: shutil.rmtree(directory))
+    assert await pods.keeps("pods", "job", "/pods/job") is False
+    assert await pods.keeps("pods", "job", "/other/pods/job") is None
+    await in_thread(lambda: shutil.rmtree(tree.paths.cgroup))
+    assert await pods.keeps("pods", "job", "/pods/job") is None

@@ -501,6 +501,19 @@ class CgroupRuntime:
         why = "evictd cannot start a plain cgroup; restart its processes manually"
         return StartOutcome(result=StartResult.REFUSED, why=why)
 
+    async def keeps(self, namespace: str, name: str, runtime_id: str) -> bool | None:
+        """Return whether a stopped cgroup's directory still exists, or None if that is unknown."""
+        if namespace != self.namespace or runtime_id != f"{self._parent.rstrip('/')}/{name}":
+            return None
+        try:
+            return await self._run_blocking(partial(self._exists, runtime_id))
+        except HostError:
+            return None
+
+    def _exists(self, path: str) -> bool | None:
+        hierarchies = cgroup_mounts.locate(self._paths.cgroup)
+        return bool(find_cgroup(hierarchies, path).directories) if hierarchies.roots else None
+
     async def close(self) -> None:
         """Stop watching for changes."""
         self._closed.set()

@@ -234,3 +234,16 @@ def test_only_invocation_symlinks_are_read(host: SystemdDouble) -> None:
     (directory / "invocation:torn.service").write_text("")
     assert systemd_runtime.read_invocation_ids(host.run_path) == {"web.service": "0123"}
     assert systemd_runtime.read_invocation_ids(host.root / "nowhere") is None
+
+
+async def test_stopped_unit_exists_until_it_is_removed(host: SystemdDouble) -> None:
+    await host.unit("web.service")
+    systemd = make_runtime(host)
+    (found,) = (await systemd.list()).workloads
+    assert (await systemd.stop(found.reference, 0)).ended
+    assert await systemd.keeps("systemd", "web.service", "web.service") is True
+    await host.remove("web.service")
+    assert await systemd.keeps("systemd", "web.service", "web.service") is False
+    assert await systemd.keeps("shop", "web", "web.service") is None
+    await host.set_fault("refuse", "Failed to connect to bus\n")
+    assert await systemd.keeps("systemd", "web.service", "web.service") is None

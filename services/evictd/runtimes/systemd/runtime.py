@@ -367,6 +367,16 @@ class SystemdRuntime:
         except EvictdError as error:
             return StartOutcome(result=StartResult.FAILED, why=str(error))
 
+    async def keeps(self, namespace: str, name: str, runtime_id: str) -> bool | None:
+        """Return whether systemd still knows a stopped unit, or None if that is unknown."""
+        if namespace != NAMESPACE or not self._selection.covers(name) or runtime_id != name:
+            return None
+        try:
+            units = await self._manager.show([name])
+        except EvictdError:
+            return None
+        return any(unit.load_state != "not-found" for unit in units)
+
     async def close(self) -> None:
         """Stop watching for changes."""
         self._closed.set()
