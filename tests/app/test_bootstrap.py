@@ -6,6 +6,7 @@ from socket import gethostname
 
 import pytest
 
+from evictd.app.bootstrap import RULES_CACHE_MAX, Application
 from evictd.app.runtimes import broker_units
 from evictd_schemas.configuration import Configuration
 
@@ -59,3 +60,14 @@ def test_only_collector_and_responder_load_the_engine_client(role: str, printed:
 def test_local_broker_unit_is_protected(broker: str | None, spared: bool) -> None:
     """A broker started by evictd runs in evictd's unit and needs no separate entry."""
     assert ("mosquitto*" in broker_units(Configuration(broker=broker))) is spared
+
+
+def test_rules_of_invented_node_names_are_not_kept() -> None:
+    configuration = Configuration(serve=("node-*",))
+    rules = Application(configuration=configuration, node="attic", roles=())._rules
+    first = rules("node-first")
+    assert first is not None
+    assert rules("node-first") is first
+    for number in range(RULES_CACHE_MAX):
+        rules(f"node-{number}")
+    assert rules("node-first") is not first

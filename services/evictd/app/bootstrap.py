@@ -5,7 +5,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import dataclass
-from functools import cache, partial
+from functools import lru_cache, partial
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
@@ -21,7 +21,7 @@ from evictd.core.signals.filesystems import filesystem_paths
 from evictd.infra import logs
 from evictd.infra.bus.address import Address
 from evictd.infra.process_protection import protect_process
-from evictd.infra.worker_loop import WorkerContext
+from evictd.infra.worker_loop import NODES_MAX, WorkerContext
 from evictd.infra.worker_supervisor import Process, Worker, WorkerSpec, run_workers
 from evictd.runtimes import Runtime
 from evictd_schemas.configuration import Configuration
@@ -32,6 +32,8 @@ ROLES = (Role.COLLECTOR, Role.EVALUATOR, Role.EVICTOR, Role.CONTROLLER, Role.RES
 """All worker roles, in data flow order."""
 RUNTIME_ROLES = frozenset((Role.COLLECTOR, Role.RESPONDER))
 """Roles that need a workload runtime, because they list or stop workloads."""
+RULES_CACHE_MAX = 4 * NODES_MAX
+"""Node names come from topics, so any client can invent more than a process serves."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -109,7 +111,7 @@ class Application:
 
         Results are cached, because the configuration does not change at run time.
         """
-        return cache(partial(rules_for, self.configuration, self.node))
+        return lru_cache(RULES_CACHE_MAX)(partial(rules_for, self.configuration, self.node))
 
     def _build_worker_specs(self, runtimes: Sequence[Runtime]) -> Iterator[WorkerSpec]:
         sources = self.configuration.sources
