@@ -138,3 +138,15 @@ def test_failed_write_keeps_the_old_content(file: Path) -> None:
     with pytest.raises(OSError, match="directory"):
         files.write_atomically(file, b"after")
     assert file.read_bytes() == b"before"
+
+
+def test_only_a_durable_write_syncs_the_content_and_then_the_rename(
+    file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    synced: list[tuple[int, bytes]] = []
+    monkeypatch.setattr(
+        os, "fsync", lambda number: synced.append((os.fstat(number).st_ino, file.read_bytes()))
+    )
+    files.write_atomically(file, b"quick")
+    files.write_atomically(file, b"safe", durable=True)
+    assert synced == [(file.stat().st_ino, b"quick"), (file.parent.stat().st_ino, b"safe")]

@@ -39,7 +39,7 @@ async def test_broker_restarts_on_full_disk(
 ) -> None:
     """evictd must start under disk pressure, so the broker reuses its existing files."""
 
-    def raise_enospc(*_: object) -> None:
+    def raise_enospc(*_: object, **_options: object) -> None:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     async with OwnedBroker(directory) as first:

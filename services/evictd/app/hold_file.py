@@ -86,7 +86,8 @@ def _write(path: Path, holds: tuple[Wish, ...]) -> None:
     try:
         if not holds:
             path.unlink(missing_ok=True)
+            files.sync_directory(path.parent)
             return
-        files.write_atomically(path, msgspec.json.encode(holds), FILE_MODE)
+        files.write_atomically(path, msgspec.json.encode(holds), FILE_MODE, durable=True)
     except OSError as error:
         raise HostError(f"cannot write {path}: {error.strerror}; try again with sudo") from error

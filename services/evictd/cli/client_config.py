@@ -214,6 +214,6 @@ def write_private_file(path: Path, text: str) -> None:
     """Atomically write a file that only the current user can read."""
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        files.write_atomically(path, text.encode())
+        files.write_atomically(path, text.encode(), durable=True)
     except OSError as error:
         raise HostError(f"{path}: cannot be written: {error.strerror}") from error

@@ -213,9 +213,11 @@ def node_name_command(file: Path | None, target: Path | None) -> None:
         return
     identity = target.with_name(SHARED_IDENTITY.name)
     try:
-        files.write_atomically(target, f"{name}\n".encode(), SHARED_FILE_MODE)
+        files.write_atomically(target, f"{name}\n".encode(), SHARED_FILE_MODE, durable=True)
         if not identity.exists():
-            files.write_atomically(identity, f"{uuid4().hex}\n".encode(), SHARED_FILE_MODE)
+            files.write_atomically(
+                identity, f"{uuid4().hex}\n".encode(), SHARED_FILE_MODE, durable=True
+            )
     except OSError as error:
         raise HostError(f"{error.filename}: cannot be written: {error.strerror}") from error
 

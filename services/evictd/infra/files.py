@@ -4,6 +4,7 @@ The parsers do no I/O; callers name the `source` for error messages. The other f
 quarantined state file is kept under another name until an operator deletes it.
 """
 
+import errno
 import os
 from collections.abc import Iterable
 from contextlib import suppress
@@ -125,10 +126,13 @@ def find_quarantined(directory: Path, name: str = "*") -> list[Path]:
         return []
 
 
-def write_atomically(path: Path, content: bytes, mode: int = 0o600) -> None:
+def write_atomically(
+    path: Path, content: bytes, mode: int = 0o600, *, durable: bool = False
+) -> None:
     """Replace a file so that neither a reader nor a process crash can observe a partial write.
 
-    `mode` applies regardless of the umask. Raises `OSError`.
+    With `durable`, the new content also survives a power failure. That waits for the disk, so it
+    must not be used on the way to a stop. `mode` applies regardless of the umask. Raises `OSError`.
     """
     temporary = path.with_name(f"{path.name}.new")
     temporary.unlink(missing_ok=True)
@@ -136,7 +140,28 @@ def write_atomically(path: Path, content: bytes, mode: int = 0o600) -> None:
     with os.fdopen(os.open(temporary, flags, mode), "wb") as file:
         os.fchmod(file.fileno(), mode)
         file.write(content)
+        if durable:
+            file.flush()
+            os.fsync(file.fileno())
     temporary.replace(path)
+    if durable:
+        sync_directory(path.parent)
+
+
+def sync_directory(directory: Path) -> None:
+    """Make the renames and deletions in a directory survive a power failure. Raises `OSError`.
+
+    Does nothing if the directory cannot be listed or its file system cannot sync directories.
+    """
+    try:
+        descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            os.fsync(descriptor)
+        finally:
+            os.close(descriptor)
+    except OSError as error:
+        if error.errno not in (errno.EACCES, errno.EINVAL):
+            raise
 
 
 def modification_time(path: Path) -> datetime:

@@ -217,7 +217,7 @@ def _write_if_changed(path: Path, content: bytes) -> None:
     except OSError:
         is_current = False
     if not is_current:
-        files.write_atomically(path, content, PRIVATE_MODE)
+        files.write_atomically(path, content, PRIVATE_MODE, durable=True)
 
 
 def find_free_port(preferred: int | None) -> int:
