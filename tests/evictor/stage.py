@@ -19,6 +19,7 @@ from evictd.core.signals.thresholds import Amount, Threshold
 from evictd.core.time import Now
 from evictd.evaluator.state import EvaluatorState, ObservationUpdate, ReclaimUpdate
 from evictd.evaluator.step import evaluate
+from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.inputs import (
     EvictorInput,
     OrderStatusUpdate,
@@ -277,6 +278,8 @@ class Stage:
                 self.retained[effect.topic] = round_trip(effect.message)
             elif isinstance(effect, Retract):
                 self.retained.pop(effect.topic, None)
+            elif isinstance(effect, Publish) and isinstance(effect.message, Decision):
+                assert len(effect.message.falls) == min(len(self.state.returns.falls), ROWS_MAX)
         return StepResult(effects)
 
     def tick(self, *, after: float) -> StepResult:

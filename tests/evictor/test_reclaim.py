@@ -374,3 +374,43 @@ def test_event_reports_freed_inodes() -> None:
     stage.deliver(OrderStatusUpdate(name="reclaim", status=status))
     result = stage.observe(signals={"nodefs.inodesFree": "4k"})
     assert result.event_messages == ["nodefs.inodesFree: reclaimed 4,000, which is enough"]
+
+
+@pytest.mark.parametrize("kubelet", [True, False])
+@pytest.mark.parametrize("outcome", ["timeout", "Failed", "Refused", "no later sample"])
+def test_reclaim_that_ends_after_the_pressure_evicts_nothing(kubelet, outcome):
+    stage = disk(kubelet=kubelet, reclaim_steps=None if kubelet else ("images",))
+    (order,) = observe_disk(stage).orders
+    for _ in range(5):
+        observe_disk(stage, nodefs="15Gi", after=1)
+    if outcome == "no later sample":
+        stage.seconds += 1
+        stage.finish(order)
+    result = (
+        stage.finish(order, state=outcome)
+        if outcome in ("Failed", "Refused")
+        else stage.tick(after=3600)
+    )
+    assert result.victims == []
+    assert result.decision.reason == "reclaim resolved the pressure on nodefs.available"
+
+
+@pytest.mark.parametrize("kubelet", [True, False])
+@pytest.mark.parametrize(("newer", "victims"), [("8Gi", []), ("900Mi", ["hog"])])
+def test_threshold_results_are_dropped_if_a_newer_sample_has_recovered(kubelet, newer, victims):
+    stage = Stage(rules_of("memory.available<1Gi", kubelet=kubelet))
+    stage.pod("hog", uses="5Gi")
+    stage.observe("8Gi")
+    breach, later = stage.evaluate("500Mi"), stage.evaluate(newer)
+    update = structs.replace(breach, observation=later.observation)
+    assert stage.deliver(update).victims == victims
+
+
+def test_decision_after_a_reclaim_timeout_keeps_the_history():
+    stage = disk("memory.available<1Gi", DISK)
+    (victim,) = observe_disk(stage, memory="500Mi", nodefs="15Gi").victims
+    stage.gone(victim)
+    stage.answer(victim)
+    assert observe_disk(stage, memory="8Gi").orders
+    (past,) = stage.tick(after=600).decision.evictions
+    assert past.pod.name == victim

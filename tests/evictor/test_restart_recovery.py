@@ -237,3 +237,24 @@ def test_recovered_decision_entries_are_identical() -> None:
     assert before.evictions
     assert before.passed_over
     assert (now.evictions, now.passed_over) == (before.evictions, before.passed_over)
+
+
+def test_decision_that_arrives_after_the_first_pass_is_merged():
+    stage = Stage(rules_of("memory.available<1Gi"))
+    for name, uses in (("first", "6Gi"), ("stuck", "5Gi"), ("next", "4Gi")):
+        stage.pod(name, uses=uses)
+    assert stage.observe("500Mi").victims == ["first"]
+    stage.gone("first")
+    stage.answer("first")
+    stage.observe("7Gi")
+    assert stage.observe("500Mi", after=100).victims == ["stuck"]
+    stage.answer("stuck", kind="Failed", reason="NoFurtherResponder")
+    earlier = round_trip(stage.observe("8Gi").decision)
+
+    stage.state = EvictorState()
+    stage.observe("8Gi")
+    stage.deliver(RecoveredState(decision=earlier))
+    result = stage.observe("500Mi")
+    assert result.victims == ["next"]
+    assert result.decision.evictions == earlier.evictions != ()
+    assert result.decision.passed_over == earlier.passed_over != ()

@@ -17,6 +17,8 @@ from evictd.evaluator.state import EvaluatorState
 from evictd.evictor.service import Evictor, PressureJoiner
 from evictd.evictor.state import EvictorState
 from evictd.infra.bus import Router
+from evictd.infra.bus.retained_loss_detection import RevisionLedger
+from evictd.infra.bus.retained_message_sync import Intake, Outbox
 from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
 from evictd.infra.journal.interface import MemoryJournal
@@ -28,6 +30,8 @@ from evictd_schemas import (
     EvictionRequest,
     Observation,
     Order,
+    PastEvictions,
+    PodReference,
     Pressure,
     RequestStatus,
     ThresholdStatus,
@@ -197,7 +201,7 @@ async def test_pressure_waits_for_its_observation() -> None:
 async def test_later_observation_completes_earlier_pressure() -> None:
     router = Router()
     async with serving(router):
-        publish(router, topics.OBSERVATION.at("edge"), observation(5))
+        publish(router, topics.OBSERVATION.at("edge"), observation(5, memory=0.4))
         publish(router, topics.PRESSURE.at("edge"), pressure(4))
         await settle()
         assert REQUEST in router.retained
@@ -412,3 +416,30 @@ def test_pressure_from_before_an_exit_is_not_paired_with_the_newer_pod_list() ->
     stale, current = (msgspec.json.decode(pressure(number), type=Pressure) for number in (1, 2))
     assert joiner.add_pressure(stale, listed=False) is None
     assert joiner.add_pressure(current, listed=False) is not None
+
+
+class SilentLink:
+    """A link to a broker that has not answered yet."""
+
+    def outgoing(self, topic, payload, *, retain):
+        pass
+
+    def interested(self, filters):
+        pass
+
+
+async def test_history_is_recovered_from_a_broker_that_answers_after_the_first_pass():
+    router, topic = Router(), topics.DECISION.at("edge")
+    router.mirror(SilentLink())
+    intake = Intake(router, RevisionLedger(), Outbox(), None, lambda *_: True)
+    past = PastEvictions(pod=PodReference(namespace="shop", name="web", uid=UID), times=(START,))
+    async with serving(router, evaluator=True):
+        router.publish(topics.OBSERVATION.at("edge"), observation(1), retain=True)
+        await settle()
+        first = msgspec.json.decode(router.retained[topic], type=Decision)
+        earlier = msgspec.structs.replace(first, evictions=(past,), epoch=0, rev=7)
+        intake.take(topic, msgspec.json.encode(earlier), listed=True)
+        intake.finish_snapshot([topic])
+        router.publish(topics.OBSERVATION.at("edge"), observation(2), retain=True)
+        await settle()
+    assert msgspec.json.decode(router.retained[topic], type=Decision).evictions == (past,)

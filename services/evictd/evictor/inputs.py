@@ -11,6 +11,7 @@ from typing import TypeAlias
 from msgspec import Struct
 
 from evictd.core.compiled_config import Rules, is_layout_unsupported
+from evictd.core.observations import sequence_of
 from evictd.core.pods import is_active
 from evictd.core.signals.names import resource_of, urgency
 from evictd.core.time import Now
@@ -19,11 +20,13 @@ from evictd_schemas import (
     Eviction,
     EvictionRequest,
     Layout,
+    Number,
     Observation,
     OrderStatus,
     Pod,
     Pressure,
     RequestStatus,
+    SignalReading,
     Stopped,
     ThresholdStatus,
     Wish,
@@ -121,6 +124,26 @@ def observation_times(pressure: Pressure) -> dict[str, datetime]:
         for threshold in pressure.thresholds
         if threshold.observation_time is not None
     }
+
+
+def is_superseded(rules: Rules, update: PressureUpdate) -> bool:
+    """Return whether a later observation shows that a due threshold's signal has recovered.
+
+    The results for that observation follow, so these must not evict anything.
+    """
+    if sequence_of(update.observation) <= update.pressure.sequence:
+        return False
+    return any(
+        item.available < item.quantity <= effective_amount(rules, reading)
+        for item in update.pressure.thresholds
+        if item.due and item.available is not None and item.quantity is not None
+        if (reading := update.observation.signals.get(item.signal)) is not None
+    )
+
+
+def effective_amount(rules: Rules, reading: SignalReading) -> Number:
+    """Return a signal's available amount as the node's profile measures it."""
+    return reading.views.get(rules.profile.memory_view or "", reading.available)
 
 
 def fresh_thresholds(

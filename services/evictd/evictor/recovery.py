@@ -135,17 +135,19 @@ def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, n
     adopted = tuple(item for item in parsed if item is not None and item.topic not in known)
     state = structs.replace(state, own=(*state.own, *adopted))
     state, unwanted = retract_matching(state, lambda item: is_from_other_mode(rules, item))
-    decision = snapshot.decision if state.decision is None else None
+    decision = snapshot.decision
     disk_victims = {
         **_disk_victims_from_requests(rules, state),
-        **_disk_victims_from_decision(rules, decision),
+        **_disk_victims_from_decision(rules, decision if state.decision is None else None),
         **state.relieved,
     }
     state = structs.replace(state, relieved=disk_victims)
     if decision is None:
         return state, unwanted
+    if state.decision is None:
+        state = _resume_pass(state, decision, now)
     state, effects = _recover_stops_and_commands(
-        rules, _apply_decision(state, decision, now), decision, now
+        rules, _merge_histories(state, decision, now), decision, now
     )
     if rules.profile.failed_victim_moves_on:
         victims = {**recover_victims(state.returns, now), **state.victims}
@@ -177,8 +179,19 @@ def _disk_victims_from_requests(rules: Rules, state: EvictorState) -> dict[str, 
     }
 
 
-def _apply_decision(state: EvictorState, decision: Decision, now: Now) -> EvictorState:
-    failed = recover_failures(decision.passed_over, now)
+def _merge_histories(state: EvictorState, decision: Decision, now: Now) -> EvictorState:
+    """Add the earlier evictions, failures and reliefs to those recorded since startup."""
+    reliefs = {relief.pod.uid: relief for relief in (*decision.reliefs, *state.reliefs)}
+    return structs.replace(
+        state,
+        reliefs=tuple(reliefs.values())[-RELIEFS_MAX:],
+        failed={**recover_failures(decision.passed_over, now), **state.failed},
+        history=recover_evictions(state.history, decision.evictions, now),
+    )
+
+
+def _resume_pass(state: EvictorState, decision: Decision, now: Now) -> EvictorState:
+    """Continue from the previous process's last pass, since none has run in this one."""
     reclaiming = None
     if decision.order is not None and decision.signal is not None:
         reclaiming = PendingReclaim(
@@ -191,9 +204,6 @@ def _apply_decision(state: EvictorState, decision: Decision, now: Now) -> Evicto
     return structs.replace(
         state,
         judged=decision.judged,
-        reliefs=decision.reliefs[-RELIEFS_MAX:],
-        failed={**failed, **state.failed},
-        history=recover_evictions(state.history, decision.evictions, now),
         reclaiming=state.reclaiming or reclaiming,
         reclaimed={**{outcome.signal: outcome for outcome in decision.reclaims}, **state.reclaimed},
         decision=decision,

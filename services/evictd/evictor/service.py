@@ -262,6 +262,8 @@ class Evictor:
         the evictor's own messages remain valid whether or not the broker still has them.
         """
         self._snapshot_count += 1
+        if self._snapshot_count == 1:
+            self._recover_superseded(listing.superseded)
         self._outages.record_reconnect(listing.unconfirmed, self._context.clock.now().boot_seconds)
         for node, recovery in self._recoveries.items():
             for slot, update in recovery.complete():
@@ -311,6 +313,13 @@ class Evictor:
         """
         if self._adopt_if_from_previous_run(topic, decoded):
             self._recovery(decoded.place.node).decision(decoded.message)
+
+    def _recover_superseded(self, payloads: Mapping[str, bytes]) -> None:
+        """Save the previous process's Decisions if a pass ran before the broker was reached."""
+        for topic, payload in payloads.items():
+            decoded = self.reception.open(Delivery(topic=topic, payload=payload, listed=True))
+            if decoded is not None and decoded.message is not None:
+                self._recovery(decoded.place.node).decision(decoded.message)
 
     def _recover_request(self, topic: str, decoded: DecodedMessage) -> None:
         if self._adopt_if_from_previous_run(topic, decoded):

@@ -25,6 +25,7 @@ from evictd.evictor.inputs import (
     RequestStatusUpdate,
     StoppedUpdate,
     build_context,
+    is_superseded,
     observation_times,
 )
 from evictd.evictor.requests import evicted_instances, progress
@@ -46,7 +47,7 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
         layout = Layout()  # An unreadable file system must not disable the other signals.
     if update.listed or layout is None or pressure_sort_key(update.pressure) <= state.handled:
         return state, ()
-    if evicted_instances.is_outdated(rules, state, update, now):
+    if is_superseded(rules, update) or evicted_instances.is_outdated(rules, state, update, now):
         return state, ()
     state, update = evicted_instances.exclude(rules, state, update)
     is_first_act = _is_entering_act_mode(rules, state)
@@ -132,10 +133,10 @@ def decide(rules: Rules, plan: EvictorState, given: EvictorInput | Tick, now: No
     Each eviction pass selects at most one victim for node pressure.
     """
     plan, effects = _dispatch(rules, plan, given, now)
-    if isinstance(given, Tick | EvictionUpdate | RequestStatusUpdate | NodeRemoved):
-        return plan, effects
-    plan, more = _apply_commands(rules, plan, given, now)
-    return recovery.attach_state(plan, (*effects, *more), now)
+    if not isinstance(given, Tick | EvictionUpdate | RequestStatusUpdate | NodeRemoved):
+        plan, more = _apply_commands(rules, plan, given, now)
+        effects = (*effects, *more)
+    return recovery.attach_state(plan, effects, now)
 
 
 def _dispatch(rules: Rules, state: EvictorState, update: EvictorInput | Tick, now: Now) -> Step:

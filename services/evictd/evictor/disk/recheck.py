@@ -17,7 +17,6 @@ from evictd.evictor import mode as mode_fallback
 from evictd.evictor.decision import Action
 from evictd.evictor.disk import growth as disk_growth
 from evictd.evictor.disk import reclaim
-from evictd.evictor.disk import selection as disk_selection
 from evictd.evictor.eviction_pass import evict, synchronize
 from evictd.evictor.inputs import (
     PassContext,
@@ -130,20 +129,8 @@ def _recheck_thresholds(
             rules, reclaiming.signal, reclaiming.outcome, enough=enough, now=now
         )
         effects = (event,)
-    if not enough:
-        state, more = _resume_eviction(rules, state, reclaiming, update, now)
-        return state, (*effects, *more)
-    state = structs.replace(state, reclaiming=None)
-    state, publish = decision_message.publish_decision(
-        rules,
-        state,
-        update,
-        now,
-        action=Action.WAIT,
-        reason=f"reclaim resolved the pressure on {reclaiming.signal}",
-        signal=reclaiming.signal,
-    )
-    return state, (reclaim.retract_order(rules), *effects, publish)
+    state, more = _resume_eviction(rules, state, reclaiming, update, now)
+    return state, (*effects, *more)
 
 
 def _resume_eviction(
@@ -153,12 +140,21 @@ def _resume_eviction(
     newest: PressureUpdate | None,
     now: Now,
 ) -> Step:
-    """Select and evict a victim after a disk cleanup freed too little or timed out."""
+    """End a disk cleanup, and evict a victim unless the `newest` sample shows no more pressure.
+
+    Like the kubelet, the kubelet profile ranks with the statistics from before the cleanup.
+    """
     state = structs.replace(state, reclaiming=None)
     retraction = (reclaim.retract_order(rules),)
-    interrupted = reclaiming.given or newest
-    if disk_selection.stops_only_writer(rules, reclaiming.signal):
-        interrupted = newest or interrupted  # growth shows in the newer samples
+    if newest is not None and reclaim.is_pressure_resolved(rules, reclaiming.signal, newest):
+        reason = f"reclaim resolved the pressure on {reclaiming.signal}"
+        state, publish = decision_message.publish_decision(
+            rules, state, newest, now, action=Action.WAIT, reason=reason, signal=reclaiming.signal
+        )
+        return state, (*retraction, publish)
+    interrupted, fresh = reclaiming.given or newest, reclaiming.fresh
+    if newest is not None and rules.profile.recheck_revises_state:
+        interrupted, fresh = newest, ()
     if interrupted is None:
         return state, retraction
     due = (item for item in interrupted.pressure.thresholds if item.due)
@@ -167,7 +163,7 @@ def _resume_eviction(
         update=interrupted,
         newest=newest or interrupted,
         layout=state.layout or Layout(),
-        fresh=reclaiming.fresh or sort_by_urgency(due),
+        fresh=fresh or sort_by_urgency(due),
         now=now,
     )
     threshold = acting_threshold(item for item in context.fresh if item.signal == reclaiming.signal)

@@ -181,6 +181,7 @@ class Intake:
         self._outranked = outranked
         self._validate = validate
         self._unconfirmed: set[str] = set()
+        self._superseded: dict[str, bytes] = {}
         self._republish_at: dict[str, float] = {}
         self._authoritative: bool | None = None
         self.marker: bytes | None = None
@@ -255,8 +256,11 @@ class Intake:
         for topic in tuple(self._router.own):
             if topic in self._router.retained or topic in self._ledger.received:
                 self._republish(topic)
+        superseded, self._superseded = self._superseded, {}
         self._router.listing(
-            RetainedSnapshot(authoritative=self._authoritative, unconfirmed=unconfirmed)
+            RetainedSnapshot(
+                authoritative=self._authoritative, unconfirmed=unconfirmed, superseded=superseded
+            )
         )
 
     def _handle_external(self, topic: str, payload: bytes, *, listed: bool) -> None:
@@ -325,6 +329,8 @@ class Intake:
                 return
             keeps_topic = self._outranked(parsed, revision)
         if listed:
+            if parsed.kind is topics.DECISION and payload:
+                self._superseded[topic] = payload
             return  # Owned topics are republished after the snapshot anyway.
         self._validate(Delivery(topic=topic, payload=payload))
         if keeps_topic:

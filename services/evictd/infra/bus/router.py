@@ -43,10 +43,14 @@ class RetainedSnapshot(Struct, frozen=True, kw_only=True):
     `unconfirmed` lists other writers' topics that went missing when the broker lost data. Their
     last messages stay valid until their owners publish again. Workers with a journal remember this
     across restarts.
+
+    `superseded` has, by topic, the Decisions that the broker still held although this process had
+    already published its own. They are not delivered, and are about to be overwritten.
     """
 
     authoritative: bool
     unconfirmed: frozenset[str] = frozenset()
+    superseded: dict[str, bytes] = {}
 
 
 class Listener(Protocol):
