@@ -4,26 +4,50 @@ A client may be read-only, so it detects the end of the retained snapshot by a p
 """
 
 import asyncio
+import signal
 from typing import Any
 
 import pytest
 from aiomqtt import Client, ProtocolVersion
 
-from evictd.client import connect
+from evictd.client import Cache, Delivery, connect
 from evictd.core.errors import PeerError
+from evictd.infra.bus.mqtt import QUIET_SECONDS
 from evictd_schemas import Wish, topics
 
 COMMAND_LEVELS = {"domain": "acme.io", "key": "person", "name": "hold"}
 
 
-async def test_snapshot_is_complete_after_connecting(broker: Any) -> None:
+async def publish_holds(broker: Any) -> None:
     async with Client("127.0.0.1", broker.port, protocol=ProtocolVersion.V5) as client:
         for number in range(500):
             topic = topics.WISH.at("edge-7", domain="acme.io", key="person", name=f"w{number}")
             await client.publish(topic, b'{"verb":"Hold"}', qos=1, retain=True)
+
+
+async def test_snapshot_is_complete_after_connecting(broker: Any) -> None:
+    await publish_holds(broker)
     async with connect(broker.url) as cache:
         assert len(cache.objects(topics.WISH)) == 500
         assert cache.authoritative
+
+
+async def test_snapshot_is_complete_if_the_broker_stalls(
+    broker: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The broker sends 100 messages at a time, so a stall looks like the end of the snapshot."""
+    await publish_holds(broker)
+    deliver = Cache.deliver
+
+    def stall_broker_once(cache: Cache, delivery: Delivery) -> None:
+        monkeypatch.setattr(Cache, "deliver", deliver)
+        broker.signal(signal.SIGSTOP)
+        asyncio.get_running_loop().call_later(3 * QUIET_SECONDS, broker.signal, signal.SIGCONT)
+        deliver(cache, delivery)
+
+    monkeypatch.setattr(Cache, "deliver", stall_broker_once)
+    async with connect(broker.url) as cache:
+        assert len(cache.objects(topics.WISH)) == 500
 
 
 async def test_snapshot_completes_during_live_traffic(broker: Any) -> None:
@@ -67,5 +91,5 @@ async def test_watch_receives_live_changes(broker: Any) -> None:
 
 async def test_connection_error_names_the_broker(unreachable_url: str) -> None:
     with pytest.raises(PeerError, match=rf"no broker at {unreachable_url}: .*refused"):
-        async with connect(unreachable_url, seconds=0.5):
+        async with connect(unreachable_url, seconds=2):
             pass

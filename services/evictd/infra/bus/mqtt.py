@@ -65,6 +65,7 @@ REFETCH_TOPICS_MAX = 16
 REFUSALS_MAX = 20
 """Refused publishes are logged for at most this many topics per connection."""
 ALL_REQUESTS = REQUEST.everywhere().removeprefix(f"{ROOT}/+")
+UNUSED_FILTER = f"{ROOT}/unused"
 CLOSED_DURING_LOGIN = "the connection was closed during login; a TLS port needs an mqtts:// URL"
 LOGGER = logging.getLogger("evictd.mqtt")
 NO_DELAY = ((socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),)
@@ -486,7 +487,7 @@ class MqttLink:
         if all_filters := (*peer_topics, *filters):
             await subscribe(client, all_filters, no_local=True, seconds=SNAPSHOT_TIMEOUT_SECONDS)
         if self._presence is None:
-            await wait_until_quiet(lambda: self.intake.listed_at)
+            await self._await_confirmed_pause(client)
         else:
             await self._await_marker(client, self._presence, status)
             await wait_until_quiet(lambda: self.intake.listed_at, MARKER_QUIET_SECONDS)
@@ -495,6 +496,19 @@ class MqttLink:
             await self._load_snapshot(client, status)
         else:
             self.intake.finish_snapshot((*peer_topics, *filters))
+
+    async def _await_confirmed_pause(self, client: Client) -> None:
+        """Wait for a pause in the retained messages that lasts through a round trip to the broker.
+
+        A pause alone may only mean that the broker or this process got no CPU time. A read-only
+        client cannot publish a marker, but a broker acknowledges any UNSUBSCRIBE.
+        """
+        while True:
+            await wait_until_quiet(lambda: self.intake.listed_at)
+            listed_at = self.intake.listed_at
+            await client.unsubscribe(UNUSED_FILTER, timeout=SNAPSHOT_TIMEOUT_SECONDS)
+            if self.intake.listed_at == listed_at:
+                return
 
     async def _refetch_missing(
         self, client: Client, presence: Presence, status: str, filters: Sequence[str]
