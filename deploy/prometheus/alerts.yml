@@ -56,4 +56,4 @@ groups:
         for: 1h
         labels: {severity: info}
         annotations:
-          summary: "{{ $labels.node }} has had stopped workloads for an hour. Run `evictd get stopped`."
+          summary: "{{ $labels.node }} has had stopped workloads for an hour. Run `evictd status`."
