@@ -21,6 +21,7 @@ from evictd_schemas import (
     EvictionStatus,
     PodTarget,
     Pressure,
+    RequesterStatus,
     RequestStatus,
     Target,
 )
@@ -258,6 +259,19 @@ def test_ranking_shows_eviction_by_other_requester() -> None:
     result = stage.observe("900Mi")
     assert result.decision is not None
     assert result.decision.ranking[0].why.startswith("uses 644Mi more")
+
+
+@pytest.mark.parametrize("intent", ["Eviction", "Withdrawn"])
+def test_request_lost_in_a_crash_is_repeated_instead_of_adding_a_victim(intent: str) -> None:
+    stage = add_two_pods(Stage(rules_of(HARD)))
+    requester = RequesterStatus(name="evictd.io/node-pressure", intent=intent)
+    eviction = Eviction(
+        spec=EvictionSpec(target=Target(pod=PodTarget(name="batch", uid=stage.pods[1].uid))),
+        status=EvictionStatus(node="edge", requesters=(requester,)),
+    )
+    stage.deliver(EvictionUpdate(namespace="shop", name="pod-1-batch", eviction=eviction))
+    assert stage.observe("900Mi").victims == ["batch"]
+    assert stage.observe("900Mi", after=1).victims == []
 
 
 def test_removed_node_clears_retained_messages() -> None:

@@ -15,6 +15,7 @@ from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.protocol.conditions import is_condition_true, is_eviction_finished
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
+    NODE_PRESSURE,
     ConditionStatus,
     ConditionType,
     RetryCause,
@@ -51,7 +52,7 @@ from evictd.evictor.requests.grace_cutoff import cut_grace_periods
 from evictd.evictor.selection import groups
 from evictd.evictor.selection.storage_limits import find_violations
 from evictd.evictor.state import EvictorState, Instant, Step, TrackedRequest, keep_newest
-from evictd_schemas import Layout, Moment, Pressure, ThresholdStatus
+from evictd_schemas import Eviction, Layout, Moment, Pressure, ThresholdStatus
 
 HARD_WAIT_SECONDS = 30.0
 """How long a hard eviction blocks the next one; matches the kubelet's pod cleanup timeout."""
@@ -323,9 +324,21 @@ def handle_eviction(state: EvictorState, update: EvictionUpdate) -> EvictorState
     if eviction is not None and pod is not None and not eviction.status.dry_run:
         if is_condition_true(eviction.status.conditions, ConditionType.TARGET_EVICTED):
             state = evicted_instances.record(state, pod.uid)
-        elif not is_eviction_finished(eviction.status.conditions):
+        elif not is_eviction_finished(eviction.status.conditions) and (
+            name in state.leaving or not _is_request_lost(state, eviction, pod.uid)
+        ):
             others[name] = pod.uid
     return structs.replace(state, leaving=others)
+
+
+def _is_request_lost(state: EvictorState, eviction: Eviction, uid: str) -> bool:
+    """Return whether an earlier evictor process requested this Eviction and left no request.
+
+    Its target must stay a candidate. The next pass then repeats the request and waits for it,
+    instead of evicting a second workload for the same pressure.
+    """
+    is_own = any(requester.name == NODE_PRESSURE for requester in eviction.status.requesters)
+    return is_own and all(request.pod.uid != uid for request in state.own)
 
 
 def skip_blocked_victim(state: EvictorState, update: EvictionUpdate, now: Now) -> Step:
