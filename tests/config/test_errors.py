@@ -106,7 +106,7 @@ ERRORS = {
         "must be greater than 0 and not above intervalSeconds"
     ),
     "sources: {intervalSeconds: 1e999}": (
-        "f:1:28: sources.intervalSeconds: '1e999' is not a number"
+        "f:1:28: sources.intervalSeconds: '1e999' is out of range; use at most 18 digits"
     ),
     "node: a/b": "f:1:7: node: 'a/b' is not a valid topic level: the name contains /, + or #",
     "serve: ['']": "f:1:9: serve[0]: an empty pattern matches nothing",

@@ -21,12 +21,6 @@ WARNINGS = {
             " disable the threshold"
         )
     ],
-    "evictionHard: {imagefs.available: nan%}": [
-        (
-            "2:35: evictionHard.imagefs.available: nan% is never met; write exactly 0% to"
-            " disable the threshold"
-        )
-    ],
     "evictionHard: {imagefs.available: 100.0%}": [
         (
             "2:35: evictionHard.imagefs.available: 100.0% is met as soon as anything is "

@@ -97,7 +97,7 @@ def bus_options(
     "Time to wait ...".
     """
     options = (
-        click.option("--timeout", type=Duration(), help=f"Time to wait {timeout}."),
+        click.option("--timeout", type=Duration(unlimited=True), help=f"Time to wait {timeout}."),
         click.option("--node", help=f"Only this node. Default: {node}."),
         click.option("--broker", help="Broker URL. Default: the configured or local broker."),
         config_option,

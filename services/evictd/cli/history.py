@@ -1,5 +1,6 @@
 """`evictd history`: list finished evictions from the local journal."""
 
+import sys
 from pathlib import Path
 
 import click
@@ -22,14 +23,16 @@ DEFAULT_LIMIT = 50
 @click.argument("pod", required=False)
 @config_option
 @namespace_options()
-@click.option("--since", type=Duration(), help="Only evictions that ended within this time.")
+@click.option(
+    "--since", type=Duration(unlimited=True), help="Only evictions that ended within this time."
+)
 @click.option("--node", help="Only this node. Default: every node that this controller served.")
 @click.option("--workload", help="Only this workload. Same as POD.")
 @click.option("--evicted", is_flag=True, help="Only evictions that succeeded.")
 @click.option(
     "--limit",
     "--tail",
-    type=click.IntRange(min=1),
+    type=click.IntRange(1, sys.maxsize),
     default=DEFAULT_LIMIT,
     show_default=True,
     help="Number of most recent evictions to show.",

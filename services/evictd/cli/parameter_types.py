@@ -7,7 +7,7 @@ from typing import Any
 import click
 from click.shell_completion import CompletionItem
 
-from evictd.core.signals.quantities import DurationError, parse_duration
+from evictd.core.signals.quantities import NANOS, NANOSECONDS_MAX, DurationError, parse_duration
 from evictd.views.spelling_suggestions import normalize_spelling, suggest
 
 Command = Callable[..., Any]
@@ -54,17 +54,23 @@ class Duration(click.ParamType):  # type: ignore[type-arg]  # not generic in cli
     """A number of seconds or a duration with units, converted to seconds.
 
     `positive` rejects zero. `whole` rejects fractions of a second and returns an `int`.
+    `unlimited` accepts `inf`.
     """
 
     name = "duration"
 
-    def __init__(self, *, positive: bool = False, whole: bool = False) -> None:
+    def __init__(
+        self, *, positive: bool = False, whole: bool = False, unlimited: bool = False
+    ) -> None:
         self._positive = positive
         self._whole = whole
+        self._unlimited = unlimited
 
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> float:
+        if self._unlimited and str(value).lower() in ("inf", "infinity"):
+            return math.inf
         try:
             seconds = float(value)
         except ValueError:
@@ -77,6 +83,8 @@ class Duration(click.ParamType):  # type: ignore[type-arg]  # not generic in cli
         if seconds < 0 or (self._positive and seconds == 0):
             least = "greater than zero" if self._positive else "zero or greater"
             self.fail(f"{value!r} must be {least}.", param, ctx)
+        if seconds > NANOSECONDS_MAX / NANOS:
+            self.fail(f"{value!r} is out of range; use at most 292 years.", param, ctx)
         if self._whole and not seconds.is_integer():
             self.fail(f"{value!r} must be a whole number of seconds.", param, ctx)
         return int(seconds) if self._whole else seconds

@@ -20,7 +20,11 @@ from evictd.views.spelling_suggestions import suggest
 @click.command("report")
 @config_option
 @click.option(
-    "--since", type=Duration(), default="7d", show_default=True, help="How far to look back."
+    "--since",
+    type=Duration(unlimited=True),
+    default="7d",
+    show_default=True,
+    help="How far to look back.",
 )
 @click.option("--node", help="Only this node. Default: every node that was recorded here.")
 @output_option(Output.TABLE, *STRUCTURED)

@@ -13,6 +13,7 @@ from evictd.cli.parameter_types import Duration
 from evictd.config.section_validation import webhook_problem
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.protocol.responders import REGISTERED_PRIORITY
+from evictd.core.validation.messages import PRIORITY_MAX, PRIORITY_MIN
 from evictd.responder.api import TIMEOUT_SECONDS
 from evictd.responder.broker_connection import ALL_NODES, serve_until_signal
 from evictd.responder.from_config import build_responders
@@ -36,7 +37,9 @@ from evictd_schemas.configuration import ConfiguredResponder, Selector
     "-n", "--namespace", "namespaces", multiple=True, help="Only this namespace. Default: all."
 )
 @click.option(
-    "--priority", type=int, help=f"Higher priorities run first. Default: {REGISTERED_PRIORITY}."
+    "--priority",
+    type=click.IntRange(PRIORITY_MIN, PRIORITY_MAX),
+    help=f"Higher priorities run first. Default: {REGISTERED_PRIORITY}.",
 )
 @click.option(
     "--timeout",

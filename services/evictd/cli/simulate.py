@@ -78,7 +78,10 @@ def demo_command(*, bus: bool, file: Path | None, broker: str | None, node: str 
 @click.option("--broker", help="Broker URL. Default: the configured broker.")
 @click.option("--node", default="+", help="Only this node. Default: every node.")
 @click.option(
-    "--seconds", "--duration", type=Duration(), help="Stop after this long. Default: at Ctrl-C."
+    "--seconds",
+    "--duration",
+    type=Duration(unlimited=True),
+    help="Stop after this long. Default: at Ctrl-C.",
 )
 @click.option("--force", is_flag=True, help="Overwrite FILE.")
 def record_command(

@@ -10,7 +10,6 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cache
-from math import isfinite
 from pathlib import Path
 from typing import Any, TypeAlias
 
@@ -54,6 +53,8 @@ INVALID_CHARACTERS_MESSAGE = "text must not contain a NUL character or an unpair
 
 INTEGER = re.compile(r"[-+]?[0-9]{1,18}")
 """At most 18 digits, so that the integer fits in 64 bits."""
+NUMBER_LIMIT = 1e18
+"""The same bound for numbers that need not be whole."""
 NUMBER = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
 BOOLEANS = {
     "true": True,
@@ -431,7 +432,7 @@ def _convert_scalar(scalar: Scalar, kind: inspect.Type) -> Any:
             return BOOLEANS.get(text, UNSET)
         case inspect.IntType() if INTEGER.fullmatch(text):
             return int(text)
-        case inspect.FloatType() if NUMBER.fullmatch(text) and isfinite(float(text)):
+        case inspect.FloatType() if NUMBER.fullmatch(text) and abs(float(text)) < NUMBER_LIMIT:
             return float(text)
         case inspect.UnionType(types=types):
             if not scalar.plain and any(isinstance(item, inspect.StrType) for item in types):
@@ -453,6 +454,10 @@ def _describe_mismatch(kind: inspect.Type, text: str) -> str:
         case inspect.BoolType():
             old = LEGACY_BOOLEANS.get(text.lower())
             return "not true or false" + (f"; did you mean {old}?" if old else "")
+        case inspect.IntType() | inspect.FloatType() if (
+            NUMBER.fullmatch(text) and abs(float(text)) >= NUMBER_LIMIT
+        ):
+            return "out of range; use at most 18 digits"
         case inspect.IntType():
             return "not a whole number"
         case inspect.FloatType():

@@ -19,6 +19,8 @@ def describe_fault(code: Fault, text: str) -> str:
             return f"{text!r} is not a valid quantity{suggest_quantity(text)}"
         case Fault.MALFORMED_PERCENTAGE:
             return f"{text!r} is not a valid percentage; use a value such as 10%"
+        case Fault.OUT_OF_RANGE:
+            return f"{text!r} is out of range; use a value such as 500Mi or 10%"
         case Fault.PERCENTAGE_ABOVE_100:
             return f"{text!r} must not exceed 100% of capacity"
         case Fault.NON_POSITIVE_QUANTITY:

@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from fractions import Fraction
-from math import isnan
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -182,7 +181,7 @@ def _suggest_unit(text: str, amount: Amount) -> str:
 
 def _check_percentage(signal: str, share: Share) -> str | None:
     fraction = share.fraction
-    if fraction == 0 or isnan(fraction):
+    if fraction == 0:
         return f"{share.text} is never met; write exactly {DISABLED} to disable the threshold"
     if fraction >= 1:
         return (

@@ -8,14 +8,13 @@ a `MessageRejected` event.
 
 import logging
 from collections import OrderedDict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from hashlib import blake2b
 from typing import Any
 
 import msgspec
-from msgspec import to_builtins
 
 from evictd.core.effects import (
     BusEffect,
@@ -74,11 +73,6 @@ LIVE_REPEAT_SECONDS = 1.0
 """Minimum time between rejection events for a payload that a client keeps publishing."""
 TEXT_CHARACTERS_MAX = 500
 """Fields and reasons can quote the payload; they are cut so that the event can be published."""
-INT64_MAX = 2**63 - 1
-"""The largest integer allowed in a message."""
-DIGITS_TO_ZERO = bytes.maketrans(b"123456789", b"0" * 9)
-LONG_NUMBER = b"0" * 19
-"""Fast precheck: only a payload with 19 consecutive digits can exceed `INT64_MAX`."""
 REJECTIONS_BURST = 100
 REJECTIONS_PER_SECOND = 10.0
 """Rate limit of a worker's rejection events. The next event counts the `suppressed` ones."""
@@ -280,10 +274,6 @@ class _SharedDecoder:
         if delivery is last_delivery and not decoded.has_default_time:
             return decoded
         decoded = decode(parsed_topic.kind.message, delivery.payload, parsed_topic.node, now)
-        if LONG_NUMBER in delivery.payload.translate(DIGITS_TO_ZERO) and (
-            overflows := tuple(_find_integer_overflows("", to_builtins(decoded.message)))
-        ):
-            decoded = Decoded(problems=decoded.problems + overflows)
         self._last = (delivery, decoded)
         return decoded
 
@@ -440,20 +430,6 @@ def _log_level(event: Event) -> int:
     """Return the level at which to log an event. Routine events use INFO."""
     default = logging.WARNING if event.data.get("failed") else logging.INFO
     return EVENT_LOG_LEVELS.get(str(event.data.get("reason")), default)
-
-
-def _find_integer_overflows(path: str, value: object) -> Iterator[Problem]:
-    """Yield a problem for each integer that does not fit 64 bits, as journals and clients
-    require.
-    """
-    if isinstance(value, dict):
-        for name, inner in value.items():
-            yield from _find_integer_overflows(f"{path}.{name}".lstrip("."), inner)
-    elif isinstance(value, list | tuple):
-        for index, inner in enumerate(value):
-            yield from _find_integer_overflows(f"{path}[{index}]", inner)
-    elif isinstance(value, int) and abs(value) > INT64_MAX:
-        yield Problem(field=path, reason=f"the absolute value must not exceed {INT64_MAX}")
 
 
 def _digest(delivery: Delivery) -> bytes:

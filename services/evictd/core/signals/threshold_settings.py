@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Collection, Iterator, Mapping
 from enum import StrEnum
 from functools import partial
+from math import isnan
 from typing import TypeVar
 
 from msgspec import Struct
@@ -39,6 +40,7 @@ class Fault(StrEnum):
     NON_POSITIVE_QUANTITY = "non_positive_quantity"
     MALFORMED_PERCENTAGE = "malformed_percentage"
     MALFORMED_QUANTITY = "malformed_quantity"
+    OUT_OF_RANGE = "out_of_range"
     MALFORMED_DURATION = "malformed_duration"
     NEGATIVE_GRACE_PERIOD = "negative_grace_period"
     MISSING_GRACE_PERIOD = "missing_grace_period"
@@ -144,6 +146,8 @@ def parse_minimum_reclaim(text: str) -> Value | Fault:
         share = parse_share(text)
         if isinstance(share, Fault):
             return share
+        if share.fraction > quantities.AMOUNT_MAX:
+            return Fault.OUT_OF_RANGE
         return Fault.NON_POSITIVE_RECLAIM_PERCENTAGE if share.fraction <= 0 else share
     amount = parse_amount(text)
     if isinstance(amount, Fault):
@@ -161,11 +165,13 @@ def parse_grace_period(text: str, *, days: bool = False) -> float | Fault:
 
 
 def parse_share(text: str) -> Share | Fault:
-    """Parse a percentage without checking its range."""
+    """Parse a percentage of either sign."""
     try:
         percentage = quantities.parse_percentage(text)
     except quantities.PercentageError:
         return Fault.MALFORMED_PERCENTAGE
+    if isnan(percentage.percent):
+        return Fault.OUT_OF_RANGE
     return Share(fraction=percentage.fraction, percent=percentage.percent, text=text)
 
 
@@ -175,6 +181,8 @@ def parse_amount(text: str) -> Amount | Fault:
         quantity = quantities.parse_quantity(text)
     except quantities.QuantityError:
         return Fault.MALFORMED_QUANTITY
+    if quantity.value is None:
+        return Fault.OUT_OF_RANGE
     return Amount(quantity=quantity.exact, text=text)
 
 

@@ -7,6 +7,7 @@ of safety fields, and to expand the shorthand that hand-written observations may
 
 import json
 import re
+import sys
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cache
@@ -20,7 +21,7 @@ from evictd.core.signals import quantities
 from evictd.core.signals.quantities import fractional_bytes_problem
 from evictd.core.validation.misspelled_safety_fields import explain_near_miss
 from evictd.core.validation_problem import Problem
-from evictd_schemas import Observation, Pod
+from evictd_schemas import Decision, Observation, Pod, Pressure
 from evictd_schemas.common import Timestamp
 
 PROBLEMS_MAX = 100
@@ -39,6 +40,11 @@ _SCALARS: dict[type, tuple[Any, object]] = {
 }
 """The Python type of each scalar, and the placeholder that replaces an invalid value."""
 _NOT_AN_AMOUNT = re.compile(r"(Seconds|\.priority|\.sequence)$")
+_DIGITS_TO_ZERO = bytes.maketrans(b"123456789", b"0" * 9)
+_LONG_NUMBER = b"0" * len(str(quantities.AMOUNT_MAX))
+_EXPONENT = re.compile(rb"[:,\[]-?[0-9.]+e\+?[0-9]")
+_WITH_ESTIMATES = (Pressure, Decision)
+"""Messages with computed floats, such as a forecast for a nearly flat trend, of any finite size."""
 _MAP_KEY = re.compile(r"\[(?![0-9]+\])([^\]]*)\]")
 _type_info = cache(inspect.type_info)
 
@@ -67,7 +73,7 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
     strict_problems: tuple[Problem, ...] = ()
     try:
         message: Any = msgspec.json.decode(payload, type=message_type)
-        if msgspec.json.encode(message) == payload:
+        if msgspec.json.encode(message) == payload and not _may_be_out_of_range(message, payload):
             return Decoded(message=message)
     except _ERRORS as error:
         strict_problems = (_describe_error(error, payload),)
@@ -87,6 +93,16 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
         has_default_time=walker.has_default_time,
         default_uids=frozenset(walker.default_uids),
         invalid_paths=tuple(walker.invalid_paths),
+    )
+
+
+def _may_be_out_of_range(message: object, payload: bytes) -> bool:
+    """Search compact JSON for large numbers.
+
+    Exponents are slow to find, so in observations they are left to `observation_problems`.
+    """
+    return _LONG_NUMBER in payload.translate(_DIGITS_TO_ZERO) or (
+        not isinstance(message, Observation) and _EXPONENT.search(payload) is not None
     )
 
 
@@ -151,9 +167,17 @@ class _Walker:
                 if isinstance(value, str) and self._allows_quantity(path):
                     self.is_shorthand = True
                     value = _parse_quantity(value, is_cpu=path.endswith("[cpu]"))
+                if type(value) in (int, float):
+                    self._check_range(value)
                 if type(value) is int:
                     return value
         return msgspec.convert(value, _SCALARS[type(expected)][0])
+
+    def _check_range(self, value: float) -> None:
+        """Raise `ValueError` for a number that would overflow in arithmetic or in storage."""
+        is_estimate = self._message_type in _WITH_ESTIMATES and isinstance(value, float)
+        if abs(value) > (sys.float_info.max if is_estimate else quantities.AMOUNT_MAX):
+            raise ValueError(f"the absolute value must not exceed {quantities.AMOUNT_MAX}")
 
     def _allows_quantity(self, path: str) -> bool:
         return self._message_type is Observation and not _NOT_AN_AMOUNT.search(path)
