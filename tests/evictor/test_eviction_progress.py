@@ -1,5 +1,6 @@
 """Tests of stale input, request withdrawal, mode changes and restarts of the evictor."""
 
+import pytest
 from msgspec import structs
 from tests.evictor.stage import Stage, rules_of
 
