@@ -2136,6 +2136,12 @@ components:
           - $ref: '#/components/schemas/Reason'
           - type: 'null'
           default: null
+        expirationTime:
+          anyOf:
+          - type: string
+            format: date-time
+          - type: 'null'
+          default: null
       required:
       - target
       - requester
@@ -2447,6 +2453,12 @@ components:
         round:
           type: integer
           default: 0
+        expirationTime:
+          anyOf:
+          - type: string
+            format: date-time
+          - type: 'null'
+          default: null
       required: []
     RequesterStatus:
       title: RequesterStatus

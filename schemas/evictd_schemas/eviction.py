@@ -47,6 +47,8 @@ class EvictionRequestSpec(Struct, frozen=True, kw_only=True, rename="camel", omi
     grace_period_seconds: int | None = None
     dry_run: bool = False
     reason: Reason | None = None
+    expiration_time: Timestamp | None = None
+    """From this time on the node's clock, the request counts as withdrawn and no stop begins."""
 
 
 class EvictionRequest(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -152,6 +154,8 @@ class EvictionStatus(Struct, frozen=True, kw_only=True, rename="camel", omit_def
     forced: Forced | None = None
     round: int = 0
     """How often the whole chain ended without evicting the target before this Eviction."""
+    expiration_time: Timestamp | None = None
+    """When its last request expires, after which no stop may begin. None if one never does."""
 
 
 class Eviction(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -90,6 +90,11 @@ def test_duration_is_not_a_quantity() -> None:
         (EvictionRequest, {"spec": {"target": {"pod": {"dryRun": True}}}}, "spec.dryRun"),
         (EvictionRequest, {"deleteOptions": {"dryRun": ["All"]}}, "spec.dryRun"),
         (EvictionRequest, {"spec": {"gracePeriod": 600}}, "spec.gracePeriodSeconds"),
+        *(
+            (EvictionRequest, {"spec": {key: 1}}, "spec.expirationTime")
+            for key in ("expiration_time", "expirationTme", "expiresAt", "notAfter", "until", "ttl")
+        ),
+        (EvictionRequest, {"expirationTime": 1}, "spec.expirationTime"),
         (Observation, with_pod(protect=True), "pods[].protected"),
         (Observation, with_pod(spec={"protected": True}), "pods[].protected"),
         (Observation, with_pod(isCritical=True), "pods[].critical"),

@@ -183,13 +183,12 @@ def _requested_event(rules: ControllerRules, tracked: TrackedRequest, now: Now) 
 def _refusal_events(
     rules: ControllerRules, before: TrackedRequest | None, tracked: TrackedRequest, now: Now
 ) -> Iterator[Emit]:
-    """Emit `EvictionFailed` when a request becomes invalid, since it has no Eviction to
-    report on.
-    """
+    """Emit `EvictionFailed` when a request becomes invalid or expires."""
     condition = find_condition(tracked.status.conditions, ConditionType.FAILED)
-    if failure_reason(tracked.status.conditions) != ConditionReason.INVALID or condition is None:
+    cause = failure_reason(tracked.status.conditions)
+    if cause not in (ConditionReason.INVALID, ConditionReason.EXPIRED) or condition is None:
         return
-    if before is not None and failure_reason(before.status.conditions) == ConditionReason.INVALID:
+    if before is not None and failure_reason(before.status.conditions) == cause:
         return
     metadata, spec = tracked.request.metadata, tracked.request.spec
     yield _event(
@@ -200,7 +199,7 @@ def _refusal_events(
         about=metadata.uid,
         transition=str(metadata.generation),
         subject=_subject(tracked.request),
-        figures={"requester": spec.requester, "cause": str(ConditionReason.INVALID)},
+        figures={"requester": spec.requester, "cause": str(cause)},
     )
 
 

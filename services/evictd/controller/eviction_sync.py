@@ -48,6 +48,7 @@ from evictd.core.protocol.constants import (
     FINAL_STATES,
     HEARTBEAT_SECONDS,
     ConditionReason,
+    Intent,
     InterruptionReason,
     PresenceStatus,
     RequestType,
@@ -67,6 +68,7 @@ from evictd.core.time import Now, add_seconds
 from evictd_schemas import (
     DeclaredResponder,
     Eviction,
+    EvictionRequest,
     EvictionStatus,
     Forced,
     Reason,
@@ -186,6 +188,7 @@ class RequestTerms(Struct, frozen=True, kw_only=True):
     deadline_time: datetime | None = None
     grace_period_seconds: int | None = None
     reason: Reason | None = None
+    expiration_time: datetime | None = None
 
     @property
     def is_hard(self) -> bool:
@@ -205,7 +208,9 @@ def _merge_terms(active_requests: Sequence[TrackedRequest], now: datetime) -> Re
     )
     strictest = _effective_type(by_strictness[0], now)
     grace_periods = [tracked.request.spec.grace_period_seconds for tracked in active_requests]
+    expirations = [tracked.request.spec.expiration_time for tracked in active_requests]
     return RequestTerms(
+        expiration_time=max(filter(None, expirations)) if all(expirations) else None,
         type=strictest,
         forced_by=by_strictness[0].request.spec.requester
         if strictest is RequestType.HARD
@@ -247,6 +252,7 @@ def _with_terms(status: EvictionStatus, terms: RequestTerms, now: datetime) -> E
         grace_period_seconds=terms.grace_period_seconds,
         reason=terms.reason or status.reason,
         forced=forced,
+        expiration_time=terms.expiration_time,
     )
 
 
@@ -351,12 +357,20 @@ def _with_requesters(
     If all requests are withdrawn, the last type, deadline and grace period remain.
     """
     requesters, _ = merge_requesters(
-        eviction.status.requesters, [tracked.request for tracked in participating]
+        eviction.status.requesters, [_effective_request(tracked) for tracked in participating]
     )
     status = structs.replace(eviction.status, requesters=requesters, node=rules.node)
     if with_eviction_intent(participating):
         status = _with_terms(status, terms, protocol_time(now))
     return structs.replace(eviction, status=status)
+
+
+def _effective_request(tracked: TrackedRequest) -> EvictionRequest:
+    """Return the request, as withdrawn if it has expired."""
+    request = tracked.request
+    if not tracked.expired:
+        return request
+    return structs.replace(request, spec=structs.replace(request.spec, intent=Intent.WITHDRAWN))
 
 
 def _build_context(

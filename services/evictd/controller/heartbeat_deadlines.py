@@ -63,7 +63,7 @@ def effective_deadline(
     limit = activation_deadline(entry, responder_deadlines(state, entry.name), is_dry=is_dry)
     if entry.deadline_time is not None and not unpublished:
         limit = structs.replace(limit, time=entry.deadline_time)
-    enforced_from = _enforcement_start(rules, now)
+    enforced_from = enforcement_start(rules, now)
     is_builtin_dry_run = is_dry and entry.name == DEFAULT_RESPONDER
     if limit.time is not None and not is_builtin_dry_run:
         limit = structs.replace(limit, time=max(limit.time, enforced_from))
@@ -81,7 +81,7 @@ def reconnect_deadline(
     if lost_since is None or name == DEFAULT_RESPONDER:
         return None
     return max(
-        lost_since + timedelta(seconds=RECONNECT_TIMEOUT_SECONDS), _enforcement_start(rules, now)
+        lost_since + timedelta(seconds=RECONNECT_TIMEOUT_SECONDS), enforcement_start(rules, now)
     )
 
 
@@ -126,7 +126,8 @@ def next_reconcile_time(rules: ControllerRules, state: TargetState, now: Now) ->
     return min((time for time in _wake_times(rules, state, now) if time > now.utc), default=None)
 
 
-def _enforcement_start(rules: ControllerRules, now: Now) -> datetime:
+def enforcement_start(rules: ControllerRules, now: Now) -> datetime:
+    """Return when the reports sent during a controller outage can be assumed to have arrived."""
     if rules.silence_from_boot_seconds is None:
         return now.utc + timedelta(seconds=SNAPSHOT_GRACE_SECONDS)
     return now.utc + timedelta(seconds=rules.silence_from_boot_seconds - now.boot_seconds)

@@ -8,6 +8,7 @@ from evictd.controller.events import effects_of_change
 from evictd.controller.eviction_sync import mark_stale_responder, sync_eviction, sync_metadata
 from evictd.controller.garbage_collection import collect_garbage
 from evictd.controller.heartbeat_deadlines import next_reconcile_time
+from evictd.controller.request_expiry import expire_requests, next_expiration_time
 from evictd.controller.request_sync import sync_request
 from evictd.controller.state import ControllerInput, EvictionsRecovered, TargetState, get_eviction
 from evictd.controller.state_updates import apply_input
@@ -45,7 +46,7 @@ def reconcile(
     effects: list[ControllerEffect] = []
     for _ in range(SYNCS_MAX):
         before = state
-        state = collect_garbage(rules, state, now)
+        state = expire_requests(rules, collect_garbage(rules, state, now), now)
         if rules.simulated:
             state = simulate_stop(rules, state, now)
         for request in state.requests:
@@ -68,5 +69,6 @@ def reconcile(
 
 
 def _timer(rules: ControllerRules, state: TargetState, now: Now) -> Iterator[WakeAt]:
-    if (time := next_reconcile_time(rules, state, now)) is not None:
+    times = (next_reconcile_time(rules, state, now), next_expiration_time(rules, state, now))
+    if (time := min(filter(None, times), default=None)) is not None:
         yield WakeAt(boot_seconds=now.boot_seconds + (time - now.utc).total_seconds())

@@ -18,6 +18,7 @@ from evictd.controller.state import (
     TargetState,
     TrackedRequest,
     evictions_of_kind,
+    find_own_eviction,
     find_running,
     is_dry_run,
     participating_requests,
@@ -47,7 +48,7 @@ from evictd.core.protocol.conditions import (
 from evictd.core.protocol.constants import ConditionReason, ConditionType, ParticipantRole, Policy
 from evictd.core.protocol.metadata import eviction_name, next_number, owner_reference
 from evictd.core.protocol.responders import is_past_point_of_no_return
-from evictd.core.time import Now
+from evictd.core.time import Now, format_time
 from evictd_schemas import (
     Eviction,
     EvictionRequestSpec,
@@ -306,6 +307,8 @@ def sync_request(
         tracked.status.conditions, ConditionType.TARGET_EVICTED
     ):
         return _acknowledge_generation(state, tracked)
+    if tracked.expired:
+        return _sync_expired_request(state, tracked, now)
     is_dry = is_dry_run(rules, tracked.request)
     result = check_acceptance(rules, state, tracked)
     if result.outcome is not AcceptanceOutcome.ACCEPTED:
@@ -324,6 +327,19 @@ def sync_request(
         state = with_eviction(state, _create_eviction(rules, state, tracked, last, now))
         last, _ = select_relevant_eviction(evictions_of_kind(state, is_dry=is_dry))
     return _copy_eviction_conditions(state, tracked, last, now)
+
+
+def _sync_expired_request(state: TargetState, tracked: TrackedRequest, now: Now) -> TargetState:
+    """Give an expired request its final status, unless its eviction can no longer be canceled."""
+    own = find_own_eviction(state, tracked)
+    if own is not None:
+        is_running = not is_eviction_finished(own.status.conditions)
+        is_irrevocable = is_running and (state.over or is_past_point_of_no_return(own.status))
+        if is_irrevocable or is_condition_true(own.status.conditions, _EVICTED):
+            return _copy_eviction_conditions(state, tracked, own, now)
+    time = format_time(tracked.request.spec.expiration_time or now.utc)
+    message = f"The request expired at {time} on the node's clock, before the workload was stopped."
+    return _with_verdict(state, tracked, failure(ConditionReason.EXPIRED, message), own, now)
 
 
 def _unaccepted_verdict(result: Acceptance) -> Verdict:

@@ -137,6 +137,7 @@ class TrackedRequest(Struct, frozen=True, kw_only=True):
     - `deadline_time`: when a SoftWithDeadline request becomes Hard.
     - `evidence`: a complete observation is newer than the spec, so a missing pod is really gone.
     - `unconfirmed`: the broker may have lost the request.
+    - `expired`: its `expirationTime` has passed.
     """
 
     request: EvictionRequest
@@ -145,6 +146,7 @@ class TrackedRequest(Struct, frozen=True, kw_only=True):
     deadline_time: Timestamp | None = None
     evidence: bool = False
     unconfirmed: bool = False
+    expired: bool = False
 
     @property
     def topic_levels(self) -> tuple[str, str, str]:
@@ -268,8 +270,10 @@ def participating_requests(
 
 
 def with_eviction_intent(requests: Iterable[TrackedRequest]) -> tuple[TrackedRequest, ...]:
-    """Return the requests that are neither withdrawn nor being deleted."""
-    return tuple(item for item in requests if has_eviction_intent(item.request))
+    """Return the requests that are not withdrawn, expired or being deleted."""
+    return tuple(
+        item for item in requests if has_eviction_intent(item.request) and not item.expired
+    )
 
 
 def evictions_of_kind(state: TargetState, *, is_dry: bool) -> tuple[Eviction, ...]:
@@ -282,6 +286,13 @@ def find_running(evictions: Iterable[Eviction]) -> Eviction | None:
     return next(
         (item for item in evictions if not is_eviction_finished(item.status.conditions)), None
     )
+
+
+def find_own_eviction(state: TargetState, tracked: TrackedRequest) -> Eviction | None:
+    """Return the Eviction that a request's status refers to, if it still exists."""
+    reference = tracked.status.eviction
+    uid = None if reference is None else reference.uid
+    return next((item for item in state.evictions if item.metadata.uid == uid), None)
 
 
 def with_eviction(state: TargetState, eviction: Eviction) -> TargetState:

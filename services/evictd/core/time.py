@@ -107,6 +107,11 @@ def in_utc(time: datetime) -> datetime:
         return EARLIEST_TIME if time.year == EARLIEST_TIME.year else LATEST_TIME
 
 
+def format_time(time: datetime) -> str:
+    """Format a time as RFC 3339 in UTC, in whole seconds."""
+    return in_utc(time).isoformat(timespec="seconds").replace("+00:00", "Z")
+
+
 def elapsed_seconds(earlier: Moment, later: Moment) -> float:
     """Return the seconds between two moments, using uptime if possible. Never negative."""
     if is_same_boot(earlier, later):

@@ -7,6 +7,7 @@ from evictd.client import Found, Mirror
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.core.protocol.responders import active_responder
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.time import format_time
 from evictd.views.disk_usage import format_disk_usage, format_write_rates
 from evictd.views.evictions import (
     NO_STATUS,
@@ -144,6 +145,8 @@ def describe_request(
     yield format_field("Type", f"{spec.type} (dry run)" if spec.dry_run else spec.type)
     if spec.deadline_seconds is not None:
         yield format_field("Deadline", f"{spec.deadline_seconds:g} s after it was received")
+    if spec.expiration_time is not None:
+        yield format_field("Expires", format_time(spec.expiration_time))
     grace = spec.grace_period_seconds
     yield format_field("Grace", "workload default" if grace is None else f"{grace} s")
     if spec.reason is not None:

@@ -88,6 +88,10 @@ spec:
                   type: integer
                   minimum: 0
                   maximum: 2147483647
+                expirationTime:
+                  description: After this time, the request no longer begins an eviction. An evictd extension.
+                  type: string
+                  format: date-time
                 dryRun:
                   description: Runs the request without evicting the pod. An evictd extension.
                   type: boolean

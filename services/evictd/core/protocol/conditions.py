@@ -113,11 +113,11 @@ def is_eviction_finished(conditions: Sequence[Condition]) -> bool:
 
 
 def is_request_finished(conditions: Sequence[Condition]) -> bool:
-    """Return whether a request succeeded, is invalid or has finished its dry run.
+    """Return whether a request succeeded, is invalid, has expired or has finished its dry run.
 
     A canceled Eviction or an exhausted responder chain is not final, because it can be retried.
     """
-    final = {ConditionReason.INVALID, ConditionReason.DRY_RUN}
+    final = {ConditionReason.INVALID, ConditionReason.DRY_RUN, ConditionReason.EXPIRED}
     return (
         is_condition_true(conditions, ConditionType.TARGET_EVICTED)
         or failure_reason(conditions) in final

@@ -182,7 +182,10 @@ class ConditionStatus(StrEnum):
 
 
 class ConditionReason(StrEnum):
-    """Reasons for the Failed and TargetEvicted conditions. `DRY_RUN` is an evictd extension."""
+    """Reasons for the Failed and TargetEvicted conditions.
+
+    `DRY_RUN` and `EXPIRED` are evictd extensions.
+    """
 
     AWAITING = "AwaitingEviction"
     INVALID = "EvictionInvalid"
@@ -193,6 +196,7 @@ class ConditionReason(StrEnum):
     POD_TERMINAL = "PodTerminal"
     EVICTION_FAILED = "EvictionFailed"
     DRY_RUN = "DryRun"
+    EXPIRED = "Expired"
 
 
 class InterruptionReason(StrEnum):

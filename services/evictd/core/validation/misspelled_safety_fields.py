@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from evictd_schemas import Eviction, EvictionRequest, Observation, Order, Registration, Report, Wish
 
 SAFETY_FIELDS: Mapping[type, Mapping[str, str | None]] = {
-    EvictionRequest: {"dryRun": "spec.", "gracePeriodSeconds": "spec."},
+    EvictionRequest: {"dryRun": "spec.", "gracePeriodSeconds": "spec.", "expirationTime": "spec."},
     Eviction: {"dryRun": "status."},
     Observation: {
         "dryRun": None,
@@ -34,6 +34,14 @@ _ALIASES = {
     "protected": ("protect", "protection", "evictdprotect"),
     "gracePeriodSeconds": ("graceperiod", "graceseconds", "terminationgraceperiodseconds"),
     "terminationGracePeriodSeconds": ("terminationgraceperiod", "graceperiodseconds"),
+    "expirationTime": (
+        *(
+            stem + ending
+            for stem in ("expiration", "expiry", "expire", "expires")
+            for ending in ("", "time", "timestamp", "date", "at", "in", "after", "seconds")
+        ),
+        *("expiresinseconds", "notafter", "until", "validuntil", "ttl", "ttlseconds"),
+    ),
     "evictionResponders": ("responders",),
     "selector": ("labelselector",),
 }

@@ -52,6 +52,9 @@ from evictd_schemas import Eviction, Pod
 
 Step = tuple[ResponderState, tuple[ResponderEffect, ...]]
 
+EXPIRED_RECHECK_SECONDS = 5.0
+"""The controller normally cancels an expired Eviction sooner. This covers a corrected clock."""
+
 
 def _replace_eviction(state: ResponderState, eviction: Eviction, now: Now) -> ResponderState:
     """Return the state for a new Eviction, which may replace one with the same name.
@@ -138,6 +141,7 @@ def _on_eviction(rules: Rules, state: ResponderState, eviction: Eviction | None,
     was_unconfirmed = state.doubtful
     if state.eviction is None or state.eviction.metadata.uid != eviction.metadata.uid:
         state = _replace_eviction(state, eviction, now)
+    is_extended = _has_expired(state.eviction, now) and not _has_expired(eviction, now)
     state = structs.replace(state, eviction=eviction, dismissed=False)
     other_node = eviction.status.node not in ("", rules.node)
     if other_node or state.target is None:
@@ -152,6 +156,7 @@ def _on_eviction(rules: Rules, state: ResponderState, eviction: Eviction | None,
     if (
         was_unconfirmed
         or state.phase is Phase.IDLE
+        or (state.phase is Phase.PAUSING and is_extended)
         or (state.phase is Phase.PAUSING and _should_retry_now(rules, state, eviction))
     ):
         state = structs.replace(state, phase=Phase.LOOKING)
@@ -194,7 +199,7 @@ def _on_lookup(rules: Rules, state: ResponderState, lookup: LookupResult, now: N
 def _try_stop(
     rules: Rules, state: ResponderState, pod: Pod, lookup: LookupResult, now: Now
 ) -> Step:
-    """Begin the stop unless a dry run, protection, budget, webhook action or hold prevents it."""
+    """Begin the stop unless a dry run, expiry, protection, budget, webhook or hold prevents it."""
     assert state.eviction is not None  # noqa: S101 - the responder is Active
     name, refusal, gone = qualified_name(pod), _protection_reason(pod), lookup.pod is None
     budget_reason = disruption_budgets.blocking_reason(
@@ -213,6 +218,15 @@ def _try_stop(
             rules,
             progress_reports.report_completion(
                 state, f"{description}; {dry_run_reason}", now, gone=False
+            ),
+            now,
+        )
+    if _has_expired(state.eviction, now) and not (state.signalled or gone):
+        message = f"not stopping {name}: the request has expired"
+        return _reconcile(
+            rules,
+            progress_reports.report_waiting(
+                state, message, now, pause_seconds=EXPIRED_RECHECK_SECONDS
             ),
             now,
         )
@@ -261,6 +275,12 @@ def _try_stop(
         ),
         now,
     )
+
+
+def _has_expired(eviction: Eviction | None, now: Now) -> bool:
+    """Whether it is too late to begin a stop. Checked here because the controller may be down."""
+    time = None if eviction is None else eviction.status.expiration_time
+    return time is not None and now.utc >= time
 
 
 def _on_oom_kill(rules: Rules, state: ResponderState, uid: str, now: Now) -> Step:

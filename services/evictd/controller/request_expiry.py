@@ -1,0 +1,62 @@
+"""Expire the requests whose `expirationTime` has passed.
+
+An expired request counts as withdrawn. Unlike a deadline, the time is the requester's, so it is
+compared with the wall clock as it is, including its jumps.
+"""
+
+from collections.abc import Iterator
+from datetime import datetime
+
+from msgspec import structs
+
+from evictd.controller.heartbeat_deadlines import enforcement_start
+from evictd.controller.state import TargetState, TrackedRequest, find_own_eviction, with_request
+from evictd.core.compiled_config import ControllerRules
+from evictd.core.protocol.conditions import failure_reason, has_eviction_intent
+from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionReason
+from evictd.core.protocol.responders import active_responder_status
+from evictd.core.time import Now, add_seconds, in_utc
+
+REPORT_DELAY_SECONDS = 2.0
+"""Time for the built-in responder to report a stop that it began just before the expiration."""
+
+
+def expire_requests(rules: ControllerRules, state: TargetState, now: Now) -> TargetState:
+    """Mark the target's requests that have expired."""
+    for tracked, time in _list_expiring(rules, state, now):
+        if now.utc >= time or _has_expired_status(tracked):
+            state = with_request(state, structs.replace(tracked, expired=True))
+    return state
+
+
+def next_expiration_time(rules: ControllerRules, state: TargetState, now: Now) -> datetime | None:
+    """Return when the target's next request expires, if any does."""
+    return min((time for _, time in _list_expiring(rules, state, now)), default=None)
+
+
+def _has_expired_status(tracked: TrackedRequest) -> bool:
+    """Return whether the request expired before a journal loss, whatever the clock says now."""
+    status = tracked.status
+    is_current = status.observed_generation == status.generation
+    return is_current and failure_reason(status.conditions) == ConditionReason.EXPIRED
+
+
+def _list_expiring(
+    rules: ControllerRules, state: TargetState, now: Now
+) -> Iterator[tuple[TrackedRequest, datetime]]:
+    """Yield each request that will expire, with the time on the target's steady clock.
+
+    The built-in responder checks the time itself, so its report is awaited: a request whose
+    workload is being stopped must not be reported as expired.
+    """
+    skew_seconds = 0.0 if state.clock is None else state.clock.skew_seconds
+    for tracked in state.requests:
+        expiration = tracked.request.spec.expiration_time
+        if expiration is None or tracked.expired or not has_eviction_intent(tracked.request):
+            continue
+        time = add_seconds(in_utc(expiration), -skew_seconds)
+        eviction = find_own_eviction(state, tracked)
+        active = None if eviction is None else active_responder_status(eviction.status)
+        if active is not None and active.name == DEFAULT_RESPONDER:
+            time = max(add_seconds(time, REPORT_DELAY_SECONDS), enforcement_start(rules, now))
+        yield tracked, time
