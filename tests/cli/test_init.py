@@ -112,3 +112,12 @@ def test_unreachable_engine_writes_nothing(
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/missing.sock")
     assert "cannot list all workloads" in str(offline_run("init").exception)
     assert not FILE.exists()
+
+
+def test_replaced_settings_are_saved(offline_run: Run) -> None:
+    text = "workloads: {shop/db: {protect: true}}\n"
+    FILE.write_text(text)
+    output = offline_run("init", "--force").output
+    (copy,) = Path().glob("evictd.yaml.*.old")
+    assert copy.read_text() == text
+    assert copy.name in output

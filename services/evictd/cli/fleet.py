@@ -7,9 +7,11 @@ import click
 
 from evictd.app.broker_address_and_credentials import bridge_settings
 from evictd.cli.client_config import write_private_file
+from evictd.cli.connection import utc_now
 from evictd.cli.options import config_option, load_config
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.parameter_types import Choice
+from evictd.fleet.certificates import VALID_DAYS
 from evictd.fleet.directory import FleetDirectory
 from evictd.fleet.logins import Login, LoginRole
 from evictd.infra.bus.address import PORT_MAX, PORTS
@@ -48,6 +50,7 @@ def add_node(directory: Path, name: str) -> None:
     click.echo(fleet.add(Login(name=name, role=LoginRole.NODE)))
     _reload(fleet)
     print_notice(f"copy the file to {name} and run: evictd up --config evictd.yaml")
+    print_notice("if the node already has a file with other settings, copy only the bridge section")
 
 
 @fleet_command.command("add-login")
@@ -90,9 +93,38 @@ def revoke(directory: Path, name: str) -> None:
 @output_option(Output.TABLE, *STRUCTURED)
 def list_logins(directory: Path, output: str) -> None:
     """List the nodes and logins."""
-    logins = FleetDirectory(directory).list_logins()
+    fleet = FleetDirectory(directory)
+    logins = fleet.list_logins()
     rows = [(item.name, item.role, item.user, item.participant or EMPTY_CELL) for item in logins]
     print_result(output, {"items": logins}, *format_table(("NAME", "ROLE", "USER", "AS"), rows))
+    _warn_about_certificates(fleet)
+
+
+@fleet_command.command("renew")
+@_directory_argument
+@click.option("--ca", "include_ca", is_flag=True, help="Also renew the CA certificate.")
+@click.option(
+    "--ca-key",
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="The CA's private key. Default: DIR/ca.key.",
+)
+@click.option(
+    "--days",
+    type=click.IntRange(1, VALID_DAYS),
+    default=VALID_DAYS,
+    help="Validity. Default: 3650.",
+)
+def renew(directory: Path, ca_key: Path | None, days: int, *, include_ca: bool) -> None:
+    """Issue a new broker certificate, and print the files that changed."""
+    fleet = FleetDirectory(directory)
+    for file in fleet.renew(days, ca_key, include_ca=include_ca):
+        click.echo(file)
+    _reload(fleet)
+    if include_ca:
+        print_notice(
+            "before the old CA certificate expires, put ca.crt in bridge.tls.ca on every node "
+            "and in brokerTls.ca on every client, and restart them"
+        )
 
 
 @fleet_command.command("bridge-config")
@@ -112,6 +144,12 @@ def bridge_config(directory: Path, file: Path | None, mounted_at: Path | None) -
 
 def _reload(fleet: FleetDirectory) -> None:
     if fleet.reload_broker():
-        print_notice("signaled the central broker to reload its logins")
+        print_notice("signaled the central broker to reload its logins and certificate")
     else:
         print_notice("the change applies when the central broker starts or receives SIGHUP")
+    _warn_about_certificates(fleet)
+
+
+def _warn_about_certificates(fleet: FleetDirectory) -> None:
+    for warning in fleet.describe_expiring_certificates(utc_now()):
+        print_notice(f"warning: {warning}")

@@ -6,7 +6,7 @@ import stat
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import TemporaryDirectory, mkstemp
 
 import click
 
@@ -68,6 +68,8 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
         # Copied credentials must not become readable by more users.
         allowed = 0o666 if file is None else file.stat().st_mode | 0o600
         if exists:
+            if file is None or not target.exists() or not file.samefile(target):
+                _keep_copy(target)
             _replace_file(Path(os.path.realpath(target)), text, allowed)
         else:
             _create_file(target, text, 0o644 & allowed)
@@ -98,6 +100,19 @@ def _list_workloads(configuration: Configuration, node: str) -> tuple[Pod, ...]:
 def _create_file(path: Path, text: str, mode: int) -> None:
     with os.fdopen(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, mode), "wb") as file:
         file.write(text.encode())
+
+
+def _keep_copy(path: Path) -> None:
+    """Copy a file whose settings, such as its protected workloads, are about to be replaced."""
+    if not path.is_file():
+        return
+    descriptor, copy = mkstemp(prefix=f"{path.name}.", suffix=".old", dir=path.parent)
+    with os.fdopen(descriptor, "wb") as file:
+        file.write(path.read_bytes())
+    print_notice(
+        f"warning: the new file has none of the settings of {path}, which is saved as {copy}; "
+        f"to keep them, add --config {shlex.quote(copy)}"
+    )
 
 
 def _replace_file(path: Path, text: str, allowed_mode: int) -> None:

@@ -16,6 +16,7 @@ from evictd.doctor.checks import config as config_checks
 from evictd.doctor.checks import host as host_checks
 from evictd.doctor.checks.bridge import BridgeFacts, check_bridge
 from evictd.doctor.checks.broker import BrokerFacts
+from evictd.doctor.checks.certificates import CertificateFacts, check_certificates
 from evictd.doctor.checks.disks import ImageFacts, StateFacts
 from evictd.doctor.checks.engine import EngineFacts, EvictdInstance, OnlineWorker
 from evictd.doctor.checks.findings import Finding
@@ -26,6 +27,7 @@ from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import broker_and_engine, config, host, processes
 from evictd.doctor.probes.bridge import probe_bridge
 from evictd.doctor.probes.broker_and_engine import read_stack
+from evictd.doctor.probes.certificates import probe_certificates
 from evictd.doctor.probes.config import ConfigProbe
 from evictd.doctor.probes.kubernetes import probe_kubernetes
 from evictd.doctor.probes.processes import Process
@@ -59,6 +61,7 @@ class InstallationFacts:
     instances: tuple[EvictdInstance, ...]
     stack: StackFacts | None = None
     bridge: BridgeFacts | None = None
+    certificates: tuple[CertificateFacts, ...] = ()
     kubernetes: KubernetesFacts | None = None
 
 
@@ -117,6 +120,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
         instances=tuple(processes.find_evictd_instances(running)),
         stack=stack,
         bridge=asyncio.run(probe_bridge(configuration)),
+        certificates=probe_certificates(configuration),
         kubernetes=asyncio.run(probe_kubernetes(configuration, node)),
     )
 
@@ -151,6 +155,7 @@ def run_checks(facts: InstallationFacts) -> Iterator[Finding]:
         yield from broker.check_mosquitto_config(*facts.broker_file)
     if facts.bridge is not None:
         yield check_bridge(facts.bridge)
+    yield from check_certificates(facts.certificates)
     yield from _check_node_name(facts)
 
 

@@ -9,9 +9,11 @@ import json
 import os
 import pwd
 import re
+import shlex
 import signal
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from datetime import datetime
 from ipaddress import ip_address
 from pathlib import Path
 from textwrap import indent
@@ -20,18 +22,29 @@ import msgspec
 from msgspec import Struct
 
 from evictd.config.errors import did_you_mean
+from evictd.config.file_editing import read_setting, replace_settings
+from evictd.core.certificate_expiry import describe_expiry
 from evictd.core.errors import HostError, InputError
 from evictd.core.protocol.constants import CENTRAL_NODE
-from evictd.fleet.certificates import create_certificates
+from evictd.fleet.certificates import create_certificates, renew_certificates
 from evictd.fleet.logins import Login, LoginRole
 from evictd.infra.broker.acl import OPERATOR, new_password, password_line
 from evictd.infra.broker.mosquitto import BrokerDirectory
-from evictd.infra.bus.address import Address
+from evictd.infra.bus.address import Address, parse_address
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.files import write_atomically
+from evictd.infra.openssl import read_expiry
 
 DNS_NAME = re.compile(r"([A-Za-z0-9-]{1,63}\.){0,20}[A-Za-z0-9-]{1,63}")
 PUBLIC_MODE = 0o644
+NODE_KEYS = (
+    ("bridge", "broker"),
+    ("bridge", "user"),
+    ("bridge", "password"),
+    ("bridge", "tls", "ca"),
+)
+CLIENT_KEYS = (("broker",), ("brokerUser",), ("brokerPassword",), ("brokerTls", "ca"))
+"""The settings that evictd maintains in an existing file. All others belong to its user."""
 BROKER_CONFIGURATION = """\
 # The central broker of an evictd fleet. evictd does not change this file again.
 listener {listener}
@@ -134,7 +147,10 @@ class FleetDirectory:
         return self.add(Login(name=OPERATOR, role=LoginRole.OPERATOR))
 
     def add(self, login: Login) -> Path:
-        """Give a new login a password, and return its configuration file."""
+        """Give a new login a password, and return its configuration file.
+
+        In an existing file, only the settings of the connection to the central broker change.
+        """
         with self._editing() as registry:
             if login.name in registry.accounts:
                 raise InputError(
@@ -151,7 +167,7 @@ class FleetDirectory:
             )
             file = self.path / login.file
             file.parent.mkdir(parents=True, exist_ok=True)
-            _write(file, text)
+            _write(file, _update_file(file, text, NODE_KEYS if is_node else CLIENT_KEYS))
             registry.accounts[login.name] = Account(login, password_line(login.user, password))
         return file
 
@@ -162,19 +178,76 @@ class FleetDirectory:
                 hint = did_you_mean(name, list(registry.accounts))
                 raise InputError(f"{self.path} has no node or login {name!r}{hint}")
 
+    def renew(self, days: int, ca_key: Path | None, *, include_ca: bool) -> list[Path]:
+        """Issue a new broker certificate and return the files that changed.
+
+        With `include_ca`, also renew the CA certificate, in every login's file that contains it.
+        """
+        key = ca_key or self.path / "ca.key"
+        with self._editing() as registry:
+            if not key.exists():
+                raise InputError(f"{key} does not exist; give the CA's key with --ca-key")
+            sources = {
+                "ca.key": key,
+                "ca.crt": self.path / "ca.crt",
+                "server.key": self._broker / "server.key",
+            }
+            old = {name: path.read_text(errors="replace") for name, path in sources.items()}
+            host = parse_address(registry.url).host
+            new = renew_certificates(host, old, days, include_ca=include_ca)
+            changes = {self._broker / "server.crt": new["server.crt"]}
+            if include_ca:
+                changes |= self._replace_ca(old["ca.crt"], new["ca.crt"])
+                changes[sources["ca.crt"]] = new["ca.crt"]
+            for path, text in changes.items():
+                _write(path, text, PUBLIC_MODE if path == sources["ca.crt"] else 0o600)
+        return list(changes)
+
+    def describe_expiring_certificates(self, now: datetime) -> Iterator[str]:
+        """Yield a warning, with its remedy, for each expiring or unreadable certificate."""
+        command = f"evictd fleet renew {shlex.quote(str(self.path))}"
+        for name, path, option in (
+            ("the broker certificate", self._broker / "server.crt", ""),
+            ("the CA certificate", self.path / "ca.crt", " --ca"),
+        ):
+            try:
+                expiry = read_expiry(path.read_text(errors="replace"))
+            except (OSError, HostError) as error:
+                yield f"cannot check when {path} expires: {error}"
+                continue
+            if text := describe_expiry(name, expiry, now):
+                yield f"{text}; run `{command}{option}`"
+
     def list_logins(self) -> list[Login]:
         """Return the logins, sorted by name."""
         with self._reporting_errors():
             return [account.login for _, account in sorted(self._load().accounts.items())]
 
     def reload_broker(self) -> bool:
-        """Make Mosquitto reread its logins. Return False if it could not be signaled."""
+        """Make Mosquitto reread its logins and certificate. Return False if it was not signaled."""
         with suppress(OSError, ValueError):
             pid = int((self._broker / "mosquitto.pid").read_text())
             if Path(f"/proc/{pid}/comm").read_text() == "mosquitto\n":
                 os.kill(pid, signal.SIGHUP)
                 return True
         return False
+
+    def _replace_ca(self, old: str, new: str) -> dict[Path, str]:
+        """Return the new text of each login's file that contains the CA certificate `old`."""
+        changes = {}
+        for pattern, key in (
+            ("nodes/*/evictd.yaml", NODE_KEYS[-1]),
+            ("logins/*.yaml", CLIENT_KEYS[-1]),
+            ("operator.yaml", CLIENT_KEYS[-1]),
+        ):
+            for file in sorted(self.path.glob(pattern)):
+                with _explaining_bad_file(file):
+                    text = file.read_text(encoding="utf-8")
+                    trusted = read_setting(text, key)
+                    if isinstance(trusted, str) and old.strip() in trusted:
+                        renewed = trusted.replace(old.strip(), new.strip())
+                        changes[file] = replace_settings(text, {key: renewed})
+        return changes
 
     @contextmanager
     def _editing(self) -> Iterator[Registry]:
@@ -208,6 +281,27 @@ class FleetDirectory:
             yield
         except OSError as error:
             raise HostError(f"cannot use the fleet directory {self.path}: {error}") from error
+
+
+def _update_file(file: Path, generated: str, keys: Sequence[tuple[str, ...]]) -> str:
+    """Return the text of `file`, if it exists, with the values that `generated` has for `keys`."""
+    with _explaining_bad_file(file):
+        text = file.read_text(encoding="utf-8") if file.exists() else ""
+        if read_setting(text, ()) is None:
+            return f"{text.rstrip()}\n{generated}".lstrip()
+        if read_setting(text, ("node",)) is None:
+            keys = (*keys, ("node",))
+        return replace_settings(text, {key: read_setting(generated, key) for key in keys})
+
+
+@contextmanager
+def _explaining_bad_file(file: Path) -> Iterator[None]:
+    try:
+        yield
+    except (InputError, UnicodeDecodeError) as error:
+        raise InputError(
+            f"cannot update {file} and keep its settings: {error}; correct it or move it away"
+        ) from error
 
 
 def _parse_host(host: str) -> str:

@@ -1,0 +1,73 @@
+"""Change settings in a configuration file, keeping its other settings and its comments."""
+
+import json
+from collections.abc import Mapping, Sequence
+from textwrap import indent
+from typing import Any
+
+import yaml
+
+from evictd.core.errors import InputError
+
+Settings = Mapping[tuple[str, ...], str]
+"""Values by key path, such as `("bridge", "password")`."""
+
+
+def read_setting(text: str, path: Sequence[str]) -> Any:
+    """Return the value at a key path, or None if it is not set. Raises `InputError`."""
+    value = _load(text)
+    for key in path:
+        value = value.get(key) if isinstance(value, dict) else None
+    return value
+
+
+def replace_settings(text: str, settings: Settings) -> str:
+    """Return YAML or JSON text with `settings` applied.
+
+    Raises `InputError` if the text is invalid, or if any other value would change with them.
+    """
+    for path, value in settings.items():
+        if read_setting(text, path) != value:
+            expected = _merge(_load(text), path, value)
+            text = _splice(text, path, value)
+            if _load(text) != expected:
+                raise InputError(f"{'.'.join(path)} is repeated, or shared through a YAML anchor")
+    return text
+
+
+def _load(text: str) -> Any:
+    try:
+        return yaml.safe_load(text)
+    except (yaml.YAMLError, ValueError, RecursionError) as error:
+        # PyYAML's message quotes the line, which may hold the password.
+        mark = getattr(error, "problem_mark", None)
+        place = "" if mark is None else f" at line {mark.line + 1}"
+        raise InputError(f"invalid YAML{place}") from error
+
+
+def _merge(document: Any, path: Sequence[str], value: str) -> Any:
+    if not path:
+        return value
+    mapping = document if isinstance(document, dict) else {}
+    return {**mapping, path[0]: _merge(mapping.get(path[0]), path[1:], value)}
+
+
+def _splice(text: str, path: Sequence[str], value: str) -> str:
+    """Replace the text of one value, or insert its key at the start of the closest mapping."""
+    node = yaml.compose(text, yaml.SafeLoader)
+    if not isinstance(node, yaml.MappingNode):
+        raise InputError("expected a mapping of settings")
+    column = 0
+    while path and isinstance(node, yaml.MappingNode) and node.value:
+        first = node.value[0][0].start_mark
+        child = next((item for key, item in node.value if key.value == path[0]), None)
+        if child is None:
+            entry = f"{json.dumps(path[0])}: {json.dumps(_merge(None, path[1:], value))}"
+            separator = ", " if node.flow_style else "\n" + " " * first.column
+            return text[: first.index] + entry + separator + text[first.index :]
+        node, path, column = child, path[1:], first.column
+    start, end = node.start_mark.index, node.end_mark.index
+    old, new = text[start:end].rstrip(), json.dumps(_merge(None, path, value))
+    if not path and value.endswith("\n") and old.startswith("|\n"):
+        new = "|\n" + indent(value, " " * (column + 2)).rstrip()
+    return text[:start] + (new if old else f" {new}") + text[start + len(old) :]
