@@ -1,10 +1,12 @@
 """`evictd drain`: evict every eligible workload of a node."""
 
 import asyncio
+import math
 import signal
 import sys
 from collections import Counter
 from collections.abc import Sequence
+from datetime import datetime
 from functools import partial
 
 import anyio
@@ -16,6 +18,7 @@ from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.options import load_active_config
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.parameter_types import Duration
+from evictd.cli.request import expiration_option
 from evictd.client import Mirror
 from evictd.config import rules_of
 from evictd.core.compiled_config import Candidates, Rules
@@ -30,6 +33,8 @@ from evictd.operations.eviction_requests import RequestOptions
 from evictd.operations.reply_watcher import TimedOutError
 from evictd.views.eviction_plan import list_node_workloads
 from evictd.views.formatting import EMPTY_CELL, STRUCTURED, Output, format_table
+from evictd.views.holds import list_holds
+from evictd.views.node_health import rule_out_clock_skew
 from evictd.views.node_snapshot import with_published_candidates
 from evictd_schemas import topics
 
@@ -43,6 +48,7 @@ from evictd_schemas import topics
 @click.option(
     "--grace", "--grace-period", type=Duration(whole=True), help="Grace period of each stop."
 )
+@expiration_option
 @click.option("--reason", default="node drain", help="Human-readable reason for the evictions.")
 @output_option(Output.TABLE, *STRUCTURED)
 @bus_options(
@@ -55,6 +61,7 @@ def drain_command(
     include_unlabelled: bool,
     deadline: float | None,
     grace: int | None,
+    expiration_time: datetime | None,
     reason: str,
     output: str,
 ) -> None:
@@ -77,6 +84,7 @@ def drain_command(
         grace=grace,
         reason=reason,
         dry_run=dry_run,
+        expiration_time=expiration_time,
     )
     sys.exit(run_async(_drain(bus, rules, options, output, include_unlabelled=include_unlabelled)))
 
@@ -88,11 +96,12 @@ async def _drain(
     async with bus.connect(writable=not options.dry_run) as mirror:
         if mirror.get(topics.OBSERVATION, node) is None:
             raise NotFoundError(f"node {node!r} was not found; `evictd get nodes` lists the nodes")
+        await rule_out_clock_skew(mirror, node, math.inf if bus.timeout is None else bus.timeout)
         rules = with_published_candidates(mirror, rules)
         if include_unlabelled:
             rules = structs.replace(rules, candidates=Candidates.ALL)
         workloads = list_node_workloads(mirror, node)
-        commands = [entry.message for entry in mirror.objects(topics.WISH, node)]
+        commands = [hold.wish for hold in list_holds(mirror, node, utc_now())]
         steps = plan_drain(rules, workloads, commands, utc_now())
         problem = explain_undrainable(mirror, node) or workloads.problem
         if _has_kubernetes_pods(steps):

@@ -4,7 +4,7 @@ A hold is published on the bus and, for the local node, also written to the hold
 """
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from pathlib import Path
 
@@ -24,6 +24,12 @@ from evictd.core.reclaim_restore_and_pause_types import CommandVerb
 from evictd.core.signals.quantities import DurationError, parse_duration
 from evictd.evictor.operator_commands import describe_hold
 from evictd.infra.concurrency import in_thread
+from evictd.operations.holds import (
+    clear_holds,
+    find_retained_holds,
+    find_unretained_holds,
+    wait_until_ended,
+)
 from evictd.operations.name_lookup import (
     resolve_name,
 )
@@ -33,13 +39,15 @@ from evictd.operations.operator_commands import (
     OperatorCommand,
     Reply,
     build_command_name,
-    list_own_commands,
     resolve_hold_target,
     send_command,
 )
-from evictd.operations.reply_watcher import TimedOutError
+from evictd.operations.reply_watcher import PARTICIPANT, TimedOutError
 from evictd.views.formatting import STRUCTURED, Output
-from evictd_schemas import Wish, topics
+from evictd.views.holds import list_holds
+from evictd.views.node_health import explain_unresponsive
+from evictd_schemas import Wish
+from evictd_schemas.topics import Role
 
 
 @click.command("hold")
@@ -149,8 +157,11 @@ async def _publish_hold(bus: BusOptions, mirror: Mirror, node: str, hold: Wish, 
     seconds = REPLY_TIMEOUT_SECONDS if bus.timeout is None else bus.timeout
     reply = await send_command(mirror, command, seconds, print_notice)
     if reply is None:
+        problem = explain_unresponsive(mirror, node, Role.EVICTOR, utc_now())
+        cause = f" ({problem})" if problem else ""
         raise TimedOutError(
-            f"no evictor for {node} replied within {seconds:g} s; the hold remains on the broker"
+            f"no evictor for {node} replied within {seconds:g} s{cause}; "
+            "the hold remains on the broker"
         )
     return print_reply(command, reply, output, f"{node}: ")
 
@@ -162,6 +173,7 @@ async def _remove_holds(bus: BusOptions, pod: str | None, output: str, *, only_f
     """
     local_node, path = await in_thread(lambda: _locate_hold_file(bus))
     removed: list[Wish] = []
+    unconfirmed: dict[str, str] = {}
 
     async def remove_from_file(name: str | None) -> None:
         if path is not None and bus.node in (None, local_node):
@@ -174,13 +186,14 @@ async def _remove_holds(bus: BusOptions, pod: str | None, output: str, *, only_f
                 name = None if pod is None else resolve_name(mirror, pod)
                 if name != pod:  # Only the bus can translate a container name.
                     await remove_from_file(name)
-                removed.extend(_clear_bus_holds(bus, mirror, local_node, name))
+                holds = _clear_bus_holds(bus, mirror, local_node, name)
+                removed.extend(hold.wish for hold in holds)
+                unconfirmed = {hold.node: "the command was interrupted" for hold in holds}
+                seconds = REPLY_TIMEOUT_SECONDS if bus.timeout is None else bus.timeout
+                unconfirmed = await wait_until_ended(mirror, holds, seconds)
     finally:
-        if targets := list(dict.fromkeys(hold.target for hold in removed)):
-            lines = (
-                f"Hold on {target} removed." if target else "Hold removed." for target in targets
-            )
-            print_result(output, {"removed": targets}, *lines)
+        if removed:
+            _print_removed(removed, unconfirmed, output)
     if not removed:
         raise NotFoundError("no matching hold was set with `evictd hold`")
     return 0
@@ -188,32 +201,37 @@ async def _remove_holds(bus: BusOptions, pod: str | None, output: str, *, only_f
 
 def _clear_bus_holds(
     bus: BusOptions, mirror: Mirror, local_node: str, pod: str | None
-) -> list[Wish]:
-    """Delete the CLI's retained holds (eviction pauses) from the broker, and return them.
+) -> list[OperatorCommand]:
+    """Delete the CLI's holds, or only those on `pod`, and return them.
 
-    If `pod` is given, only the holds on that workload are deleted.
+    Holds that are not on this broker are ended only on the selected node, never fleet-wide.
     """
-    removed = []
-    for entry in list_own_commands(mirror, CommandVerb.HOLD, bus.node):
-        if pod is None or hold_file.matches_target(entry.message, pod):
-            mirror.clear(topics.WISH, entry.place.node, **entry.place.names)
-            removed.append(entry.message)
-    for other in _list_other_holders(mirror, bus.node or local_node):
-        print_notice(f"still held by {other}")
-    return removed
+    node = bus.node or local_node
+    unretained = find_unretained_holds(mirror, PARTICIPANT, node, pod)
+    holds = [*find_retained_holds(mirror, PARTICIPANT, bus.node, pod), *unretained]
+    clear_holds(mirror, holds)
+    if unretained and node != local_node:
+        print_notice(
+            f"note: a hold that was made on {node} itself is also in its hold file; "
+            "run `evictd hold --end` there"
+        )
+    for hold in list_holds(mirror, node, utc_now()):
+        if hold.sender != PARTICIPANT:
+            print_notice(f"still held by {hold.sender}")
+    return holds
 
 
-def _list_other_holders(mirror: Mirror, node: str) -> list[str]:
-    """List the clients other than the CLI that have paused evictions on the node.
-
-    A hold may be removed only by the client that set it.
-    """
-    cli_topics = {entry.topic for entry in list_own_commands(mirror, CommandVerb.HOLD)}
-    return [
-        entry.place.participant
-        for entry in mirror.objects(topics.WISH, node)
-        if entry.message.verb == CommandVerb.HOLD and entry.topic not in cli_topics
-    ]
+def _print_removed(removed: Sequence[Wish], unconfirmed: Mapping[str, str], output: str) -> None:
+    targets = list(dict.fromkeys(hold.target for hold in removed))
+    result = "removed from the broker, but not confirmed." if unconfirmed else "removed."
+    lines = (f"Hold on {target} {result}" if target else f"Hold {result}" for target in targets)
+    pending = {"unconfirmed": sorted(unconfirmed)} if unconfirmed else {}
+    print_result(output, {"removed": targets, **pending}, *lines)
+    for node, reason in sorted(unconfirmed.items()):
+        print_notice(
+            f"warning: {node} has not confirmed the removal: {reason}; the hold may stay in force "
+            f"until the node reconnects (see `evictd status --node {node}`)"
+        )
 
 
 def _locate_hold_file(bus: BusOptions) -> tuple[str, Path | None]:

@@ -2,6 +2,7 @@
 
 import asyncio
 import sys
+from datetime import datetime
 from functools import partial
 
 import click
@@ -13,6 +14,7 @@ from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.parameter_types import Choice, Duration
 from evictd.client import Mirror
 from evictd.core.protocol.constants import RequestType
+from evictd.core.time import add_seconds
 from evictd.infra.concurrency import in_thread
 from evictd.operations.eviction_requests import (
     RequestHandle,
@@ -20,6 +22,7 @@ from evictd.operations.eviction_requests import (
     RequestWatcher,
     build_handle,
     clear_if_final,
+    describe_delay,
     describe_pending,
     format_progress,
     publish_request,
@@ -29,6 +32,18 @@ from evictd.operations.eviction_requests import (
     withdraw_requests,
 )
 from evictd.views.formatting import STRUCTURED, Output, format_stream_document
+from evictd.views.node_health import rule_out_clock_skew
+from evictd_schemas import topics
+
+LIVE_OBSERVATION_SECONDS = 2.0
+
+expiration_option = click.option(
+    "--expires-in",
+    "expiration_time",
+    type=Duration(positive=True),
+    callback=lambda _context, _option, seconds: seconds and add_seconds(utc_now(), seconds),
+    help="Begin no stop after this time. Default: no limit.",
+)
 
 
 @click.command("request")
@@ -44,6 +59,7 @@ from evictd.views.formatting import STRUCTURED, Output, format_stream_document
 @click.option(
     "--grace", "--grace-period", type=Duration(whole=True), help="Grace period of the stop."
 )
+@expiration_option
 @click.option("--reason", help="Human-readable reason for the eviction.")
 @click.option("--dry-run", is_flag=True, help="Simulate the eviction without stopping anything.")
 @click.option("--wait", is_flag=True, help="Print progress until the eviction finishes.")
@@ -58,6 +74,7 @@ def request_command(
     kind: str | None,
     deadline: float | None,
     grace: int | None,
+    expiration_time: datetime | None,
     reason: str | None,
     output: str,
     dry_run: bool,
@@ -66,7 +83,7 @@ def request_command(
     """Request the eviction of NAMESPACE/POD, as requester evictd.io/cli.
 
     Prints the request's topic. With --wait, exits with code 0 if the workload was evicted, 1 if the
-    request was refused, or 6 on timeout, which leaves the request pending.
+    request was refused or expired, or 6 on timeout, which leaves the request pending.
     """
     if kind is None:
         kind = RequestType.SOFT if deadline is None else RequestType.SOFT_WITH_DEADLINE
@@ -80,6 +97,7 @@ def request_command(
         grace=grace,
         reason=reason,
         dry_run=dry_run,
+        expiration_time=expiration_time,
     )
     sys.exit(run_async(submit_request(bus, options, output, wait=wait)))
 
@@ -94,11 +112,15 @@ async def submit_request(
         if node is None:
             node = await in_thread(lambda: local_node_name(bus.configuration()))
         request = build_handle(node, target, options)
+        await rule_out_clock_skew(mirror, node, LIVE_OBSERVATION_SECONDS)
         watcher = RequestWatcher(mirror, request)
         try:
             await publish_request(mirror, request, watcher, options.build_request(target))
             if output not in STRUCTURED:
                 click.echo(request.topic)
+            if delay := describe_delay(mirror, request, utc_now()):
+                hint = "" if options.expiration_time else "; --expires-in sets a limit"
+                print_notice(f"warning: {delay}{hint}")
             outcome = await (
                 wait_for_outcome(
                     mirror,
@@ -172,6 +194,12 @@ async def withdraw(bus: BusOptions, name: str | None) -> list[str]:
     """Connect, withdraw the selected requests and return their topics."""
     async with bus.connect(bus.connect_seconds, writable=True) as mirror:
         cleared = withdraw_requests(mirror, name)
+        nodes = {parsed.node for parsed in map(topics.parse, cleared) if parsed is not None}
+        for node in sorted(filter(mirror.is_bridge_down, nodes)):
+            print_notice(
+                f"warning: the bridge of {node} is disconnected; a request that has already "
+                "reached the node applies until it reconnects"
+            )
     if not cleared:
         print_notice("no finished CLI requests")
     return cleared

@@ -26,6 +26,7 @@ from evictd.views import workloads
 from evictd.views.formatting import STRUCTURED, Output, format_age, format_deadline, format_list
 from evictd.views.freed_resources import format_relief
 from evictd.views.history import find_controller_journal
+from evictd.views.node_health import BridgeState, rule_out_clock_skew
 from evictd.views.responders import responder_warnings
 from evictd.views.status import NodeStatus, OtherNode, RecentEviction, RunningEviction, build_status
 from evictd_schemas import topics
@@ -53,6 +54,10 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
     yield _format_next_victim(status)
     yield from _format_recent_evictions(status, now)
     yield from format_workers(status)
+    if status.bridge is not None:
+        is_up = status.bridge is BridgeState.CONNECTED
+        hint = "" if is_up else "; run `evictd doctor` on the node"
+        yield f"bridge:      {status.bridge}{hint}"
     yield from (f"warning:     {text}" for text in status.warnings)
     yield from format_other_nodes(status.others)
 
@@ -200,6 +205,7 @@ async def _fetch_status(bus: BusOptions, configuration: Configuration, node: str
         known = {message.place.node for kind in NODE_TOPICS for message in mirror.objects(kind)}
         if bus.node is not None and node not in known:
             raise NotFoundError(describe_unknown_node(mirror, node))
+        await rule_out_clock_skew(mirror, node, seconds)
         status = build_status(mirror, rules_on_bus(mirror, configuration, node), node, utc_now())
         if bus.node is None or node == await in_thread(lambda: node_name_for_checks(configuration)):
             status = structs.replace(

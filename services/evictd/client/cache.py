@@ -123,13 +123,14 @@ class Mirror:
         entry: Found[M] | None = self._nodes.get(node, {}).get(kind.at(node, **names))
         return None if entry is None else entry.message
 
+    def is_bridge_connected(self, node: str) -> bool | None:
+        """Return whether a node's bridge to the central broker is up, or None if it has none."""
+        return self._bridges.get(bridge_topics.build(node, bridge_topics.STATE))
+
     def is_bridge_down(self, node: str) -> bool:
         """Return whether a node's messages reach this broker over a bridge that is disconnected."""
         is_local = bridge_topics.build(node, bridge_topics.LOCAL) in self._bridges
-        return (
-            not is_local
-            and self._bridges.get(bridge_topics.build(node, bridge_topics.STATE)) is False
-        )
+        return not is_local and self.is_bridge_connected(node) is False
 
     async def watch(self, *kinds: Topic[Any]) -> AsyncIterator[Change]:
         """Yield a `Change` whenever an MQTT message of the given types is published or deleted.

@@ -2,16 +2,15 @@
 
 from datetime import UTC, datetime, timedelta
 
-from evictd.app.hold_file import matches_target
 from evictd.client import Change, Mirror
 from evictd.core.protocol.conditions import is_request_finished
 from evictd.core.reclaim_restore_and_pause_types import CommandVerb
 from evictd.evictor.operator_commands import FINAL_COMMAND_STATES
 from evictd.infra.broker.acl import GATEWAY
+from evictd.operations.holds import clear_holds, find_retained_holds, find_unretained_holds
 from evictd.operations.operator_commands import (
     OperatorCommand,
     build_command_name,
-    list_own_commands,
 )
 from evictd_schemas import Wish, topics
 
@@ -36,12 +35,10 @@ def build_command(
 def end_holds(mirror: Mirror, node: str, target: str | None = None) -> tuple[str, ...]:
     """Remove the gateway's hold on one workload, or all its holds, and return their topics."""
     holds = [
-        entry
-        for entry in list_own_commands(mirror, CommandVerb.HOLD, node, GATEWAY)
-        if target is None or matches_target(entry.message, target)
+        *find_retained_holds(mirror, GATEWAY, node, target),
+        *find_unretained_holds(mirror, GATEWAY, node, target),
     ]
-    for entry in holds:
-        mirror.clear(topics.WISH, node, **entry.place.names)
+    clear_holds(mirror, holds)
     return tuple(entry.topic for entry in holds)
 
 

@@ -189,7 +189,7 @@ class HoldQuery(Input, frozen=True, kw_only=True):
 
 class NewRequest(Input, frozen=True, kw_only=True):
     """The options of `evictd request`. `type` defaults to Soft or, with a deadline,
-    SoftWithDeadline.
+    SoftWithDeadline. No stop begins after `expirationTime`.
     """
 
     workload: WorkloadName
@@ -197,6 +197,7 @@ class NewRequest(Input, frozen=True, kw_only=True):
     type: Literal["Soft", "SoftWithDeadline", "Hard"] | None = None
     deadline_seconds: Annotated[float, Meta(gt=0, le=DAY_SECONDS)] | None = None
     grace_period_seconds: Annotated[int, Meta(ge=0, le=DAY_SECONDS)] | None = None
+    expiration_time: Timestamp | None = None
     reason: Annotated[str, Meta(max_length=1000)] | None = None
     dry_run: bool = False
 

@@ -25,6 +25,7 @@ from evictd.operations.eviction_requests import (
     RequestOptions,
     RequestWatcher,
     build_handle,
+    describe_delay,
     find_own_request,
     format_progress,
     publish_request,
@@ -63,7 +64,9 @@ async def create_request(call: Call) -> AcceptedRequest:
     if outcome is not None and outcome.exit_code:
         mirror.clear(topics.REQUEST, node, **request.levels)
         raise ApiError(HTTPStatus.CONFLICT, outcome.text)
-    progress = format_progress(status, request.eviction(mirror), datetime.now(UTC))
+    now = datetime.now(UTC)
+    delay = "" if status else describe_delay(mirror, request, now)
+    progress = delay or format_progress(status, request.eviction(mirror), now)
     return AcceptedRequest(
         namespace=request.namespace,
         name=request.name,
@@ -142,6 +145,7 @@ def _build_options(body: NewRequest) -> RequestOptions:
         reason=body.reason,
         dry_run=body.dry_run,
         requester=GATEWAY,
+        expiration_time=body.expiration_time,
     )
 
 

@@ -6,7 +6,7 @@ Interprets the controller's replies as progress messages and outcomes. The calle
 import asyncio
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Any
 
 from evictd.client import Found, Mirror
@@ -25,6 +25,7 @@ from evictd.core.protocol.responders import (
     failure_suffix,
 )
 from evictd.core.protocol.responders import responder_error as responder_failure_reason
+from evictd.core.time import format_time
 from evictd.evictor.requests.builder import request_name
 from evictd.operations.name_lookup import (
     find_one,
@@ -34,9 +35,16 @@ from evictd.operations.name_lookup import (
     request_names,
     resolve_name,
 )
-from evictd.operations.reply_watcher import PARTICIPANT, ChangeWatcher, TimedOutError, is_rejection
+from evictd.operations.reply_watcher import (
+    PARTICIPANT,
+    ChangeWatcher,
+    TimedOutError,
+    explain_early_expiry,
+    is_rejection,
+)
 from evictd.views.evictions import get_request_status
 from evictd.views.formatting import format_age, format_deadline, format_duration
+from evictd.views.node_health import explain_unresponsive
 from evictd_schemas import (
     Condition,
     Eviction,
@@ -50,6 +58,7 @@ from evictd_schemas import (
     Target,
     topics,
 )
+from evictd_schemas.topics import Role
 
 WATCHED_TOPICS = (topics.REQUEST_STATUS, topics.EVICTION, topics.EVENT)
 
@@ -57,6 +66,7 @@ FIRST_STATUS_TIMEOUT_SECONDS = 2.0
 """How long to wait for the controller's first status before reporting that there is none."""
 CLEAR_TIMEOUT_SECONDS = 5.0
 """How long to wait for the controller to remove the status of a cleared request."""
+POLL_SECONDS = 1.0
 PROGRESS_INTERVAL_SECONDS = 30.0
 """Interval at which progress is reported even if it has not changed."""
 
@@ -80,6 +90,7 @@ class RequestHandle:
     name: str
     pod: str
     dry_run: bool
+    expiration_time: datetime | None = None
 
     @property
     def levels(self) -> dict[str, str]:
@@ -140,9 +151,20 @@ class RequestWatcher(ChangeWatcher):
             return RequestOutcome(text=self._rejection, exit_code=1)
         status = self._request.status(self._mirror)
         if status is None:
-            return _WITHDRAWN if self._answered else None
+            return _WITHDRAWN if self._answered else self._find_unreported_expiry()
         self._answered = True
-        return determine_outcome(self._request, status, self._request.eviction(self._mirror))
+        outcome = determine_outcome(self._request, status, self._request.eviction(self._mirror))
+        return outcome or self._find_unreported_expiry()
+
+    def _find_unreported_expiry(self) -> RequestOutcome | None:
+        """Give up on an expired request whose node cannot report its result."""
+        request, now = self._request, datetime.now(UTC)
+        if request.expiration_time is None or now < request.expiration_time:
+            return None
+        if not (problem := explain_unresponsive(self._mirror, request.node, Role.CONTROLLER, now)):
+            return None
+        text = f"the request expired, and {request.node} has reported no result: {problem}"
+        return RequestOutcome(text=text, exit_code=1)
 
     def _handle_event(self, data: dict[str, Any]) -> None:
         if is_rejection(data, self._request.topic):
@@ -176,6 +198,9 @@ def determine_outcome(
     )
     if cause == ConditionReason.INVALID:
         return RequestOutcome(text=f"refused: {message}", exit_code=1)
+    if cause == ConditionReason.EXPIRED:
+        hint = explain_early_expiry(request.expiration_time)
+        return RequestOutcome(text=f"expired: {message.removesuffix('.')}{hint}", exit_code=1)
     if cause == ConditionReason.DRY_RUN:
         return RequestOutcome(
             text=message + _describe_failures(eviction), exit_code=0 if request.dry_run else 1
@@ -258,6 +283,7 @@ class RequestOptions:
     reason: str | None
     dry_run: bool
     requester: str = PARTICIPANT
+    expiration_time: datetime | None = None
 
     def build_request(self, target: PodReference) -> EvictionRequest:
         """Build the request message for the resolved workload."""
@@ -270,6 +296,7 @@ class RequestOptions:
                 deadline_seconds=self.deadline,
                 grace_period_seconds=self.grace,
                 dry_run=self.dry_run,
+                expiration_time=self.expiration_time,
                 reason=None if self.reason is None else Reason(message=self.reason),
             )
         )
@@ -284,6 +311,7 @@ def build_handle(node: str, target: PodReference, options: RequestOptions) -> Re
         name=request_name(target),
         pod=target.name,
         dry_run=options.dry_run,
+        expiration_time=options.expiration_time,
     )
 
 
@@ -360,8 +388,18 @@ async def wait_for_outcome(
         remaining = deadline - loop.time()
         if remaining <= 0:
             raise TimedOutError(f"timed out after {seconds:g} s; {describe_pending(request)}")
-        await watcher.wait_for_change(min(remaining, max(0.0, next_report - loop.time())))
+        await watcher.wait_for_change(min(remaining, POLL_SECONDS))
     return outcome
+
+
+def describe_delay(mirror: Mirror, request: RequestHandle, now: datetime) -> str:
+    """Say why a node may not act on a request now and how long it will wait; empty if it can."""
+    if not (problem := explain_unresponsive(mirror, request.node, Role.CONTROLLER, now)):
+        return ""
+    wait = "with no time limit, unless you withdraw it"
+    if request.expiration_time is not None:
+        wait = f"until it expires at {format_time(request.expiration_time)}"
+    return f"{request.node} is unreachable: {problem}; the request will wait for it {wait}"
 
 
 def describe_pending(request: RequestHandle) -> str:

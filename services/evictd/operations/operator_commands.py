@@ -21,7 +21,12 @@ from evictd.operations.name_lookup import (
     pod_names,
     resolve_name,
 )
-from evictd.operations.reply_watcher import PARTICIPANT, ChangeWatcher, is_rejection
+from evictd.operations.reply_watcher import (
+    PARTICIPANT,
+    ChangeWatcher,
+    explain_early_expiry,
+    is_rejection,
+)
 from evictd_schemas import Wish, WishAnswer, topics
 
 ANSWERED_REASON = "WishAnswered"
@@ -181,8 +186,9 @@ def _parse_reply(change: Change, command: OperatorCommand) -> Reply | None:
 def _to_reply(answer: WishAnswer) -> Reply:
     in_force = answer.state == CommandState.IN_FORCE
     final = in_force or answer.state in FINAL_COMMAND_STATES
+    hint = explain_early_expiry(answer.until) if answer.state == CommandState.EXPIRED else ""
     return Reply(
-        text=answer.message, final=final, done=in_force or answer.state == CommandState.DONE
+        text=answer.message + hint, final=final, done=in_force or answer.state == CommandState.DONE
     )
 
 

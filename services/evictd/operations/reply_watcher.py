@@ -2,11 +2,13 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping
+from datetime import UTC, datetime
 from typing import Any, ClassVar
 
 from evictd.client import Change, Mirror
 from evictd.core.errors import PeerError
 from evictd.infra.concurrency import cancel_and_wait
+from evictd.views.formatting import format_duration
 from evictd_schemas.topics import Topic
 
 PARTICIPANT = "evictd.io/cli"
@@ -41,6 +43,17 @@ class ChangeWatcher:
     async def close(self) -> None:
         """Stop watching the MQTT topics by cancelling the task that waits for the next message."""
         await cancel_and_wait(self._next)
+
+
+def explain_early_expiry(time: datetime | None) -> str:
+    """Return a suffix for a node's report that `time` has passed, if here it has not."""
+    remaining_seconds = 0.0 if time is None else (time - datetime.now(UTC)).total_seconds()
+    if remaining_seconds < 1:
+        return ""
+    return (
+        f"; the node's clock is at least {format_duration(remaining_seconds)} ahead of this "
+        "host's, so synchronize the clocks"
+    )
 
 
 def is_rejection(data: Mapping[str, Any], topic: str) -> bool:

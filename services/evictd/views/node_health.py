@@ -4,10 +4,12 @@ A node that loses power or its network leaves its last state on the broker. Ever
 that state asks `explain_unreachable` first.
 """
 
+import math
 import time
-from datetime import datetime
+from datetime import UTC, datetime
 from enum import StrEnum
 
+import anyio
 from msgspec import structs
 
 from evictd.client import Mirror
@@ -22,10 +24,19 @@ SILENCE_SECONDS_MIN = 20.0
 """Under pressure the sampling interval is far shorter than ordinary network delays."""
 UNREACHABLE_REASON = "NodeStatusUnknown"
 """The reason that Kubernetes gives for the conditions of a node whose kubelet is silent."""
+CLOCK_HINT = ", unless the node's clock is behind this host's"
+POLL_SECONDS = 0.1
+
+
+class BridgeState(StrEnum):
+    """Whether a node's bridge reaches the central broker."""
+
+    CONNECTED = "connected"
+    DISCONNECTED = "disconnected"
 
 
 class NodeHealth(StrEnum):
-    """A node's state in one word. Degraded means that a worker is down or reports a problem."""
+    """A node's state in one word. Degraded means that a worker or the bridge has a problem."""
 
     UNKNOWN = "Unknown"
     PRESSURE = "Pressure"
@@ -76,12 +87,47 @@ def explain_unreachable(mirror: Mirror, node: str, now: datetime) -> str:
     for role in (Role.COLLECTOR, Role.EVALUATOR):
         if role in offline:
             return f"the {role} is not connected to the broker"
+    limit_seconds = get_silence_limit_seconds(mirror, node)
+    if (observation_age_seconds(mirror, node, now) or 0.0) <= limit_seconds:
+        return ""
+    is_certain = any(
+        time.monotonic() - entry.received_seconds > limit_seconds
+        for entry in mirror.objects(topics.OBSERVATION, node)
+    )
+    return f"no observation for more than {limit_seconds:g} s{'' if is_certain else CLOCK_HINT}"
+
+
+def get_silence_limit_seconds(mirror: Mirror, node: str) -> float:
+    """Return the age at which a node's observation expires, which may be infinite."""
     observation = mirror.get(topics.OBSERVATION, node)
-    if observation is not None and observation.interval_seconds is not None:
-        limit_seconds = max(GAP_INTERVALS * observation.interval_seconds, SILENCE_SECONDS_MIN)
-        if (observation_age_seconds(mirror, node, now) or 0.0) > limit_seconds:
-            return f"no observation for more than {limit_seconds:g} s"
-    return ""
+    if observation is None or observation.interval_seconds is None:
+        return math.inf
+    return max(GAP_INTERVALS * observation.interval_seconds, SILENCE_SECONDS_MIN)
+
+
+async def rule_out_clock_skew(mirror: Mirror, node: str, seconds: float = math.inf) -> None:
+    """Wait up to `seconds` for a live observation if only its timestamp makes a node look silent.
+
+    The age of a live observation does not depend on the node's clock.
+    """
+    with anyio.move_on_after(seconds):
+        while explain_unreachable(mirror, node, datetime.now(UTC)).endswith(CLOCK_HINT):  # noqa: ASYNC110 - also ends by the passing of time
+            await anyio.sleep(POLL_SECONDS)
+
+
+def explain_unresponsive(mirror: Mirror, node: str, role: Role, now: datetime) -> str:
+    """Explain why a node's worker may not answer a message now; empty if it should."""
+    if role in find_offline_roles(mirror, node) and not mirror.is_bridge_down(node):
+        return f"the {role} is not connected to the broker"
+    return explain_unreachable(mirror, node, now)
+
+
+def get_bridge_state(mirror: Mirror, node: str) -> BridgeState | None:
+    """Return the state of a node's bridge to the central broker, or None if it has no bridge."""
+    is_connected = mirror.is_bridge_connected(node)
+    if is_connected is None:
+        return None
+    return BridgeState.CONNECTED if is_connected else BridgeState.DISCONNECTED
 
 
 def get_current_pressure(mirror: Mirror, node: str, now: datetime) -> Pressure | None:

@@ -23,6 +23,7 @@ from evictd.views.node_health import (
     NodeHealth,
     explain_unreachable,
     find_offline_roles,
+    get_bridge_state,
     get_current_pressure,
     list_protecting_workers,
 )
@@ -173,6 +174,8 @@ def assess_node(mirror: Mirror, node: str, now: datetime) -> tuple[NodeHealth, s
         for status in list_protecting_workers(mirror, node)
         if status.message and status.status in ONLINE_STATUSES
     )
+    if mirror.is_bridge_connected(node) is False:
+        problems.append("the bridge to the central broker is disconnected")
     if active_conditions(pressure):
         return NodeHealth.PRESSURE, "; ".join(problems)
     return NodeHealth.DEGRADED if problems else NodeHealth.HEALTHY, "; ".join(problems)
@@ -195,6 +198,8 @@ def _build_node_item(mirror: Mirror, node: str, now: datetime) -> Item:
         "evictions": len(running),
         "observed": None if observation is None else msgspec.to_builtins(observation.time),
     }
+    if bridge := get_bridge_state(mirror, node):
+        summary["bridge"] = bridge.value
     return Item(
         name=node,
         cells=(
@@ -210,6 +215,7 @@ def _build_node_item(mirror: Mirror, node: str, now: datetime) -> Item:
             format_list(f"{entry.message.worker}={entry.message.status}" for entry in workers),
             EMPTY_CELL if decision is None else decision.action,
             EMPTY_CELL if decision is None else decision.reason or EMPTY_CELL,
+            bridge or EMPTY_CELL,
         ),
         document=summary,
     )
@@ -254,7 +260,7 @@ CONDITIONS = ResourceTable(
 )
 NODES = ResourceTable(
     columns=("NODE", "MODE", "CONDITIONS", "WORKLOADS", "STOPPED", "EVICTIONS", "OBSERVED"),
-    wide_columns=("WORKERS", "ACTION", "REASON"),
+    wide_columns=("WORKERS", "ACTION", "REASON", "BRIDGE"),
     items=list_nodes,
 )
 WORKERS = ResourceTable(

@@ -22,9 +22,12 @@ from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.state import EvictorState
 from evictd.views import workloads
 from evictd.views.evictions import end_time, next_deadline, target_name
+from evictd.views.holds import describe_holds
 from evictd.views.node_health import (
     REQUIRED_ROLES,
+    BridgeState,
     explain_unreachable,
+    get_bridge_state,
     get_current_pressure,
     list_protecting_workers,
 )
@@ -107,6 +110,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `workers`, `late`, `missing`: ready workers, worker problems and absent workers.
     - `served_by`: the nodes whose workers manage this one, if it has none of its own.
     - `shortfall`, `reliefs`: what evictions must free for `signal`, and what recent ones freed.
+    - `bridge`: the state of the bridge to the central broker, or None without one.
     - `journal`: why the journal could not be read, or empty.
     """
 
@@ -132,6 +136,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     shortfall: Shortfall | None = None
     reliefs: tuple[Relief, ...] = ()
     unreachable: str = ""
+    bridge: BridgeState | None = None
 
 
 def build_status(mirror: Mirror, rules: Rules, node: str, now: datetime) -> NodeStatus:
@@ -151,7 +156,7 @@ def build_status(mirror: Mirror, rules: Rules, node: str, now: datetime) -> Node
         conditions=tuple(list_notable_conditions(pressure)),
         leaving=running,
         down=tuple(_list_stopped(mirror, node, now)),
-        holds=tuple(workloads.describe_holds(mirror, node, now)),
+        holds=tuple(describe_holds(mirror, node, now)),
         next=find_next_victim(get_ranking(mirror, rules, node, now), running),
         workers=tuple(
             status.worker for status in statuses if status.status == PresenceStatus.READY
@@ -163,6 +168,7 @@ def build_status(mirror: Mirror, rules: Rules, node: str, now: datetime) -> Node
         else tuple(role.value for role in REQUIRED_ROLES if role not in names),
         others=tuple(list_other_nodes(mirror, node, now)),
         unreachable=explain_unreachable(mirror, node, now),
+        bridge=get_bridge_state(mirror, node),
         signal=None if decision is None else decision.signal,
         shortfall=None if decision is None else decision.shortfall,
         reliefs=() if decision is None else decision.reliefs,

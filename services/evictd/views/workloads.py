@@ -14,7 +14,6 @@ from evictd.core.pods import MEMORY, is_active
 from evictd.core.reclaim_restore_and_pause_types import (
     RestorePolicy,
     is_auto_restorable,
-    is_hold_active,
 )
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.evictor.operator_commands import describe_hold
@@ -64,15 +63,6 @@ def describe_restore(stopped: Stopped, state: AbsentPod | None, now: datetime) -
     if state is None:
         return RESTORE_AUTOMATIC
     return f"when unblocked: {state.why}{suffix}" if state.why else f"immediately{suffix}"
-
-
-def describe_holds(mirror: Mirror, node: str, now: datetime) -> Iterator[str]:
-    """Describe each active hold (a pause on evictions) on a node, including the client
-    that set it.
-    """
-    for cached in mirror.objects(topics.WISH, node):
-        if is_hold_active(cached.message, now):
-            yield f"{describe_hold(cached.message)}, by {cached.place.participant}"
 
 
 def describe_file_holds(state_directory: Path, now: datetime) -> Iterator[str]:

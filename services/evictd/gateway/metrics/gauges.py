@@ -14,6 +14,7 @@ GAUGES = {
     "node_status": "1 for the node's current status: Healthy, Pressure, Degraded or Unknown.",
     "observation_age_seconds": "Time since the node's latest observation.",
     "worker_up": "Whether the worker is connected to the broker.",
+    "bridge_connected": "Whether the node's bridge reaches the central broker. Absent without one.",
     "workloads": "Workloads that are running, being evicted, or stopped by evictd.",
     "signal_available_bytes": "Available memory, swap or disk space.",
     "signal_available_objects": "Free inodes or PIDs.",
@@ -39,6 +40,8 @@ def read_gauges(state: GatewayState, node: str) -> Iterator[Sample]:
         yield "node_status", {"status": health.value}, health is summary.health
     if summary.age_seconds is not None:
         yield "observation_age_seconds", {}, summary.age_seconds
+    if (is_connected := state.mirror.is_bridge_connected(node)) is not None:
+        yield "bridge_connected", {}, is_connected
     if not summary.demo:
         yield from _read_workers(state, node)
     pressure = state.mirror.get(topics.PRESSURE, node)

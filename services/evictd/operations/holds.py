@@ -1,0 +1,79 @@
+"""End holds, and wait for their nodes to confirm it."""
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+
+import anyio
+
+from evictd.app.hold_file import matches_target
+from evictd.client import Mirror
+from evictd.core.reclaim_restore_and_pause_types import CommandVerb
+from evictd.operations.operator_commands import OperatorCommand, list_own_commands
+from evictd.views.holds import list_holds_in_force
+from evictd.views.node_health import explain_unresponsive
+from evictd_schemas import topics
+from evictd_schemas.topics import Role
+
+POLL_SECONDS = 0.05
+
+
+def find_retained_holds(
+    mirror: Mirror, sender: str, node: str | None, target: str | None
+) -> list[OperatorCommand]:
+    """Return a sender's holds on this broker. None means every node or every target."""
+    return [
+        OperatorCommand(
+            node=entry.place.node, name=entry.place.names["name"], wish=entry.message, sender=sender
+        )
+        for entry in list_own_commands(mirror, CommandVerb.HOLD, node, sender)
+        if target is None or matches_target(entry.message, target)
+    ]
+
+
+def find_unretained_holds(
+    mirror: Mirror, sender: str, node: str, target: str | None
+) -> list[OperatorCommand]:
+    """Return a sender's holds that are in force on a node although this broker does not have them.
+
+    They were made on another broker, this broker lost them, or their deletion has not arrived.
+    """
+    retained = {hold.name for hold in find_retained_holds(mirror, sender, node, None)}
+    return [
+        OperatorCommand(node=node, name=hold.name, wish=hold.wish, sender=sender)
+        for hold in list_holds_in_force(mirror, node)
+        if hold.sender == sender
+        and hold.name not in retained
+        and (target is None or matches_target(hold.wish, target))
+    ]
+
+
+def clear_holds(mirror: Mirror, holds: Sequence[OperatorCommand]) -> None:
+    """Publish the deletion of each hold, which reaches the node even if nothing was retained."""
+    for hold in holds:
+        mirror.clear(topics.WISH, hold.node, **hold.levels)
+
+
+async def wait_until_ended(
+    mirror: Mirror, holds: Sequence[OperatorCommand], seconds: float
+) -> dict[str, str]:
+    """Wait for the nodes to drop deleted holds. Return, by node, why one has not confirmed it."""
+    with anyio.move_on_after(seconds):
+        while any(_is_awaited(mirror, hold) for hold in holds):  # noqa: ASYNC110 - bounded poll
+            await anyio.sleep(POLL_SECONDS)
+    return {
+        hold.node: explain_unresponsive(mirror, hold.node, Role.EVICTOR, datetime.now(UTC))
+        or f"no answer within {seconds:g} s"
+        for hold in holds
+        if _is_in_force(mirror, hold) or mirror.is_bridge_down(hold.node)
+    }
+
+
+def _is_awaited(mirror: Mirror, hold: OperatorCommand) -> bool:
+    return _is_in_force(mirror, hold) and not mirror.is_bridge_down(hold.node)
+
+
+def _is_in_force(mirror: Mirror, command: OperatorCommand) -> bool:
+    return any(
+        (hold.sender, hold.name) == (command.sender, command.name)
+        for hold in list_holds_in_force(mirror, command.node)
+    )
