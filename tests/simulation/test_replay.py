@@ -235,6 +235,19 @@ def test_truncated_last_line_is_ignored(tmp_path: Path) -> None:
 
 
 @pytest.mark.looptime
+async def test_status_that_the_send_queue_replaced_is_no_difference() -> None:
+    recording = await record_run(configuration())
+    statuses = topics.REQUEST_STATUS.everywhere()
+    lines = tuple(
+        line
+        for line in recording.lines
+        if not (line.content and topics.matches(statuses, line.topic))
+    )
+    assert len(lines) < len(recording.lines)
+    assert replay(msgspec.structs.replace(recording, lines=lines)).differences == ()
+
+
+@pytest.mark.looptime
 @pytest.mark.parametrize("late", [("observation",), ("pressure",), ("observation", "pressure")])
 async def test_causes_that_arrive_after_their_decision_are_no_difference(
     late: tuple[str, ...],

@@ -35,6 +35,7 @@ from evictd.evictor.step import decide
 from evictd.infra.bus.presence import read_status
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.simulation.causal_order import restore_causal_order
+from evictd.simulation.lost_statuses import LostStatuses
 from evictd.simulation.recording import RULES_REVISION, RecordedMessage, Recording
 from evictd_schemas import Decision, Observation, Pressure, topics
 from evictd_schemas.configuration import Configuration
@@ -136,6 +137,7 @@ class _NodeReplay:
         self._decision: Decision | None = None
         self._pending_decisions: list[Decision] = []
         self._requests: dict[str, Any] = {}
+        self._lost_statuses = LostStatuses()
         self._recovery: Recovery | None = Recovery()
         self._handlers: dict[str, Callable[[int, RecordedMessage, Place[Any], Any], None]] = {
             topics.OBSERVATION.path: self._on_observation,
@@ -334,6 +336,8 @@ class _NodeReplay:
             self._recovery.status(line.topic, update)
         else:
             self._step(update, _receipt_time(line))
+            for inferred in self._lost_statuses.infer(update, self._evictor_state.own):
+                self._step(inferred, _receipt_time(line))
 
     def _evaluate(self, update: EvaluatorInput, now: Now) -> Pressure | None:
         self._evaluator_state, effects = evaluate(self._rules, self._evaluator_state, update, now)
