@@ -1,19 +1,16 @@
-"""Every Python name of release 0.1.0 works at its old path, with the same arguments and members."""
+"""Every Python name of each release works at its old path, with the same arguments and members."""
 
 import json
 from importlib import import_module
-from pathlib import Path
 
 import pytest
 from tests.compat.surface import accepts_same_calls, describe
 
-RELEASE = Path(__file__).parents[1] / "fixtures" / "release-0.1.0"
-
 
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
-def test_released_names_keep_their_members_and_parameters():
+def test_released_names_keep_their_members_and_parameters(release):
     broken = []
-    for path, released in json.loads((RELEASE / "api.json").read_text()).items():
+    for path, released in json.loads((release / "api.json").read_text()).items():
         module, name = path.split(":")
         current = describe(getattr(import_module(module), name))
         broken += [

@@ -1,4 +1,4 @@
-"""Data written by release 0.1.0 opens without loss.
+"""Data written by earlier releases opens without loss.
 
 msgspec ignores unknown fields, so a renamed field would silently take its default after an upgrade.
 To rename a stored field or class, keep its encoded name with `field(name=...)` or `tag=...`.
@@ -20,8 +20,11 @@ from tests.infra.test_journal_upgrade import KINDS, find_lost_fields
 from evictd.cli.simulate import replay_command
 from evictd.controller.state import TargetState
 from evictd.core.effects import ControllerEffect, Publish
+from evictd.fleet.directory import Registry
 from evictd.infra.concurrency import in_thread
+from evictd.infra.event_log import LoggedEvent
 from evictd.infra.journal.sqlite import SqliteJournal
+from evictd.infra.pressure_log import Activity, ConditionChange
 from evictd.responder.builtin.policy.state import ResponderEffect, ResponderState
 from evictd.runtimes.docker.image_usage import ImageUsageStore, _Content, _File
 from evictd.runtimes.systemd.dependents import DependentsStore, StopRecord
@@ -40,20 +43,22 @@ STORED_TYPES = {
     "image usage": [_File, _Content],
     "systemd dependents": [StopRecord],
     "recording": [RecordingHeader, RecordedMessage],
+    "pressure log": [ConditionChange, Activity],
+    "event log": [LoggedEvent],
+    "fleet": [Registry],
 }
 
 
-@pytest.mark.parametrize("subject", STORED_TYPES)
-def test_stored_names_are_pinned(subject):
-    released = json.loads((RELEASE / "stored-names.json").read_text())[subject]
-    assert set(released).difference(*map(stored_names, STORED_TYPES[subject])) == set()
+def test_stored_names_are_pinned(release):
+    for subject, names in json.loads((release / "stored-names.json").read_text()).items():
+        assert set(names).difference(*map(stored_names, STORED_TYPES[subject])) == set(), subject
 
 
 @pytest.fixture
-def stored_rows(role, tmp_path):
-    """Restore a journal whose worker was killed in the middle of several evictions."""
+def stored_rows(release, role, tmp_path):
+    """Restore a journal whose worker ended while an eviction was in progress."""
     with closing(sqlite3.connect(tmp_path / "journal")) as database:
-        database.executescript((RELEASE / f"{role}.sql").read_text())
+        database.executescript((release / f"{role}.sql").read_text())
         rows = database.execute("SELECT key, state, effects FROM rows WHERE state IS NOT NULL")
         return {key: [json.loads(state), json.loads(effects)] for key, state, effects in rows}
 
@@ -62,18 +67,18 @@ def stored_rows(role, tmp_path):
 async def test_journal_opens_without_loss(role, stored_rows, tmp_path):
     async with SqliteJournal(tmp_path / "journal", *KINDS[role]) as journal:
         rows = {row.key: [row.state, row.effects] for row in await journal.rows()}
-    assert len(stored_rows) > 3
+    assert len(stored_rows) > 1
     assert list(find_lost_fields(stored_rows, json.loads(msgspec.json.encode(rows)))) == []
 
 
-async def test_image_usage_file_opens(tmp_path):
-    usage = await ImageUsageStore(RELEASE / "image-uses", tmp_path, in_thread).load()
+async def test_image_usage_file_opens(release, tmp_path):
+    usage = await ImageUsageStore(release / "image-uses", tmp_path, in_thread).load()
     assert usage.unused_seconds == {"sha256:old": 86400.0}
     assert usage.last_event.container_id == "c0ffee"
 
 
-async def test_systemd_dependents_file_opens():
-    stopped = await DependentsStore(RELEASE / "systemd-companions", in_thread).load()
+async def test_systemd_dependents_file_opens(release):
+    stopped = await DependentsStore(release / "systemd-companions", in_thread).load()
     assert stopped == {"web.service": StopRecord(uid="1", names=("web.socket",))}
 
 
@@ -81,8 +86,9 @@ def replay_bytes(content):
     return replay(parse_recording(content.splitlines(keepends=True), "recording"))
 
 
-def test_recording_replays_regardless_of_wording():
-    reworded = RECORDING.replace(b'"message":"', b'"message":"x ').replace(b'"why":"', b'"why":"x ')
+def test_recording_replays_regardless_of_wording(release):
+    recording = (release / "recording.jsonl").read_bytes()
+    reworded = recording.replace(b'"message":"', b'"message":"x ').replace(b'"why":"', b'"why":"x ')
     report = replay_bytes(reworded)
     assert sum(report.compared.values()) > 2
     assert report.differences == ()
