@@ -42,12 +42,22 @@ class _Queue:
     """A demo node's waiting test messages, and the progress of the one being processed."""
 
     timer: asyncio.Handle
-    waiting: deque[Delivery] = field(default_factory=deque)
+    waiting: deque[Delivery]
+    previous_sequence: int | None
+    """The `sequence` of the last Decision before the current observation; None without one."""
     decided: bool = False
-    requests: set[str] = field(default_factory=set)
-    """Topics of the eviction requests that the current observation caused and that are
-    still open.
-    """
+    requests: dict[str, bool] = field(default_factory=dict)
+    """Whether each eviction request seen since the current observation is still open, by topic."""
+
+    def record_decision(self, node: str, decision: Decision) -> None:
+        """Note the current observation's Decision, and the requests that it has overtaken.
+
+        A timer or a finished eviction can produce another Decision about the previous observation.
+        """
+        if decision.sequence != self.previous_sequence:
+            self.decided = True
+            for name in decision.eviction_requests:
+                self.requests.setdefault(f"{topics.ROOT}/{node}/evictionrequests/{name}", True)
 
 
 class DemoRouter(Router):
@@ -90,13 +100,13 @@ class DemoRouter(Router):
         )
         if parsed_topic is None or (queue := self._queues.get(parsed_topic.node)) is None:
             return
-        if parsed_topic.kind is not topics.REQUEST:
+        if parsed_topic.kind is topics.REQUEST:
+            queue.requests[delivery.topic] = bool(delivery.payload)
+        elif parsed_topic.kind is topics.DECISION and (decision := _decode(delivery.payload)):
+            queue.record_decision(parsed_topic.node, decision)
+        else:  # a rejection, or the deletion of the node's Decision
             queue.decided = True
-        elif delivery.payload:
-            queue.requests.add(delivery.topic)
-        else:
-            queue.requests.discard(delivery.topic)
-        if queue.decided and not queue.requests:
+        if queue.decided and not any(queue.requests.values()):
             queue.timer.cancel()
             queue.timer = asyncio.get_running_loop().call_soon(self._advance, parsed_topic.node)
 
@@ -135,27 +145,35 @@ class DemoRouter(Router):
         has_effect = bool(delivery.payload) or topics.DECISION.at(node) in self.retained
         timeout = RESULT_TIMEOUT_SECONDS if has_effect else 0
         timer = asyncio.get_running_loop().call_later(timeout, self._advance, node)
-        self._queues[node] = _Queue(timer, waiting)
-        payload = delivery.payload and self._renew(node, delivery.payload)
+        decision = _decode(self.retained.get(topics.DECISION.at(node), b""))
+        self._queues[node] = _Queue(timer, waiting, None if decision is None else decision.sequence)
+        payload = delivery.payload and _renew(node, delivery.payload, decision)
         super().incoming(Delivery(topic=delivery.topic, payload=payload), retain=not payload)
 
-    def _renew(self, node: str, payload: bytes) -> bytes:
-        """Edit a test message so that workers treat it as a new measurement, not as a duplicate.
 
-        Removes `node`, which makes the evaluator assign a sequence number, and moves a repeated
-        timestamp just past the previous one.
-        """
-        document: dict[str, Any] = msgspec.json.decode(payload)
-        if document.get("node") == node:
-            del document["node"]  # the evaluator numbers and republishes incomplete observations
-        # Without a previous decision or a valid time there is nothing to adjust.
-        with suppress(KeyError, ValueError, OverflowError, *DECODE_ERRORS):
-            time = msgspec.convert(document["time"], Timestamp)
-            decision = msgspec.json.decode(self.retained[topics.DECISION.at(node)], type=Decision)
-            previous = max(decision.judged.values())
-            if previous - REPEAT_WINDOW < time <= previous:
-                document["time"] = previous + timedelta(milliseconds=1)
-        return msgspec.json.encode(document)
+def _renew(node: str, payload: bytes, decision: Decision | None) -> bytes:
+    """Edit a test message so that workers treat it as a new measurement, not as a duplicate.
+
+    Removes `node`, which makes the evaluator assign a sequence number, and moves a repeated
+    timestamp just past the previous one.
+    """
+    document: dict[str, Any] = msgspec.json.decode(payload)
+    if document.get("node") == node:
+        del document["node"]  # the evaluator numbers and republishes incomplete observations
+    # Without a previous decision or a valid time there is nothing to adjust.
+    with suppress(KeyError, ValueError, OverflowError, *DECODE_ERRORS):
+        time = msgspec.convert(document["time"], Timestamp)
+        previous = max(decision.judged.values() if decision else ())
+        if previous - REPEAT_WINDOW < time <= previous:
+            document["time"] = previous + timedelta(milliseconds=1)
+    return msgspec.json.encode(document)
+
+
+def _decode(payload: bytes) -> Decision | None:
+    try:
+        return msgspec.json.decode(payload, type=Decision)
+    except DECODE_ERRORS:
+        return None
 
 
 def _is_unnumbered(payload: bytes) -> bool:
