@@ -21,6 +21,7 @@ from tests.worker_processes import (
 __all__ = [
     "LOCAL_NODE",
     "TIMEOUT_SECONDS",
+    "PROBE",
     "ROLES",
     "STOP_SECONDS",
     "Deployment",

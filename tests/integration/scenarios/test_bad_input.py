@@ -4,24 +4,20 @@ from __future__ import annotations
 
 import copy
 import json
-import subprocess
 from collections import Counter
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.integration.deployment import LOCAL_NODE, ROLES, Deployment, until
+from tests.integration.deployment import LOCAL_NODE, PROBE, ROLES, Deployment, until
 from tests.integration.fake_cgroups import PARENT, FakeCgroups
 from tests.integration.scenarios.conftest import IDLE_INTERVAL_SECONDS, uid
+from tests.worker_processes import MosquittoSubscriber
 
 pytestmark = pytest.mark.timeout(180)
-"""Each test reads many retained snapshots, and each read can take its full timeout."""
 ROOT = f"evictd/v1/{LOCAL_NODE}"
-SNAPSHOT_SECONDS = "2"
-"""Time allowed for receiving all retained messages, even on a busy host."""
-SNAPSHOT_EXIT_CODES = (0, 27)
-"""`mosquitto_sub --retained-only` exits with 0 on the first live message and 27 on timeout."""
 DRAIN = "acme.io/drain"
 REQUEST = f"{ROOT}/evictionrequests/acme.io/mover/{PARENT}/move-greedy"
 VALIDATORS = {
@@ -121,38 +117,22 @@ def encode(message: dict[str, Any]) -> bytes:
 
 
 def read_retained(deployment: Deployment) -> dict[str, Any]:
-    """Read the local node's retained messages with a new client, without volatile fields."""
-    listing = subprocess.run(
-        [
-            *deployment.subscriber.command,
-            "-W",
-            SNAPSHOT_SECONDS,
-            "--retained-only",
-            "-t",
-            f"{ROOT}/#",
-            "-F",
-            "%t %x",
-        ],
-        env=deployment.environment,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert listing.returncode in SNAPSHOT_EXIT_CODES, listing.stderr
-    rows = (line.split(" ", 1) for line in listing.stdout.splitlines())
-    return {topic: normalize(topic, bytes.fromhex(text)) for topic, text in rows}
+    """Read the local node's retained messages with a new client, without volatile fields.
 
-
-def read_all_retained(deployment: Deployment) -> dict[str, Any]:
-    """Read retained messages until all have arrived; one read can time out on a busy broker."""
-    messages: dict[str, Any] = {}
-
-    def is_complete() -> bool:
-        messages.update(read_retained(deployment))
-        return messages.keys() == deployment.subscriber.below(f"{ROOT}/").keys()
-
-    until("the retained snapshot is complete", is_complete)
-    return messages
+    Mosquitto serves the filters in order, so the retained probe marks the end. A time limit would
+    cut the snapshot short on a busy host, and the signal that enforces it can deadlock the client.
+    """
+    command = [*deployment.subscriber.command, "-t", f"{ROOT}/#", "-t", PROBE]
+    with closing(MosquittoSubscriber(command, deployment.environment)) as reader:
+        until(
+            "the retained snapshot is complete",
+            lambda: any(message.topic == PROBE for message in reader.messages),
+        )
+    return {
+        message.topic: normalize(message.topic, message.payload)
+        for message in reader.messages
+        if message.listed and message.topic != PROBE
+    }
 
 
 def await_retained(deployment: Deployment, expected: dict[str, Any]) -> None:
@@ -232,7 +212,7 @@ def rejections(deployment: Deployment) -> Counter[tuple[str, str]]:
 def test_invalid_messages_are_rejected_once(deployment: Deployment) -> None:
     """Covers every validated topic, including those that evictd itself publishes."""
     messages = valid_messages(deployment)
-    before = read_all_retained(deployment)
+    before = read_retained(deployment)
     expected: Counter[tuple[str, str]] = Counter()
     for kind, (topic, message) in messages.items():
         for payload in invalid_variants(kind, message):
@@ -250,7 +230,7 @@ def test_invalid_messages_are_rejected_once(deployment: Deployment) -> None:
 
 
 def test_unvalidated_topics_are_restored_by_owner(deployment: Deployment) -> None:
-    before = read_all_retained(deployment)
+    before = read_retained(deployment)
     worker = "all" if "up" in deployment.processes else "evictor"
     for payload in (b"{not json", b"[" * 200_000, b"{}", b""):
         for topic in (f"{ROOT}/decision", f"{REQUEST}/status", f"{ROOT}/workers/{worker}"):
@@ -262,7 +242,7 @@ def test_unvalidated_topics_are_restored_by_owner(deployment: Deployment) -> Non
 
 def test_unknown_uid_is_not_a_validation_error(deployment: Deployment) -> None:
     """A report for another Eviction is ignored; a request for an unknown pod UID gets a status."""
-    before = read_all_retained(deployment)
+    before = read_retained(deployment)
     messages = valid_messages(deployment)
     topic, report = messages["report"]
     deployment.publish(topic, {**report, "evictionUid": uid("other"), "completionTime": None})
