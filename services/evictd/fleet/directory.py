@@ -32,7 +32,7 @@ from evictd.infra.broker.acl import OPERATOR, new_password, password_line
 from evictd.infra.broker.mosquitto import BrokerDirectory
 from evictd.infra.bus.address import Address, parse_address
 from evictd.infra.concurrency import DECODE_ERRORS
-from evictd.infra.files import write_atomically
+from evictd.infra.files import sync_directory, write_atomically
 from evictd.infra.openssl import read_expiry
 
 DNS_NAME = re.compile(r"([A-Za-z0-9-]{1,63}\.){0,20}[A-Za-z0-9-]{1,63}")
@@ -325,7 +325,8 @@ def _find_owner(path: Path) -> str:
 def _write(path: Path, text: str, mode: int = 0o600) -> None:
     """Replace a file with one that belongs to the owner of its directory, even under sudo."""
     staged, directory = path.with_name(f".{path.name}"), path.parent.stat()
-    write_atomically(staged, text.encode(), mode)
+    write_atomically(staged, text.encode(), mode, durable=True)
     if os.geteuid() == 0:
         os.chown(staged, directory.st_uid, directory.st_gid, follow_symlinks=False)
     staged.replace(path)
+    sync_directory(path.parent)
