@@ -4,17 +4,21 @@ The cases come from the schemas and the command tree, so a new field is covered 
 """
 
 import json
+import re
 from collections.abc import Iterator
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 import click
 import msgspec
 import pytest
+from click.testing import CliRunner
 from msgspec import inspect
 
 from evictd.cli.commands import evictd
 from evictd.cli.parameter_types import Duration
+from evictd.cli.simulate import simulate_command
 from evictd.config import load_text
 from evictd.core.errors import InputError
 from evictd.core.observations import observation_problems
@@ -32,6 +36,7 @@ FINITE_FLOATS = ("1e300", HUGE, f"-{HUGE}")
 TIMES = ('"10000-01-01T00:00:00Z"', '"0000-01-01T00:00:00Z"', "1e310", HUGE)
 NUMERIC_OR_TEXT = (inspect.IntType, inspect.FloatType, inspect.StrType)
 MARK = "@value@"
+SCENARIOS = Path(__file__).parents[1] / "simulation" / "scenarios"
 
 
 def walk(kind: inspect.Type, path: KeyPath = ()) -> Iterator[tuple[KeyPath, inspect.Type]]:
@@ -165,3 +170,12 @@ def test_labels(value: str) -> None:
         problems = parse_labels(labels, {}, "shop").problems
         assert len(problems) == 1
         assert next(iter(labels)) in problems[0]
+
+
+@pytest.mark.parametrize("value", ["1e310", "-1e310", "1e310%", HUGE])
+def test_scenario_readings(value: str, tmp_path: Path) -> None:
+    scenario = (SCENARIOS / "threshold-single-spike.yaml").read_text()
+    file = tmp_path / "scenario.yaml"
+    file.write_text(re.sub(r"(?s)(.*memory.available: )[^,}\n]*", rf'\1"{value}"', scenario))
+    with pytest.raises(InputError, match="out of range"):
+        CliRunner().invoke(simulate_command, [str(file)], catch_exceptions=False)

@@ -1,6 +1,7 @@
 """A printed `workloads:` key matches exactly the workload that it names."""
 
 import json
+from datetime import UTC, datetime
 from fnmatch import fnmatchcase
 from pathlib import Path
 
@@ -10,7 +11,9 @@ from tests.views.bus import NODE, ago
 
 from evictd.cli.rank import rank_command
 from evictd.config import load_text
+from evictd.config.workload_pattern_warnings import match_warnings
 from evictd.views.ranking import format_workload_key
+from evictd_schemas import Observation, Pod
 
 NAMES = ("job[1]", "job1", "db*", "dbx", "a?", "ab", 'say"hi', "back\\slash", "x:y", "größe")
 
@@ -38,3 +41,11 @@ def test_rank_prints_one_matching_key_per_workload(tmp_path: Path) -> None:
     keys = parse_keys(CliRunner().invoke(rank_command, arguments, catch_exceptions=False).stdout)
     matches = [[name for name in NAMES if fnmatchcase(f"jobs/{name}", key)] for key in keys]
     assert sorted(matches) == [[name] for name in sorted(NAMES)]
+
+
+def test_suggestion_for_an_unescaped_key_is_escaped() -> None:
+    text = 'workloads: {"jobs/job[1]": {protect: true}}'
+    pod = Pod(namespace="jobs", name="job[1]", uid="1")
+    observation = Observation(node=NODE, time=datetime.now(UTC), signals={}, pods=(pod,))
+    ((_, warning),) = match_warnings(load_text(text, "evictd.yaml").configuration, observation)
+    assert warning.endswith("did you mean jobs/job[[]1]?")

@@ -364,10 +364,10 @@ def _validate_workload(workload: Workload) -> Iterator[Note]:
                 yield ("request", name), invalid
     if workload.priority is not None and not _is_priority(workload.priority):
         words = ", ".join(PRIORITIES)
-        reason = f"is neither a whole number nor one of {words}"
+        fault = f"is neither a whole number nor one of {words}"
         if str(workload.priority).lstrip("+-").isdecimal():
-            reason = "is out of range; a priority must fit in 32 bits"
-        yield ("priority",), f"{workload.priority!r} {reason}"
+            fault = "is out of range; a priority must fit in 32 bits"
+        yield ("priority",), f"{workload.priority!r} {fault}"
     if workload.group is not None and (reason := segment_problem(workload.group)) is not None:
         yield ("group",), f"{workload.group!r} is not a valid group name: {reason}"
     for index, name in enumerate(workload.depends_on or ()):

@@ -4,6 +4,7 @@ A pattern that matches nothing is normal for a job that is not running now. It i
 looks like a typo, and always if it is meant to protect a workload.
 """
 
+import glob
 import re
 from collections.abc import Iterator, Sequence
 from fnmatch import fnmatchcase
@@ -46,7 +47,7 @@ def _describe_unmatched_protection(pattern: str, observation: Observation) -> st
     pods = observation.pods or ()
     remedy = (
         _suggest(pattern, pods)
-        or did_you_mean(pattern, map(qualified_name, pods))
+        or did_you_mean(pattern, (glob.escape(qualified_name(pod)) for pod in pods))
         or "; `evictd get workloads` lists the names"
     )
     if observation.pods is None or not observation.pods_complete:
@@ -67,4 +68,6 @@ def _suggest(pattern: str, pods: Sequence[Pod]) -> str:
     """Suggest a similar name. One that differs only in digits is another replica, not a typo."""
     stem = DIGITS.sub("", pattern)
     names = (_name(pod, pattern) for pod in pods)
-    return did_you_mean(pattern, (name for name in names if DIGITS.sub("", name) != stem))
+    return did_you_mean(
+        pattern, (glob.escape(name) for name in names if DIGITS.sub("", name) != stem)
+    )

@@ -46,7 +46,12 @@ from evictd.config.threshold_errors import suggest_quantity
 from evictd.core.demo_node_detection import SIMULATED_MACHINE, NodeKind, node_kind
 from evictd.core.errors import EvictdError, InputError
 from evictd.core.signals.names import STALL_SIGNALS
-from evictd.core.signals.quantities import QuantityError, fractional_bytes_problem, parse_quantity
+from evictd.core.signals.quantities import (
+    AMOUNT_MAX,
+    QuantityError,
+    fractional_bytes_problem,
+    parse_quantity,
+)
 from evictd.runtimes.cgroup_mounts import Hierarchies
 from evictd.runtimes.settings import build_settings_lookup
 from evictd.simulation.scenario import (
@@ -413,6 +418,9 @@ class _ScenarioLoader:
             exact = parse_quantity(text[:-1] if share else text).exact
         except QuantityError:
             self._add_problem(path, f"{text!r} is not a valid quantity, such as 512Mi")
+            return 0
+        if abs(exact) > AMOUNT_MAX:
+            self._add_problem(path, f"{text!r} is out of range; it must fit in 64 bits")
             return 0
         if share:
             return _to_number(exact * Fraction(capacity) / 100, truncate=isinstance(capacity, int))
