@@ -834,6 +834,11 @@ components:
         runtimeName:
           type: string
           default: ''
+        inferredDependencies:
+          type: array
+          items:
+            type: string
+          default: []
       required:
       - namespace
       - name
@@ -1390,6 +1395,11 @@ components:
           - type: string
           - type: 'null'
           default: null
+        leadSeconds:
+          anyOf:
+          - type: number
+          - type: 'null'
+          default: null
       required:
       - signal
       - operator
@@ -1430,10 +1440,12 @@ components:
         stop counts,\n  eviction times, skipped workloads and operator commands; the
         latest 100 of each.\n- `losses`: how fast each file system is filling, if
         that affects the decision.\n- `shortfall`, `reliefs`: what memory or PID evictions
-        must free, and what recent ones freed.\n- `reclaims`: what was or would be
-        reclaimed for each signal under pressure.\n- `relieved`: for each disk signal,
-        the latest workload stopped during the current threshold\n  breach.\n- `candidates`:
-        the node's setting of that name, for clients without its configuration."
+        must free, and what recent ones freed.\n- `leaks`: the workloads that are
+        expected to exhaust the host or their limit within a day.\n- `reclaims`: what
+        was or would be reclaimed for each signal under pressure.\n- `relieved`: for
+        each disk signal, the latest workload stopped during the current threshold\n
+        \ breach.\n- `candidates`: the node's setting of that name, for clients without
+        its configuration."
       type: object
       properties:
         node:
@@ -1538,6 +1550,11 @@ components:
           - type: string
           - type: 'null'
           default: null
+        leaks:
+          type: array
+          items:
+            $ref: '#/components/schemas/SuspectedLeak'
+          default: []
         epoch:
           type: integer
           default: 0
@@ -1969,16 +1986,18 @@ components:
       - step
     Shortfall:
       title: Shortfall
-      description: "What evictions must free to end one threshold breach.\n\n- `deficit`:
-        the distance to the threshold; an estimate for a stall threshold.\n- `growthPerSecond`:
-        the sustained growth in usage. `exemptGrowthPerSecond` is the part\n  that
-        no eviction can stop.\n- `evictable`: what all measured candidates together
-        would free.\n- `growing`: the UIDs of the candidates whose growth causes the
-        pressure; at most 100.\n- `restriction`: why earlier evictions rule out candidates
-        smaller than `minimumRelief`.\n- `priorityLimit`: if set, they also rule out
-        candidates of this priority or higher.\n- `skipsUnmeasured`: candidates without
-        statistics are not worth trying.\n- `consumer`: the main consumer that cannot
-        be evicted, and what the operator can do about it."
+      description: "What evictions must free to end one threshold breach, and the
+        rule that selects the victim.\n\n- `rule`: `Cause`, `HeldCause`, `ExemptCause`,
+        `Settled` or `Full`.\n- `cause`: the growth behind the pressure, if any is
+        known.\n- `deficit`: the distance to the threshold; an estimate for a stall
+        threshold.\n- `growthPerSecond`: the steady growth of all causes. `exemptGrowthPerSecond`
+        is the part\n  that no eviction can stop.\n- `evictable`: what all measured
+        candidates together would free.\n- `growing`: the UIDs of the candidates whose
+        growth causes the pressure, in eviction order.\n- `restriction`: why the rule
+        spares other candidates that free less than `minimumRelief`.\n- `priorityLimit`:
+        if set, it also spares candidates of this priority or higher.\n- `skipsUnmeasured`:
+        candidates without statistics are not worth trying.\n- `consumer`: the main
+        consumer that cannot be evicted, and what the operator can do about it."
       type: object
       properties:
         deficit:
@@ -2013,9 +2032,41 @@ components:
         consumer:
           type: string
           default: ''
+        rule:
+          type: string
+          default: ''
+        cause:
+          anyOf:
+          - $ref: '#/components/schemas/Cause'
+          - type: 'null'
+          default: null
       required:
       - deficit
       - evictable
+    Cause:
+      title: Cause
+      description: 'Growth that explains pressure: from an earlier peak (`before`)
+        to `usage` in `seconds`.
+
+
+        `pod` is None if the growth is outside all workloads, as with a host process.'
+      type: object
+      properties:
+        pod:
+          anyOf:
+          - $ref: '#/components/schemas/PodReference'
+          - type: 'null'
+        before:
+          type: integer
+        usage:
+          type: integer
+        seconds:
+          type: number
+      required:
+      - pod
+      - before
+      - usage
+      - seconds
     Relief:
       title: Relief
       description: 'What one eviction was expected to free, and what it did free.
@@ -2033,7 +2084,8 @@ components:
         The baseline consists of the free amount (including swap), the usage outside
         all workloads and
 
-        the growth of that usage.'
+        the growth of that usage. `rule` selected the victim; it is empty for the
+        rest of its group.'
       type: object
       properties:
         pod:
@@ -2063,11 +2115,51 @@ components:
         outsideGrowthPerSecond:
           type: number
           default: 0
+        rule:
+          type: string
+          default: ''
       required:
       - pod
       - signal
       - state
       - observed
+    SuspectedLeak:
+      title: SuspectedLeak
+      description: 'A workload that has grown steadily from `before` to `usage` in
+        `seconds`.
+
+
+        At that rate, `signal` meets its hard threshold at `expectedTime`. If `limit`
+        is set, the
+
+        workload reaches that limit of its own first, and the time refers to it.'
+      type: object
+      properties:
+        pod:
+          $ref: '#/components/schemas/PodReference'
+        signal:
+          type: string
+        before:
+          type: integer
+        usage:
+          type: integer
+        seconds:
+          type: number
+        expectedTime:
+          type: string
+          format: date-time
+        limit:
+          anyOf:
+          - type: integer
+          - type: 'null'
+          default: null
+      required:
+      - pod
+      - signal
+      - before
+      - usage
+      - seconds
+      - expectedTime
     EvictionRequest:
       title: EvictionRequest
       description: A request to evict one workload. `apiVersion`, `kind` and `metadata`

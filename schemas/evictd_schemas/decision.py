@@ -4,7 +4,7 @@ from msgspec import Struct
 
 from evictd_schemas.common import Number, PodReference, Timestamp
 from evictd_schemas.disk import Loss, ReclaimOutcome
-from evictd_schemas.relief import Relief, Shortfall
+from evictd_schemas.relief import Relief, Shortfall, SuspectedLeak
 
 
 class RankedPod(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -105,6 +105,7 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
       eviction times, skipped workloads and operator commands; the latest 100 of each.
     - `losses`: how fast each file system is filling, if that affects the decision.
     - `shortfall`, `reliefs`: what memory or PID evictions must free, and what recent ones freed.
+    - `leaks`: the workloads that are expected to exhaust the host or their limit within a day.
     - `reclaims`: what was or would be reclaimed for each signal under pressure.
     - `relieved`: for each disk signal, the latest workload stopped during the current threshold
       breach.
@@ -135,5 +136,6 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     shortfall: Shortfall | None = None
     reliefs: tuple[Relief, ...] = ()
     candidates: str | None = None
+    leaks: tuple[SuspectedLeak, ...] = ()
     epoch: int = 0
     rev: int = 0

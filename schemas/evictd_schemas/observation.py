@@ -186,6 +186,10 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """Why part or all of the workload's disk usage is unknown."""
     runtime_name: str = ""
     """The container's name in its engine, such as `shop-web-1`. Empty if unknown."""
+    inferred_dependencies: tuple[str, ...] = ()
+    """The entries of `depends_on` that come only from Compose. If one of these causes memory or PID
+    pressure, it is evicted while this workload keeps running.
+    """
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -56,6 +56,10 @@ class ThresholdStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     all_of: tuple[Term, ...] | None = None
     any_of: tuple[Term, ...] | None = None
     rank_by: str | None = None
+    lead_seconds: float | None = None
+    """Set while a default forecast threshold is due: the time left to stop a victim before the
+    level that it forecasts. Only a victim that needs this much time is evicted.
+    """
 
 
 class Pressure(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -2,19 +2,49 @@
 
 from msgspec import Struct
 
-from evictd_schemas.common import Moment, PodReference
+from evictd_schemas.common import Moment, PodReference, Timestamp
+
+
+class Cause(Struct, frozen=True, kw_only=True, rename="camel"):
+    """Growth that explains pressure: from an earlier peak (`before`) to `usage` in `seconds`.
+
+    `pod` is None if the growth is outside all workloads, as with a host process.
+    """
+
+    pod: PodReference | None
+    before: int
+    usage: int
+    seconds: float
+
+
+class SuspectedLeak(Struct, frozen=True, kw_only=True, rename="camel"):
+    """A workload that has grown steadily from `before` to `usage` in `seconds`.
+
+    At that rate, `signal` meets its hard threshold at `expected_time`. If `limit` is set, the
+    workload reaches that limit of its own first, and the time refers to it.
+    """
+
+    pod: PodReference
+    signal: str
+    before: int
+    usage: int
+    seconds: float
+    expected_time: Timestamp
+    limit: int | None = None
 
 
 class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """What evictions must free to end one threshold breach.
+    """What evictions must free to end one threshold breach, and the rule that selects the victim.
 
+    - `rule`: `Cause`, `HeldCause`, `ExemptCause`, `Settled` or `Full`.
+    - `cause`: the growth behind the pressure, if any is known.
     - `deficit`: the distance to the threshold; an estimate for a stall threshold.
-    - `growth_per_second`: the sustained growth in usage. `exempt_growth_per_second` is the part
+    - `growth_per_second`: the steady growth of all causes. `exempt_growth_per_second` is the part
       that no eviction can stop.
     - `evictable`: what all measured candidates together would free.
-    - `growing`: the UIDs of the candidates whose growth causes the pressure; at most 100.
-    - `restriction`: why earlier evictions rule out candidates smaller than `minimum_relief`.
-    - `priority_limit`: if set, they also rule out candidates of this priority or higher.
+    - `growing`: the UIDs of the candidates whose growth causes the pressure, in eviction order.
+    - `restriction`: why the rule spares other candidates that free less than `minimum_relief`.
+    - `priority_limit`: if set, it also spares candidates of this priority or higher.
     - `skips_unmeasured`: candidates without statistics are not worth trying.
     - `consumer`: the main consumer that cannot be evicted, and what the operator can do about it.
     """
@@ -29,6 +59,8 @@ class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults
     priority_limit: int | None = None
     skips_unmeasured: bool = False
     consumer: str = ""
+    rule: str = ""
+    cause: Cause | None = None
 
 
 class Relief(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -39,7 +71,7 @@ class Relief(Struct, frozen=True, kw_only=True, rename="camel"):
     sample that listed the workload or, while it is stopping, the baseline sample.
 
     The baseline consists of the free amount (including swap), the usage outside all workloads and
-    the growth of that usage.
+    the growth of that usage. `rule` selected the victim; it is empty for the rest of its group.
     """
 
     pod: PodReference
@@ -51,3 +83,4 @@ class Relief(Struct, frozen=True, kw_only=True, rename="camel"):
     free_before: int = 0
     outside_before: int = 0
     outside_growth_per_second: float = 0
+    rule: str = ""

@@ -234,8 +234,9 @@ def test_threshold_rows_use_each_signals_unit() -> None:
             "soft, 10 s", "1.6Gi", "16Gi", "6Gi", "1 of 3 met",
         ),
         (
-            f"{soft} and swap.available<10% within 90 s",
-            "soft, 10 s", "1.6Gi", "16Gi", "6Gi", "0 of 2 met",
+            (f"{soft} and swap.available<10% within 90 s "
+            "and one of swap.available<50%, psi.memory.full.avg10<90% (stalls above 10%)"),
+            "soft, 10 s", "1.6Gi", "16Gi", "6Gi", "0 of 3 met",
         ),
         (
             ("memory.available<min(max(3%,30Mi),6%,2Gi) "

@@ -6,6 +6,7 @@ import pytest
 from msgspec import structs
 from tests.evictor.stage import Stage, pod_of, round_trip, rules_of
 
+from evictd.core.compiled_config import Candidates
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.views.ranking import format_explanation, format_ranking
@@ -64,26 +65,45 @@ class Host:
 
 
 @pytest.mark.parametrize("signal", SIGNALS)
-@pytest.mark.parametrize(("rate", "victims"), [(20, []), (2, ["a"])])
+@pytest.mark.parametrize("rate", [20, 5])
 @pytest.mark.parametrize(("leaker", "named"), [(OUTSIDE, "outside all"), ("vault", "shop/vault")])
-def test_exempt_leak_is_named_and_costs_at_most_one_eviction(
-    signal: str, rate: int, victims: list[str], leaker: str, named: str
-) -> None:
-    host = Host(1024 + 5 * rate, signal).add("a b c d e f", 30)
+def test_exempt_leak_is_named_and_costs_no_small_workload(signal, rate, leaker, named):
+    host = Host(1400, signal).add("a b c d e f", 30)
     host.add("db", 9000, protected=True).add("vault", 100, protected=True)
-    assert host.run(55, leaker, rate) == victims
+    assert host.run(1000 // rate, leaker, rate) == []
     (report,) = host.reports
     assert named in report
 
 
-@pytest.mark.parametrize("leaker", [OUTSIDE, "vault"])
-@pytest.mark.parametrize(("priority", "victims"), [(0, "a"), (-10, "ab")])
-def test_exempt_leak_does_not_work_through_large_candidates(
-    leaker: str, priority: int, victims: str
-) -> None:
-    host = Host(1500).add("a b c d", 2000, priority=priority).add("vault", 100, protected=True)
+@pytest.mark.parametrize(
+    ("leaker", "fields", "priority", "victims"),
+    [
+        (OUTSIDE, {}, 0, ""),
+        (OUTSIDE, {}, -10, "ab"),
+        ("vault", {"protected": True}, 1000, "ab"),
+        ("vault", {"critical": True}, 1000, "ab"),
+        ("vault", {"labelled": False}, 0, ""),
+        ("vault", {"labelled": False}, -1, "ab"),
+    ],
+)
+def test_at_most_two_lower_priorities_yield_to_an_exempt_leak(leaker, fields, priority, victims):
+    host = Host(1500).add("a b c d", 2000, priority=priority, labelled=True)
+    host.add("vault", 100, **fields)
+    host.stage.rules = structs.replace(host.stage.rules, candidates=Candidates.LABELLED)
     assert host.run(14 + 20 * len(victims), leaker, 100) == [*victims]
-    assert "growth used up" in host.reports[-1]
+    assert ("already been evicted" if victims else "only a lower priority") in host.reports[-1]
+
+
+def test_limit_of_two_survives_a_restart():
+    host = Host(1500).add("a b c d", 2000, priority=-10)
+    assert host.run(35, rate=100) == ["a", "b"]
+    host.stage.restart()
+    assert host.run(19, rate=100) == ["a", "b"]
+
+
+def test_growth_outside_the_measured_workloads_may_be_that_of_an_unmeasured_one():
+    host = Host(1500).add("db", 5000).add("opaque", 0, stats=None)
+    assert host.run(6, rate=100) == ["opaque"]
 
 
 @pytest.mark.parametrize("signal", SIGNALS)
@@ -132,7 +152,7 @@ def test_batch_jobs_yield_to_a_growing_protected_database() -> None:
 def test_growing_candidate_is_evicted_although_it_cannot_cover_the_deficit() -> None:
     host = Host(300).add("a b leaker", 30)
     assert host.run(5) == []
-    assert host.run(20, "leaker", 10) == ["leaker"]
+    assert host.run(25, "leaker", 10) == ["leaker"]
 
 
 def test_growing_candidate_is_preferred_to_a_larger_one_of_equal_priority() -> None:
@@ -148,7 +168,8 @@ def test_recently_started_workloads_are_not_blamed_for_an_exempt_leak() -> None:
     host = Host(1450)
     host.run(2)
     host.add("a b c", 100).free -= 300
-    assert host.run(20, rate=20) == []
+    host.free += 400
+    assert host.run(40, rate=20) == []
 
 
 def test_delayed_release_causes_no_second_eviction() -> None:
@@ -170,7 +191,7 @@ def test_ineffective_evictions_stop_until_a_candidate_grows() -> None:
     assert "the last 2 evictions had no effect" in host.reports[0]
     host.stage.restart()
     assert host.run(15) == ["a", "b"]
-    assert host.run(5, "e", 20) == ["a", "b", "e"]
+    assert host.run(12, "e", 20) == ["a", "b", "e"]
 
 
 def test_evictions_stop_if_stalls_persist() -> None:
@@ -186,8 +207,8 @@ def test_unmeasured_workloads_are_evicted_while_that_helps(usage: int, victims: 
 
 
 def test_rank_and_explain_agree_with_the_evictor() -> None:
-    host = Host(1034).add("a b c d e f", 30)
-    host.run(30, rate=2)
+    host = Host(1400).add("a", 900, priority=-1).add("b c d e f", 30)
+    host.run(70, rate=20)
     stage = host.stage
     stage.state = structs.replace(stage.state, decision=round_trip(stage.state.decision))
     stage.restart()
@@ -198,54 +219,51 @@ def test_rank_and_explain_agree_with_the_evictor() -> None:
     explanation = explain_ranking(snapshot)
     ranking = "\n".join(format_ranking(snapshot, explanation))
     assert ranking.count("Skipped") == 5
-    assert "stopping shop/a freed 30Mi (expected 30Mi)" in ranking
+    assert "stopping shop/a freed 900Mi (expected 900Mi)" in ranking
+    assert "cause:       usage outside all workloads grew from" in ranking
     assert "consumer:    usage outside all measured workloads" in ranking
     assert "  expected relief: 30Mi" in format_explanation(snapshot, explanation, 0)
 
 
-def test_modest_difference_in_size_does_not_overrule_priority() -> None:
-    host = Host(1500).add("report", 700, priority=-20).add("batch", 1500, priority=-10)
-    assert host.run(5, rate=100) == ["report"]
+@pytest.mark.parametrize(("size", "victim"), [(1000, "report"), (700, "batch")])
+def test_workload_yields_to_exempt_growth_only_if_it_leaves_a_reserve(size, victim):
+    host = Host(1500).add("report", size, priority=-20).add("batch", 1500, priority=-10)
+    assert host.run(5, rate=100) == [victim]
 
 
-def test_jump_that_spans_two_samples_is_not_continued_growth() -> None:
+def test_single_jump_of_an_exempt_consumer_leaves_the_choice_to_the_ranking():
     host = Host(1100).add("a b c", 400)
-    for _ in range(3):
-        host.run(5)
-        host.run(1, rate=50)
-        host.run(1, rate=350)
-    assert host.victims == ["a", "b", "c"]
+    host.run(5)
+    host.run(1, rate=50)
+    host.run(1, rate=350)
+    assert host.run(5) == ["a"]
 
 
-@pytest.mark.parametrize(("priority", "victims"), [(0, []), (-10, ["a"])])
-def test_only_low_priority_work_is_stopped_to_gain_seconds(
-    priority: int, victims: list[str]
-) -> None:
-    assert Host(1500).add("a", 1300, priority=priority).run(10, rate=100) == victims
-
-
-@pytest.mark.parametrize(("priority", "victim"), [(0, "large"), (10, "small")])
-def test_exempt_growth_gets_the_victim_that_lasts(priority: int, victim: str) -> None:
-    host = Host(1100).add("small", 500).add("large", 4000, asks="5Gi", priority=priority)
-    assert host.run(10, rate=20) == [victim]
+@pytest.mark.parametrize(("size", "victims"), [(500, ["leaker"]), (2000, ["batch"])])
+def test_lower_priority_goes_first_only_if_it_covers_a_minute_more_of_the_growth(size, victims):
+    host = Host(1500).add("batch", size, priority=-10).add("leaker", 100)
+    assert host.run(50, "leaker", 10) == victims
 
 
 @pytest.mark.parametrize(
-    ("name", "free", "unstalled_percent", "victims"),
+    ("name", "further_loss", "unstalled_percent", "victims"),
     [
-        ("default", 600, 100, "a"),
-        ("default", 200, 100, "ab"),
-        ("default", 600, 20, "ab"),
-        (None, 600, 100, "ab"),
+        ("default", 0, 100, ["writer"]),
+        ("default", 600, 100, ["writer", "a"]),
+        ("default", 0, 20, ["writer", "a"]),
+        (None, 0, 100, ["writer", "a"]),
     ],
 )
-def test_ended_growth_costs_a_second_eviction_only_if_the_pressure_is_intolerable(
-    name: str | None, free: int, unstalled_percent: int, victims: str
-) -> None:
-    host = Host(1500).add("a b c", 2000)
+def test_others_are_spared_once_the_cause_is_stopped(
+    name, further_loss, unstalled_percent, victims
+):
+    """The writer's files stay in a tmpfs, so the breach outlasts it."""
+    host = Host(1500, release_seconds=1000).add("a b", 2000).add("writer", 10)
     rules = host.stage.rules
     thresholds = tuple(structs.replace(item, name=name) for item in rules.thresholds)
     host.stage = Stage(structs.replace(rules, thresholds=thresholds))
-    assert host.run((3500 - free) // 100, rate=100) == ["a"]
-    host.unstalled_percent = unstalled_percent
-    assert host.run(35) == [*victims]
+    assert host.run(6, "writer", 100) == ["writer"]
+    host.release_seconds, host.unstalled_percent = 0, unstalled_percent
+    host.run(4)
+    host.free -= further_loss
+    assert host.run(14) == victims

@@ -8,7 +8,7 @@ from evictd.simulation.runner import run_scenario
 HEADER = """\
 configuration: {mode: act}
 capacities: {memory.available: 8Gi}
-pods: [{name: app, uses: 5000Mi, labelled: true}]
+pods: [{name: app, uses: 5000Mi, labelled: true, terminationGracePeriodSeconds: 60}]
 """
 
 
@@ -26,7 +26,7 @@ def first_eviction_message(directory: Path, levels: list[int], extra: str = "") 
     return decision.reason
 
 
-def test_slow_leak_gets_a_soft_eviction(tmp_path: Path) -> None:
+def test_slow_leak_with_a_long_stop_timeout_gets_a_soft_eviction(tmp_path: Path) -> None:
     assert "soft threshold" in first_eviction_message(tmp_path, list(range(900, 300, -20)))
 
 

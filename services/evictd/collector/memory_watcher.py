@@ -20,6 +20,7 @@ from evictd.collector.memcg_notifier import MemcgNotifier
 from evictd.collector.sources.memory import MEMORY
 from evictd.collector.sources.memory_gauge import MemoryGauge
 from evictd.core.errors import EvictdError, HostError
+from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
 from evictd.infra.clock import Clock, SystemClock
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.runtimes.cgroup_mounts import locate
@@ -97,9 +98,17 @@ class MemoryWatcher:
             self._poll_due.set()
 
     def on_pressure(self, pressure: Pressure) -> None:
-        """Learn the thresholds, and which view of available memory the evaluator compares."""
+        """Learn the thresholds, and which view of available memory the evaluator compares.
+
+        Below a hard threshold, the level at which its victim is killed is watched too.
+        """
         statuses = [status for status in pressure.thresholds if status.signal == MEMORY]
         thresholds = frozenset(status.quantity for status in statuses if status.quantity)
+        thresholds |= {
+            int(status.quantity * CUTOFF_THRESHOLD_FRACTION)
+            for status in statuses
+            if status.met and status.quantity and not status.grace_period_seconds
+        }
         views = self._views
         if statuses and self._sampled is not None and pressure.sequence == self._sequence:
             amounts = self._sampled.views.items()

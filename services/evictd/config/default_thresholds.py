@@ -68,6 +68,10 @@ HOST_THRESHOLDS = (
         signal=MEMORY_AVAILABLE,
         below=SOFT_MEMORY,
         all_of=(ThresholdTerm(signal=SWAP_AVAILABLE, below=LOW_SWAP, within=LEAK_HORIZON),),
+        any_of=(
+            ThresholdTerm(signal=SWAP_AVAILABLE, below="50%"),
+            ThresholdTerm(signal=PSI_MEMORY_FULL, below="90%"),
+        ),
         grace_period="10s",
     ),
     NamedThreshold(

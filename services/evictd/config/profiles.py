@@ -79,7 +79,11 @@ SYSTEM_STATE = Path("/var/lib/evictd")
 """The default state directory when running as root."""
 
 _HOST_THRESHOLDS = tuple(
-    structs.replace(item, dedicated_only=item.signal in (*IMAGEFS_SIGNALS, *CONTAINERFS_SIGNALS))
+    structs.replace(
+        item,
+        dedicated_only=item.signal in (*IMAGEFS_SIGNALS, *CONTAINERFS_SIGNALS),
+        is_forecast=item.name in ANTICIPATES,
+    )
     for item in compile_named_thresholds(HOST_THRESHOLDS)[0]
 )
 HOST_HARD = tuple(item for item in _HOST_THRESHOLDS if item.hard)

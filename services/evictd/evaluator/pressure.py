@@ -296,6 +296,7 @@ def _build_threshold_status(
         name=threshold.name,
         all_of=_build_terms(comparator, threshold.all_of, evaluation),
         any_of=_build_terms(comparator, threshold.any_of, evaluation),
+        lead_seconds=round(evaluation.leads[key], 1) if due and key in evaluation.leads else None,
     )
 
 

@@ -42,6 +42,8 @@ class Evaluation(Struct, frozen=True, kw_only=True):
     - `forecasts`: by key, the trend that made a soft threshold due early.
     - `subsided`: keys of thresholds that a PSI average meets although the stalls have ended. Their
       timers keep running, because thrashing comes in bursts, but they are not due.
+    - `leads`: by key, the time left by each met forecast threshold whose decline is still under
+      way. The other forecast thresholds are not due.
     - `observe_only`: nothing is due because this pass follows a sampling gap. A met threshold with
       no waiting time is deferred this way for at most one pass.
     """
@@ -60,6 +62,7 @@ class Evaluation(Struct, frozen=True, kw_only=True):
     observe_only: bool = False
     evidence: Evidence = Evidence()
     subsided: frozenset[str] = frozenset()
+    leads: dict[str, float] = {}
 
 
 def comparator_for(rules: Rules) -> ThresholdComparator:
@@ -102,6 +105,12 @@ def evaluate_thresholds(
         current = with_current_stalls(readings, evidence.stalls, now)
         subsided = _keys(met) - _keys(comparator.met(met, current, reclaim=True))
         due_keys -= subsided
+    leads = {
+        threshold_key(item): comparator.lead_seconds(item, readings)
+        for item in met
+        if item.is_forecast
+    }
+    due_keys -= {key for key, seconds in leads.items() if seconds is None}
     conditions = update_last_observed(
         conditions_of([threshold.signal for threshold in met]), state.last_observed, now
     )
@@ -123,6 +132,7 @@ def evaluate_thresholds(
         observe_only=observe_only,
         evidence=evidence,
         subsided=subsided,
+        leads={key: seconds for key, seconds in leads.items() if seconds is not None},
     )
 
 

@@ -76,6 +76,7 @@ def publish_decision(
         order=order,
         shortfall=shortfall,
         reliefs=state.reliefs,
+        leaks=state.leaks,
         reclaims=tuple(state.reclaimed.values()),
         losses=tuple(_truncate_loss(loss) for loss in state.losses),
     )
@@ -114,6 +115,8 @@ def describe_idle_reason(pressure: Pressure) -> str:
     for threshold in met:
         if not threshold.due and threshold.first_observed and pressure.observed:
             since = elapsed_seconds(threshold.first_observed, pressure.observed)
+            if 0 < threshold.grace_period_seconds <= since:
+                return f"{describe_breach(threshold)}, but is not getting worse"
             return f"{describe_breach(threshold)} for {_describe_grace_progress(threshold, since)}"
     if met:
         return f"{describe_breach(met[0])}; waiting for newer statistics"

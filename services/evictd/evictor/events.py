@@ -5,6 +5,7 @@ from enum import StrEnum
 
 from msgspec import structs, to_builtins
 
+from evictd.core.causes import describe_leak
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Emit, EventDetails, emit
 from evictd.core.name_and_threshold_formatting import (
@@ -26,6 +27,7 @@ from evictd_schemas import (
     WishAnswer,
     topics,
 )
+from evictd_schemas.relief import SuspectedLeak
 
 CONSUMERS_MAX = 5
 """Number of largest consumers listed in a `NothingLeftToEvict` event."""
@@ -38,6 +40,7 @@ class EventReason(StrEnum):
     RECLAIM_FINISHED = "ReclaimFinished"
     NOTHING_LEFT = "NothingLeftToEvict"
     LOOP = "EvictionLoop"
+    LEAK_SUSPECTED = "LeakSuspected"
     RESTORED = "Restored"
     FORGOTTEN = "Forgotten"
     WISH_ANSWERED = "WishAnswered"
@@ -172,6 +175,20 @@ def eviction_loop(
         transition="loop",
         subject=name,
         details={"pod": to_builtins(pod), "evictions": evictions, "seconds": seconds},
+    )
+
+
+def leak_suspected(rules: Rules, leak: SuspectedLeak, now: Now) -> Emit:
+    """Build the `LeakSuspected` event for a workload that keeps growing."""
+    return _build_event(
+        rules,
+        now,
+        reason=EventReason.LEAK_SUSPECTED,
+        message=describe_leak(leak, now.utc),
+        about=leak.pod.uid,
+        transition=f"{leak.signal}|{leak.before}",
+        subject=qualified_name(leak.pod),
+        details=to_builtins(leak),
     )
 
 

@@ -7,17 +7,18 @@ EvictionRequests published here.
 """
 
 from collections.abc import Sequence
-from itertools import takewhile
+from itertools import filterfalse, takewhile
 
 from msgspec import structs, to_builtins
 
+from evictd.core.causes import CAUSE_ANNOTATION, GROWTH_ANNOTATION, describe_cause
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import BusEffect, WakeAt
 from evictd.core.name_and_threshold_formatting import describe_breach, qualified_name
 from evictd.core.observations import active_conditions
 from evictd.core.pods import is_critical, pod_reference, priority
 from evictd.core.reclaim_restore_and_pause_types import ACTION_ANNOTATION, EvictionAction
-from evictd.core.signals.names import resource_of
+from evictd.core.signals.names import Resource, resource_of
 from evictd.evictor import decision as decision_message
 from evictd.evictor import events
 from evictd.evictor.decision import Action
@@ -29,8 +30,8 @@ from evictd.evictor.inputs import (
     is_hard_threshold,
     sort_by_urgency,
 )
-from evictd.evictor.relief import verification
-from evictd.evictor.relief.rules import describe_shortfall
+from evictd.evictor.relief import timing, verification
+from evictd.evictor.relief.shortfall import Rule, describe_shortfall
 from evictd.evictor.requests import loops
 from evictd.evictor.requests.builder import (
     build_limit_request,
@@ -41,7 +42,6 @@ from evictd.evictor.requests.builder import (
 from evictd.evictor.requests.failures import clear_failures, find_failure
 from evictd.evictor.requests.progress import wait_reason
 from evictd.evictor.selection.candidates import Verdict, eligible_uids, is_evictable, next_victim
-from evictd.evictor.selection.groups import EvictionUnit
 from evictd.evictor.selection.storage_limits import LimitViolation, find_violations
 from evictd.evictor.selection.victim import Selection, select_victim
 from evictd.evictor.state import EvictorState, PendingReclaim, Step, TrackedRequest
@@ -54,8 +54,8 @@ PROTECTED_NAMES_MAX = 3
 def synchronize(context: PassContext, state: EvictorState) -> Step:
     """Run one eviction pass: enforce storage limits, or else reclaim or evict one victim."""
     rules, update, now = context.rules, context.update, context.now
+    context = _defer_forecasts(context, state)
     threshold = acting_threshold(context.fresh)
-    state = verification.track_requests(verification.observe(rules, state, update.observation))
 
     # 1. Evict all pods that exceed their own storage limits. In observe mode they never go away,
     # so they must not hide node pressure.
@@ -87,6 +87,25 @@ def synchronize(context: PassContext, state: EvictorState) -> Step:
         choice = select_victim(context, state, threshold)
         state, effects = evict(context, state, threshold, choice)
     return state, (*breach_events, *effects)
+
+
+def _defer_forecasts(context: PassContext, state: EvictorState) -> PassContext:
+    """Leave out the due forecast thresholds whose victim does not need to be evicted yet."""
+    is_urgent = any(
+        item.lead_seconds is None and resource_of(item.signal) is Resource.MEMORY
+        for item in context.fresh
+    )
+
+    def is_deferred(threshold: ThresholdStatus) -> bool:
+        if threshold.lead_seconds is None or is_urgent:
+            return threshold.lead_seconds is not None
+        if not context.rankable or wait_reason(context, state, threshold) is not None:
+            return False
+        choice = select_victim(context, state, threshold)
+        return timing.is_premature(context.rules, state, threshold, choice)
+
+    fresh = tuple(filterfalse(is_deferred, context.fresh))
+    return context if fresh == context.fresh else structs.replace(context, fresh=fresh)
 
 
 def _find_limit_violations(context: PassContext, state: EvictorState) -> tuple[LimitViolation, ...]:
@@ -185,13 +204,17 @@ def _report_idle(context: PassContext, state: EvictorState) -> Step:
     met = acting_threshold(sort_by_urgency(item for item in pressure.thresholds if item.met))
     if met is not None and context.rankable:
         choice = select_victim(context, state, met)
+    reason = decision_message.describe_idle_reason(pressure)
+    if met is not None and met.lead_seconds is not None:
+        cause = _describe_cause(met, choice) or "usage is growing"
+        reason = f"{describe_breach(met)}: {cause}; waiting, since the growth may still fit"
     state, publish = decision_message.publish_decision(
         context.rules,
         state,
         context.update,
         context.now,
         action=Action.WAIT if busy else Action.NONE,
-        reason=decision_message.describe_idle_reason(pressure),
+        reason=reason,
         signal=None if met is None else met.signal,
         is_hard=None if met is None else is_hard_threshold(met),
         ranking=choice.ranking,
@@ -227,7 +250,7 @@ def evict(
     pod = next(pod for pod in context.active_pods if pod.uid == row.pod.uid)
     skipped = _describe_skipped_pods(context, threshold, ranking)
     reason = f"{describe_breach(threshold)}: {qualified_name(pod)} {row.why}{skipped}"
-    if cause := _describe_exempt_cause(choice):
+    if cause := _describe_cause(threshold, choice):
         reason = f"{reason}; {cause}"
     state = structs.replace(state, exhausted=_without_signal(state.exhausted, threshold.signal))
     if context.rules.mode is Mode.OBSERVE:
@@ -235,7 +258,7 @@ def evict(
         return _publish_decision(
             context, state, threshold, Action.EVICT, reason=reason, choice=choice
         )
-    request = _build_request(context, state, choice.unit, threshold, cause)
+    request = _build_request(context, state, choice, threshold)
     existing = state.request(request.topic)
     if existing is not None and _is_covered(existing, request):
         return _wait(
@@ -244,7 +267,7 @@ def evict(
     request = structs.replace(request, tightened=existing is not None and not existing.hard)
     failed = clear_failures(state.failed, choice.unit)
     state = structs.replace(state.with_request(request), failed=failed)
-    state = verification.track_requests(state)
+    state = verification.track_requests(state, choice.shortfall.rule if choice.shortfall else "")
     if disk_selection.stops_only_writer(context.rules, threshold.signal):
         state = structs.replace(state, relieved={**state.relieved, threshold.signal: request.pod})
     state, effects = _publish_decision(
@@ -370,7 +393,8 @@ def _report_nothing_left(
     if (shortfall := choice.shortfall) is not None:
         if reason := next((row.unhelpful for row in choice.ranking if row.unhelpful), None):
             why = f"{reason} ({describe_shortfall(threshold.signal, shortfall)})"
-        why = f"{why}; {shortfall.consumer}"
+        if shortfall.rule not in (Rule.HELD, Rule.SETTLED):
+            why = f"{why}; {shortfall.consumer}"
         processes = context.update.observation.processes
         details = {"shortfall": to_builtins(shortfall), "processes": to_builtins(processes)}
         is_cause_known = bool(processes)
@@ -397,12 +421,13 @@ def _report_nothing_left(
     return state, (event, *effects)
 
 
-def _describe_exempt_cause(choice: Selection) -> str:
-    """Name the growing consumer that the victim yields to. Empty if there is none."""
+def _describe_cause(threshold: ThresholdStatus, choice: Selection) -> str:
+    """Describe the growth behind the pressure, with a remedy if it is exempt; empty if unknown."""
     shortfall = choice.shortfall
-    if shortfall is None or shortfall.growing or not shortfall.exempt_growth_per_second:
+    if shortfall is None or shortfall.cause is None:
         return ""
-    return shortfall.consumer
+    growth = describe_cause(threshold.signal, shortfall.cause)
+    return f"{growth}; {shortfall.consumer}" if shortfall.rule == Rule.EXEMPT else growth
 
 
 def _describe_skipped_pods(
@@ -425,17 +450,23 @@ def _describe_skipped_pods(
 def _build_request(
     context: PassContext,
     state: EvictorState,
-    unit: EvictionUnit,
+    choice: Selection,
     threshold: ThresholdStatus,
-    cause: str,
 ) -> TrackedRequest:
     """Build the request to evict the first pod of a group, listing the others to evict after it."""
-    pod, *members = unit
+    pod, *members = choice.unit
     resource = resource_of(threshold.signal)
     assert resource is not None  # noqa: S101 - an acting threshold has a resource
     reason = pressure_reason(threshold.signal, resource, context.fresh, pod)
-    if cause:
-        reason = structs.replace(reason, message=f"{reason.message}Cause: {cause}. ")
+    if choice.shortfall is not None and (cause := choice.shortfall.cause) is not None:
+        annotations = {
+            **reason.annotations,
+            GROWTH_ANNOTATION: describe_cause(threshold.signal, cause),
+        }
+        if cause.pod is not None:
+            annotations[CAUSE_ANNOTATION] = qualified_name(cause.pod)
+        message = f"{reason.message}Cause: {_describe_cause(threshold, choice)}. "
+        reason = structs.replace(reason, message=message, annotations=annotations)
     growth = disk_selection.victim_growth(
         context.rules, context.layout, state, threshold.signal, pod
     )

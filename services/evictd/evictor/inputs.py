@@ -15,6 +15,7 @@ from evictd.core.observations import sequence_of
 from evictd.core.pods import is_active
 from evictd.core.signals.names import resource_of, urgency
 from evictd.core.time import Now
+from evictd.evictor.relief.usage_history import UsageHistories
 from evictd_schemas import (
     Decision,
     Eviction,
@@ -25,6 +26,7 @@ from evictd_schemas import (
     OrderStatus,
     Pod,
     Pressure,
+    Registration,
     RequestStatus,
     SignalReading,
     Stopped,
@@ -87,6 +89,19 @@ class StoppedUpdate(Struct, frozen=True, kw_only=True):
     stopped: Stopped | None
 
 
+class RegistrationUpdate(Struct, frozen=True, kw_only=True):
+    """The registration of the responder `name`; None once cleared."""
+
+    name: str
+    registration: Registration | None
+
+
+class SavedUsage(Struct, frozen=True, kw_only=True):
+    """The usage history that a previous evictor process saved."""
+
+    histories: UsageHistories
+
+
 class RetainedRequest(Struct, frozen=True, kw_only=True):
     """An EvictionRequest that a previous evictor process left retained on the broker."""
 
@@ -95,7 +110,7 @@ class RetainedRequest(Struct, frozen=True, kw_only=True):
 
 
 class RecoveredState(Struct, frozen=True, kw_only=True):
-    """The retained Decision and requests read at startup: the evictor's only persistent state."""
+    """The retained Decision and requests read at startup."""
 
     decision: Decision | None
     requests: tuple[RetainedRequest, ...] = ()
@@ -112,6 +127,8 @@ EvictorInput: TypeAlias = (
     | OrderStatusUpdate
     | CommandUpdate
     | StoppedUpdate
+    | RegistrationUpdate
+    | SavedUsage
     | RecoveredState
     | NodeRemoved
 )

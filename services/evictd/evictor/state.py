@@ -1,6 +1,7 @@
 """The evictor's immutable state for one node.
 
-After a restart, `recovery` rebuilds it from the retained Decision and requests.
+After a restart, `recovery` rebuilds it from the retained Decision and requests. The usage history
+is read from a file.
 """
 
 from datetime import datetime
@@ -16,7 +17,8 @@ from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import Now
 from evictd.evictor.disk.growth import GrowthTracker
 from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.relief.usage_history import UsageHistory
+from evictd.evictor.relief.samples import UsageSample
+from evictd.evictor.relief.usage_history import UsageHistories
 from evictd.evictor.requests.failures import Failure, Victim
 from evictd.evictor.requests.history import EvictionHistory
 from evictd.evictor.restore.state import RestoreState
@@ -31,11 +33,13 @@ from evictd_schemas import (
     PodReference,
     Pressure,
     ReclaimOutcome,
+    Registration,
     Relief,
     ThresholdStatus,
     Wish,
     WishAnswer,
 )
+from evictd_schemas.relief import SuspectedLeak
 
 V = TypeVar("V")
 
@@ -157,8 +161,8 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     - `evicted`: UIDs of evicted instances that observations may still list.
     - `following`: group members queued for eviction.
     - `gone`: when the last victim disappeared.
-    - `usage`, `reliefs`: recent memory and PID samples, and what the latest evictions freed.
-    - `usage_archive`: widely spaced samples from the last hours, which reveal slow leaks.
+    - `reliefs`: what the latest memory and PID evictions freed.
+    - `responders`: the registered responders, by name.
     - `history`: recent eviction times, by name.
 
     By signal:
@@ -166,6 +170,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     - `announced`: the breach for which `EvictionThresholdMet` was emitted.
     - `clear_since`: since when no threshold has been met.
     - `warned`: when to start acting on a breach that predates `act` mode.
+    - `usage`, `usage_history`: the latest memory or PID sample, and those of the last 15 days.
     - `relieved`: the latest workload stopped for the current disk breach.
     - `fruitless`: reclaim steps that freed nothing, and when.
     - `reclaimed`: the last reclaim result during the current pressure.
@@ -173,6 +178,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     Other:
     - `reclaiming`: the reclaim order in progress.
     - `writing`, `losses`: disk usage samples and the growth computed from them (host profile).
+    - `leaks`: the suspected leaks, which are next updated at `leak_check_boot_seconds`.
     - `returns`: stopped workloads and restore progress.
     - `wishes`, `answers`: operator commands and their statuses, by topic.
     """
@@ -201,8 +207,11 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     fruitless: dict[str, dict[str, float]] = {}
     reclaimed: dict[str, ReclaimOutcome] = {}
     history: EvictionHistory = {}
-    usage_archive: UsageHistory = {}
-    usage: UsageHistory = {}
+    usage_history: UsageHistories = {}
+    usage: dict[str, UsageSample] = {}
+    leaks: tuple[SuspectedLeak, ...] = ()
+    leak_check_boot_seconds: float = 0.0
+    responders: dict[str, Registration] = {}
     reliefs: tuple[Relief, ...] = ()
     warned: dict[str, float] = {}
     told_to_act: bool = False

@@ -10,6 +10,7 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Retract, Tick
+from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.time import Now
 from evictd.evictor import eviction_pass, operator_commands, recovery
 from evictd.evictor import mode as mode_fallback
@@ -22,18 +23,27 @@ from evictd.evictor.inputs import (
     OrderStatusUpdate,
     PressureUpdate,
     RecoveredState,
+    RegistrationUpdate,
     RequestStatusUpdate,
+    SavedUsage,
     StoppedUpdate,
     build_context,
     is_superseded,
     observation_times,
 )
+from evictd.evictor.relief import leaks, verification
 from evictd.evictor.requests import evicted_instances, progress
 from evictd.evictor.requests.progress import reconcile_requests
 from evictd.evictor.restore import orders as restore_orders
 from evictd.evictor.restore.conditions import RestoreContext
 from evictd.evictor.selection import groups
-from evictd.evictor.state import EvictorState, Step, apply_restore_step, pressure_sort_key
+from evictd.evictor.state import (
+    EvictorState,
+    Step,
+    apply_restore_step,
+    keep_newest,
+    pressure_sort_key,
+)
 from evictd_schemas import Layout, topics
 
 
@@ -58,7 +68,10 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     handled = pressure_sort_key(update.pressure)
     state = structs.replace(state, handled=handled, layout=layout, told_to_act=configured_to_act)
     state, request_effects = reconcile_requests(rules, state, update, layout, now)
+    state = verification.observe(rules, state, update.observation)
+    state, warnings = leaks.check_for_leaks(rules, state, update, now)
     state, group_effects = groups.evict_followers(rules, state, update, now)
+    state = verification.track_requests(state)
     state, cancellations = recheck.cancel_dry_run(rules, state)
     reclaiming = state.reclaiming
     if is_first_act:
@@ -73,7 +86,14 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
         state,
         restore_orders.reconcile_restores(rules, _build_restore_context(rules, state, update, now)),
     )
-    return state, (*request_effects, *group_effects, *cancellations, *effects, *restore_effects)
+    return state, (
+        *request_effects,
+        *group_effects,
+        *cancellations,
+        *effects,
+        *restore_effects,
+        *warnings,
+    )
 
 
 def _build_restore_context(
@@ -139,7 +159,9 @@ def decide(rules: Rules, plan: EvictorState, given: EvictorInput | Tick, now: No
     return recovery.attach_state(plan, effects, now)
 
 
-def _dispatch(rules: Rules, state: EvictorState, update: EvictorInput | Tick, now: Now) -> Step:
+def _dispatch(  # noqa: C901 - one case for each type of input
+    rules: Rules, state: EvictorState, update: EvictorInput | Tick, now: Now
+) -> Step:
     match update:
         case PressureUpdate():
             return _handle_pressure(rules, state, update, now)
@@ -154,6 +176,8 @@ def _dispatch(rules: Rules, state: EvictorState, update: EvictorInput | Tick, no
             return _handle_command(rules, state, update, now)
         case RecoveredState():
             return recovery.recover_state(rules, state, update, now)
+        case RegistrationUpdate() | SavedUsage():
+            return _store(state, update), ()
         case Tick():
             return recheck.handle_tick(rules, state, now)
         case StoppedUpdate(namespace=namespace, name=name, stopped=stopped):
@@ -165,6 +189,16 @@ def _dispatch(rules: Rules, state: EvictorState, update: EvictorInput | Tick, no
             return _remove_node(rules, state)
         case _:
             assert_never(update)
+
+
+def _store(state: EvictorState, update: RegistrationUpdate | SavedUsage) -> EvictorState:
+    """Keep an input that only informs later passes."""
+    if isinstance(update, SavedUsage):
+        return structs.replace(state, usage_history=update.histories)
+    responders = {name: item for name, item in state.responders.items() if name != update.name}
+    if update.registration is not None and update.name != DEFAULT_RESPONDER:
+        responders[update.name] = update.registration
+    return structs.replace(state, responders=keep_newest(responders))
 
 
 def _handle_order_status(

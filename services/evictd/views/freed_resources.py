@@ -5,8 +5,9 @@ Used by `evictd status`, `evictd rank` and `evictd explain`.
 
 from collections.abc import Iterator, Sequence
 
+from evictd.core.causes import describe_cause
 from evictd.core.name_and_threshold_formatting import sanitize_text
-from evictd.evictor.relief.rules import describe_shortfall
+from evictd.evictor.relief.shortfall import describe_shortfall
 from evictd.evictor.relief.verification import describe_relief
 from evictd_schemas import Relief, Shortfall
 
@@ -22,6 +23,8 @@ def format_relief(
     """
     if signal is not None and shortfall is not None:
         yield f"shortfall:   {describe_shortfall(signal, shortfall)}"
+        if shortfall.cause is not None:
+            yield f"cause:       {sanitize_text(describe_cause(signal, shortfall.cause))}"
         is_unsolved = shortfall.restriction or shortfall.evictable < shortfall.deficit
         if not shortfall.growing and (is_unsolved or shortfall.exempt_growth_per_second):
             yield f"consumer:    {sanitize_text(shortfall.consumer)}"

@@ -7,9 +7,9 @@ from typing import Any
 
 import msgspec
 
+from evictd.core.causes import format_amount
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.core.signals.quantities import format_reading, format_rounded
-from evictd.evictor.relief.verification import format_amount
 from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
 from evictd.evictor.selection.ranking import explain_order as ranking_explain_order

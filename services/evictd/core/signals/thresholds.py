@@ -17,6 +17,11 @@ LESS_THAN = "LessThan"
 """The only supported threshold operator."""
 NEVER_MET_AMOUNT = -(2**63)
 """The absolute amount of a NaN percentage. No reading is below it."""
+CUTOFF_THRESHOLD_FRACTION = 0.5
+"""A victim's grace period ends when the signal drops below this fraction of its hard threshold.
+
+A node that declines this far during termination is not going to recover by waiting.
+"""
 
 
 class Amount(Struct, frozen=True, kw_only=True, tag=True):
@@ -70,11 +75,15 @@ class Part(Struct, frozen=True, kw_only=True):
 
 
 class Decline(Struct, frozen=True, kw_only=True):
-    """A sustained decline of a signal, which has reached `low` so far."""
+    """A sustained decline of a signal, which has reached `low` so far.
+
+    `latest_per_second` is its rate over the last few seconds, which is not positive in a pause.
+    """
 
     low: Number
     per_second: float
     horizon_seconds_min: float = 0
+    latest_per_second: float = 0
 
     def project(self, seconds: float) -> float:
         """Extrapolate the falling signal `seconds` ahead, but at least `horizon_seconds_min`."""
@@ -101,6 +110,8 @@ class Threshold(Struct, frozen=True, kw_only=True):
     sustained_seconds: float = 0
     dedicated_only: bool = False
     """Applies only if the signal's file system is separate, so that it cannot override nodefs."""
+    is_forecast: bool = False
+    """A default that anticipates a hard threshold, and only gives slow victims time to stop."""
 
     @property
     def hard(self) -> bool:
@@ -169,6 +180,20 @@ class ThresholdComparator(Struct, frozen=True, kw_only=True):
         decline = self.declines.get(part.signal)
         amount = self.absolute(part.value, reading.capacity)
         return decline is not None and decline.project(part.within_seconds) < amount
+
+    def lead_seconds(self, threshold: Threshold, readings: Readings) -> float | None:
+        """Return how long an eviction can take before a met threshold's forecast comes true.
+
+        None if the decline has paused, or has slowed so much that the forecast no longer holds.
+        """
+        part = next(part for part in threshold.all_of if part.within_seconds is not None)
+        decline = self.declines.get(part.signal)
+        if decline is None or decline.latest_per_second <= 0:
+            return None
+        distance = decline.low - self.absolute(part.value, readings[part.signal].capacity)
+        rate = min(decline.per_second, decline.latest_per_second)
+        seconds = max(0.0, float(distance) / rate - decline.horizon_seconds_min)
+        return seconds if seconds <= (part.within_seconds or 0) else None
 
     def met(
         self, thresholds: Iterable[Threshold], readings: Readings, *, reclaim: bool = False

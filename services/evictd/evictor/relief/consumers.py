@@ -1,29 +1,24 @@
 """Name the main consumer of memory or PIDs that evictd cannot stop, and suggest a remedy."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
+from evictd.core.causes import format_amount
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.core.pods import is_critical
 from evictd.core.signals.names import PID_AVAILABLE
-from evictd.evictor.relief.usage_history import UsageSample, growth_by_workload, sustained_growth
-from evictd.evictor.relief.verification import format_amount
+from evictd.evictor.relief.samples import UsageSample
 from evictd_schemas import HostProcess, Pod
 
 PROCESS_NAMES_MAX = 3
 NAME_LENGTH_MAX = 64
-GROWTH_FRACTION = 0.05
-"""Growth identifies the consumer if it exceeds this fraction of what is free. Else size does."""
 
 
-def find_consumer(samples: Sequence[UsageSample], exempt: Sequence[Pod]) -> Pod | None:
-    """Return the exempt workload behind the pressure, or None for usage outside all workloads."""
-    first, latest = samples[0], samples[-1]
-    grown = growth_by_workload(first, latest)
-    weights = [*(grown.get(pod.uid, 0) for pod in exempt), latest.outside - first.outside]
-    if max(weights) <= max(0, latest.free * GROWTH_FRACTION) and not sustained_growth(samples):
-        weights = [*(latest.usage.get(pod.uid) or 0 for pod in exempt), latest.outside]
-    index = weights.index(max(weights))
-    return exempt[index] if index < len(exempt) else None
+def find_largest(sample: UsageSample, pods: Sequence[Pod], eligible: Collection[str]) -> Pod | None:
+    """Return the largest exempt workload, or None if the usage outside all workloads is larger."""
+    exempt = (pod for pod in pods if pod.uid not in eligible)
+    largest = max(exempt, key=lambda pod: sample.usage.get(pod.uid) or 0, default=None)
+    is_larger = largest is not None and (sample.usage.get(largest.uid) or 0) >= sample.outside
+    return largest if is_larger else None
 
 
 def describe_consumer(

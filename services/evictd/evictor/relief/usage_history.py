@@ -1,167 +1,183 @@
-"""Keep recent memory and PID usage, and work out which consumers are growing."""
+"""Keep 15 days of each consumer's memory or PID usage in a fixed number of intervals.
 
-from collections.abc import Collection, Sequence
+A consumer is a workload, by `namespace/name`, or everything outside the workloads. Each sample adds
+an interval. Once the history is full, two neighbors are merged and keep their higher usage, so that
+resolution decreases with age: an interval spans about a tenth of its age, up to about two hours.
+"""
+
+import math
+import zlib
+from array import array
+from collections.abc import Mapping, Sequence
 from itertools import pairwise
-from statistics import median_low
+from typing import TypeAlias
 
-from msgspec import Struct
+import msgspec
+from msgspec import Struct, structs
 
-from evictd.core import pods
-from evictd.core.compiled_config import Rules
-from evictd.core.signals.names import (
-    ALLOCATABLE_MEMORY_AVAILABLE,
-    MEMORY_AVAILABLE,
-    PID_AVAILABLE,
-    SWAP_AVAILABLE,
-    Resource,
-    resource_of,
-)
-from evictd.core.time import elapsed_seconds, has_rebooted
-from evictd_schemas import Moment, Observation, Pod
+from evictd_schemas import Moment
 
-GAUGES = (MEMORY_AVAILABLE, ALLOCATABLE_MEMORY_AVAILABLE, PID_AVAILABLE)
-"""The signals that rise by a workload's usage when it stops."""
-WINDOW_SECONDS = 30.0
-SPACING_SECONDS = 1.0
-"""The minimum time between stored samples, which bounds their number."""
-NOISE_SECONDS = 3_600.0
-"""Growth that would take longer than this to use up what is free counts as none."""
-TREND_SAMPLES = 5
-"""The number of latest samples from which a sustained growth rate is taken."""
-ARCHIVE_SPACING_SECONDS = 300.0
-ARCHIVE_SAMPLES = 72
-"""Six hours of samples."""
+OUTSIDE = ""
+"""The name of the consumer that stands for all usage outside the measured workloads."""
+DAY_SECONDS = 86_400.0
+RETENTION_SECONDS = 15 * DAY_SECONDS
+INTERVALS_MAX = 320
+STOPPED_MAX = 100
+"""How many workloads keep their history while they are not running."""
+FORMAT_VERSION = 1
+DECODED_BYTES_MAX = 32 << 20
 
 
-class UsageSample(Struct, frozen=True, kw_only=True):
-    """A node's memory or PID usage at one time, with each workload's by UID (None if unmeasured).
+class Series(Struct, frozen=True, kw_only=True):
+    """One consumer's usage. The array is copied before every change.
 
-    `free` and `used` include swap, as workload usage does, so that paging is not taken for growth.
+    - `uid`: the running instance, or None while the workload is not running.
+    - `usage`: its highest usage in each of the history's latest intervals; 0 while not running.
+    - `since_seconds`: growth is measured only against the usage from this time on.
+    - `initial`: the usage that it is taken to have had before that time. None if it was already
+      running when the history began.
     """
 
-    moment: Moment
-    capacity: int
-    free: int
-    used: int
-    usage: dict[str, int | None]
-
-    @property
-    def outside(self) -> int:
-        """The memory or PIDs used outside all measured workloads, as by host processes."""
-        return self.used - sum(filter(None, self.usage.values()))
+    uid: str | None
+    usage: array  # type: ignore[type-arg]  # array is generic at run time only from Python 3.12
+    since_seconds: float
+    initial: float | None = None
 
 
-UsageHistory = dict[str, tuple[UsageSample, ...]]
-"""Recent memory and PID usage samples by signal name, oldest first."""
+class UsageHistory(Struct, frozen=True, kw_only=True):
+    """The usage of one resource on one node.
 
-
-def gauge_of(signal: str) -> str:
-    """Return the signal that shows how much an eviction for `signal` has freed.
-
-    That is `memory.available` for swap and memory PSI signals, and otherwise `signal` itself.
+    `times` has the end of each interval, in seconds since the first sample. The last one is the
+    latest sample, taken at `moment`.
     """
-    is_indirect = signal not in GAUGES and resource_of(signal) is Resource.MEMORY
-    return MEMORY_AVAILABLE if is_indirect else signal
+
+    moment: Moment | None = None
+    times: tuple[float, ...] = ()
+    series: dict[str, Series] = {}
 
 
-def usage_of(pod: Pod, gauge: str) -> int | None:
-    """Return the memory or PIDs that stopping the pod would free, or None if it is unmeasured."""
-    if pod.stats is None:
-        return None
-    if gauge == PID_AVAILABLE:
-        return pods.process_count(pod.stats) or None
-    memory = pod.stats.memory
-    if memory is None or (memory.rss_bytes is None and memory.working_set_bytes is None):
-        return None
-    return pods.reclaimable_bytes(pod.stats)
+UsageHistories: TypeAlias = Mapping[str, UsageHistory]
+"""The histories of memory and PIDs, by signal."""
 
 
-def take_sample(
-    rules: Rules, observation: Observation, gauge: str, moment: Moment
-) -> UsageSample | None:
-    """Extract node and per-pod usage for the memory or PID signal `gauge`; None if not reported."""
-    reading = observation.signals.get(gauge)
-    if reading is None or gauge not in GAUGES:
-        return None
-    free = reading.views.get(rules.profile.memory_view or "", reading.available)
-    total = reading.capacity
-    if gauge != PID_AVAILABLE and (swap := observation.signals.get(SWAP_AVAILABLE)):
-        free, total = free + swap.available, total + swap.capacity
-    active = filter(pods.is_active, observation.pods or ())
-    return UsageSample(
-        moment=moment,
-        capacity=int(reading.capacity),
-        free=int(free),
-        used=int(total - free),
-        usage={pod.uid: usage_of(pod, gauge) for pod in active},
-    )
-
-
-def record_observation(
-    rules: Rules, history: UsageHistory, observation: Observation, moment: Moment
+def append(
+    history: UsageHistory, moment: Moment, seconds: float, usage: Mapping[str, float]
 ) -> UsageHistory:
-    """Add the latest memory and PID usage to the history, dropping signals no longer reported."""
-    return {
-        gauge: _append(history.get(gauge, ()), sample)
-        for gauge in GAUGES
-        if (sample := take_sample(rules, observation, gauge, moment)) is not None
-    }
+    """Add an interval that ends at `seconds`, with each known consumer's `usage` (default 0)."""
+    times = [*history.times, seconds]
+    while len(times) > 2 and times[1] < seconds - RETENTION_SECONDS:
+        del times[0]
+    expired = len(history.times) + 1 - len(times)
+    merged = _find_least_useful(times) - len(times) if len(times) > INTERVALS_MAX else 0
+    series = {}
+    for name, earlier in history.series.items():
+        values = earlier.usage[-(len(times) - 1) :] if expired else earlier.usage[:]
+        values.append(usage.get(name, 0))
+        if merged and len(values) >= -merged:
+            values[merged + 1] = max(values[merged], values[merged + 1])
+            del values[merged]
+        series[name] = structs.replace(earlier, usage=values)
+    if merged:
+        del times[merged]
+    return UsageHistory(moment=moment, times=tuple(times), series=series)
 
 
-def _append(samples: Sequence[UsageSample], sample: UsageSample) -> tuple[UsageSample, ...]:
-    """Append a usage sample, and drop those not needed to cover the last `WINDOW_SECONDS`."""
-    kept = [
-        earlier
-        for earlier in samples
-        if seconds_between(earlier, sample) > 0 and not has_rebooted(earlier.moment, sample.moment)
-    ]
-    if len(kept) > 1 and seconds_between(kept[-2], kept[-1]) < SPACING_SECONDS:
-        kept.pop()
-    while len(kept) > 1 and seconds_between(kept[1], sample) >= WINDOW_SECONDS:
-        del kept[0]
-    return (*kept, sample)
+def _find_least_useful(times: Sequence[float]) -> int:
+    """Return the interval that, joined with the next, is shortest in relation to its age.
 
-
-def update_archive(archive: UsageHistory, history: UsageHistory) -> UsageHistory:
-    """Archive each gauge's latest sample if the last archived one is old enough."""
-    updated = dict(archive)
-    for gauge, samples in history.items():
-        kept, latest = archive.get(gauge), samples[-1]
-        if not kept or has_rebooted(kept[-1].moment, latest.moment):
-            updated[gauge] = (latest,)
-        elif seconds_between(kept[-1], latest) >= ARCHIVE_SPACING_SECONDS:
-            updated[gauge] = (*kept, latest)[-ARCHIVE_SAMPLES:]
-    return updated
-
-
-def seconds_between(earlier: UsageSample, later: UsageSample) -> float:
-    return elapsed_seconds(earlier.moment, later.moment)
-
-
-def growth_by_workload(earlier: UsageSample, later: UsageSample) -> dict[str, int]:
-    """Return each workload's memory or PID growth between two samples. New ones start from zero."""
-    return _growth_of(later.usage, earlier, later)
-
-
-def _growth_of(uids: Collection[str], earlier: UsageSample, later: UsageSample) -> dict[str, int]:
-    return {
-        uid: usage - before
-        for uid in uids
-        if (usage := later.usage.get(uid)) is not None
-        and (before := earlier.usage.get(uid, 0)) is not None
-    }
-
-
-def sustained_growth(samples: Sequence[UsageSample], excluded: Collection[str] = ()) -> float:
-    """Return the node's median memory or PID growth per second, minus `excluded` and exited pods.
-
-    The median ignores a single jump, which says nothing about what comes next.
+    The first and the latest sample are never merged.
     """
-    running = samples[-1].usage.keys() - set(excluded)
-    rates = []
-    for earlier, later in pairwise(samples[-TREND_SAMPLES:]):
-        changed = {uid for uid, _ in earlier.usage.items() ^ later.usage.items()}
-        ignored = sum(_growth_of(changed - running, earlier, later).values())
-        rates.append((later.used - earlier.used - ignored) / seconds_between(earlier, later))
-    rate = median_low(rates) if len(rates) > 1 else 0.0
-    return rate if rate * NOISE_SECONDS > max(0, samples[-1].free) else 0.0
+    now = times[-1]
+    costs = [
+        (end - start) / min(now - end, DAY_SECONDS)
+        for start, end in zip(times, times[2:-1], strict=False)
+    ]
+    return costs.index(min(costs)) + 1
+
+
+def drop_stopped(series: Mapping[str, Series]) -> dict[str, Series]:
+    """Limit the workloads that are not running to the `STOPPED_MAX` with the longest activity.
+
+    A stream of short jobs therefore cannot displace a service that is being redeployed.
+    """
+    activity = {
+        name: len(item.usage) - item.usage.count(0)
+        for name, item in series.items()
+        if item.uid is None
+    }
+    kept = sorted(activity, key=activity.__getitem__)[-STOPPED_MAX:]
+    dropped = activity.keys() - {name for name in kept if activity[name]}
+    return {name: item for name, item in series.items() if name not in dropped}
+
+
+class _StoredSeries(Struct, array_like=True):
+    uid: str | None
+    usage: bytes
+    since_seconds: float
+    initial: float | None
+
+
+class _StoredHistory(Struct):
+    moment: Moment
+    times: tuple[float, ...]
+    series: dict[str, _StoredSeries]
+
+
+class _StoredFile(Struct):
+    version: int
+    signals: dict[str, _StoredHistory]
+
+
+def encode(histories: UsageHistories) -> bytes:
+    """Serialize the histories as MessagePack, compressed with zlib for the sake of its checksum."""
+    signals = {
+        signal: _StoredHistory(
+            history.moment,
+            history.times,
+            {
+                name: _StoredSeries(
+                    item.uid, item.usage.tobytes(), item.since_seconds, item.initial
+                )
+                for name, item in history.series.items()
+            },
+        )
+        for signal, history in histories.items()
+        if history.moment is not None
+    }
+    return zlib.compress(msgspec.msgpack.encode(_StoredFile(FORMAT_VERSION, signals)), level=1)
+
+
+def decode(content: bytes) -> UsageHistories:
+    """Reverse `encode`. Raises `ValueError` for damaged content."""
+    decompressor = zlib.decompressobj()
+    try:
+        packed = decompressor.decompress(content, DECODED_BYTES_MAX)
+        stored = msgspec.msgpack.decode(packed, type=_StoredFile)
+    except (zlib.error, msgspec.DecodeError) as error:
+        raise ValueError(str(error)) from error
+    if not decompressor.eof:
+        raise ValueError("the content is incomplete")
+    if stored.version != FORMAT_VERSION:
+        raise ValueError(f"format version {stored.version} is not supported")
+    return {signal: _restore(history) for signal, history in stored.signals.items()}
+
+
+def _restore(stored: _StoredHistory) -> UsageHistory:
+    times = stored.times
+    is_ordered = all(start < end for start, end in pairwise(times))
+    if not (0 < len(times) <= INTERVALS_MAX and is_ordered and math.isfinite(sum(times))):
+        raise ValueError("the intervals are invalid")
+    series = {
+        name: Series(
+            uid=item.uid,
+            usage=array("f", item.usage),
+            since_seconds=item.since_seconds,
+            initial=item.initial,
+        )
+        for name, item in stored.series.items()
+    }
+    for name, item in series.items():
+        is_finite = math.isfinite(sum(item.usage) + (item.initial or 0))
+        if not (0 < len(item.usage) <= len(times) and is_finite and min(item.usage) >= 0):
+            raise ValueError(f"the usage of {name!r} is invalid")
+    return UsageHistory(moment=stored.moment, times=times, series=series)

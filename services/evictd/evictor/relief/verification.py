@@ -5,25 +5,21 @@ Usage that a stopped workload has not released belongs to no workload. The amoun
 it independent of what the other workloads do in the meantime.
 """
 
-from collections.abc import Sequence
 from enum import StrEnum
 
 from msgspec import structs
 
+from evictd.core.causes import format_amount
 from evictd.core.compiled_config import Rules
 from evictd.core.name_and_threshold_formatting import qualified_name
-from evictd.core.signals.names import PID_AVAILABLE, STALL_SIGNALS
-from evictd.core.signals.quantities import format_rounded
+from evictd.core.signals.names import STALL_SIGNALS
 from evictd.core.time import elapsed_seconds, has_rebooted
-from evictd.evictor.relief.usage_history import (
-    UsageSample,
-    gauge_of,
-    record_observation,
-    sustained_growth,
-    update_archive,
-)
+from evictd.evictor.relief.growth import Peaks
+from evictd.evictor.relief.samples import GAUGES, UsageSample, gauge_of, take_sample
+from evictd.evictor.relief.tracking import record_samples
+from evictd.evictor.relief.usage_history import OUTSIDE
 from evictd.evictor.state import EvictorState
-from evictd_schemas import Observation, PodReference, Relief, ThresholdStatus
+from evictd_schemas import Moment, Observation, PodReference, Relief, ThresholdStatus
 
 RELEASE_SECONDS = 10.0
 """How long a stopped workload may take to release its usage, unless the release is progressing."""
@@ -51,44 +47,57 @@ def observe(rules: Rules, state: EvictorState, observation: Observation) -> Evic
     """Record the observed usage, and update the relief of recent evictions from it."""
     moment = state.observed
     if not rules.profile.checks_relief or moment is None:
-        return structs.replace(state, usage={}, usage_archive={}, reliefs=())
-    usage = record_observation(rules, state.usage, observation, moment)
+        return structs.replace(state, usage={}, usage_history={}, reliefs=(), leaks=())
+    previous = state.usage
+    usage = {
+        gauge: sample
+        for gauge in GAUGES
+        if (sample := take_sample(rules, observation, gauge, moment)) is not None
+    }
+    histories = record_samples(state.usage_history, usage, observation)
+    state = structs.replace(state, usage=usage, usage_history=histories)
     requested = {request.pod.uid for request in state.own}
     reliefs = []
     for relief in state.reliefs:
-        age_seconds = elapsed_seconds(relief.observed, moment)
-        if age_seconds > RETENTION_SECONDS or has_rebooted(relief.observed, moment):
+        if _has_expired(state, relief, moment):
             continue
-        samples = usage.get(gauge_of(relief.signal))
-        if not samples or relief.state not in (ReliefState.STOPPING, ReliefState.RELEASING):
+        gauge = gauge_of(relief.signal)
+        sample = usage.get(gauge)
+        if sample is None or relief.state not in (ReliefState.STOPPING, ReliefState.RELEASING):
             reliefs.append(relief)
-        elif relief.pod.uid not in samples[-1].usage:
-            previous = state.usage.get(gauge_of(relief.signal), samples)[-1]
-            reliefs.append(_measure(relief, previous, samples[-1]))
+        elif relief.pod.uid not in sample.usage:
+            reliefs.append(_measure(relief, previous.get(gauge, sample), sample))
         elif relief.pod.uid in requested:
-            reliefs.append(_refresh_baseline(relief, samples))
-    archive = update_archive(state.usage_archive, usage)
-    return structs.replace(state, usage=usage, usage_archive=archive, reliefs=tuple(reliefs))
+            reliefs.append(_refresh_baseline(state, relief))
+    return structs.replace(state, reliefs=tuple(reliefs))
 
 
-def track_requests(state: EvictorState) -> EvictorState:
+def _has_expired(state: EvictorState, relief: Relief, moment: Moment) -> bool:
+    """Keep a relief for an hour, and for as long as its victim waits to be restored."""
+    is_old = elapsed_seconds(relief.observed, moment) > RETENTION_SECONDS
+    stopped = state.returns.absent.get(qualified_name(relief.pod))
+    is_waiting = stopped is not None and stopped.stopped.uid == relief.pod.uid
+    return has_rebooted(relief.observed, moment) or (is_old and not is_waiting)
+
+
+def track_requests(state: EvictorState, rule: str = "") -> EvictorState:
     """Record each new victim's memory or PID usage, to verify later that its eviction freed it.
 
-    Dry runs are ignored.
+    `rule` is the one that selected it. Dry runs are ignored.
     """
     known = {relief.pod.uid for relief in state.reliefs}
     new = {
-        request.pod.uid: _take_baseline(request.pod, request.signal, samples)
+        request.pod.uid: _take_baseline(state, request.pod, request.signal, rule)
         for request in state.own
         if request.pod.uid not in known and not request.dry_run
-        if (samples := state.usage.get(gauge_of(request.signal)))
-        and request.pod.uid in samples[-1].usage
+        if (sample := state.usage.get(gauge_of(request.signal))) and request.pod.uid in sample.usage
     }
     return structs.replace(state, reliefs=(*state.reliefs, *new.values())[-RELIEFS_MAX:])
 
 
-def _take_baseline(pod: PodReference, signal: str, samples: Sequence[UsageSample]) -> Relief:
-    sample = samples[-1]
+def _take_baseline(state: EvictorState, pod: PodReference, signal: str, rule: str) -> Relief:
+    sample, history = state.usage[gauge_of(signal)], state.usage_history.get(gauge_of(signal))
+    outside = None if history is None else Peaks(history, OUTSIDE).steady_growth()
     return Relief(
         pod=pod,
         signal=signal,
@@ -97,16 +106,17 @@ def _take_baseline(pod: PodReference, signal: str, samples: Sequence[UsageSample
         expected=sample.usage[pod.uid],
         free_before=sample.free,
         outside_before=sample.outside,
-        outside_growth_per_second=sustained_growth(samples, excluded=sample.usage),
+        outside_growth_per_second=0 if outside is None else outside.per_second,
+        rule=rule,
     )
 
 
-def _refresh_baseline(relief: Relief, samples: Sequence[UsageSample]) -> Relief:
+def _refresh_baseline(state: EvictorState, relief: Relief) -> Relief:
     """Update a victim's recorded pre-eviction usage until it starts to release resources.
 
     A graceful drain can take minutes, so the usage at the time of the request may be outdated.
     """
-    latest = _take_baseline(relief.pod, relief.signal, samples)
+    latest = _take_baseline(state, relief.pod, relief.signal, relief.rule)
     has_shrunk = (latest.expected or 0) < (relief.expected or 0) * RELEASED_FRACTION
     return relief if has_shrunk or latest.free_before > relief.free_before else latest
 
@@ -148,26 +158,20 @@ def completed_stops(state: EvictorState, signal: str) -> list[Relief]:
     ]
 
 
-def samples_since(relief: Relief, samples: Sequence[UsageSample]) -> Sequence[UsageSample]:
-    """Return the samples taken since the victim stopped, or at least the latest one."""
-    later = [item for item in samples if elapsed_seconds(relief.observed, item.moment) > 0]
-    return later or samples[-1:]
-
-
 def release_wait_reason(state: EvictorState, threshold: ThresholdStatus) -> str | None:
     """Explain why the next eviction should wait for the last to take effect; None if it need not.
 
-    The wait ends once half of what was free after the stop is gone, so it cannot exhaust the host.
+    The wait ends once half of what was free before the stop is gone, so it cannot exhaust the host.
     """
-    samples = state.usage.get(gauge_of(threshold.signal))
-    if not samples:
+    sample = state.usage.get(gauge_of(threshold.signal))
+    if sample is None:
         return None
     for relief in completed_stops(state, threshold.signal):
-        if samples[-1].free < samples_since(relief, samples)[0].free / 2:
+        if sample.free < relief.free_before / 2:
             continue
         if relief.state == ReliefState.RELEASING:
             return f"waiting for the last eviction to take effect: {describe_relief(relief)}"
-        seconds = elapsed_seconds(relief.observed, samples[-1].moment)
+        seconds = elapsed_seconds(relief.observed, sample.moment)
         if threshold.signal in STALL_SIGNALS and seconds < STALL_RECOVERY_SECONDS:
             return f"waiting for stalls to subside: {describe_relief(relief)}"
     return None
@@ -182,10 +186,3 @@ def describe_relief(relief: Relief) -> str:
     progress = " so far" if relief.state == ReliefState.RELEASING else ""
     actual = format_amount(relief.signal, relief.actual)
     return f"{subject} freed {actual}{progress} (expected {expected})"
-
-
-def format_amount(signal: str, amount: float | None) -> str:
-    """Format an amount of memory or PIDs with its unit."""
-    if amount is None:
-        return "an unknown amount"
-    return format_rounded(signal, amount) + (" PIDs" if signal == PID_AVAILABLE else "")

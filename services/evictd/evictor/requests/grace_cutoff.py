@@ -5,15 +5,11 @@ from msgspec import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect
 from evictd.core.signals.names import PSI_MEMORY_FULL, Resource
+from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.requests.builder import publish_request
 from evictd.evictor.state import EvictorState, Step, TrackedRequest
 
-CUTOFF_THRESHOLD_FRACTION = 0.5
-"""A victim's grace period ends when the signal drops below this fraction of its hard threshold.
-
-A node that declines this far during termination is not going to recover by waiting.
-"""
 CUTOFF_UNSTALLED_PERCENT = 60
 """A victim's grace period ends when less than this share of time is free of memory stalls.
 

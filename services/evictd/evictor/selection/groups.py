@@ -7,7 +7,7 @@ the pressure, because a partial group is useless.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from heapq import heappop, heappush
 from typing import TypeAlias
 
@@ -171,6 +171,33 @@ class Relations:
 def find_relations(pods: Sequence[Pod]) -> Relations:
     """Work out which pods must be evicted together. `pods` must be in ranking order."""
     return Relations(pods if any(pod.group or pod.depends_on for pod in pods) else ())
+
+
+def detach_causes(pods: Sequence[Pod], cause_uids: Collection[str]) -> Sequence[Pod]:
+    """Drop the inferred dependencies on the causes of pressure, and on what must stop with them.
+
+    Compose's `depends_on` only orders a start, so it must not shield a leak or widen its outage.
+    """
+    if not cause_uids or not any(pod.inferred_dependencies for pod in pods):
+        return pods
+    explicit = Relations([_without_dependencies(pod, pod.inferred_dependencies) for pod in pods])
+    units: dict[str, set[str]] = {}
+    for cause in (pod for pod in explicit.pods if pod.uid in cause_uids):
+        names = set(map(qualified_name, explicit.unit(cause)))
+        units |= dict.fromkeys(names, names)
+
+    def detach(pod: Pod) -> Pod:
+        inferred = units.keys() & pod.inferred_dependencies
+        own_name = qualified_name(pod)
+        dropped = [name for name in inferred if own_name not in units[name]]
+        return _without_dependencies(pod, dropped)
+
+    return list(map(detach, pods))
+
+
+def _without_dependencies(pod: Pod, names: Collection[str]) -> Pod:
+    kept = tuple(name for name in pod.depends_on if name not in names)
+    return pod if len(kept) == len(pod.depends_on) else structs.replace(pod, depends_on=kept)
 
 
 def apply_relations(

@@ -18,7 +18,9 @@ from evictd.evictor.disk.selection import (
     stops_only_writer,
 )
 from evictd.evictor.inputs import PassContext, is_hard_threshold
-from evictd.evictor.relief.rules import assess, expected_relief, find_unhelpful
+from evictd.evictor.relief.rules import choose_victim
+from evictd.evictor.relief.samples import expected_relief
+from evictd.evictor.relief.shortfall import Breach, assess, find_breach
 from evictd.evictor.selection import groups
 from evictd.evictor.selection.candidates import (
     Verdict,
@@ -53,20 +55,29 @@ def select_victim(
     recently, because losing the host would take down every workload. `described_max` limits the
     rows whose usage is put into words, by default to those that a Decision lists.
     """
-    choice = _rank_and_select(context, state, threshold, described_max, last_resort=False)
+    breach = None
+    if _checks_relief(context, threshold):
+        breach = find_breach(context, state, _find_highest(context, threshold))
+    choice = _rank_and_select(context, state, threshold, breach, described_max, last_resort=False)
     may_retry = is_hard_threshold(threshold) and context.rules.profile.failed_victim_moves_on
     if not choice.unit and may_retry and not stops_only_writer(context.rules, threshold.signal):
-        last = _rank_and_select(context, state, threshold, described_max, last_resort=True)
+        last = _rank_and_select(context, state, threshold, breach, described_max, last_resort=True)
         choice = last if last.unit else choice
     if choice.unit and described_max and next_victim(choice.ranking[:described_max]) is None:
         return select_victim(context, state, threshold, described_max=None)
     return choice
 
 
+def _checks_relief(context: PassContext, threshold: ThresholdStatus) -> bool:
+    is_disk = resource_of(threshold.signal) in DISK_RESOURCES
+    return context.rules.profile.checks_relief and not is_disk
+
+
 def _rank_and_select(
     context: PassContext,
     state: EvictorState,
     threshold: ThresholdStatus,
+    breach: Breach | None,
     described_max: int | None,
     *,
     last_resort: bool,
@@ -83,7 +94,9 @@ def _rank_and_select(
         last_resort=last_resort,
         described_max=described_max,
     )
-    pods = {entry.pod.uid: entry.pod for entry in entries}
+    cause_uids = () if breach is None else breach.cause_uids
+    detached = groups.detach_causes([entry.pod for entry in entries], cause_uids)
+    pods = {pod.uid: pod for pod in detached}
     relations = (
         groups.find_relations(tuple(pods.values())) if rules.profile.goes_together else Relations()
     )
@@ -94,9 +107,9 @@ def _rank_and_select(
         unit = select_disk_victims(context, state, signal, eligible_uids(order), relations.unit)
     else:
         units = groups.rank_units(relations, pods, order)
-        if rules.profile.checks_relief and resource_of(threshold.signal) not in DISK_RESOURCES:
+        if _checks_relief(context, threshold):
             return _select_helpful(
-                context, state, threshold, order, units, described_max=described_max
+                state, threshold, breach, order, units, described_max=described_max
             )
         unit = next(iter(units.values()), ())
     return Selection(ranking=mark_victim(order, unit[0].uid if unit else None), unit=unit)
@@ -118,24 +131,25 @@ def _find_highest(context: PassContext, threshold: ThresholdStatus) -> Threshold
 
 
 def _select_helpful(
-    context: PassContext,
     state: EvictorState,
     threshold: ThresholdStatus,
+    breach: Breach | None,
     order: Sequence[RankedPod],
     units: Mapping[str, EvictionUnit],
     *,
     described_max: int | None,
 ) -> Selection:
-    """Select the top-ranked pod or pod group whose eviction would ease memory or PID pressure.
+    """Select the victim of memory or PID pressure. Without a `breach`, the ranking decides.
 
     Each candidate's ranking row gets the amount it would free and any reason for skipping it.
     """
-    assessment = assess(
-        context, state, _find_highest(context, threshold), set(eligible_uids(order))
-    )
-    requested = {request.pod.uid for request in state.own if not request.withdrawn}
-    skipped = {} if assessment is None else find_unhelpful(assessment, units, requested)
-    unit = next((unit for uid, unit in units.items() if uid not in skipped), ())
+    shortfall, victim_uid = None, next(iter(units), None)
+    skipped: dict[str, str] = {}
+    if breach is not None:
+        shortfall = assess(breach, {row.pod.uid: row.verdict for row in order})
+        requested = {request.pod.uid for request in state.own if not request.withdrawn}
+        victim_uid, skipped = choose_victim(breach, shortfall, units, requested)
+    unit = () if victim_uid is None else units[victim_uid]
     # Without a victim, the reason for skipping any candidate may have to be reported.
     rows = {row.pod.uid: row for row in order[: described_max if unit else None]}
     for uid, members in {**units, **{pod.uid: unit for pod in unit}}.items():
@@ -151,5 +165,5 @@ def _select_helpful(
     return Selection(
         ranking=mark_victim((*rows.values(), *order[len(rows) :]), unit[0].uid if unit else None),
         unit=unit,
-        shortfall=None if assessment is None else assessment.shortfall,
+        shortfall=shortfall,
     )

@@ -1,0 +1,46 @@
+"""Put the cause of memory or PID pressure into words, for requests, events and commands."""
+
+from datetime import datetime
+
+from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.signals.names import PID_AVAILABLE
+from evictd.core.signals.quantities import format_rounded
+from evictd_schemas.relief import Cause, SuspectedLeak
+
+CAUSE_ANNOTATION = "cause"
+"""In a request's reason: the `namespace/name` of the workload whose growth caused the pressure."""
+GROWTH_ANNOTATION = "cause_growth"
+"""In a request's reason: the cause's growth in words, also if the cause is not a workload."""
+OUTSIDE_NAME = "usage outside all workloads"
+_UNITS = ((86_400, "days"), (3_600, "h"), (60, "min"))
+
+
+def describe_cause(signal: str, cause: Cause | SuspectedLeak) -> str:
+    """Describe growth with its figures: "shop/web grew from 84Mi to 790Mi in 40 s"."""
+    name = OUTSIDE_NAME if cause.pod is None else qualified_name(cause.pod)
+    before = format_rounded(signal, cause.before) if cause.before else "0"
+    usage = format_amount(signal, cause.usage)
+    return f"{name} grew from {before} to {usage} in {format_period(cause.seconds)}"
+
+
+def describe_leak(leak: SuspectedLeak, now: datetime) -> str:
+    """Describe a suspected leak, and when it is expected to exhaust the host or its own limit."""
+    end = f"exhaust the host's {'PIDs' if leak.signal == PID_AVAILABLE else 'memory'}"
+    if leak.limit is not None:
+        end = f"reach its limit of {format_amount(leak.signal, leak.limit)}"
+    seconds = (leak.expected_time - now).total_seconds()
+    when = f"in about {format_period(seconds)}" if seconds >= 60 else "at any time"
+    return f"{describe_cause(leak.signal, leak)}, and at that rate will {end} {when}"
+
+
+def format_period(seconds: float) -> str:
+    """Round a duration to the largest unit of which it has at least two, such as `40 s`."""
+    size, unit = next((item for item in _UNITS if seconds >= 2 * item[0]), (1, "s"))
+    return f"{max(1, round(seconds / size))} {unit}"
+
+
+def format_amount(signal: str, amount: float | None) -> str:
+    """Format an amount of memory or PIDs with its unit."""
+    if amount is None:
+        return "an unknown amount"
+    return format_rounded(signal, amount) + (" PIDs" if signal == PID_AVAILABLE else "")

@@ -1,0 +1,101 @@
+"""Extract a node's memory or PID usage from an observation."""
+
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+from evictd.core import pods
+from evictd.core.compiled_config import Rules
+from evictd.core.signals.names import (
+    ALLOCATABLE_MEMORY_AVAILABLE,
+    MEMORY_AVAILABLE,
+    PID_AVAILABLE,
+    STALL_SIGNALS,
+    SWAP_AVAILABLE,
+    Resource,
+    resource_of,
+)
+from evictd.evictor.inputs import effective_amount
+from evictd_schemas import Moment, Observation, Pod
+
+GAUGES = (MEMORY_AVAILABLE, ALLOCATABLE_MEMORY_AVAILABLE, PID_AVAILABLE)
+"""The signals that rise by a workload's usage when it stops."""
+
+
+class UsageSample(Struct, frozen=True, kw_only=True):
+    """A node's memory or PID usage at one time, with each workload's by UID (None if unmeasured).
+
+    `free` and `used` include swap, as workload usage does, so that paging is not taken for growth.
+    `unattributed_swap` is the swap in use if a workload's share of it is unknown, and otherwise 0.
+    """
+
+    moment: Moment
+    capacity: int
+    free: int
+    used: int
+    usage: dict[str, int | None]
+    unattributed_swap: int = 0
+
+    @property
+    def outside(self) -> int:
+        """The memory or PIDs used outside all measured workloads, as by host processes."""
+        return self.used - sum(filter(None, self.usage.values()))
+
+
+def gauge_of(signal: str) -> str:
+    """Return the signal that shows how much an eviction for `signal` has freed.
+
+    That is `memory.available` for swap and memory PSI signals, and otherwise `signal` itself.
+    """
+    is_indirect = signal not in GAUGES and resource_of(signal) is Resource.MEMORY
+    return MEMORY_AVAILABLE if is_indirect else signal
+
+
+def usage_of(pod: Pod, gauge: str) -> int | None:
+    """Return the memory or PIDs that stopping the pod would free, or None if it is unmeasured."""
+    if pod.stats is None:
+        return None
+    if gauge == PID_AVAILABLE:
+        return pods.process_count(pod.stats) or None
+    memory = pod.stats.memory
+    if memory is None or (memory.rss_bytes is None and memory.working_set_bytes is None):
+        return None
+    return pods.reclaimable_bytes(pod.stats)
+
+
+def expected_relief(unit: Sequence[Pod], signal: str) -> int | None:
+    """Return the memory or PIDs that stopping these pods would free; None if one is unmeasured.
+
+    For PSI signals the whole working set counts, because a workload can thrash the file cache.
+    """
+    total = 0
+    for pod in unit:
+        usage = usage_of(pod, gauge_of(signal))
+        if usage is None or pod.stats is None:
+            return None
+        total += max(usage, pods.memory_bytes(pod.stats)) if signal in STALL_SIGNALS else usage
+    return total
+
+
+def take_sample(
+    rules: Rules, observation: Observation, gauge: str, moment: Moment
+) -> UsageSample | None:
+    """Extract node and per-pod usage for the memory or PID signal `gauge`; None if not reported."""
+    reading = observation.signals.get(gauge)
+    if reading is None or gauge not in GAUGES:
+        return None
+    free, total = effective_amount(rules, reading), reading.capacity
+    active, unattributed_swap = tuple(filter(pods.is_active, observation.pods or ())), 0
+    if gauge != PID_AVAILABLE and (swap := observation.signals.get(SWAP_AVAILABLE)):
+        free, total = free + swap.available, total + swap.capacity
+        statistics = (pod.stats.memory for pod in active if pod.stats is not None)
+        if any(memory is not None and memory.swap_bytes is None for memory in statistics):
+            unattributed_swap = int(swap.capacity - swap.available)
+    return UsageSample(
+        moment=moment,
+        capacity=int(reading.capacity),
+        free=int(free),
+        used=int(total - free),
+        usage={pod.uid: usage_of(pod, gauge) for pod in active},
+        unattributed_swap=unattributed_swap,
+    )

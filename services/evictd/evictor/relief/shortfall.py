@@ -1,0 +1,292 @@
+"""Choose the rule that selects the victim of memory or PID pressure, and publish its terms.
+
+`assess` looks at the usage history and at earlier evictions. The resulting Shortfall is all that
+`rules` needs, so that `evictd rank` reaches the evictor's result from a single observation.
+"""
+
+from collections.abc import Mapping, Sequence
+from enum import StrEnum
+from functools import cached_property
+from itertools import takewhile
+
+from msgspec import structs
+
+from evictd.core.causes import describe_cause, format_amount
+from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.pods import is_critical, priority
+from evictd.core.signals.names import STALL_SIGNALS
+from evictd.core.time import elapsed_seconds, observation_moment
+from evictd.evictor.inputs import PassContext, is_hard_threshold
+from evictd.evictor.relief import consumers, verification
+from evictd.evictor.relief.causes import Grower, find_growers
+from evictd.evictor.relief.growth import ENDED_WEIGHT, Shape
+from evictd.evictor.relief.samples import UsageSample, expected_relief, gauge_of, take_sample
+from evictd.evictor.relief.verification import ReliefState
+from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict
+from evictd.evictor.state import EvictorState
+from evictd_schemas import Relief, Shortfall, ThresholdStatus
+
+HORIZON_SECONDS = 60.0
+"""A workload yields to a growing candidate only if it also covers this much further growth."""
+RESERVE_FRACTION_MAX = 0.05
+"""Caps the reserve, so that a threshold far above the default does not hide a cause."""
+CAUSE_FRACTION = 0.25
+"""Growth is a cause of the pressure from this fraction of the reserve."""
+LARGE_FRACTION = 0.1
+"""A candidate with this fraction of capacity is worth stopping even if that may not suffice."""
+STALL_DEFICIT_FRACTION = 0.02
+STALL_DEFICIT_BYTES_MAX = 1 << 30
+"""Stalls have no amount, so a stalling host is assumed to lack this much memory."""
+YIELDING_MAX = 2
+"""The most workloads that are stopped for a cause that cannot be evicted."""
+INEFFECTIVE_MAX = 2
+"""One eviction without effect may be due to its victim, as with files left in a tmpfs."""
+PRIORITY_MIN, PRIORITY_MAX = -(2**31), 2**31 - 1
+
+
+class Rule(StrEnum):
+    """The rules that select a victim, as published in a Shortfall."""
+
+    CAUSE = "Cause"
+    """The cause is a candidate, and is evicted."""
+    HELD = "HeldCause"
+    """The cause is held, so the eviction waits for a hard threshold."""
+    EXEMPT = "ExemptCause"
+    """The cause cannot be evicted. Only less important workloads yield to it."""
+    SETTLED = "Settled"
+    """The cause has been evicted, and usage has stopped growing. Nothing else is evicted."""
+    FULL = "Full"
+    """There is no cause, so the ranking decides."""
+
+
+class Breach:
+    """A met memory or PID threshold, with the sample that shows it and the growth behind it.
+
+    `amount` is the threshold's amount, `deficit` the distance to it, and `reserve` the headroom
+    that an eviction should leave above it.
+    """
+
+    def __init__(
+        self,
+        context: PassContext,
+        state: EvictorState,
+        threshold: ThresholdStatus,
+        sample: UsageSample,
+    ) -> None:
+        self.context, self.state, self.threshold, self.sample = context, state, threshold, sample
+        self.signal = threshold.signal
+        self.amount = threshold.quantity or 0
+        self.deficit = max(0, int(self.amount - (threshold.available or 0)))
+        if self.signal in STALL_SIGNALS:
+            assumed = min(int(sample.capacity * STALL_DEFICIT_FRACTION), STALL_DEFICIT_BYTES_MAX)
+            self.amount = self.deficit = assumed
+        self.reserve = min(self.amount, int(sample.capacity * RESERVE_FRACTION_MAX))
+        self.began = threshold.first_observed or sample.moment
+
+    @property
+    def large_relief(self) -> float:
+        """The usage at which a candidate is worth evicting even if the pressure stays."""
+        return min(self.sample.capacity * LARGE_FRACTION, self.deficit + self.amount)
+
+    @cached_property
+    def published(self) -> Shortfall | None:
+        """The evictor's Shortfall, for commands such as `evictd rank`, which have no history."""
+        decision = self.state.decision
+        if self.state.usage or decision is None:
+            return None
+        key = (self.signal, is_hard_threshold(self.threshold))
+        return decision.shortfall if (decision.signal, decision.hard) == key else None
+
+    @cached_property
+    def growers(self) -> tuple[Grower, ...]:
+        """The consumers with the largest growth, including growth too slight to be a cause."""
+        seconds = elapsed_seconds(self.began, self.sample.moment)
+        least = max(1, self.reserve * CAUSE_FRACTION * ENDED_WEIGHT)
+        pods = self.context.active_pods
+        return find_growers(self.state.usage_history, gauge_of(self.signal), pods, seconds, least)
+
+    @cached_property
+    def causes(self) -> tuple[Grower, ...]:
+        """The growers whose growth is large enough, and has not ended before the breach."""
+        return tuple(
+            grower
+            for grower in self.growers
+            if grower.growth.shape is not Shape.ENDED
+            and grower.weight >= self.reserve * CAUSE_FRACTION
+        )
+
+    @property
+    def cause_uids(self) -> frozenset[str]:
+        """The workloads among the causes."""
+        if self.published is not None:
+            is_causal = self.published.rule == Rule.CAUSE
+            return frozenset(self.published.growing if is_causal else ())
+        return frozenset(grower.pod.uid for grower in self.causes if grower.pod is not None)
+
+    @cached_property
+    def stops(self) -> tuple[Relief, ...]:
+        """The recent evictions for this resource whose victims are still stopped, oldest first."""
+        running = {qualified_name(pod) for pod in self.context.active_pods}
+        completed = verification.completed_stops(self.state, self.signal)
+        return tuple(stop for stop in completed if qualified_name(stop.pod) not in running)
+
+    def is_unchanged_since(self, stop: Relief) -> bool:
+        """Return whether this breach predates the stop, and half of what was free still is."""
+        is_same = elapsed_seconds(stop.observed, self.began) == 0
+        return is_same and self.sample.free >= stop.free_before / 2
+
+
+def find_breach(
+    context: PassContext, state: EvictorState, threshold: ThresholdStatus
+) -> Breach | None:
+    """Return the breach of a memory or PID threshold; None if it is not met or has no reading."""
+    if not threshold.met or threshold.quantity is None or threshold.available is None:
+        return None
+    gauge, observation = gauge_of(threshold.signal), context.update.observation
+    sample = state.usage.get(gauge) or take_sample(
+        context.rules, observation, gauge, observation_moment(observation)
+    )
+    return None if sample is None else Breach(context, state, threshold, sample)
+
+
+def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
+    """Apply the first rule that fits the breach. `verdicts` has each workload's, by UID."""
+    if breach.published is not None:
+        return breach.published
+    pods = breach.context.active_pods
+    eligible = {uid for uid, verdict in verdicts.items() if verdict in ELIGIBLE_VERDICTS}
+
+    def is_candidate(grower: Grower) -> bool:
+        return grower.pod is not None and grower.pod.uid in eligible
+
+    exempt = [grower for grower in breach.causes if not is_candidate(grower)]
+    growing_exempt = [grower for grower in exempt if grower.is_steady]
+    shortfall = Shortfall(
+        deficit=breach.deficit,
+        evictable=sum(
+            expected_relief((pod,), breach.signal) or 0 for pod in pods if pod.uid in eligible
+        ),
+        growth_per_second=sum(grower.per_second for grower in breach.causes if grower.is_steady),
+        exempt_growth_per_second=sum(grower.per_second for grower in growing_exempt),
+        consumer=consumers.describe_consumer(
+            breach.signal,
+            breach.sample,
+            exempt[0].pod if exempt else consumers.find_largest(breach.sample, pods, eligible),
+            breach.context.update.observation.processes,
+        ),
+    )
+    if candidates := list(filter(is_candidate, breach.causes)):
+        return _evict_cause(breach, shortfall, candidates)
+    held = [item for item in exempt if item.pod and verdicts[item.pod.uid] == Verdict.HELD]
+    if held and not is_hard_threshold(breach.threshold):
+        return _wait_for_hold(breach, shortfall, held[0])
+    if growing_exempt:
+        return _yield_to_exempt_cause(breach, shortfall, growing_exempt[0])
+    if (stop := _find_settling_stop(breach)) is not None:
+        reason = f"usage has stopped growing since {qualified_name(stop.pod)} was evicted"
+        return _spare_all(shortfall, Rule.SETTLED, reason)
+    return _follow_ranking(breach, shortfall, list(filter(is_candidate, breach.growers)))
+
+
+def _evict_cause(breach: Breach, shortfall: Shortfall, causes: Sequence[Grower]) -> Shortfall:
+    """Select the cause with the lowest priority, and among those the one that grew most."""
+    ordered = sorted(causes, key=_priority_of)
+    first = ordered[0]
+    growth = describe_cause(breach.signal, first.to_cause())
+    return structs.replace(
+        shortfall,
+        rule=Rule.CAUSE,
+        cause=first.to_cause(),
+        growing=tuple(grower.pod.uid for grower in ordered if grower.pod is not None),
+        minimum_relief=int(first.amount + first.per_second * HORIZON_SECONDS),
+        restriction=f"another candidate causes the pressure: {growth}",
+    )
+
+
+def _wait_for_hold(breach: Breach, shortfall: Shortfall, cause: Grower) -> Shortfall:
+    growth = describe_cause(breach.signal, cause.to_cause())
+    reason = f"{growth} and is held until a hard threshold is met"
+    return structs.replace(_spare_all(shortfall, Rule.HELD, reason), cause=cause.to_cause())
+
+
+def _yield_to_exempt_cause(breach: Breach, shortfall: Shortfall, cause: Grower) -> Shortfall:
+    """Let a lower priority yield if it ends the pressure with room to spare, at most twice."""
+    shortfall = structs.replace(shortfall, cause=cause.to_cause())
+    growth = describe_cause(breach.signal, cause.to_cause())
+    if sum(stop.rule == Rule.EXEMPT for stop in breach.stops) >= YIELDING_MAX:
+        reason = f"{growth}, and {YIELDING_MAX} workloads have already been evicted for it"
+        return _spare_all(shortfall, Rule.EXEMPT, reason)
+    needed = breach.deficit + breach.reserve
+    amount = format_amount(breach.signal, needed)
+    return structs.replace(
+        shortfall,
+        rule=Rule.EXEMPT,
+        priority_limit=_priority_of(cause),
+        minimum_relief=needed,
+        restriction=f"{growth}, and only a lower priority that frees {amount} yields to it",
+    )
+
+
+def _priority_of(grower: Grower) -> int:
+    """Protected workloads outrank all others. Host processes have the default priority."""
+    if grower.pod is None:
+        return 0
+    return PRIORITY_MAX if grower.pod.protected or is_critical(grower.pod) else priority(grower.pod)
+
+
+def _spare_all(shortfall: Shortfall, rule: Rule, reason: str) -> Shortfall:
+    return structs.replace(shortfall, rule=rule, priority_limit=PRIORITY_MIN, restriction=reason)
+
+
+def _find_settling_stop(breach: Breach) -> Relief | None:
+    """Return the eviction that ended this breach's decline, if the host may stay where it is."""
+    if breach.signal in STALL_SIGNALS or reserves_amount(breach.threshold):
+        return None
+    causal = (stop for stop in reversed(breach.stops) if stop.rule in (Rule.CAUSE, Rule.EXEMPT))
+    return next(filter(breach.is_unchanged_since, causal), None)
+
+
+def reserves_amount(threshold: ThresholdStatus) -> bool:
+    """Return whether the threshold comes from `evictionHard` or `evictionSoft`.
+
+    As in the kubelet, these ask for their amount to be kept free. They are the only unnamed ones.
+    """
+    return threshold.name is None
+
+
+def _follow_ranking(breach: Breach, shortfall: Shortfall, growers: Sequence[Grower]) -> Shortfall:
+    """Leave the choice to the ranking, but demand more of a victim after stops had no effect."""
+    shortfall = structs.replace(
+        shortfall,
+        rule=Rule.FULL,
+        growing=tuple(grower.pod.uid for grower in growers if grower.pod is not None),
+        cause=breach.growers[0].to_cause() if growers or breach.causes else None,
+    )
+    is_stall = breach.signal in STALL_SIGNALS
+
+    def is_ineffective(stop: Relief) -> bool:
+        return (is_stall or stop.state == ReliefState.INEFFECTIVE) and breach.is_unchanged_since(
+            stop
+        )
+
+    ineffective = list(takewhile(is_ineffective, reversed(breach.stops)))
+    if len(ineffective) < INEFFECTIVE_MAX:
+        return shortfall
+    minimum = 2 * min(stop.expected or 0 for stop in ineffective[:INEFFECTIVE_MAX])
+    if ineffective[0].state == ReliefState.EFFECTIVE:  # memory was freed, but stalls continue
+        minimum = int(breach.sample.capacity * LARGE_FRACTION)
+    return structs.replace(
+        shortfall,
+        minimum_relief=minimum,
+        restriction=f"the last {len(ineffective)} evictions had no effect",
+        skips_unmeasured=sum(stop.expected is None for stop in ineffective) >= INEFFECTIVE_MAX,
+    )
+
+
+def describe_shortfall(signal: str, shortfall: Shortfall) -> str:
+    """Describe how much memory or how many PIDs the node lacks, and what evictable pods use."""
+    about = "about " if signal in STALL_SIGNALS else ""
+    text = f"the deficit is {about}{format_amount(signal, shortfall.deficit)}"
+    if shortfall.growth_per_second >= 1:
+        text += f" and grows by {format_amount(signal, shortfall.growth_per_second)}/s"
+    return f"{text}, candidates hold {format_amount(signal, shortfall.evictable)}"

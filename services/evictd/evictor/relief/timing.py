@@ -1,0 +1,48 @@
+"""Evict on a forecast only to give the victim time that it needs.
+
+A forecast cannot tell a warm-up from a leak. A victim that can stop within the hard grace period
+therefore waits for a hard threshold, which growth that fits never reaches.
+"""
+
+import math
+
+from evictd.core.compiled_config import Rules
+from evictd.core.protocol.responders import handles_pod
+from evictd.core.reclaim_restore_and_pause_types import EvictionAction
+from evictd.core.signals.names import SWAP_AVAILABLE
+from evictd.evictor.requests.grace import pressure_grace_seconds
+from evictd.evictor.selection.victim import Selection
+from evictd.evictor.state import EvictorState
+from evictd_schemas import Pod, ThresholdStatus
+
+RUNTIME_TIMEOUTS_SECONDS = {"systemd": 90, "kubernetes": 30}
+"""Stop timeouts that a runtime gives every workload, and that therefore say nothing about one."""
+
+
+def is_premature(
+    rules: Rules, state: EvictorState, threshold: ThresholdStatus, choice: Selection
+) -> bool:
+    """Return whether the eviction for a due forecast threshold can still wait."""
+    if threshold.lead_seconds is None:
+        return False
+    if not choice.unit or choice.shortfall is None:
+        return True
+    needed_seconds = sum(_needed_seconds(rules, state, pod) for pod in choice.unit)
+    if any(term.signal == SWAP_AVAILABLE for term in threshold.all_of or ()):
+        # A workload that is being swapped out has to read its pages back in order to stop.
+        needed_seconds = max(needed_seconds, rules.profile.hard_grace_seconds)
+    return not needed_seconds or threshold.lead_seconds > needed_seconds
+
+
+def _needed_seconds(rules: Rules, state: EvictorState, pod: Pod) -> float:
+    """Return how long before a hard threshold a workload's eviction must start; 0 if it need not.
+
+    Responders do not say how long they will take, so they get all the time that is left.
+    """
+    is_registered = any(handles_pod(item, pod) for item in state.responders.values())
+    if is_registered or pod.eviction_responders or pod.action == EvictionAction.WEBHOOK:
+        return math.inf
+    if pod.termination_grace_period_seconds in (None, RUNTIME_TIMEOUTS_SECONDS.get(pod.runtime)):
+        return 0
+    grace_seconds = pressure_grace_seconds(rules, pod, hard=False) or 0
+    return grace_seconds if grace_seconds > rules.profile.hard_grace_seconds else 0

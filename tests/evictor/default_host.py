@@ -1,0 +1,98 @@
+"""A host with the default thresholds, whose workloads follow curves of usage over time."""
+
+from datetime import timedelta
+
+from msgspec import structs
+from tests.evictor.stage import NODE, START, Stage, pod_of
+
+from evictd.config import load_text, rules_of
+from evictd.evictor.inputs import SavedUsage
+from evictd.evictor.relief import usage_history
+
+MIB = 1 << 20
+MINUTE, HOUR, DAY = 60, 3_600, 86_400
+CAPACITY, SOFT, HARD = 16_384, 1_638, 819
+"""The host's memory and its default levels, in Mi."""
+
+
+def flat(size):
+    return lambda _seconds: size
+
+
+def ramp(size, amount, start, duration):
+    """Return a curve that rises from `size` by `amount`, and then stays flat."""
+    return lambda seconds: size + amount * min(1, max(0, (seconds - start) / duration))
+
+
+def leak(size, amount, start, duration):
+    """Return a curve that rises by `amount` in every `duration` from `start` on."""
+    return lambda seconds: size + amount * max(0, (seconds - start) / duration)
+
+
+def bump(curve, amount, start, duration, period=None):
+    """Add `amount` to a curve for `duration`, once or in every `period`."""
+
+    def usage(seconds):
+        elapsed = (seconds - start) % period if period and seconds >= start else seconds - start
+        return curve(seconds) + amount * (0 <= elapsed < duration)
+
+    return usage
+
+
+def started(start, curve):
+    """Return the curve of a workload that does not run before `start`."""
+    return lambda seconds: curve(seconds) if seconds >= start else None
+
+
+class DefaultHost:
+    """A node on which `free` Mi are available at first. Curves are in Mi, by workload name."""
+
+    def __init__(self, free, curves, fields=None, settings="", outside=lambda _seconds: 0):
+        loaded = load_text(f"mode: act\ncandidates: all\n{settings}", "test")
+        self.stage = Stage(rules_of(loaded.configuration, NODE))
+        self.curves, self.fields, self._outside = dict(curves), fields or {}, outside
+        self._total = free + outside(0) + sum(curve(0) or 0 for curve in curves.values())
+        self._starts = {name: -DAY for name, curve in curves.items() if curve(0) is not None}
+        self.free = free
+        self.requests, self.events = [], []
+
+    @property
+    def victims(self):
+        return [request.spec.target.pod.name for request in self.requests]
+
+    def run(self, until, step=None):
+        """Sample until the time `until` or the next eviction, and return all victims so far."""
+        stage, step = self.stage, step or until / 200
+        while stage.seconds < until:
+            result = self._sample(step if stage.sequence else 0)
+            self.events += [(stage.seconds, data) for data in result.event_data]
+            if result.victims:
+                self.requests += result.requests
+                del self.curves[result.victims[0]]
+                stage.answer(result.victims[0])
+                break
+        return self.victims
+
+    def redeploy(self, name, curve):
+        """Replace a workload with a new instance."""
+        self.curves[name], self._starts[name] = curve, self.stage.seconds
+
+    def restart_evictor(self):
+        saved = usage_history.encode(self.stage.state.usage_history)
+        self.stage.restart()
+        self.stage.deliver(SavedUsage(histories=usage_history.decode(saved)))
+
+    def _sample(self, after):
+        seconds = self.stage.seconds + after
+        usage = {name: curve(seconds) for name, curve in self.curves.items()}
+        usage = {name: amount for name, amount in usage.items() if amount is not None}
+        self.free = self._total - self._outside(seconds) - sum(usage.values())
+        assert self.free > 0, "the host ran out of memory"
+        self.stage.pods = [self._build_pod(name, usage[name], seconds) for name in usage]
+        return self.stage.observe(str(int(self.free * MIB)), after=after)
+
+    def _build_pod(self, name, usage, seconds):
+        start = self._starts.setdefault(name, seconds)
+        pod = pod_of(name, uses=str(int(usage * MIB)), **self.fields.get(name, {}))
+        uid = f"{int(start) % 2**32:08x}{pod.uid[8:]}"
+        return structs.replace(pod, uid=uid, start_time=START + timedelta(seconds=start))

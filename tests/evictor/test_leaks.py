@@ -1,0 +1,76 @@
+"""Warnings of leaks, long before a threshold is met."""
+
+from datetime import datetime
+
+import pytest
+from tests.evictor.default_host import (
+    DAY,
+    HARD,
+    HOUR,
+    MIB,
+    MINUTE,
+    DefaultHost,
+    bump,
+    flat,
+    leak,
+    ramp,
+)
+from tests.evictor.stage import START
+
+
+def warnings_of(host):
+    return [(seconds, data) for seconds, data in host.events if data["reason"] == "LeakSuspected"]
+
+
+@pytest.mark.parametrize("duration", [3 * HOUR, 12 * HOUR, 7 * DAY])
+@pytest.mark.parametrize("steps", [1000, 20])
+def test_leak_is_reported_once_with_its_expected_time(duration, steps):
+    curve, period = leak(100, 4000, 0, duration), duration / steps
+    host = DefaultHost(
+        HARD + 4000, {"db": flat(6000), "app": lambda s: curve(s // period * period)}
+    )
+    assert host.run(0.75 * duration) == []
+    host.restart_evictor()
+    assert host.run(0.97 * duration) == []
+    ((seconds, data),) = warnings_of(host)
+    assert HOUR <= duration - seconds <= 1.2 * DAY
+    expected = (datetime.fromisoformat(data["expectedTime"]) - START).total_seconds()
+    assert expected == pytest.approx(duration, rel=0.1)
+    assert data["message"].startswith("shop/app grew from 100Mi to ")
+    assert [item.pod.name for item in host.stage.state.decision.leaks] == ["app"]
+
+
+def test_leak_toward_the_workloads_own_limit_is_reported():
+    fields = {"app": {"limits": {"memory": 1024 * MIB}, "protected": True}}
+    host = DefaultHost(8000, {"app": leak(100, 900, 0, DAY)}, fields)
+    assert host.run(DAY) == []
+    ((_, data),) = warnings_of(host)
+    assert "will reach its limit of 1Gi in about 12 h" in data["message"]
+
+
+@pytest.mark.parametrize(
+    "curve",
+    [
+        ramp(100, 3500, HOUR, 10 * MINUTE),
+        ramp(100, 1500, HOUR, 6 * HOUR),
+        bump(flat(100), 3500, HOUR, 4 * HOUR, DAY),
+        leak(100, 4000, 0, 30 * DAY),
+    ],
+)
+def test_warm_up_cycle_or_distant_exhaustion_is_not_reported(curve):
+    host = DefaultHost(HARD + 4000, {"app": curve})
+    host.run(2 * HOUR, step=MINUTE)
+    host.run(3 * DAY, step=15 * MINUTE)
+    assert warnings_of(host) == []
+
+
+@pytest.mark.parametrize("ending", ["plateau", "restart"])
+def test_warning_ends_with_the_growth_or_the_instance(ending):
+    host = DefaultHost(HARD + 4000, {"app": ramp(100, 3000, 0, 6 * HOUR)})
+    host.run(6 * HOUR)
+    assert host.stage.state.decision.leaks
+    if ending == "restart":
+        host.redeploy("app", flat(100))
+    host.run(13 * HOUR if ending == "plateau" else 6.1 * HOUR, step=5 * MINUTE)
+    assert host.stage.state.decision.leaks == ()
+    assert len(warnings_of(host)) == 1
