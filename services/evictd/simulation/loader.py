@@ -419,7 +419,7 @@ class _ScenarioLoader:
         except QuantityError:
             self._add_problem(path, f"{text!r} is not a valid quantity, such as 512Mi")
             return 0
-        if abs(exact) > AMOUNT_MAX:
+        if not -AMOUNT_MAX <= exact <= AMOUNT_MAX:
             self._add_problem(path, f"{text!r} is out of range; it must fit in 64 bits")
             return 0
         if share:

@@ -46,7 +46,7 @@ OBSERVATIONS_MAX = 100
 IGNORED_FIELDS = frozenset({"epoch", "rev", "losses", "reason"})
 """Top-level fields that replay ignores. A Decision's `reason` is a sentence. `losses` may depend on
 a disk scan from before the recording; the decisions based on it are still compared."""
-PROSE_FIELDS = frozenset({"message", "why", "error"})
+PROSE_FIELDS = frozenset({"message", "why", "error", "unhelpful"})
 """Human-readable fields at any depth. Their wording may change between releases."""
 DELAY_SECONDS_MAX = 60.0
 """A larger gap between a message's timestamp and its receipt indicates a different clock."""
