@@ -33,6 +33,7 @@ def publish_threshold(harness: Any, mib: int = THRESHOLD_MIB, view: str = "mem_a
         grace_period_seconds=0,
         quantity=mib * MIB,
         available=last.signals[memory.MEMORY].views[view],
+        met=last.signals[memory.MEMORY].views[view] < mib * MIB,
     )
     pressure = Pressure(
         node=last.node, time=last.time, sequence=last.sequence, conditions=(), thresholds=(status,)
@@ -261,3 +262,15 @@ async def test_slow_first_listing_and_scan_are_followed_up(harness: Any, runtime
         probe._read = read_slowly
         await asyncio.sleep(2)
     assert {len(item.pods) for _, item in watcher.observations if item.pods_complete} == {WORKLOADS}
+
+
+@pytest.mark.usefixtures("reads")
+async def test_level_at_which_a_victim_is_killed_is_watched_like_a_threshold(harness, host):
+    host.memory(available_mib=THRESHOLD_MIB // 2 + 5)
+    async with harness.running() as watcher:
+        await asyncio.sleep(0.01)
+        publish_threshold(harness)
+        await asyncio.sleep(1)
+        host.memory(available_mib=THRESHOLD_MIB // 2 - 5)
+        await asyncio.sleep(0.1)
+        assert available_mib(watcher.last) == THRESHOLD_MIB // 2 - 5

@@ -74,3 +74,9 @@ def test_warning_ends_with_the_growth_or_the_instance(ending):
     host.run(13 * HOUR if ending == "plateau" else 6.1 * HOUR, step=5 * MINUTE)
     assert host.stage.state.decision.leaks == ()
     assert len(warnings_of(host)) == 1
+
+
+def test_slight_drift_is_not_reported_when_another_leak_has_used_up_the_headroom():
+    host = DefaultHost(HARD + 3000, {"db": leak(6000, 250, 0, DAY), "app": leak(100, 2750, 0, DAY)})
+    assert host.run(1.01 * DAY) == ["app"]
+    assert [data["pod"]["name"] for _, data in warnings_of(host)] == ["app"]

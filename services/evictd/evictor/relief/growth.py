@@ -52,6 +52,11 @@ class Growth(Struct, frozen=True, kw_only=True):
         return self.usage - self.before
 
     @property
+    def is_material(self) -> bool:
+        """Whether the earlier peak is too low to count as similar to the usage."""
+        return self.before < self.usage * SIMILAR_FRACTION
+
+    @property
     def per_second(self) -> float:
         """The rate at which it may continue."""
         return 0.0 if self.shape is Shape.ENDED else self.amount / self.seconds

@@ -8,7 +8,7 @@ from msgspec import structs
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.time import elapsed_seconds
-from evictd.evictor.relief.growth import SIMILAR_FRACTION, measure_growth
+from evictd.evictor.relief.growth import measure_growth
 from evictd.evictor.relief.samples import UsageSample
 from evictd.evictor.relief.usage_history import (
     OUTSIDE,
@@ -76,7 +76,7 @@ def _end_instance(history: UsageHistory, name: str, seconds: float) -> Series:
     """
     series = structs.replace(history.series[name], uid=None)
     growth = measure_growth(history, name)
-    if growth is None or growth.before >= growth.usage * SIMILAR_FRACTION:
+    if growth is None or not growth.is_material:
         return series
     return structs.replace(series, since_seconds=seconds, initial=growth.before)
 
