@@ -8,6 +8,13 @@ LOCAL = "bridge/local"
 """Retained only on the node's own broker, whose messages stay current without the bridge."""
 CENTRAL = "bridge/central/"
 """The prefix under which a bridge delivers the central broker's copies of the node's objects."""
+INBOUND = f"{CENTRAL}inbound/"
+"""The prefix of the copies of the central broker's requests and operator commands."""
+LISTING = f"{CENTRAL}listing"
+"""Like `STATE`, for the connection that delivers the `INBOUND` copies."""
+LISTING_END_PREFIX = f"{CENTRAL}end/"
+LISTING_END = f"{LISTING_END_PREFIX}listing"
+"""The central broker's copy of `LISTING`, which arrives after all retained `INBOUND` copies."""
 CONNECTED = b"1"
 
 

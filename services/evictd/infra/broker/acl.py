@@ -49,7 +49,10 @@ _SHARED_TOPICS: Mapping[Role, tuple[str, ...]] = {
         topics.REQUEST.everywhere(**topics.levels(name)) for name in PRESSURE_REQUESTERS
     ),
     # The controller clears an Eviction's reports when it deletes the Eviction.
-    Role.CONTROLLER: (topics.REPORT.everywhere(),),
+    # On a bridged node, it also repeats the lost deletions of central requests and commands.
+    Role.CONTROLLER: tuple(
+        kind.everywhere() for kind in (topics.REPORT, topics.REQUEST, topics.WISH)
+    ),
     Role.RESPONDER: (topics.REPORT.everywhere(**topics.levels(DEFAULT_RESPONDER)),),
     Role.GATEWAY: (
         *(kind.everywhere(**topics.levels(GATEWAY)) for kind in (topics.REQUEST, topics.WISH)),

@@ -7,6 +7,10 @@ ways would swap its old and new values, so each has the direction of its writer:
   Deletions lost that way are repeated by `infra.bus.bridge_reconnect`.
 - Events go out, and requests come in, at QoS 1. A persistent session queues them and their
   deletions. It needs MQTT 3.1.1, because Mosquitto 2.0 cannot set a bridge's session expiry.
+
+That session can be lost, and its deletions with it. A second connection therefore lists the central
+requests and commands under a prefix, for `infra.bus.central_inputs`. One connection cannot deliver
+a message under two topics.
 """
 
 import hashlib
@@ -23,17 +27,18 @@ from evictd.infra.bus.tls import create_context, read_pem
 from evictd_schemas import topics
 
 CONFIGURATION_FILE = "bridge.conf"
-CONFIGURATION = """\
+HEADER = """\
 # The bridge has no local login, so this check would hide the retained messages that it delivers.
 check_retain_source false
-
-connection evictd-central
+"""
+CONNECTION = """
+connection {name}
 address {host}:{port}
 remote_clientid {client_id}
-local_clientid evictd-bridge
+local_clientid evictd-{purpose}
 bridge_protocol_version mqttv311
 bridge_attempt_unsubscribe false
-cleansession false
+cleansession {clean}
 keepalive_interval 10
 restart_timeout 2 10
 notification_topic {state_topic}
@@ -72,13 +77,21 @@ class BridgeSettings:
         # Any login that knew the client ID could discard this node's session.
         secret = (address.password or "").encode() + files.get("bridge-key.pem", b"")
         suffix = hashlib.pbkdf2_hmac("sha256", secret, self.node.encode(), 1000, 8).hex()
-        header = CONFIGURATION.format(
-            host=address.host,
-            port=address.port,
-            client_id=f"evictd-{self.node}-bridge-{suffix}",
-            state_topic=bridge_topics.build(self.node, bridge_topics.STATE),
-        )
-        text = header + "".join(f"{line}\n" for line in (*lines, *self._topic_rules()))
+        text = HEADER
+        for name, purpose, clean, state, rules in (
+            ("evictd-central", "bridge", "false", bridge_topics.STATE, self._topic_rules()),
+            ("evictd-listing", "listing", "true", bridge_topics.LISTING, self._listing_rules()),
+        ):
+            text += CONNECTION.format(
+                name=name,
+                purpose=purpose,
+                clean=clean,
+                host=address.host,
+                port=address.port,
+                client_id=f"evictd-{self.node}-{purpose}-{suffix}",
+                state_topic=bridge_topics.build(self.node, state),
+            )
+            text += "".join(f"{line}\n" for line in (*lines, *rules))
         return {**files, CONFIGURATION_FILE: text.encode()}
 
     def _topic_rules(self) -> Iterator[str]:
@@ -94,6 +107,16 @@ class BridgeSettings:
             yield f"topic {inbound.everywhere(node)} in 1"
         # A central responder writes its report, but the node's controller deletes it.
         yield f"topic {topics.REPORT.everywhere(node)} both 0"
+
+    def _listing_rules(self) -> Iterator[str]:
+        root = bridge_topics.build(self.node, "")
+        for kind in (topics.REQUEST, topics.WISH):
+            pattern = kind.everywhere(self.node).removeprefix(root)
+            yield f"topic {pattern} in 0 {root}{bridge_topics.INBOUND} {root}"
+        # Mosquitto publishes its state before it subscribes, and subscribes in this order.
+        state = bridge_topics.LISTING.removeprefix(bridge_topics.CENTRAL)
+        local, remote = bridge_topics.LISTING_END_PREFIX, bridge_topics.CENTRAL
+        yield f"topic {state} in 0 {root}{local} {root}{remote}"
 
     def _object_filters(self) -> Iterator[str]:
         """Yield filters for the objects that the node's workers create and delete."""

@@ -5,19 +5,22 @@ briefly, so that one which was withdrawn in the meantime never runs.
 
 It also lists the central broker's copies of the node's objects. If an object no longer exists, its
 worker repeats the deletion on the local broker, and the bridge forwards that like any message.
+`central_inputs` does the same in the other direction.
 """
 
 import asyncio
 from collections.abc import Callable
 from typing import Any
 
+import anyio
 import structlog
 
 from evictd.core import bridge_topics
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
+from evictd.infra.bus.central_inputs import CentralInputs
 from evictd.infra.bus.presence import ProcessIdentity
 from evictd.infra.bus.retained_message_sync import Outbox
-from evictd.infra.bus.router import Delivery
+from evictd.infra.bus.router import Delivery, Router
 from evictd_schemas import topics
 from evictd_schemas.topics import Role, Topic
 
@@ -30,11 +33,20 @@ _DELETED_BY: dict[Topic[Any], Role] = {topics.REQUEST: Role.EVICTOR, topics.REPO
 log = structlog.get_logger(__name__)
 
 
+def list_bridge_filters(identity: ProcessIdentity) -> list[str]:
+    """Return the topic filters that `BridgeReconnect` needs, besides those of the workers."""
+    paths = (bridge_topics.STATE, f"{bridge_topics.CENTRAL}#")
+    filters = [bridge_topics.build(identity.node, path) for path in paths]
+    if Role.CONTROLLER in identity.roles and Role.EVICTOR not in identity.roles:
+        filters.append(topics.WISH.everywhere(identity.node))
+    return filters
+
+
 class BridgeReconnect:
     """Filters one connection's messages on their way to `deliver`.
 
-    `is_deleted` tells whether a topic is absent from this process and the local broker. It is
-    meaningful only after the snapshot of retained messages, so `run` must start after that.
+    `router` mirrors the local broker only after the snapshot of retained messages, so `run` must
+    start after that.
     """
 
     def __init__(
@@ -42,12 +54,17 @@ class BridgeReconnect:
         identity: ProcessIdentity,
         outbox: Outbox,
         deliver: Callable[[Delivery], None],
-        is_deleted: Callable[[str], bool],
+        router: Router,
     ) -> None:
         self._identity = identity
         self._outbox = outbox
         self._deliver = deliver
-        self._is_deleted = is_deleted
+        self._router = router
+        self._inputs = (
+            CentralInputs(identity.node, outbox, self._read, self._delete)
+            if Role.CONTROLLER in identity.roles
+            else None
+        )
         self._state = b""
         self._settling = asyncio.Event()
         self._delayed: dict[str, Delivery] = {}
@@ -55,10 +72,17 @@ class BridgeReconnect:
         """The original topic of each central copy that has not been checked yet."""
         self._reports: set[str] = set()
         """Reports of central responders return too, even if their Eviction has been deleted."""
+        self._deleted: dict[str, None] = {}
+        """A snapshot may predate these deletions, and the broker does not echo them."""
 
     def take(self, message: Delivery) -> None:
         """Handle one message from the broker."""
+        if message.listed and message.topic in self._deleted:
+            return
+        self._deleted.pop(message.topic, None)
         node, path = bridge_topics.parse(message.topic) or ("", "")
+        if node == self._identity.node and self._inputs is not None:
+            self._inputs.take(path, message)
         if node == self._identity.node and message.payload:
             if path == bridge_topics.STATE:
                 self._record_state(message)
@@ -75,6 +99,12 @@ class BridgeReconnect:
 
     async def run(self) -> None:
         """After each reconnect, release the delayed messages and repeat lost deletions."""
+        async with anyio.create_task_group() as tasks:
+            if self._inputs is not None:
+                tasks.start_soon(self._inputs.run)
+            await self._settle()
+
+    async def _settle(self) -> None:
         while await self._settling.wait():
             await asyncio.sleep(SETTLE_SECONDS)
             self._settling.clear()
@@ -86,11 +116,27 @@ class BridgeReconnect:
                 self._outbox.put(copy, b"", retain=True)
             for report in self._reports:
                 if self._is_deleted(report.rsplit("/", 3)[0]):
-                    self._outbox.put(report, b"", retain=True)
-                    self._deliver(Delivery(topic=report, payload=b""))
+                    self._delete(report)
             self._reports.clear()
             self._delayed.clear()
             self._copies.clear()
+
+    def _is_deleted(self, topic: str) -> bool:
+        return topic not in self._router.retained and topic not in self._router.uncached.sizes
+
+    def _read(self, topic: str) -> bytes:
+        """Return the local broker's message on a topic, including one that is being delayed."""
+        delayed = self._delayed.get(topic)
+        return self._router.retained.get(topic, b"") if delayed is None else delayed.payload
+
+    def _delete(self, topic: str) -> None:
+        """Delete another client's message, on the broker and in this process."""
+        self._deleted[topic] = None
+        if len(self._deleted) > PENDING_MAX:
+            del self._deleted[next(iter(self._deleted))]
+        self._delayed.pop(topic, None)
+        self._outbox.put(topic, b"", retain=True)
+        self._deliver(Delivery(topic=topic, payload=b""))
 
     def _record_state(self, message: Delivery) -> None:
         is_connected = message.payload == bridge_topics.CONNECTED

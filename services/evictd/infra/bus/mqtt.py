@@ -25,12 +25,11 @@ from aiomqtt.exceptions import MqttConnectError
 from paho.mqtt.reasoncodes import ReasonCode
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
-from evictd.core import bridge_topics
 from evictd.core.errors import EvictdError
 from evictd.core.protocol.constants import PresenceStatus
 from evictd.infra.bus import tls
 from evictd.infra.bus.address import Address
-from evictd.infra.bus.bridge_reconnect import BridgeReconnect
+from evictd.infra.bus.bridge_reconnect import BridgeReconnect, list_bridge_filters
 from evictd.infra.bus.presence import NodeTaken, Presence, ProcessIdentity, Replaced
 from evictd.infra.bus.publish_reader import PublishReader
 from evictd.infra.bus.receive_queue import ReceiveQueue
@@ -319,8 +318,7 @@ class MqttLink:
         self.answer_seconds = 0.0
         """The most recent round-trip time to the broker."""
         if presence is not None and presence.member.worker in (ALL, *WORKERS):
-            paths = (bridge_topics.STATE, f"{bridge_topics.CENTRAL}#")
-            self.interested([bridge_topics.build(presence.member.node, path) for path in paths])
+            self.interested(list_bridge_filters(presence.member))
         router.mirror(self)
 
     def outgoing(self, topic: str, payload: bytes, *, retain: bool) -> None:
@@ -439,14 +437,11 @@ class MqttLink:
             await receive(client, ReceiveQueue(), handle)
             return
         identity = self._presence.member
-        bridge = BridgeReconnect(identity, self.outbox, handle, self._is_deleted)
+        bridge = BridgeReconnect(identity, self.outbox, handle, self._router)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(receive, client, ReceiveQueue(identity.node), bridge.take)
             await self.connected.wait()
             await bridge.run()
-
-    def _is_deleted(self, topic: str) -> bool:
-        return topic not in self._router.retained and topic not in self._router.uncached.sizes
 
     async def _end_when_replaced(self) -> None:
         await self.intake.replaced.wait()
