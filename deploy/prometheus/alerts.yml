@@ -24,6 +24,14 @@ groups:
         annotations:
           summary: The {{ $labels.worker }} on {{ $labels.node }} is not running. Run `evictd doctor` there.
 
+      # At the center, such a node is Unknown, which has its own alert.
+      - alert: EvictdBridgeDown
+        expr: evictd_bridge_connected == 0 unless on (node, instance) evictd_node_status{status="Unknown"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} cannot reach its central broker. Run `evictd doctor` there."
+
       # A condition stays set for 5 minutes after its signals recover.
       - alert: EvictdNodeUnderPressure
         expr: evictd_condition_active == 1 unless on (node) evictd_node_info{demo="true"}

@@ -8,6 +8,8 @@ tests:
       - {series: 'evictd_node_status{node="a", status="Unknown"}', values: 1x70}
       - {series: 'evictd_worker_up{node="a", worker="responder"}', values: 0x70}
       - {series: 'evictd_worker_up{node="b", worker="responder"}', values: 0x70}
+      - {series: 'evictd_bridge_connected{node="a"}', values: 0x70}
+      - {series: 'evictd_bridge_connected{node="b"}', values: 0x70}
       - {series: 'evictd_condition_active{node="b", condition="DiskPressure"}', values: 1x70}
       - {series: 'evictd_threshold_met{node="b", signal="nodefs.available", kind="hard"}', values: 1x70}
       - {series: 'evictd_evictions_total{node="b", outcome="evicted", cause="pressure"}', values: 0x60 1x10}
@@ -20,6 +22,7 @@ tests:
           - {labels: '{alertname="EvictdGatewayDown"}', value: 1}
           - {labels: '{alertname="EvictdNodeUnknown", node="a"}', value: 1}
           - {labels: '{alertname="EvictdWorkerDown", node="b"}', value: 1}
+          - {labels: '{alertname="EvictdBridgeDown", node="b"}', value: 1}
           - {labels: '{alertname="EvictdNodeUnderPressure", node="b"}', value: 1}
           - {labels: '{alertname="EvictdPressureNotRelieved", node="b"}', value: 1}
           - {labels: '{alertname="EvictdWorkloadEvicted", node="b"}', value: 1}

@@ -38,3 +38,14 @@ async def test_request_for_a_disconnected_node_says_how_long_it_waits(
     assert reply["message"].endswith("until it expires at 2999-01-01T00:00:00Z")
     (request,) = gateway.bus.mirror.objects(topics.REQUEST)
     assert request.message.spec.expiration_time.year == 2999
+
+
+async def test_expiration_is_refused_for_a_node_that_would_ignore_it(
+    gateway: RunningGateway,
+) -> None:
+    worker = {"worker": "all", "status": "ready", "version": "0.1.0"}
+    gateway.bus.publish(topics.WORKER, worker, worker="all")
+    body = {"workload": "web", "expirationTime": "2999-01-01T00:00:00Z"}
+    status, reply = await gateway.call(f"{NODE_URL}/requests", "POST", json=body, headers=BEARER)
+    assert (status, reply["field"]) == (400, "expirationTime")
+    assert not gateway.bus.mirror.objects(topics.REQUEST)

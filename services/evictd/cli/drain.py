@@ -29,7 +29,7 @@ from evictd.core.protocol.constants import RequestType
 from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
 from evictd.operations.drain import Drain, explain_undrainable
 from evictd.operations.drain_plan import DrainState, DrainStep, plan_drain, predict_budget_refusals
-from evictd.operations.eviction_requests import RequestOptions
+from evictd.operations.eviction_requests import RequestOptions, check_expiration_support
 from evictd.operations.reply_watcher import TimedOutError
 from evictd.views.eviction_plan import list_node_workloads
 from evictd.views.formatting import EMPTY_CELL, STRUCTURED, Output, format_table
@@ -96,6 +96,7 @@ async def _drain(
     async with bus.connect(writable=not options.dry_run) as mirror:
         if mirror.get(topics.OBSERVATION, node) is None:
             raise NotFoundError(f"node {node!r} was not found; `evictd get nodes` lists the nodes")
+        check_expiration_support(mirror, node, options)
         await rule_out_clock_skew(mirror, node, math.inf if bus.timeout is None else bus.timeout)
         rules = with_published_candidates(mirror, rules)
         if include_unlabelled:

@@ -21,9 +21,11 @@ from evictd.operations.eviction_requests import (
     RequestOptions,
     RequestWatcher,
     build_handle,
+    check_expiration_support,
     clear_if_final,
     describe_delay,
     describe_pending,
+    describe_wait,
     format_progress,
     publish_request,
     resolve_target,
@@ -111,6 +113,7 @@ async def submit_request(
         node = observed_node or bus.node
         if node is None:
             node = await in_thread(lambda: local_node_name(bus.configuration()))
+        check_expiration_support(mirror, node, options)
         request = build_handle(node, target, options)
         await rule_out_clock_skew(mirror, node, LIVE_OBSERVATION_SECONDS)
         watcher = RequestWatcher(mirror, request)
@@ -164,7 +167,11 @@ def print_outcome(mirror: Mirror, request: RequestHandle, text: str, output: str
 
 
 def _format_current_progress(mirror: Mirror, request: RequestHandle) -> str:
-    return format_progress(request.status(mirror), request.eviction(mirror), utc_now())
+    status, now = request.status(mirror), utc_now()
+    text = format_progress(status, request.eviction(mirror), now)
+    if status is None and not describe_delay(mirror, request, now):
+        return f"{text}; if the node has just disconnected, {describe_wait(request)}"
+    return text
 
 
 def _format_state(mirror: Mirror, request: RequestHandle, output: str) -> str:

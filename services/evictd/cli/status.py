@@ -55,8 +55,9 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
     yield from _format_recent_evictions(status, now)
     yield from format_workers(status)
     if status.bridge is not None:
-        is_up = status.bridge is BridgeState.CONNECTED
-        hint = "" if is_up else "; run `evictd doctor` on the node"
+        hint = ", as last reported" if status.unreachable else ""
+        if status.bridge is BridgeState.DISCONNECTED:
+            hint = "; run `evictd doctor` on the node"
         yield f"bridge:      {status.bridge}{hint}"
     yield from (f"warning:     {text}" for text in status.warnings)
     yield from format_other_nodes(status.others)

@@ -25,6 +25,7 @@ from evictd.operations.eviction_requests import (
     RequestOptions,
     RequestWatcher,
     build_handle,
+    check_expiration_support,
     describe_delay,
     find_own_request,
     format_progress,
@@ -53,6 +54,8 @@ async def create_request(call: Call) -> AcceptedRequest:
         raise ApiError(
             HTTPStatus.NOT_FOUND, f"{options.pod!r} has no instance with this UID", "uid"
         )
+    with field_errors("expirationTime"):
+        check_expiration_support(mirror, node, options)
     request = build_handle(node, target, options)
     watcher = RequestWatcher(mirror, request)
     try:

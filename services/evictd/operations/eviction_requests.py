@@ -18,7 +18,13 @@ from evictd.core.protocol.conditions import (
     is_condition_true,
     is_request_finished,
 )
-from evictd.core.protocol.constants import ConditionReason, ConditionType, Intent, RequestType
+from evictd.core.protocol.constants import (
+    ONLINE_STATUSES,
+    ConditionReason,
+    ConditionType,
+    Intent,
+    RequestType,
+)
 from evictd.core.protocol.responders import (
     active_responder_status,
     failed_responders,
@@ -44,7 +50,7 @@ from evictd.operations.reply_watcher import (
 )
 from evictd.views.evictions import get_request_status
 from evictd.views.formatting import format_age, format_deadline, format_duration
-from evictd.views.node_health import explain_unresponsive
+from evictd.views.node_health import explain_unresponsive, list_protecting_workers
 from evictd_schemas import (
     Condition,
     Eviction,
@@ -315,6 +321,20 @@ def build_handle(node: str, target: PodReference, options: RequestOptions) -> Re
     )
 
 
+def check_expiration_support(mirror: Mirror, node: str, options: RequestOptions) -> None:
+    """Raise `InputError` if the node runs a release that ignores the expiration time."""
+    if options.expiration_time is None:
+        return
+    workers = list_protecting_workers(mirror, node)
+    online = [status for status in workers if status.status in ONLINE_STATUSES]
+    for status in online or workers:
+        if status.version.startswith("0.1."):
+            raise InputError(
+                f"{node} runs evictd {status.version}, which ignores expiration times; "
+                "upgrade it, or set none"
+            )
+
+
 async def publish_request(
     mirror: Mirror, request: RequestHandle, watcher: RequestWatcher, message: EvictionRequest
 ) -> None:
@@ -396,10 +416,15 @@ def describe_delay(mirror: Mirror, request: RequestHandle, now: datetime) -> str
     """Say why a node may not act on a request now and how long it will wait; empty if it can."""
     if not (problem := explain_unresponsive(mirror, request.node, Role.CONTROLLER, now)):
         return ""
+    return f"{request.node} is unreachable: {problem}; {describe_wait(request)}"
+
+
+def describe_wait(request: RequestHandle) -> str:
+    """Say how long an unanswered request waits for its node."""
     wait = "with no time limit, unless you withdraw it"
     if request.expiration_time is not None:
         wait = f"until it expires at {format_time(request.expiration_time)}"
-    return f"{request.node} is unreachable: {problem}; the request will wait for it {wait}"
+    return f"the request will wait for it {wait}"
 
 
 def describe_pending(request: RequestHandle) -> str:

@@ -40,7 +40,9 @@ def read_gauges(state: GatewayState, node: str) -> Iterator[Sample]:
         yield "node_status", {"status": health.value}, health is summary.health
     if summary.age_seconds is not None:
         yield "observation_age_seconds", {}, summary.age_seconds
-    if (is_connected := state.mirror.is_bridge_connected(node)) is not None:
+    # A revoked node, or one whose center crashed, leaves the state `connected` behind.
+    is_connected = state.mirror.is_bridge_connected(node)
+    if is_connected is False or (is_connected and summary.health is not NodeHealth.UNKNOWN):
         yield "bridge_connected", {}, is_connected
     if not summary.demo:
         yield from _read_workers(state, node)
