@@ -1,0 +1,1 @@
+"""Run real programs into memory incidents, and record which of them survive."""

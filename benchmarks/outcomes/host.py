@@ -1,0 +1,121 @@
+"""The sandboxed host on which an incident runs: its cgroups, memory and processes."""
+
+import os
+import signal
+import subprocess
+import threading
+import time
+from contextlib import suppress
+from pathlib import Path
+
+from benchmarks.sandbox import CGROUPS, MEMORY_CGROUPS
+
+MIB = 1 << 20
+CAPACITY_MIB = 2048
+SHARED_MEMORY = Path("/dev/shm")  # noqa: S108 - a private tmpfs
+MEMINFO_PERIOD_SECONDS = 0.005
+
+
+def read_counters(path: Path) -> dict[str, int]:
+    return {name: int(value) for name, value in map(str.split, path.read_text().splitlines())}
+
+
+class Host:
+    """The sandbox's cgroup `name`, in the memory, block I/O and unified (for PSI) hierarchies."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.memory = MEMORY_CGROUPS / name
+        self._unified, self._io = CGROUPS / "unified" / name, CGROUPS / "blkio" / name
+        self._children: list[subprocess.Popen[bytes]] = []
+
+    def available_mib(self) -> float:
+        """Return the limit minus the usage, counting file pages as available."""
+        statistics = read_counters(self.memory / "memory.stat")
+        cache = statistics["total_active_file"] + statistics["total_inactive_file"]
+        usage = int((self.memory / "memory.usage_in_bytes").read_text())
+        return max(0, CAPACITY_MIB - (usage - cache) / MIB)
+
+    def publish_meminfo(self) -> None:
+        """Make `/proc/meminfo` agree with `available_mib`. lxcfs counts shared memory as free."""
+        for name in ("meminfo", "vmstat"):
+            Path("/run", name).touch()
+            subprocess.run(["mount", "--bind", f"/run/{name}", f"/proc/{name}"], check=True)
+        threading.Thread(target=self._rewrite_meminfo, daemon=True).start()
+
+    def _rewrite_meminfo(self) -> None:
+        os.nice(-10)  # applies to this thread
+        descriptor = os.open("/run/meminfo", os.O_WRONLY)
+        while True:
+            sizes = {"MemTotal": CAPACITY_MIB, "MemAvailable": self.available_mib()}
+            sizes |= {"SwapTotal": 0, "SwapFree": 0}
+            text = "".join(f"{name}: {int(mib * 1024):12} kB\n" for name, mib in sizes.items())
+            os.pwrite(descriptor, text.encode(), 0)
+            time.sleep(MEMINFO_PERIOD_SECONDS)
+
+    def prepare(self) -> None:
+        self._io.mkdir()
+        subprocess.run(["mount", "-t", "tmpfs", "tmpfs", SHARED_MEMORY], check=True)
+
+    def start(self, cgroup: str, command: list[str], directory: Path) -> subprocess.Popen[bytes]:
+        """Start a command in a child cgroup, logging to a file named after that cgroup."""
+        directories = (self.memory / cgroup, self._unified / cgroup, self._io)
+        for path in directories:
+            path.mkdir(parents=True, exist_ok=True)
+        script = 'for _ in 1 2 3; do echo 0 >"$1/cgroup.procs"; shift; done; exec "$@"'
+        name = Path(cgroup).name
+        with (directory / f"{name}.log").open("ab") as log:
+            child = subprocess.Popen(
+                ["sh", "-ec", script, name, *directories, *command],
+                cwd=directory,
+                env={**os.environ, "WORKLOAD": name},
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
+        self._children.append(child)
+        return child
+
+    def leave_available(self, mib: float) -> None:
+        """Resize a file in memory so that `mib` are left, whatever the daemon's own size."""
+        with (SHARED_MEMORY / "ballast").open("ab") as ballast:
+            size = ballast.tell() + int((self.available_mib() - mib) * MIB)
+            if size <= 0:
+                raise RuntimeError(f"the workloads leave less than {mib} MiB")
+            ballast.truncate(size)
+            os.posix_fallocate(ballast.fileno(), 0, size)
+
+    def throttle_reads(self, path: Path, mib_per_second: int) -> None:
+        device = path.stat().st_dev
+        rule = f"{os.major(device)}:{os.minor(device)} {mib_per_second * MIB}"
+        (self._io / "blkio.throttle.read_bps_device").write_text(rule)
+
+    def pids(self, cgroup: str) -> list[int]:
+        return list(map(int, (self.memory / cgroup / "cgroup.procs").read_text().split()))
+
+    def oom_kills(self, cgroup: str) -> int:
+        return read_counters(self.memory / cgroup / "memory.oom_control")["oom_kill"]
+
+    def cgroups(self) -> list[str]:
+        """Return the child cgroups, innermost first."""
+        paths = (path for path in self.memory.rglob("*") if path.is_dir())
+        return sorted((str(path.relative_to(self.memory)) for path in paths), reverse=True)
+
+    def clean_up(self) -> None:
+        """Kill every process in the child cgroups, and undo `prepare` and `start`."""
+        cgroups = self.cgroups()
+        while pids := [pid for cgroup in cgroups for pid in self.pids(cgroup)]:
+            for pid in pids:
+                with suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+            time.sleep(0.1)
+        while self._children:
+            self._children.pop().wait()
+        subprocess.run(["umount", SHARED_MEMORY], check=True)
+        for cgroup in cgroups:
+            (self.memory / cgroup).rmdir()
+            with suppress(FileNotFoundError):
+                (self._unified / cgroup).rmdir()
+        for path in (self._unified, self._io):
+            path.rmdir()
