@@ -168,6 +168,15 @@ channels:
       name:
         description: The name of the workload or object.
     description: 'Published by: operator. Invalid messages are reported by: evictor.'
+  holds:
+    address: evictd/v1/{node}/holds
+    messages:
+      AcceptedHolds:
+        $ref: '#/components/messages/AcceptedHolds'
+    parameters:
+      node:
+        description: The name of the node in evictd.
+    description: 'Published by: evictor. Invalid messages are reported by: no worker.'
   events:
     address: evictd/v1/{node}/events/{worker}/{reason}
     messages:
@@ -399,6 +408,23 @@ operations:
       mqtt:
         qos: 1
         bindingVersion: 0.2.0
+  sendHolds:
+    action: send
+    channel:
+      $ref: '#/channels/holds'
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  receiveHolds:
+    action: receive
+    channel:
+      $ref: '#/channels/holds'
+    bindings:
+      mqtt:
+        qos: 1
+        bindingVersion: 0.2.0
   sendEvents:
     action: send
     channel:
@@ -506,6 +532,12 @@ components:
       contentType: application/json
       payload:
         $ref: '#/components/schemas/Wish'
+      description: One UTF-8 JSON object of at most 1048576 bytes.
+    AcceptedHolds:
+      name: AcceptedHolds
+      contentType: application/json
+      payload:
+        $ref: '#/components/schemas/AcceptedHolds'
       description: One UTF-8 JSON object of at most 1048576 bytes.
     Event:
       name: Event
@@ -3027,6 +3059,24 @@ components:
           default: false
       required:
       - verb
+    AcceptedHolds:
+      title: AcceptedHolds
+      description: 'The holds that the evictor has stored for a node, by `{domain}/{key}/{name}`.
+
+
+        `revision` increases with each change, so an older one shows that the broker
+        has lost data.'
+      type: object
+      properties:
+        revision:
+          type: integer
+          default: 0
+        holds:
+          type: object
+          additionalProperties:
+            $ref: '#/components/schemas/Wish'
+          default: {}
+      required: []
     Event:
       title: Event
       description: 'A CloudEvents 1.0 JSON object.

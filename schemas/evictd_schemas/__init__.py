@@ -66,7 +66,7 @@ from evictd_schemas.observation import (
     Volume,
     VolumeStatistics,
 )
-from evictd_schemas.orders import Order, OrderStatus, StepOutcome, Stopped, Wish
+from evictd_schemas.orders import AcceptedHolds, Order, OrderStatus, StepOutcome, Stopped, Wish
 from evictd_schemas.pressure import NodeCondition, Pressure, Term, ThresholdStatus
 from evictd_schemas.relief import Relief, Shortfall
 
@@ -85,6 +85,7 @@ __all__ = [
     "topics",
     "API_VERSION",
     "AbsentPod",
+    "AcceptedHolds",
     "Condition",
     "Container",
     "ContainerStatistics",

@@ -95,3 +95,13 @@ class Wish(Struct, frozen=True, kw_only=True, rename="camel"):
     until: Timestamp | None = None
     include_hard: bool = False
     force: bool = False
+
+
+class AcceptedHolds(Struct, frozen=True, kw_only=True, rename="camel"):
+    """The holds that the evictor has stored for a node, by `{domain}/{key}/{name}`.
+
+    `revision` increases with each change, so an older one shows that the broker has lost data.
+    """
+
+    revision: int = 0
+    holds: dict[str, Wish] = {}

@@ -20,7 +20,7 @@ from evictd_schemas.eviction import (
     RequestStatus,
 )
 from evictd_schemas.observation import Observation
-from evictd_schemas.orders import Order, OrderStatus, Stopped, Wish
+from evictd_schemas.orders import AcceptedHolds, Order, OrderStatus, Stopped, Wish
 from evictd_schemas.pressure import Pressure
 
 OWN = "evictd"
@@ -169,6 +169,7 @@ STOPPED = Topic(
 WISH = Topic(
     path="wishes/{domain}/{key}/{name}", message=Wish, writer=Role.PERSON, judge=Role.EVICTOR
 )
+HOLDS = Topic(path="holds", message=AcceptedHolds, writer=Role.EVICTOR, judge=None)
 EVENT = Topic(
     path="events/{worker}/{reason}",
     message=Event,
@@ -191,6 +192,7 @@ TOPICS: tuple[Topic[Any], ...] = (
     ORDER_STATUS,
     STOPPED,
     WISH,
+    HOLDS,
     EVENT,
     WORKER,
 )

@@ -126,9 +126,11 @@ class Application:
 
             yield WorkerSpec(role=Role.EVALUATOR, build=Evaluator)
         if Role.EVICTOR in self.roles:
+            from evictd.evictor import hold_store
             from evictd.evictor.service import Evictor
 
-            yield WorkerSpec(role=Role.EVICTOR, build=Evictor)
+            holds_path = state_directory_of(self.configuration) / hold_store.FILE_NAME
+            yield WorkerSpec(role=Role.EVICTOR, build=partial(Evictor, holds_path=holds_path))
         if Role.CONTROLLER in self.roles:
             from evictd.controller.service import Controller
             from evictd.controller.state import TargetState

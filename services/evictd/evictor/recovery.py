@@ -1,8 +1,8 @@
 """Persist the evictor's state in its Decision, and recover it after a restart.
 
-The evictor has no journal. Each retained Decision lists the stopped and skipped workloads, stop and
-eviction counts, disk victims and operator command statuses. On startup the evictor reads it back
-with its retained requests. Anything decided since startup takes precedence.
+Only holds are stored on disk. Each retained Decision lists the stopped and skipped workloads, stop
+and eviction counts, disk victims and operator command statuses. On startup the evictor reads it
+back with its retained requests. Anything decided since startup takes precedence.
 """
 
 from msgspec import structs

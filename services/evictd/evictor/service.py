@@ -7,17 +7,24 @@ recovered, because they cannot be interpreted before that.
 
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
 from typing import Any
 
+import anyio
+from anyio.abc import TaskGroup
 from msgspec import structs
 
-from evictd.core.effects import BusEffect, BusEffects, Tick
+from evictd.core.effects import BusEffect, BusEffects, Emit, Tick
 from evictd.core.observations import merge_observation, observation_problems, sequence_of
 from evictd.core.pods import is_active
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.time import Now
 from evictd.core.validation.fields import participant_problems
 from evictd.core.validation_problem import Problem
+from evictd.evictor.events import EventReason
+from evictd.evictor.hold_store import HoldStore
+from evictd.evictor.holds import HoldKeeper
 from evictd.evictor.inputs import (
     CommandUpdate,
     EvictionUpdate,
@@ -37,8 +44,11 @@ from evictd.evictor.step import decide
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.publish_and_decode import DecodedMessage, MessageDecoder, Publisher
 from evictd.infra.worker_loop import ServedNodes, WorkerContext, run_steps
-from evictd_schemas import Decision, EvictionRequest, Observation, Pressure, topics
+from evictd_schemas import Decision, EvictionRequest, Observation, Pressure, Wish, topics
 from evictd_schemas.topics import Place, Role, Topic
+
+HOLDS_WAIT_SECONDS = 1.0
+"""How long startup, shutdown and the reply to a command wait for the file of accepted holds."""
 
 
 def to_input(topic: str, parsed: Place[Any], message: Any) -> EvictorInput | None:
@@ -181,10 +191,14 @@ class Evictor:
     """The worker that decides what to reclaim, evict and restore on each served node.
 
     Its inbox is keyed by node. It also validates Pressure, Stopped, OrderStatus and Wish messages.
-    `outside` supplies the bus, clock, inbox and configuration.
+    `outside` supplies the bus, clock, inbox and configuration. Holds are stored in `holds_path`.
     """
 
-    def __init__(self, outside: WorkerContext[EvictorState, EvictorInput, BusEffect]) -> None:
+    def __init__(
+        self,
+        outside: WorkerContext[EvictorState, EvictorInput, BusEffect],
+        holds_path: Path | None = None,
+    ) -> None:
         self._context = outside
         self.publisher = Publisher(outside.bus, outside.epoch, self, outside.inbox.wake_at)
         self.reception = MessageDecoder(Role.EVICTOR, self.publisher, outside.clock, self._validate)
@@ -195,6 +209,8 @@ class Evictor:
         self._recoveries: dict[str, Recovery] = {}
         self._snapshot_count = 0
         self._outages = WorkerOutages(is_standalone=outside.is_standalone)
+        self._hold_store = HoldStore(holds_path, outside.run_blocking)
+        self._holds = HoldKeeper(outside, self._hold_store, self._feed_command)
         self._handlers: Mapping[Topic[Any], MessageHandler] = {
             topics.OBSERVATION: self._handle_observation,
             topics.PRESSURE: self._handle_pressure,
@@ -202,7 +218,8 @@ class Evictor:
             topics.REQUEST_STATUS: self._handle_update,
             topics.ORDER_STATUS: self._handle_update,
             topics.STOPPED: self._handle_update,
-            topics.WISH: self._handle_update,
+            topics.WISH: self._holds.receive_command,
+            topics.HOLDS: self._holds.receive_list,
             topics.WORKER: self._handle_worker_status,
             topics.DECISION: self._recover_decision,
             topics.REQUEST: self._recover_request,
@@ -223,6 +240,7 @@ class Evictor:
             topics.ORDER_STATUS.everywhere(scope),
             topics.STOPPED.everywhere(scope),
             topics.WISH.everywhere(scope),
+            topics.HOLDS.everywhere(scope),
             topics.DECISION.everywhere(scope),
             topics.WORKER.at(self._context.node, worker=Role.CONTROLLER),
             topics.WORKER.at(self._context.node, worker=Role.RESPONDER),
@@ -232,10 +250,40 @@ class Evictor:
 
     async def run(self) -> None:
         """Process messages until the inbox is closed or the task is cancelled."""
-        with attached(self._context.bus, self):
-            await run_steps(
-                self._step, EvictorState(), self._context, self.publisher.perform, self.plans
-            )
+        async with anyio.create_task_group() as tasks:
+            loaded = anyio.Event()
+            tasks.start_soon(self._keep_holds, loaded)
+            with anyio.move_on_after(HOLDS_WAIT_SECONDS):
+                await loaded.wait()
+            with attached(self._context.bus, self):
+                perform = partial(self._perform, tasks)
+                await run_steps(self._step, EvictorState(), self._context, perform, self.plans)
+            await self._hold_store.wait_until_written(HOLDS_WAIT_SECONDS)
+            tasks.cancel_scope.cancel()
+
+    async def _keep_holds(self, loaded: anyio.Event) -> None:
+        await self._holds.load()
+        loaded.set()
+        await self._hold_store.run()
+
+    async def _perform(self, tasks: TaskGroup, node: str, effect: BusEffect) -> None:
+        """Perform an effect. Only the reply to a command waits until the holds are on disk."""
+        if (
+            self._hold_store.is_writing
+            and isinstance(effect, Emit)
+            and effect.event.data.get("reason") == EventReason.WISH_ANSWERED
+        ):
+            tasks.start_soon(self._emit_when_stored, effect)
+        else:
+            await self.publisher.perform(node, effect)
+
+    async def _emit_when_stored(self, effect: Emit) -> None:
+        await self._hold_store.wait_until_written(HOLDS_WAIT_SECONDS)
+        self.publisher.emit(effect.topic, effect.event)
+
+    def troubles(self) -> Sequence[str]:
+        """Describe why holds might be lost."""
+        return self._holds.describe_problems()
 
     def figures(self) -> Mapping[str, float]:
         """Return the counters published in the worker's status."""
@@ -248,7 +296,7 @@ class Evictor:
     def deliver(self, delivery: Delivery) -> None:
         """Decode an MQTT message and queue it in its node's inbox."""
         parsed = topics.place(delivery.topic)
-        if parsed is None or not self.served.accepts(parsed.node):
+        if parsed is None or self._holds.is_publishing or not self.served.accepts(parsed.node):
             return
         handler = self._handlers.get(parsed.kind)
         decoded = None if handler is None else self.reception.open(delivery)
@@ -264,6 +312,7 @@ class Evictor:
         self._snapshot_count += 1
         if self._snapshot_count == 1:
             self._recover_superseded(listing.superseded)
+        self._holds.reconcile(listing.unconfirmed)
         self._outages.record_reconnect(listing.unconfirmed, self._context.clock.now().boot_seconds)
         for node, recovery in self._recoveries.items():
             for slot, update in recovery.complete():
@@ -289,6 +338,9 @@ class Evictor:
 
     def _handle_worker_status(self, topic: str, decoded: DecodedMessage) -> None:
         self._outages.record_status(topic, decoded.message, self._context.clock.now().boot_seconds)
+
+    def _feed_command(self, node: str, topic: str, command: Wish | None) -> None:
+        self._feed(node, CommandUpdate(topic=topic, wish=command), topic)
 
     def _feed_if_ready(self, node: str, ready: EvictorInput | None) -> None:
         if ready is not None:

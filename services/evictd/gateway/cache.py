@@ -28,7 +28,7 @@ SLICE_SECONDS = 0.001
 """How long to process messages before letting other tasks run."""
 PENDING_MAX = 5_000
 """Beyond this, the oldest message is processed at once. Dropping it could lose a deletion."""
-UNUSED_TOPICS = (topics.REPORT, topics.ORDER, topics.ORDER_STATUS)
+UNUSED_TOPICS = (topics.REPORT, topics.ORDER, topics.ORDER_STATUS, topics.HOLDS)
 
 log = structlog.get_logger(__name__)
 

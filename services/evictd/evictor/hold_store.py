@@ -1,0 +1,148 @@
+"""The file in which the evictor stores the holds that it has accepted.
+
+It is not a journal, because a journal may lose its last commits in a power failure, and one that
+cannot be opened ends the process. No failure of this file keeps the evictor from working.
+"""
+
+import asyncio
+from collections.abc import Mapping
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+import anyio
+import msgspec
+import structlog
+
+from evictd.core.errors import HostError
+from evictd.infra import files
+from evictd.infra.concurrency import DECODE_ERRORS, RunBlocking
+from evictd_schemas import AcceptedHolds, topics
+
+FILE_NAME = "accepted-holds.json"
+FILE_BYTES_MAX = 64 << 20
+RETRY_SECONDS = 1.0
+SLOW_SECONDS = 5.0
+"""A read or write that takes longer is reported."""
+DAMAGE_CHECK_SECONDS = 5.0
+
+log = structlog.get_logger(__name__)
+
+
+def build_topic(node: str, name: str) -> str:
+    """Return the topic of the command `domain/key/name`."""
+    return f"{topics.ROOT}/{node}/{topics.WISH.levels[0]}/{name}"
+
+
+class HoldStore:
+    """Reads the file once and rewrites it in the background. A `path` of None stores nothing."""
+
+    def __init__(self, path: Path | None, run_blocking: RunBlocking) -> None:
+        self._path = path
+        self._run_blocking = run_blocking
+        self._pending: dict[str, AcceptedHolds] | None = None
+        self._changed = asyncio.Event()
+        self._written = asyncio.Event()
+        self._written.set()
+        self._busy_since: float | None = None
+        self._read_problem = ""
+        self._write_problem = ""
+        self._damaged: list[Path] = []
+
+    @property
+    def is_writing(self) -> bool:
+        """Whether the latest change has neither reached the disk nor failed to."""
+        return not self._written.is_set()
+
+    def describe_problems(self) -> list[str]:
+        """Describe what endangers the stored holds, for the worker's status."""
+        problems = [self._read_problem, self._write_problem]
+        if self._busy_since is not None and anyio.current_time() - self._busy_since > SLOW_SECONDS:
+            problems.append(f"holds may not survive a restart: the disk of {self._path} is slow")
+        if self._damaged:
+            problems.append(
+                f"the stored holds were damaged; check them with `evictd status`, "
+                f"then delete {self._damaged[-1]}"
+            )
+        return [problem for problem in problems if problem]
+
+    async def load(self) -> dict[str, AcceptedHolds]:
+        """Return the stored holds by node, or none if the file is unusable."""
+        if self._path is None:
+            return {}
+        self._busy_since = anyio.current_time()
+        try:
+            return await self._run_blocking(partial(self._read, self._path))
+        except (OSError, HostError) as error:
+            self._read_problem = f"cannot read the stored holds: {error}"
+            log.error("failed to read the stored holds", problem=str(error))  # noqa: TRY400 - not a bug
+            return {}
+        finally:
+            self._busy_since = None
+
+    def save(self, holds: Mapping[str, AcceptedHolds]) -> None:
+        """Queue a write, replacing any that has not begun."""
+        if self._path is not None:
+            self._pending = dict(holds)
+            self._written.clear()
+            self._changed.set()
+
+    async def wait_until_written(self, seconds: float) -> None:
+        """Wait at most `seconds` for `is_writing` to become false."""
+        with anyio.move_on_after(seconds):
+            await self._written.wait()
+
+    async def run(self) -> None:
+        """Write changes, retrying after a failure, until cancelled."""
+        while self._path is not None:
+            if self._pending is not None:
+                await self._write(self._path, self._pending)
+            idle_seconds = DAMAGE_CHECK_SECONDS if self._damaged else None
+            with anyio.move_on_after(RETRY_SECONDS if self._write_problem else idle_seconds):
+                await self._changed.wait()
+            self._changed.clear()
+            if self._damaged:
+                with suppress(HostError):
+                    await self._run_blocking(partial(self._find_damaged, self._path))
+
+    async def _write(self, path: Path, holds: dict[str, AcceptedHolds]) -> None:
+        content, problem = msgspec.json.encode(holds), ""
+        self._busy_since = anyio.current_time()
+        try:
+            await self._run_blocking(partial(files.write_atomically, path, content, durable=True))
+        except (OSError, HostError) as error:
+            problem = f"holds may not survive a restart: cannot write {path}: {error}"
+            if problem != self._write_problem:
+                log.error("failed to store holds; retrying", path=str(path), problem=str(error))  # noqa: TRY400 - not a bug
+        else:
+            self._read_problem = ""
+        self._busy_since, self._write_problem = None, problem
+        if self._pending is holds:
+            self._pending = holds if problem else None
+            self._written.set()
+
+    def _read(self, path: Path) -> dict[str, AcceptedHolds]:
+        try:
+            with path.open("rb") as file:
+                return _decode(file.read(FILE_BYTES_MAX))
+        except FileNotFoundError:
+            return {}
+        except (ValueError, *DECODE_ERRORS) as error:
+            files.quarantine(path, error)
+            return {}
+        finally:
+            self._find_damaged(path)
+
+    def _find_damaged(self, path: Path) -> None:
+        self._damaged = files.find_quarantined(path.parent, path.name)
+
+
+def _decode(content: bytes) -> dict[str, AcceptedHolds]:
+    """Decode the file, and raise `ValueError` if a name in it makes no valid topic."""
+    stored = msgspec.json.decode(content, type=dict[str, AcceptedHolds])
+    for node, accepted in stored.items():
+        topics.HOLDS.at(node)
+        for name in accepted.holds:
+            domain, key, last = name.split("/")
+            topics.WISH.at(node, domain=domain, key=key, name=last)
+    return stored
