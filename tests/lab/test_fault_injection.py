@@ -17,6 +17,8 @@ SABOTAGES = {
     "protected": "protected was signalled without cause",
     "twice": "hog-0 received 2 SIGTERMs",
     "lost": "drained-a is still running",
+    "held": "held was signalled without cause",
+    "ended": "the hold example.com/faults/hold-0 is still in force",
 }
 Runs = dict[str, subprocess.CompletedProcess[str]]
 
@@ -40,7 +42,7 @@ def runs(tmp_path_factory: pytest.TempPathFactory) -> Runs:
         )
 
     arguments = {name: [f"--sabotage={name}"] for name in SABOTAGES}
-    arguments["faults"] = [f"--seed={SEED}", f"--faults={FAULTS}"]
+    arguments["faults"] = [f"--seed={SEED}", f"--faults={FAULTS}", "--nodes=1"]
     with ThreadPoolExecutor() as pool:
         return dict(zip(arguments, pool.map(run, arguments.values()), strict=True))
 

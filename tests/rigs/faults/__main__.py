@@ -8,7 +8,7 @@ import signal
 import sys
 import tempfile
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from traceback import format_exc
@@ -27,19 +27,27 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--faults", type=int, default=500)
     parser.add_argument("--rounds", type=int, nargs="+", help="run only these rounds")
+    parser.add_argument(
+        "--nodes",
+        type=int,
+        choices=range(1, 9),
+        default=2,
+        help="nodes of each layout, in parallel",
+    )
     parser.add_argument("--sabotage", choices=SABOTAGES, help="make this check fail")
     parser.add_argument("--isolated", action="store_true", help=argparse.SUPPRESS)
     return parser.parse_args()
 
 
 def run_node(scenario: Scenario, rounds: list[Round]) -> Counter[str]:
+    name = scenario.deployment.folder.name
     try:
         with scenario.node.running():
             for plan in rounds:
                 start = time.monotonic()
                 violations = scenario.play(plan)
                 lines = [
-                    f"round {plan.number} ({plan.layout}, {time.monotonic() - start:.0f} s): "
+                    f"round {plan.number} ({name}, {time.monotonic() - start:.0f} s): "
                     + ", ".join(map(str, plan.faults)),
                     *(f"  VIOLATION {one.check}: {one.detail}" for one in violations),
                 ]
@@ -47,7 +55,7 @@ def run_node(scenario: Scenario, rounds: list[Round]) -> Counter[str]:
                 scenario.totals.update(faults=len(plan.faults), violations=len(violations))
                 scenario.totals.update(f"{fault.action} {fault.target}" for fault in plan.faults)
     except Exception:  # the other nodes continue
-        print(f"  VIOLATION recovery: {scenario.node.layout}: {format_exc()}", flush=True)
+        print(f"  VIOLATION recovery: {name}: {format_exc()}", flush=True)
         scenario.totals["violations"] += 1
     finally:
         scenario.cgroups.kill()
@@ -71,13 +79,16 @@ def main() -> int:
         rounds = [Round(0, "external", ())]
     scenario_type = SABOTAGES.get(arguments.sabotage, Scenario)
     start = time.monotonic()
-    totals: Counter[str] = Counter()
-    with ThreadPoolExecutor(len(LAYOUTS)) as pool:
-        tasks = [
-            pool.submit(run_node, scenario_type(layout, directory / layout), own_rounds)
-            for layout in LAYOUTS
-            if (own_rounds := [plan for plan in rounds if plan.layout == layout])
-        ]
+    totals: Counter[str] = Counter(violations=0)
+    by_node: defaultdict[int, list[Round]] = defaultdict(list)
+    for plan in rounds:
+        by_node[plan.number % (len(LAYOUTS) * arguments.nodes)].append(plan)
+    with ThreadPoolExecutor(max(1, len(by_node))) as pool:
+        tasks = []
+        for number, own_rounds in by_node.items():
+            layout = own_rounds[0].layout
+            scenario = scenario_type(layout, number, directory / f"{layout}-{number}")
+            tasks.append(pool.submit(run_node, scenario, own_rounds))
         for task in tasks:
             totals.update(task.result())
     print(f"{time.monotonic() - start:.0f} s, {sum(os.times()[:4]):.0f} s of CPU time")

@@ -13,6 +13,8 @@ from tests.worker_processes import ReceivedMessage
 
 PROTECTED = "protected"
 """The name of the protected workload."""
+HELD = "held"
+"""The name of the workload that is on hold during the faults."""
 
 
 @dataclass(frozen=True)
@@ -29,10 +31,10 @@ def has_condition(status: Any, kind: str) -> bool:
 def check_untouched(workload: Workload) -> Iterator[Violation]:
     """Check a workload that nothing may stop.
 
-    Unless it is protected, a stop means that one request or one threshold breach was served twice.
+    Unless it is protected or held, a stop means that a request or a breach was served twice.
     """
     if workload.sigterm_count or not workload.is_running:
-        check = "protected" if workload.name == PROTECTED else "twice"
+        check = workload.name if workload.name in (PROTECTED, HELD) else "twice"
         yield Violation(check, f"{workload.name} was signalled without cause")
 
 
@@ -47,6 +49,20 @@ def check_request(workload: Workload, status: Any) -> Iterator[Violation]:
         yield Violation("lost", f"{workload.name} is still running")
     if not has_condition(status, "TargetEvicted"):
         yield Violation("lost", f"the request for {workload.name} has the status {status}")
+
+
+def check_holds(decision: Any, expected: set[str], ended: set[str]) -> Iterator[Violation]:
+    """Check the names of the holds that the evictor reports as in force."""
+    in_force = list_holds(decision)
+    for name in expected - in_force:
+        yield Violation("held", f"the hold {name} is no longer in force")
+    for name in ended & in_force:
+        yield Violation("ended", f"the hold {name} is still in force")
+
+
+def list_holds(decision: Any) -> set[str]:
+    answers = (decision or {}).get("wishes", ())
+    return {answer["wish"] for answer in answers if answer["state"] == "InForce"}
 
 
 class EvictionLog:

@@ -20,7 +20,8 @@ from tests.rigs.faults.schedule import LAYOUTS, Fault
 
 
 class Node:
-    def __init__(self, layout: str, directory: Path, settings: dict[str, Any]) -> None:
+    def __init__(self, layout: str, number: int, directory: Path, settings: dict[str, Any]) -> None:
+        self.number = number
         self.layout = layout
         self.state_directory = directory / "state"
         self.broker = None if layout == "embedded" else Mosquitto(directory)
@@ -70,7 +71,7 @@ class Node:
 
     def _address(self, worker: str) -> str:
         """Give each worker its own address for the broker, so that it can be cut off alone."""
-        return f"127.1.{list(LAYOUTS).index(self.layout)}.{LAYOUTS[self.layout].index(worker) + 1}"
+        return f"127.1.{self.number}.{LAYOUTS[self.layout].index(worker) + 1}"
 
     def _start_worker(self, worker: str) -> None:
         if self.broker is None:
@@ -105,7 +106,7 @@ class Node:
             return self.broker.pid
         # broker-record.json is out of date after a restart on a full disk.
         for file in Path("/proc").glob("[0-9]*/cmdline"):
-            if bytes(self.state_directory / "broker") in file.read_bytes():
+            if bytes(self.state_directory / "broker") in _read_or_empty(file):
                 return int(file.parent.name)
         return 0
 
@@ -159,6 +160,12 @@ class Node:
         filler.unlink()
         for journal in journals:
             journal.close()
+
+
+def _read_or_empty(file: Path) -> bytes:
+    with suppress(OSError):  # the process has exited
+        return file.read_bytes()
+    return b""
 
 
 def _run(*command: str) -> None:

@@ -1,10 +1,11 @@
 """Scenarios that break one guarantee on purpose, to show that its check can fail."""
 
+from dataclasses import replace
 from typing import Any
 
 from tests.integration.deployment import until
 from tests.integration.fake_cgroups import Workload
-from tests.rigs.faults.checks import PROTECTED
+from tests.rigs.faults.checks import HELD, PROTECTED, Violation
 from tests.rigs.faults.scenario import Scenario
 from tests.rigs.faults.schedule import Fault, Round
 
@@ -31,6 +32,18 @@ class SecondStop(Scenario):
         super().disrupt(plan, requested, hog)
 
 
+def erase_state(scenario: Scenario, pattern: str) -> None:
+    """Restart evictd without the matching state files, and its broker without any data."""
+    epoch = scenario.deployment.status("up")["epoch"]
+    with (
+        scenario.node.inject(Fault("kill", "up", 0, 0)),
+        scenario.node.inject(Fault("kill", "broker", 0, 0)),
+    ):
+        for file in scenario.node.state_directory.glob(pattern):
+            file.unlink()
+    scenario.deployment.await_ready("up", after_epoch=epoch)
+
+
 class DeletedJournals(Scenario):
     """Deletes the journals and the broker's data while an accepted request waits for its drain."""
 
@@ -39,14 +52,38 @@ class DeletedJournals(Scenario):
     def disrupt(self, plan: Round, requested: tuple[str, ...], hog: Workload) -> None:
         super().disrupt(plan, requested, hog)
         until("the request is accepted", lambda: self.request_status(requested[0]))
-        epoch = self.deployment.status("up")["epoch"]
-        with (
-            self.node.inject(Fault("kill", "up", 0, 0)),
-            self.node.inject(Fault("kill", "broker", 0, 0)),
-        ):
-            for file in self.node.state_directory.glob("*.journal*"):
-                file.unlink()
-        self.deployment.await_ready("up", after_epoch=epoch)
+        erase_state(self, "*.journal*")
 
 
-SABOTAGES = {"protected": MissingProtection, "twice": SecondStop, "lost": DeletedJournals}
+class DeletedHolds(Scenario):
+    """Deletes the stored holds and the broker's data before the pressure begins."""
+
+    recovery_seconds = 10.0
+
+    def disrupt(self, plan: Round, requested: tuple[str, ...], hog: Workload) -> None:
+        erase_state(self, "accepted-holds.json")
+        super().disrupt(plan, requested, hog)
+        until("the held workload is stopped", lambda: not self.cgroups.workloads[HELD].is_running)
+        hog.kill()
+
+
+class SkippedEnd(Scenario):
+    """Pretends to end the first round's hold."""
+
+    recovery_seconds = 15.0
+
+    def play(self, plan: Round) -> list[Violation]:
+        return super().play(plan) + super().play(replace(plan, number=plan.number + 1))
+
+    def try_end_hold(self, name: str) -> bool:
+        del name
+        return True
+
+
+SABOTAGES = {
+    "protected": MissingProtection,
+    "twice": SecondStop,
+    "lost": DeletedJournals,
+    "held": DeletedHolds,
+    "ended": SkippedEnd,
+}

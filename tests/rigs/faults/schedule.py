@@ -37,16 +37,24 @@ class Round:
     faults: tuple[Fault, ...]
     request_seconds: float = 0.0
     pressure_seconds: float = 0.0
+    end_seconds: float = 0.0
+    """When the hold of the previous round is ended."""
 
     def has(self, action: str, *targets: str) -> bool:
         return any(fault.action == action and fault.target in targets for fault in self.faults)
 
     @property
-    def can_destroy_every_copy(self) -> bool:
-        """Whether the controller and the broker both die while the journal may be unwritable."""
+    def can_lose_acknowledged_message(self) -> bool:
+        """Whether the broker may forget a message before any worker has received it."""
+        return self.has("kill", "broker") or (
+            self.layout == "embedded" and self.has("fill", "disk")
+        )
+
+    def can_destroy_every_copy(self, worker: str) -> bool:
+        """Whether a worker and the broker both die while the disk may be unwritable."""
         return (
             self.has("fill", "disk")
-            and self.has("kill", "controller", "up")
+            and self.has("kill", worker, "up")
             and (self.layout == "embedded" or self.has("kill", "broker"))
         )
 
@@ -65,7 +73,8 @@ def plan_rounds(seed: int, faults: int) -> Iterator[Round]:
             Fault(action, target, random.uniform(0, WINDOW_SECONDS), _choose_duration(random))
             for action, target in chosen
         )
-        yield Round(number, layout, tuple(timed), random.uniform(0, 1), random.uniform(0, 2))
+        starts = (random.uniform(0, latest) for latest in (1, 2, WINDOW_SECONDS))
+        yield Round(number, layout, tuple(timed), *starts)
 
 
 def _choose_faults(random: Random, layout: str) -> list[tuple[str, str]]:
