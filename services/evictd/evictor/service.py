@@ -209,6 +209,7 @@ class Evictor:
         self._recoveries: dict[str, Recovery] = {}
         self._snapshot_count = 0
         self._outages = WorkerOutages(is_standalone=outside.is_standalone)
+        self._holds_path = holds_path
         self._hold_store = HoldStore(holds_path, outside.run_blocking)
         self._holds = HoldKeeper(outside, self._hold_store, self._feed_command)
         self._handlers: Mapping[Topic[Any], MessageHandler] = {
@@ -251,20 +252,28 @@ class Evictor:
     async def run(self) -> None:
         """Process messages until the inbox is closed or the task is cancelled."""
         async with anyio.create_task_group() as tasks:
-            loaded = anyio.Event()
-            tasks.start_soon(self._keep_holds, loaded)
-            with anyio.move_on_after(HOLDS_WAIT_SECONDS):
-                await loaded.wait()
+            await self._load_holds(tasks)
             with attached(self._context.bus, self):
                 perform = partial(self._perform, tasks)
                 await run_steps(self._step, EvictorState(), self._context, perform, self.plans)
             await self._hold_store.wait_until_written(HOLDS_WAIT_SECONDS)
             tasks.cancel_scope.cancel()
 
-    async def _keep_holds(self, loaded: anyio.Event) -> None:
-        await self._holds.load()
-        loaded.set()
-        await self._hold_store.run()
+    async def _load_holds(self, tasks: TaskGroup) -> None:
+        """Start the hold storage. A slow read continues in the background."""
+        if self._holds_path is None:
+            await self._holds.load()
+            return
+        loaded = anyio.Event()
+
+        async def load_and_store() -> None:
+            await self._holds.load()
+            loaded.set()
+            await self._hold_store.run()
+
+        tasks.start_soon(load_and_store)
+        with anyio.move_on_after(HOLDS_WAIT_SECONDS):
+            await loaded.wait()
 
     async def _perform(self, tasks: TaskGroup, node: str, effect: BusEffect) -> None:
         """Perform an effect. Only the reply to a command waits until the holds are on disk."""

@@ -45,8 +45,9 @@ _HEADER = """\
 _SHARED_TOPICS: Mapping[Role, tuple[str, ...]] = {
     # The evaluator republishes shorthand observations in full.
     Role.EVALUATOR: (topics.OBSERVATION.everywhere(),),
-    Role.EVICTOR: tuple(
-        topics.REQUEST.everywhere(**topics.levels(name)) for name in PRESSURE_REQUESTERS
+    Role.EVICTOR: (
+        *(topics.REQUEST.everywhere(**topics.levels(name)) for name in PRESSURE_REQUESTERS),
+        topics.WISH.everywhere(),  # to repair the holds that the broker has lost
     ),
     # The controller clears an Eviction's reports when it deletes the Eviction.
     # On a bridged node, it also repeats the lost deletions of central requests and commands.
