@@ -53,6 +53,12 @@ groups:
         annotations:
           summary: A workload on {{ $labels.node }} was evicted under resource pressure. Run `evictd history`.
 
+      - alert: EvictdLeakSuspected
+        expr: evictd_leak_exhaustion_timestamp_seconds unless on (node) evictd_node_info{demo="true"}
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.workload }} on {{ $labels.node }} keeps growing. Run `evictd status`."
+
       - alert: EvictdKernelOOMKill
         expr: increase(evictd_oom_kills_total[15m]) > 0 unless on (node) evictd_node_info{demo="true"}
         labels: {severity: warning}

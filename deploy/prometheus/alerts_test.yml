@@ -14,6 +14,7 @@ tests:
       - {series: 'evictd_threshold_met{node="b", signal="nodefs.available", kind="hard"}', values: 1x70}
       - {series: 'evictd_evictions_total{node="b", outcome="evicted", cause="pressure"}', values: 0x60 1x10}
       - {series: 'evictd_oom_kills_total{node="b"}', values: 0x60 1x10}
+      - {series: 'evictd_leak_exhaustion_timestamp_seconds{node="b", workload="shop/web"}', values: 20000x70}
       - {series: 'evictd_workloads{node="b", state="stopped"}', values: 1x70}
     promql_expr_test:
       - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
@@ -26,6 +27,7 @@ tests:
           - {labels: '{alertname="EvictdNodeUnderPressure", node="b"}', value: 1}
           - {labels: '{alertname="EvictdPressureNotRelieved", node="b"}', value: 1}
           - {labels: '{alertname="EvictdWorkloadEvicted", node="b"}', value: 1}
+          - {labels: '{alertname="EvictdLeakSuspected", node="b"}', value: 1}
           - {labels: '{alertname="EvictdKernelOOMKill", node="b"}', value: 1}
           - {labels: '{alertname="EvictdWorkloadNotRestored", node="b"}', value: 1}
 

@@ -1,10 +1,12 @@
 """The `gateway`, `notifications` and `homeAssistant` sections of the configuration file."""
 
-from typing import Literal
+from typing import Literal, get_args
 
 from evictd_schemas.section import Section
 
-NotificationKind = Literal["evicted", "restored", "unrelieved", "degraded"]
+NotificationKind = Literal[
+    "evicted", "restored", "unrelieved", "degraded", "wouldEvict", "oomKill", "leak"
+]
 
 
 class Gateway(Section, frozen=True, kw_only=True):
@@ -43,8 +45,10 @@ class Notifications(Section, frozen=True, kw_only=True):
 
     urls: tuple[str, ...] = ()
     """Up to 10 Apprise URLs, such as `ntfys://ntfy.example.com/evictd`. Default: none."""
-    events: tuple[NotificationKind, ...] = ("evicted", "restored", "unrelieved", "degraded")
-    """What to notify about: `evicted`, `restored`, `unrelieved` and `degraded`. Default: all."""
+    events: tuple[NotificationKind, ...] = get_args(NotificationKind)
+    """What to notify about: `evicted`, `restored`, `unrelieved`, `degraded`, `wouldEvict`,
+    `oomKill` and `leak`. Default: all.
+    """
     repeat_interval: str = "1h"
     """The shortest time between two notifications about the same problem. Default `1h`."""
 

@@ -302,6 +302,6 @@ def test_psi_signal_is_not_formatted_as_bytes() -> None:
 def test_threshold_event_names_mode_when_not_acting(mode: Mode) -> None:
     stage = Stage(rules_of("memory.available<1Gi", mode=mode))
     stage.pod("web", uses="2Gi")
-    (message,) = stage.observe("900Mi").event_messages
+    message = stage.observe("900Mi").event_messages[0]
     assert message.startswith("Would reclaim memory: memory.available is 900Mi")
     assert message.endswith(f"; mode is {mode}")

@@ -18,6 +18,7 @@ from evictd.cli.offline_status import describe_stalled_workers, read_offline_sta
 from evictd.cli.options import load_active_config
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.ranking_input import describe_unknown_node
+from evictd.core.causes import describe_leak
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError, PeerError
 from evictd.core.protocol.constants import CENTRAL_NODE, ConditionStatus
@@ -47,6 +48,7 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
     yield f"{status.node}: mode {status.mode}, observed {observed}"
     yield from _format_conditions(status, now)
     yield from format_relief(status.signal, status.shortfall, status.reliefs)
+    yield from (f"leak:        {describe_leak(leak, now)}" for leak in status.leaks)
     source = "" if status.source == "bus" else " (from the journal)"
     yield from (_format_running_eviction(entry, now) + source for entry in status.leaving)
     yield from _format_stopped(status, now)

@@ -10,6 +10,7 @@ from datetime import datetime
 import msgspec
 
 from evictd.controller.state import TargetState, TrackedRequest
+from evictd.core.causes import CAUSE_ANNOTATION, GROWTH_ANNOTATION, cause_annotations
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import (
     ControllerEffect,
@@ -243,6 +244,7 @@ def _evicted_event(rules: ControllerRules, eviction: Eviction, now: Now) -> Emit
     requesters = [item.name for item in status.requesters if item.intent == Intent.EVICTION]
     responder = last_started_responder(eviction)
     restarting = any(entry.restarting for entry in status.responders)
+    cause = cause_annotations(status.reason).get(CAUSE_ANNOTATION)
     action = "Restarting" if restarting else "Evicted"
     details = f"{_cause_suffix(eviction, requesters)}{failure_suffix(status)}"
     if was_oom_killed(eviction):
@@ -259,6 +261,7 @@ def _evicted_event(rules: ControllerRules, eviction: Eviction, now: Now) -> Emit
         figures={
             "pod": {"namespace": eviction.metadata.namespace, "name": pod.name, "uid": pod.uid},
             "signal": status.reason.signal if status.reason is not None else None,
+            **({"cause": cause[:EXPLANATION_LENGTH_MAX]} if cause else {}),
             "requesters": requesters,
             "responder": responder,
             "failedResponders": [entry.name for entry in failed_responders(status)],
@@ -272,11 +275,12 @@ def _evicted_event(rules: ControllerRules, eviction: Eviction, now: Now) -> Emit
 
 
 def _cause_suffix(eviction: Eviction, requesters: list[str]) -> str:
-    """Return the cause shown in an `Evicted` event: the scarce resource, or else the requesters."""
+    """Return the cause shown in an `Evicted` event: the resource and growth, or the requesters."""
     reason = eviction.status.reason
     signal = None if reason is None else SIGNALS.get(reason.signal or "")
     if signal is not None and signal.resource is not None:
-        return f": {PRESSURE_CAUSES[signal.resource]}"
+        growth = cause_annotations(reason).get(GROWTH_ANNOTATION, "")[:EXPLANATION_LENGTH_MAX]
+        return f": {PRESSURE_CAUSES[signal.resource]}{'; ' if growth else ''}{growth}"
     return f": requested by {', '.join(requesters)}"[:EXPLANATION_LENGTH_MAX] if requesters else ""
 
 

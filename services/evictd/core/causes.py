@@ -5,6 +5,7 @@ from datetime import datetime
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
+from evictd_schemas import Reason
 from evictd_schemas.relief import Cause, SuspectedLeak
 
 CAUSE_ANNOTATION = "cause"
@@ -13,6 +14,13 @@ GROWTH_ANNOTATION = "cause_growth"
 """In a request's reason: the cause's growth in words, also if the cause is not a workload."""
 OUTSIDE_NAME = "usage outside all workloads"
 _UNITS = ((86_400, "days"), (3_600, "h"), (60, "min"))
+
+
+def cause_annotations(reason: Reason | None) -> dict[str, str]:
+    """Return those of a request's annotations that name the cause of the pressure."""
+    annotations = {} if reason is None else reason.annotations
+    keys = (CAUSE_ANNOTATION, GROWTH_ANNOTATION)
+    return {key: annotations[key] for key in keys if key in annotations}
 
 
 def describe_cause(signal: str, cause: Cause | SuspectedLeak) -> str:

@@ -13,13 +13,15 @@ from evictd.core.name_and_threshold_formatting import (
     qualified_name,
     threshold_kind,
 )
+from evictd.core.pods import pod_reference
 from evictd.core.signals.names import resource_of
 from evictd.core.time import Now
 from evictd.evictor.disk.reclaim import describe_dry_run, describe_freed
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
-from evictd.evictor.state import EvictorState
+from evictd.evictor.state import EvictorState, keep_newest
 from evictd_schemas import (
     OrderStatus,
+    Pod,
     PodReference,
     RankedPod,
     Stopped,
@@ -30,7 +32,7 @@ from evictd_schemas import (
 from evictd_schemas.relief import SuspectedLeak
 
 CONSUMERS_MAX = 5
-"""Number of largest consumers listed in a `NothingLeftToEvict` event."""
+"""Number of workloads listed in a `NothingLeftToEvict` or `WouldEvict` event."""
 
 
 class EventReason(StrEnum):
@@ -39,6 +41,7 @@ class EventReason(StrEnum):
     THRESHOLD_MET = "EvictionThresholdMet"
     RECLAIM_FINISHED = "ReclaimFinished"
     NOTHING_LEFT = "NothingLeftToEvict"
+    WOULD_EVICT = "WouldEvict"
     LOOP = "EvictionLoop"
     LEAK_SUSPECTED = "LeakSuspected"
     RESTORED = "Restored"
@@ -73,6 +76,38 @@ def _describe_attempt(rules: Rules, threshold: ThresholdStatus) -> str:
     if rules.mode is Mode.ACT:
         return f"Attempting to reclaim {resource}: {describe_breach(threshold)}"
     return f"Would reclaim {resource}: {describe_breach(threshold)}; mode is {rules.mode}"
+
+
+def would_evict(
+    rules: Rules,
+    state: EvictorState,
+    threshold: ThresholdStatus,
+    unit: Sequence[Pod],
+    *,
+    cause: str,
+    now: Now,
+) -> tuple[EvictorState, tuple[Emit, ...]]:
+    """Emit `WouldEvict` for what `observe` mode leaves running, once while the condition lasts."""
+    key = f"{threshold.signal}/{threshold_kind(threshold)}/{unit[0].uid}"
+    if key in state.announced:
+        return state, ()
+    names = ", ".join(map(qualified_name, unit[:CONSUMERS_MAX]))
+    if len(unit) > CONSUMERS_MAX:
+        names += f" and {len(unit) - CONSUMERS_MAX} more"
+    began = now.utc if threshold.first_observed is None else threshold.first_observed.time
+    event = _build_event(
+        rules,
+        now,
+        reason=EventReason.WOULD_EVICT,
+        message="; ".join(
+            filter(None, (f"Would evict {names}: {describe_breach(threshold)}", cause))
+        ),
+        about=unit[0].uid,
+        transition=f"{key}|{began.isoformat()}",
+        subject=qualified_name(unit[0]),
+        details={**_threshold_details(threshold), "pod": to_builtins(pod_reference(unit[0]))},
+    )
+    return structs.replace(state, announced=keep_newest({**state.announced, key: ""})), (event,)
 
 
 def reclaim_finished(

@@ -255,9 +255,13 @@ def evict(
     state = structs.replace(state, exhausted=_without_signal(state.exhausted, threshold.signal))
     if context.rules.mode is Mode.OBSERVE:
         reason = f"{reason}; mode is observe"
-        return _publish_decision(
+        state, announcements = events.would_evict(
+            context.rules, state, threshold, choice.unit, cause=cause, now=context.now
+        )
+        state, effects = _publish_decision(
             context, state, threshold, Action.EVICT, reason=reason, choice=choice
         )
+        return state, (*announcements, *effects)
     request = _build_request(context, state, choice, threshold)
     existing = state.request(request.topic)
     if existing is not None and _is_covered(existing, request):
@@ -422,12 +426,20 @@ def _report_nothing_left(
 
 
 def _describe_cause(threshold: ThresholdStatus, choice: Selection) -> str:
-    """Describe the growth behind the pressure, with a remedy if it is exempt; empty if unknown."""
+    """Describe the growth behind the pressure, and how the victim relates to it; empty if none."""
     shortfall = choice.shortfall
     if shortfall is None or shortfall.cause is None:
         return ""
     growth = describe_cause(threshold.signal, shortfall.cause)
-    return f"{growth}; {shortfall.consumer}" if shortfall.rule == Rule.EXEMPT else growth
+    if shortfall.rule == Rule.EXEMPT:
+        return f"{growth}; {shortfall.consumer}"
+    uids, source = [pod.uid for pod in choice.unit], shortfall.cause.pod
+    if source is None or source.uid not in uids[1:]:
+        return growth
+    first = choice.unit[0]
+    is_peer = first.group and first.group == choice.unit[uids.index(source.uid)].group
+    relation = "is in its group" if is_peer else "depends on it"
+    return f"{growth}; {qualified_name(first)} stops first because it {relation}"
 
 
 def _describe_skipped_pods(

@@ -101,7 +101,8 @@ class TrackedRequest(Struct, frozen=True, kw_only=True):
 class FollowerQueue(Struct, frozen=True, kw_only=True):
     """The group members (`pods`) to evict, in order, now that the pod `after` has been evicted.
 
-    That pod's request stays retained on `topic` until the next member is requested.
+    That pod's request stays retained on `topic` until the next member is requested. `cause` has the
+    annotations of that request which name the cause of the pressure.
     """
 
     topic: str
@@ -109,6 +110,7 @@ class FollowerQueue(Struct, frozen=True, kw_only=True):
     after: PodReference
     signal: str
     hard: bool
+    cause: dict[str, str] = {}
 
 
 class PendingReclaim(Struct, frozen=True, kw_only=True):

@@ -1,7 +1,8 @@
 """Record pressure conditions, evictd's responses and kernel OOM kills for `evictd report`.
 
 Conditions come from the retained Pressure message rather than from events, so that a change during
-a restart is not missed. Victims in `observe` mode come from the Decision, as they have no event.
+a restart is not missed. Victims in `observe` mode also come from the Decision, since those
+that exceed their own storage limit have no event.
 
 Each kind of record has its own file, so neither a container that the kernel kills in a loop nor a
 demo node can displace this host's episodes.

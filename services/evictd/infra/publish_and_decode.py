@@ -46,6 +46,8 @@ LOGGER.addHandler(logging.NullHandler())
 EVENT_LOG_LEVELS = {
     "EvictionFailed": logging.ERROR,
     "NothingLeftToEvict": logging.ERROR,
+    "LeakSuspected": logging.WARNING,
+    "WouldEvict": logging.WARNING,
     "SourceFailed": logging.ERROR,
     "SystemOOM": logging.ERROR,
     "EvictionLoop": logging.WARNING,

@@ -33,6 +33,7 @@ from evictd.views.node_health import (
 )
 from evictd.views.nodes import list_node_names, summarize_conditions
 from evictd_schemas import Eviction, Pressure, RankedPod, Relief, Shortfall, WorkerStatus, topics
+from evictd_schemas.relief import SuspectedLeak
 from evictd_schemas.topics import ALL
 
 LAG_WARNING_SECONDS = 1.0
@@ -110,6 +111,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `workers`, `late`, `missing`: ready workers, worker problems and absent workers.
     - `served_by`: the nodes whose workers manage this one, if it has none of its own.
     - `shortfall`, `reliefs`: what evictions must free for `signal`, and what recent ones freed.
+    - `leaks`: the suspected leaks.
     - `bridge`: the state of the bridge to the central broker, or None without one.
     - `journal`: why the journal could not be read, or empty.
     """
@@ -137,6 +139,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     reliefs: tuple[Relief, ...] = ()
     unreachable: str = ""
     bridge: BridgeState | None = None
+    leaks: tuple[SuspectedLeak, ...] = ()
 
 
 def build_status(mirror: Mirror, rules: Rules, node: str, now: datetime) -> NodeStatus:
@@ -172,6 +175,7 @@ def build_status(mirror: Mirror, rules: Rules, node: str, now: datetime) -> Node
         signal=None if decision is None else decision.signal,
         shortfall=None if decision is None else decision.shortfall,
         reliefs=() if decision is None else decision.reliefs,
+        leaks=() if decision is None else decision.leaks,
     )
 
 

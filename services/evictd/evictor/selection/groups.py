@@ -13,6 +13,7 @@ from typing import TypeAlias
 
 from msgspec import structs
 
+from evictd.core.causes import GROWTH_ANNOTATION, cause_annotations
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
 from evictd.core.name_and_threshold_formatting import qualified_name
@@ -57,6 +58,7 @@ def queue_followers(state: EvictorState, request: TrackedRequest) -> EvictorStat
         after=request.pod,
         signal=request.signal,
         hard=request.hard,
+        cause=cause_annotations(request.request.spec.reason),
     )
     return structs.replace(state, following=(*state.following, followers))
 
@@ -131,7 +133,9 @@ def _follower_reason(
     message = prefix + (f", group {pod.group}. " if pod.group else ". ")
     if (growth := victim_growth(rules, layout, state, following.signal, pod)) is not None:
         message += f"{describe_disk_victim(following.signal, pod, growth)} "
-    return Reason(signal=following.signal, message=message)
+    if GROWTH_ANNOTATION in following.cause:
+        message += f"Cause: {following.cause[GROWTH_ANNOTATION]}. "
+    return Reason(signal=following.signal, message=message, annotations=following.cause)
 
 
 def _can_evict(

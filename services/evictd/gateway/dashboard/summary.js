@@ -2,7 +2,7 @@
 
 import { age, note, panel } from "./components.js";
 import { h } from "./dom.js";
-import { formatCount, formatDay, formatMinute, omitFormulas, qualifiedName } from "./format.js";
+import { formatAmount, formatCount, formatDay, formatMinute, omitFormulas, qualifiedName } from "./format.js";
 import { eventReason, isEvicted, isFailed, isPressureEvent } from "./history.js";
 import { RECORDS_MAX } from "./store.js";
 
@@ -42,11 +42,22 @@ function health(summary, { status, thresholds }, now) {
   return [
     headline(describeHealth(summary), isRecovering ? "warning" : HEALTH_TONES[summary.health]),
     summary.health === "Healthy" && note("No memory, disk or PID pressure."),
+    (status.leaks ?? []).map((leak) => leakNote(leak, now)),
     isRecovering
       ? note("Recovering: no threshold is met now. The condition clears after its transition period.")
       : status.conditions.map(({ message, since }) => note(omitFormulas(message), since && [" · began ", age(since, now)])),
     [summary.message, isUnrelieved && status.shortfall?.consumer, ...status.warnings].filter(Boolean).map((text) => note(text)),
   ];
+}
+
+function leakNote({ pod, signal, before, usage, limit, expectedTime }, now) {
+  const time = Date.parse(expectedTime);
+  const end = limit ? `its limit of ${formatAmount(signal, limit)}` : "the hard threshold";
+  return note(
+    h("strong", {}, "Suspected leak: "),
+    `${qualifiedName(pod)} grew from ${formatAmount(signal, before)} to ${formatAmount(signal, usage)}. `,
+    `At that rate it reaches ${end} at about ${formatMinute(time)} (${formatDay(time, now)}).`,
+  );
 }
 
 function nextVictim({ status: { next, leaving, mode, holds }, ranking, thresholds }) {
@@ -61,7 +72,7 @@ function nextVictim({ status: { next, leaving, mode, holds }, ranking, threshold
   return [
     headline(next ? qualifiedName(next) : "None"),
     note(next ? next.why : explainNoVictim(ranking.items)),
-    next && mode === "act" && !thresholds.some(({ met }) => met) && note("It keeps running unless a threshold is met."),
+    next && mode === "act" && !thresholds.some(({ met }) => met) && note("It keeps running unless a threshold is met. A workload that causes the pressure goes first."),
     mode !== "act" && note(`Nothing is stopped in ${mode} mode. Set `, h("code", {}, "mode: act"), " to enable evictions."),
     holdNotes,
   ];

@@ -36,7 +36,15 @@ CONDITION_NAMES = {
     ConditionType.PID: "PID pressure",
 }
 CONDITION_STATES: dict[str, str] = {ConditionStatus.TRUE: "ON", ConditionStatus.FALSE: "OFF"}
-EVENT_TYPES = ("Evicted", "Restored", "EvictionFailed", "NothingLeftToEvict", "SystemOOM")
+EVENT_TYPES = (
+    "Evicted",
+    "Restored",
+    "EvictionFailed",
+    "NothingLeftToEvict",
+    "SystemOOM",
+    "WouldEvict",
+    "LeakSuspected",
+)
 TEXT_LENGTH_MAX = 1_000
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from evictd.core.name_and_threshold_formatting import threshold_kind
+from evictd.core.name_and_threshold_formatting import qualified_name, threshold_kind
 from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
 from evictd.core.signals.names import SIGNALS, STALL_SIGNALS, is_byte_signal
 from evictd.gateway.state import GatewayState
@@ -26,6 +26,7 @@ GAUGES = {
     "threshold_ratio": "Eviction threshold for a PSI signal.",
     "threshold_met": "Whether the threshold is met, including its other conditions.",
     "condition_active": "Whether the node has the pressure condition. Absent if unknown.",
+    "leak_exhaustion_timestamp_seconds": "When a suspected leak will use up its headroom.",
 }
 
 Sample = tuple[str, dict[str, str], float]
@@ -54,6 +55,16 @@ def read_gauges(state: GatewayState, node: str) -> Iterator[Sample]:
     yield "workloads", {"state": "stopped"}, summary.stopped
     yield from _read_signals(state, node)
     yield from _read_pressure(pressure)
+    yield from _read_leaks(state, node)
+
+
+def _read_leaks(state: GatewayState, node: str) -> Iterator[Sample]:
+    decision = state.mirror.get(topics.DECISION, node)
+    leaks = () if decision is None else decision.leaks
+    distinct = {(qualified_name(leak.pod), leak.signal): leak for leak in leaks}
+    for (name, signal), leak in distinct.items():
+        labels = {"workload": name, "signal": signal}
+        yield "leak_exhaustion_timestamp_seconds", labels, leak.expected_time.timestamp()
 
 
 def _read_workers(state: GatewayState, node: str) -> Iterator[Sample]:

@@ -11,7 +11,10 @@ KEYS_MAX = 10_000
 SEVERITIES: dict[NotificationKind, str] = {
     "unrelieved": "failure",
     "degraded": "failure",
+    "oomKill": "failure",
     "evicted": "warning",
+    "wouldEvict": "warning",
+    "leak": "warning",
     "restored": "success",
 }
 """Apprise's notification type for each kind, most urgent first."""
@@ -34,6 +37,7 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
     reason, signal = event.data.get("reason"), event.data.get("signal")
     text = str(event.data.get("message", ""))[:TEXT_LENGTH_MAX]
     subject = (event.subject or "a workload")[:TEXT_LENGTH_MAX]
+    is_pressure_dry_run = signal is not None and event.data.get("dryRun") is True
     kind: NotificationKind
     if reason == "Evicted":
         kind, key, title = "evicted", event.id, f"{subject} was stopped"
@@ -43,6 +47,13 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
         kind, key, title = "unrelieved", str(signal), "eviction cannot relieve the pressure"
     elif reason == "EvictionFailed" and signal is not None:
         kind, key, title = "unrelieved", subject, f"{subject} could not be evicted"
+    elif reason == "WouldEvict" or (reason == "EvictionRequested" and is_pressure_dry_run):
+        kind, key, title = "wouldEvict", subject, f"{subject} would have been stopped"
+    elif reason == "SystemOOM":
+        victim = f"a process in {subject}" if event.subject else "a process"
+        kind, key, title = "oomKill", subject, f"the kernel killed {victim}"
+    elif reason == "LeakSuspected":
+        kind, key, title = "leak", event.id, f"{subject} may be leaking"
     elif reason in DEGRADED_REASONS:
         return degraded_notice(node, str(event.data.get("source", text)), text)
     else:

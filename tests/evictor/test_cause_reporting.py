@@ -1,0 +1,31 @@
+"""How requests and events name the cause of the pressure."""
+
+from msgspec import structs
+from tests.evictor.default_host import HARD, DefaultHost, flat, leak
+
+from evictd.core.compiled_config import Mode
+
+
+def leaking_host(dependent):
+    curves = {"db": flat(6000), "server": flat(100), "ml": leak(84, 10, 0, 1)}
+    return DefaultHost(HARD + 695, curves, {"server": dependent})
+
+
+def test_explicit_dependent_and_its_dependency_both_name_the_cause():
+    host = leaking_host({"depends_on": ("shop/ml",)})
+    host.run(80, step=1)
+    assert host.run(80, step=1) == ["server", "ml"]
+    first, second = (request.spec.reason for request in host.requests)
+    growth = "shop/ml grew from 84Mi to 784Mi in 70 s"
+    assert f"Cause: {growth}; shop/server stops first because it depends on it." in first.message
+    assert f"Cause: {growth}." in second.message
+    assert first.annotations["cause"] == second.annotations["cause"] == "shop/ml"
+
+
+def test_observe_mode_publishes_once_what_it_would_have_evicted():
+    host = leaking_host({})
+    host.stage.rules = structs.replace(host.stage.rules, mode=Mode.OBSERVE)
+    assert host.run(120, step=1) == []
+    (event,) = (data for _, data in host.events if data["reason"] == "WouldEvict")
+    assert event["message"].startswith("Would evict shop/ml: memory.available is 814Mi")
+    assert event["message"].endswith("; shop/ml grew from 84Mi to 784Mi in 70 s")
