@@ -871,6 +871,11 @@ components:
           items:
             type: string
           default: []
+        attachedTo:
+          type: array
+          items:
+            type: string
+          default: []
       required:
       - namespace
       - name

@@ -130,10 +130,12 @@ def apply_settings(pod: Pod, settings: WorkloadSettings | None) -> Pod:
         "restore": settings.restore,
         "action": settings.action,
         "group": settings.group,
-        "depends_on": settings.depends_on,
         "eviction_responders": settings.responders,
         "requests": {**pod.requests, **settings.requests},
     }
+    if settings.depends_on is not None:
+        fields["depends_on"] = tuple(dict.fromkeys((*settings.depends_on, *pod.attached_to)))
+        fields["inferred_dependencies"] = ()
     overrides = {name: value for name, value in fields.items() if value is not None}
     configured = structs.replace(pod, labelled=pod.labelled or settings.named, **overrides)
     return _with_webhooks(configured, settings.webhooks)

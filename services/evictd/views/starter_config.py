@@ -101,7 +101,13 @@ def _format_entries(base: Loaded, pods: Sequence[Pod]) -> Iterator[str]:
     A workload that is already protected or opted in by its labels gets only a comment.
     """
     running = {qualified_name(pod): pod for pod in pods if is_active(pod)}
-    dependencies = {name for pod in running.values() for name in pod.depends_on}
+    # A high priority for an inferred dependency would make others yield when it is the cause.
+    dependencies = {
+        name
+        for pod in running.values()
+        for name in pod.depends_on
+        if name not in pod.inferred_dependencies
+    }
     for name, pod in sorted(running.items()):
         if pod.managed_by in OWN_COMPONENTS or has_entry(base.configuration, pod):
             continue

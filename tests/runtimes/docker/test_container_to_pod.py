@@ -11,7 +11,7 @@ from tests.runtimes.docker.engine_double import EngineDouble
 
 from evictd.core.effects import StopResult
 from evictd.runtimes.docker import DockerRuntime, Engine, container_to_pod, runtime
-from evictd.runtimes.settings import build_settings_lookup
+from evictd.runtimes.settings import WorkloadSettings, apply_settings, build_settings_lookup
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration, ConfiguredResponder, Workload
 
@@ -102,7 +102,13 @@ async def test_compose_dependencies_apply_unless_label_overrides_them(
     labels = double.inspections[web]["Config"]["Labels"]
     labels["com.docker.compose.depends_on"] = "db:service_healthy:false,cache:service_started:true"
     pod, _ = await list_single_pod(double, tmp_path)
-    assert pod.depends_on == ("shop/db", "shop/cache")
+    assert pod.depends_on == pod.inferred_dependencies == ("shop/db", "shop/cache")
+    configured = apply_settings(pod, WorkloadSettings(depends_on=("shop/db",)))
+    assert (configured.depends_on, configured.inferred_dependencies) == (("shop/db",), ())
+    assert apply_settings(pod, WorkloadSettings()).inferred_dependencies == pod.depends_on
+    labels["evictd.depends-on"] = "db"
+    pod, _ = await list_single_pod(double, tmp_path)
+    assert (pod.depends_on, pod.inferred_dependencies) == (("shop/db",), ())
     labels["evictd.depends-on"] = ""
     pod, _ = await list_single_pod(double, tmp_path)
     assert pod.depends_on == ()
@@ -121,7 +127,23 @@ async def test_dependency_on_service_includes_all_replicas(
     docker = DockerRuntime(Engine(double.address))
     pods = {workload.pod.name: workload.pod for workload in (await docker.list()).workloads}
     await docker.close()
-    assert pods["web"].depends_on == ("shop/db-1", "shop/db-2")
+    assert pods["web"].depends_on == pods["web"].inferred_dependencies == ("shop/db-1", "shop/db-2")
+
+
+@pytest.mark.parametrize("mode", ["NetworkMode", "PidMode", "IpcMode"])
+async def test_owner_of_a_shared_namespace_is_an_explicit_dependency(
+    double: EngineDouble, mode: str
+) -> None:
+    project = {"com_docker_compose_project": "shop"}
+    vpn = double.add("1", "vpn", com_docker_compose_service="vpn", **project)
+    web = double.inspections[double.add("2", "web", com_docker_compose_service="web", **project)]
+    web["Config"]["Labels"]["com.docker.compose.depends_on"] = "vpn:x:true,db:x:false"
+    web["HostConfig"] = {**web["HostConfig"], mode: f"container:{vpn}"}
+    docker = DockerRuntime(Engine(double.address))
+    [pod] = [item.pod for item in (await docker.list()).workloads if item.pod.name == "web"]
+    await docker.close()
+    assert (pod.depends_on, pod.inferred_dependencies) == (("shop/vpn", "shop/db"), ("shop/db",))
+    assert apply_settings(pod, WorkloadSettings(depends_on=())).depends_on == ("shop/vpn",)
 
 
 @pytest.mark.parametrize(

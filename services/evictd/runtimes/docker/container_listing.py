@@ -5,7 +5,7 @@ The functions that locate paths block on `/proc` and `/sys`, so they run in a th
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from functools import partial
 from math import inf
@@ -483,7 +483,7 @@ class ContainerDiscovery:
                 replicas=context.replicas,
                 unit=context.units.get(item.container.id),
             )
-            pod = _add_network_dependency(pod, item, containers)
+            pod = _add_namespace_owners(pod, item, containers)
             if item.container.id in context.not_ready:
                 pod = structs.replace(pod, ready=False)
             paths = find_workload_paths(
@@ -536,20 +536,31 @@ def _may_be_running(summary: ContainerSummary) -> bool:
     return summary.state in ("running", "paused", "restarting", STOPPING, "")
 
 
-def _add_network_dependency(
-    pod: Pod, item: NamedContainer, containers: Iterable[NamedContainer]
+def _add_namespace_owners(
+    pod: Pod, item: NamedContainer, containers: Sequence[NamedContainer]
 ) -> Pod:
-    """Make the pod depend on the container whose network namespace it shares, if any."""
-    mode = item.container.host_config.network_mode
-    if not mode.startswith("container:"):
+    """Make the pod depend on the containers whose network, PID or IPC namespace it uses.
+
+    It cannot work without them, so these dependencies are explicit even if Compose lists them too.
+    """
+    config = item.container.host_config
+    modes = (config.network_mode, config.pid_mode, config.ipc_mode)
+    shared = [mode for mode in modes if mode and mode.startswith("container:")]
+    if not shared:
         return pod
-    network_owner = next(
-        (entry for entry in containers if entry.container.lends_network(mode)), None
+    found = (
+        next((entry for entry in containers if entry.container.lends_network(mode)), None)
+        for mode in shared
     )
-    if network_owner is None:
-        return pod
-    dependencies = (*pod.depends_on, "/".join(network_owner.name.key))
-    return structs.replace(pod, depends_on=tuple(dict.fromkeys(dependencies)))
+    owners = tuple(dict.fromkeys("/".join(entry.name.key) for entry in found if entry is not None))
+    return structs.replace(
+        pod,
+        depends_on=tuple(dict.fromkeys((*pod.depends_on, *owners))),
+        inferred_dependencies=tuple(
+            name for name in pod.inferred_dependencies if name not in owners
+        ),
+        attached_to=owners,
+    )
 
 
 def _check_name(name: WorkloadName) -> str | None:

@@ -246,9 +246,9 @@ def build_pod(
     enable = (
         label_settings.enable if settings is None or settings.enable is None else settings.enable
     )
-    dependencies = label_settings.depends_on
-    if dependencies is None:
-        dependencies = naming_and_protection.parse_compose_dependencies(
+    inferred: tuple[str, ...] = ()
+    if label_settings.depends_on is None:
+        inferred = naming_and_protection.parse_compose_dependencies(
             container.labels, name.namespace
         )
     result = Pod(
@@ -267,7 +267,8 @@ def build_pod(
         termination_grace_period_seconds=grace_seconds(container, product),
         labels=container.labels,
         group=label_settings.group,
-        depends_on=dependencies,
+        depends_on=label_settings.depends_on or inferred,
+        inferred_dependencies=naming_and_protection.expand_replicas(inferred, replicas or {}),
         restore=RestorePolicy.NEVER
         if naming_and_protection.is_one_off(container.labels)
         else label_settings.restore,

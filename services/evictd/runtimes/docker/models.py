@@ -97,6 +97,8 @@ class HostConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     nano_cpus: int | None = None
     cgroup_parent: str | None = None
     network_mode: str = ""
+    pid_mode: str | None = None
+    ipc_mode: str | None = None
     log_config: LogConfig | None = None
     auto_remove: bool | None = None
 
@@ -173,7 +175,10 @@ class ContainerDetails(Struct, frozen=True, kw_only=True, rename="pascal"):
         return self.config.labels or {}
 
     def lends_network(self, network_mode: str) -> bool:
-        """Return whether `network_mode` is `container:` followed by this container's ID or name."""
+        """Return whether `network_mode` is `container:` followed by this container's ID or name.
+
+        The modes of PID and IPC namespaces have the same form.
+        """
         kind, _, other = network_mode.partition(":")
         own_name = self.name.strip("/")
         matches = self.id.startswith(other) or other.strip("/") == own_name
