@@ -68,7 +68,7 @@ from evictd_schemas.observation import (
 )
 from evictd_schemas.orders import AcceptedHolds, Order, OrderStatus, StepOutcome, Stopped, Wish
 from evictd_schemas.pressure import NodeCondition, Pressure, Term, ThresholdStatus
-from evictd_schemas.relief import Relief, Shortfall
+from evictd_schemas.relief import Cause, Relief, Shortfall, SuspectedLeak
 
 # Descriptive aliases. The original names remain supported and appear in the JSON Schemas.
 DiskDecline = Loss
@@ -128,7 +128,9 @@ __all__ = [
     "Reason",
     "ReclaimOutcome",
     "Registration",
+    "Cause",
     "Relief",
+    "SuspectedLeak",
     "Report",
     "RequestStatus",
     "RequesterStatus",

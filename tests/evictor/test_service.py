@@ -443,3 +443,15 @@ async def test_history_is_recovered_from_a_broker_that_answers_after_the_first_p
         router.publish(topics.OBSERVATION.at("edge"), observation(2), retain=True)
         await settle()
     assert msgspec.json.decode(router.retained[topic], type=Decision).evictions == (past,)
+
+
+async def test_registrations_of_responders_are_followed():
+    router = Router()
+    topic = topics.REGISTRATION.at("edge", domain="acme.io", key="drain")
+    async with serving(router) as evictor:
+        publish(router, topic, b'{"status": "ready"}')
+        await settle()
+        assert list(evictor.plans["edge"].responders) == ["acme.io/drain"]
+        publish(router, topic, b"")
+        await settle()
+        assert "edge" not in evictor.plans

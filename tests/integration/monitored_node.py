@@ -1,8 +1,11 @@
 """`evictd up` with a gateway and one real process that a test can have evicted."""
 
+import json
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 from tests.integration.conftest import free_port
@@ -43,3 +46,22 @@ def run_monitored_node(directory: Path, **sections: object) -> Iterator[Monitore
             until("the gateway listens", lambda: f":{port}/" in deployment.log("up"))
             yield MonitoredNode(deployment, workload, port)
             assert "Traceback" not in deployment.log("up")
+
+
+@contextmanager
+def run_webhook():
+    """Yield an Apprise URL and the messages that it has received."""
+    messages = []
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self):
+            messages.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            self.send_response(200)
+            self.end_headers()
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield f"json://127.0.0.1:{server.server_port}/hook", messages
+        finally:
+            server.shutdown()

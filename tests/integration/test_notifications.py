@@ -1,36 +1,19 @@
 """Notifications through real Apprise to a local webhook."""
 
-import json
-import threading
-from http.server import BaseHTTPRequestHandler, HTTPServer
-
 import pytest
 from tests.integration.deployment import until
-from tests.integration.monitored_node import run_monitored_node
-
-
-@pytest.fixture
-def webhook():
-    """Yield an Apprise URL and the messages that it has received."""
-    messages = []
-
-    class Handler(BaseHTTPRequestHandler):
-        def do_POST(self):
-            messages.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
-            self.send_response(200)
-            self.end_headers()
-
-    with HTTPServer(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever).start()
-        yield f"json://127.0.0.1:{server.server_port}/hook", messages
-        server.shutdown()
+from tests.integration.monitored_node import run_monitored_node, run_webhook
 
 
 @pytest.mark.timeout(120)
-def test_eviction_is_delivered_although_another_url_fails(tmp_path, webhook):
-    url, messages = webhook
-    settings = {"urls": ["nosuchservice://hunter2", url], "events": ["evicted"]}
-    with run_monitored_node(tmp_path, notifications=settings) as node:
+def test_eviction_is_delivered_although_another_url_fails(tmp_path):
+    with (
+        run_webhook() as (url, messages),
+        run_monitored_node(
+            tmp_path,
+            notifications={"urls": ["nosuchservice://hunter2", url], "events": ["evicted"]},
+        ) as node,
+    ):
         node.cause_eviction()
         until("the notification arrives", lambda: messages, seconds=60)
         result = node.deployment.ends("notify", "test")

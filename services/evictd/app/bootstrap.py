@@ -127,10 +127,17 @@ class Application:
             yield WorkerSpec(role=Role.EVALUATOR, build=Evaluator)
         if Role.EVICTOR in self.roles:
             from evictd.evictor import hold_store
-            from evictd.evictor.service import Evictor
+            from evictd.evictor.service import USAGE_FILE_NAME, Evictor
 
-            holds_path = state_directory_of(self.configuration) / hold_store.FILE_NAME
-            yield WorkerSpec(role=Role.EVICTOR, build=partial(Evictor, holds_path=holds_path))
+            directory = state_directory_of(self.configuration)
+            yield WorkerSpec(
+                role=Role.EVICTOR,
+                build=partial(
+                    Evictor,
+                    holds_path=directory / hold_store.FILE_NAME,
+                    usage_path=directory / USAGE_FILE_NAME,
+                ),
+            )
         if Role.CONTROLLER in self.roles:
             from evictd.controller.service import Controller
             from evictd.controller.state import TargetState

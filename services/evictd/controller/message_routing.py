@@ -46,7 +46,7 @@ from evictd.core.validation.messages import (
     report_problems,
 )
 from evictd.core.validation_problem import Problem
-from evictd.infra.limits import ByteBudget
+from evictd.infra.limits import REGISTRATION_BYTES_MAX, ByteBudget
 from evictd.infra.publish_and_decode import DecodedMessage
 from evictd_schemas import (
     Eviction,
@@ -74,8 +74,6 @@ REQUEST_BYTES_MAX = 8 << 20
 """Their total size. Evictions, events and journal rows hold several copies of each request."""
 ORPHAN_BYTES_MAX = 16 << 20
 """The total size of the Evictions that are kept for a minute after their requests were deleted."""
-REGISTRATION_BYTES_MAX = 1 << 20
-"""The total size of all responder registrations."""
 REQUESTS_OF_TARGET_MAX = 100
 """The most requests per target. Its Eviction lists them all and must fit in one message."""
 

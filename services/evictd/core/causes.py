@@ -5,8 +5,7 @@ from datetime import datetime
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
-from evictd_schemas import Reason
-from evictd_schemas.relief import Cause, SuspectedLeak
+from evictd_schemas import Cause, Reason, SuspectedLeak
 
 CAUSE_ANNOTATION = "cause"
 """In a request's reason: the `namespace/name` of the workload whose growth caused the pressure."""

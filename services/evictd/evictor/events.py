@@ -25,11 +25,11 @@ from evictd_schemas import (
     PodReference,
     RankedPod,
     Stopped,
+    SuspectedLeak,
     ThresholdStatus,
     WishAnswer,
     topics,
 )
-from evictd_schemas.relief import SuspectedLeak
 
 CONSUMERS_MAX = 5
 """Number of workloads listed in a `NothingLeftToEvict` or `WouldEvict` event."""

@@ -33,20 +33,26 @@ from evictd.evictor.inputs import (
     OrderStatusUpdate,
     PressureUpdate,
     RecoveredState,
+    RegistrationUpdate,
     RequestStatusUpdate,
     RetainedRequest,
+    SavedUsage,
     StoppedUpdate,
 )
 from evictd.evictor.message_validation import validate_message
+from evictd.evictor.relief import usage_history
 from evictd.evictor.requests.outages import WorkerOutages
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
+from evictd.infra.limits import REGISTRATION_BYTES_MAX, ByteBudget
 from evictd.infra.publish_and_decode import DecodedMessage, MessageDecoder, Publisher
+from evictd.infra.snapshot_file import SnapshotFile
 from evictd.infra.worker_loop import ServedNodes, WorkerContext, run_steps
 from evictd_schemas import Decision, EvictionRequest, Observation, Pressure, Wish, topics
 from evictd_schemas.topics import Place, Role, Topic
 
+USAGE_FILE_NAME = "usage-history"
 HOLDS_WAIT_SECONDS = 1.0
 """How long startup, shutdown and the reply to a command wait for the file of accepted holds."""
 
@@ -71,6 +77,8 @@ def to_input(topic: str, parsed: Place[Any], message: Any) -> EvictorInput | Non
             return OrderStatusUpdate(name=names["name"], status=message)
         case topics.STOPPED:
             return StoppedUpdate(namespace=names["namespace"], name=names["name"], stopped=message)
+        case topics.REGISTRATION:
+            return RegistrationUpdate(name=parsed.participant, registration=message)
         case topics.WISH:
             return CommandUpdate(topic=topic, wish=message)
         case _:
@@ -191,13 +199,15 @@ class Evictor:
     """The worker that decides what to reclaim, evict and restore on each served node.
 
     Its inbox is keyed by node. It also validates Pressure, Stopped, OrderStatus and Wish messages.
-    `outside` supplies the bus, clock, inbox and configuration. Holds are stored in `holds_path`.
+    `outside` supplies the bus, clock, inbox and configuration. Holds are stored in `holds_path`,
+    and the local node's usage history in `usage_path`.
     """
 
     def __init__(
         self,
         outside: WorkerContext[EvictorState, EvictorInput, BusEffect],
         holds_path: Path | None = None,
+        usage_path: Path | None = None,
     ) -> None:
         self._context = outside
         self.publisher = Publisher(outside.bus, outside.epoch, self, outside.inbox.wake_at)
@@ -209,6 +219,8 @@ class Evictor:
         self._recoveries: dict[str, Recovery] = {}
         self._snapshot_count = 0
         self._outages = WorkerOutages(is_standalone=outside.is_standalone)
+        self._registration_budget = ByteBudget(REGISTRATION_BYTES_MAX)
+        self._usage_path = usage_path
         self._holds_path = holds_path
         self._hold_store = HoldStore(holds_path, outside.run_blocking)
         self._holds = HoldKeeper(outside, self._hold_store, self._feed_command)
@@ -219,6 +231,7 @@ class Evictor:
             topics.REQUEST_STATUS: self._handle_update,
             topics.ORDER_STATUS: self._handle_update,
             topics.STOPPED: self._handle_update,
+            topics.REGISTRATION: self._handle_update,
             topics.WISH: self._holds.receive_command,
             topics.HOLDS: self._holds.receive_list,
             topics.WORKER: self._handle_worker_status,
@@ -240,6 +253,7 @@ class Evictor:
             topics.EVICTION.everywhere(scope),
             topics.ORDER_STATUS.everywhere(scope),
             topics.STOPPED.everywhere(scope),
+            topics.REGISTRATION.everywhere(scope),
             topics.WISH.everywhere(scope),
             topics.HOLDS.everywhere(scope),
             topics.DECISION.everywhere(scope),
@@ -252,6 +266,8 @@ class Evictor:
     async def run(self) -> None:
         """Process messages until the inbox is closed or the task is cancelled."""
         async with anyio.create_task_group() as tasks:
+            if self._usage_path is not None:
+                tasks.start_soon(self._keep_usage_history, self._usage_path)
             await self._load_holds(tasks)
             with attached(self._context.bus, self):
                 perform = partial(self._perform, tasks)
@@ -274,6 +290,14 @@ class Evictor:
         tasks.start_soon(load_and_store)
         with anyio.move_on_after(HOLDS_WAIT_SECONDS):
             await loaded.wait()
+
+    async def _keep_usage_history(self, path: Path) -> None:
+        """Load the history in the background, so that no eviction waits for it, and save it."""
+        node, run_blocking = self._context.node, self._context.run_blocking
+        await SnapshotFile(path, usage_history.encode, usage_history.decode, run_blocking).keep(
+            lambda histories: self._feed(node, SavedUsage(histories=histories)),
+            lambda: self.plans.get(node, EvictorState()).usage_history or None,
+        )
 
     async def _perform(self, tasks: TaskGroup, node: str, effect: BusEffect) -> None:
         """Perform an effect. Only the reply to a command waits until the holds are on disk."""
@@ -307,6 +331,8 @@ class Evictor:
         parsed = topics.place(delivery.topic)
         if parsed is None or self._holds.is_publishing or not self.served.accepts(parsed.node):
             return
+        if parsed.kind is topics.REGISTRATION and not self._admit_registration(delivery):
+            return  # The controller reports that it is over the limit.
         handler = self._handlers.get(parsed.kind)
         decoded = None if handler is None else self.reception.open(delivery)
         if handler is not None and decoded is not None:
@@ -344,6 +370,12 @@ class Evictor:
         elif node != self._context.node:  # the evaluator has expired a remote node
             self._pairings.pop(node, None)
             self._feed(node, NodeRemoved())
+
+    def _admit_registration(self, delivery: Delivery) -> bool:
+        if delivery.payload:
+            return self._registration_budget.reserve(delivery.topic, len(delivery.payload))
+        self._registration_budget.release(delivery.topic)
+        return True
 
     def _handle_worker_status(self, topic: str, decoded: DecodedMessage) -> None:
         self._outages.record_status(topic, decoded.message, self._context.clock.now().boot_seconds)

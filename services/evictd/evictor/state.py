@@ -35,11 +35,11 @@ from evictd_schemas import (
     ReclaimOutcome,
     Registration,
     Relief,
+    SuspectedLeak,
     ThresholdStatus,
     Wish,
     WishAnswer,
 )
-from evictd_schemas.relief import SuspectedLeak
 
 V = TypeVar("V")
 

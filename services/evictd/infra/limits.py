@@ -2,6 +2,8 @@
 
 ENTRY_BYTES = 256
 """Approximate memory that Python needs to keep one message, besides its topic and payload."""
+REGISTRATION_BYTES_MAX = 1 << 20
+"""The total size of all responder registrations."""
 
 
 class ByteBudget:

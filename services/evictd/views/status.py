@@ -32,8 +32,16 @@ from evictd.views.node_health import (
     list_protecting_workers,
 )
 from evictd.views.nodes import list_node_names, summarize_conditions
-from evictd_schemas import Eviction, Pressure, RankedPod, Relief, Shortfall, WorkerStatus, topics
-from evictd_schemas.relief import SuspectedLeak
+from evictd_schemas import (
+    Eviction,
+    Pressure,
+    RankedPod,
+    Relief,
+    Shortfall,
+    SuspectedLeak,
+    WorkerStatus,
+    topics,
+)
 from evictd_schemas.topics import ALL
 
 LAG_WARNING_SECONDS = 1.0
