@@ -262,17 +262,39 @@ def test_ranking_shows_eviction_by_other_requester() -> None:
     assert result.decision.ranking[0].why.startswith("uses 644Mi more")
 
 
-@pytest.mark.parametrize("intent", ["Eviction", "Withdrawn"])
-def test_request_lost_in_a_crash_is_repeated_instead_of_adding_a_victim(intent: str) -> None:
-    stage = add_two_pods(Stage(rules_of(HARD)))
+def deliver_orphan(stage, kind="Hard", intent="Eviction", conditions=()):
+    """Deliver a pressure Eviction of `web`, which ranks last, without a request for it."""
     requester = RequesterStatus(name="evictd.io/node-pressure", intent=intent)
     eviction = Eviction(
-        spec=EvictionSpec(target=Target(pod=PodTarget(name="batch", uid=stage.pods[1].uid))),
-        status=EvictionStatus(node="edge", requesters=(requester,)),
+        spec=EvictionSpec(target=Target(pod=PodTarget(name="web", uid=stage.pods[0].uid))),
+        status=EvictionStatus(type=kind, requesters=(requester,), conditions=conditions),
     )
-    stage.deliver(EvictionUpdate(namespace="shop", name="pod-1-batch", eviction=eviction))
+    stage.deliver(EvictionUpdate(namespace="shop", name="pod-1-web", eviction=eviction))
+
+
+@pytest.mark.parametrize("intent", ["Eviction", "Withdrawn"])
+def test_eviction_whose_request_was_lost_delays_the_next_for_thirty_seconds(intent):
+    stage = add_two_pods(Stage(rules_of(HARD)))
+    deliver_orphan(stage, intent=intent)
+    assert stage.observe("900Mi").victims == []
+    assert stage.observe("900Mi", after=29).victims == []
+    assert stage.observe("900Mi", after=1).victims == ["batch"]
+
+
+def test_statistics_must_settle_after_an_eviction_whose_request_was_lost():
+    stage = add_two_pods(Stage(rules_of(HARD)))
+    deliver_orphan(stage)
+    stage.observe("900Mi")
+    deliver_orphan(stage, conditions=(Condition(type="TargetEvicted", status="True"),))
+    stage.gone("web")
+    assert stage.observe("900Mi", after=0.1).victims == []
+    assert stage.observe("900Mi", after=1.5).victims == ["batch"]
+
+
+def test_soft_eviction_whose_request_was_lost_does_not_delay_a_hard_one():
+    stage = add_two_pods(Stage(rules_of(HARD)))
+    deliver_orphan(stage, kind="Soft")
     assert stage.observe("900Mi").victims == ["batch"]
-    assert stage.observe("900Mi", after=1).victims == []
 
 
 def test_removed_node_clears_retained_messages() -> None:

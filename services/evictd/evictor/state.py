@@ -4,6 +4,7 @@ After a restart, `recovery` rebuilds it from the retained Decision and requests.
 is read from a file.
 """
 
+import math
 from datetime import datetime
 from typing import TypeAlias, TypeVar
 
@@ -98,6 +99,18 @@ class TrackedRequest(Struct, frozen=True, kw_only=True):
         return f"{spec.requester}/{metadata.namespace}/{metadata.name}"
 
 
+class Orphan(Struct, frozen=True, kw_only=True):
+    """A running pressure eviction of `target`, whose request was lost in a crash.
+
+    `since_boot_seconds` is the first pass that has waited for it.
+    """
+
+    target: str
+    resource: Resource | None
+    hard: bool
+    since_boot_seconds: float = math.inf
+
+
 class FollowerQueue(Struct, frozen=True, kw_only=True):
     """The group members (`pods`) to evict, in order, now that the pod `after` has been evicted.
 
@@ -158,6 +171,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     - `own`: the evictor's published requests.
     - `spent`: by topic, the UID of the request whose final status was already handled.
     - `leaving`: the target UID of each running Eviction, by Eviction name.
+    - `orphans`: those of them that an earlier evictor process requested, without a request left.
     - `failed`: temporarily skipped workloads, by name.
     - `victims`: workloads evicted in the last minute, by name.
     - `evicted`: UIDs of evicted instances that observations may still list.
@@ -191,6 +205,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     observed: Moment | None = None
     own: tuple[TrackedRequest, ...] = ()
     leaving: dict[str, str] = {}
+    orphans: dict[str, Orphan] = {}
     failed: dict[str, Failure] = {}
     victims: dict[str, Victim] = {}
     evicted: tuple[str, ...] = ()

@@ -18,6 +18,7 @@ from evictd.core.protocol.constants import (
     NODE_PRESSURE,
     ConditionStatus,
     ConditionType,
+    RequestType,
     RetryCause,
 )
 from evictd.core.reclaim_restore_and_pause_types import allows_restart
@@ -51,8 +52,8 @@ from evictd.evictor.requests.failures import (
 from evictd.evictor.requests.grace_cutoff import cut_grace_periods
 from evictd.evictor.selection import groups
 from evictd.evictor.selection.storage_limits import find_violations
-from evictd.evictor.state import EvictorState, Instant, Step, TrackedRequest, keep_newest
-from evictd_schemas import Eviction, Layout, Moment, Pressure, ThresholdStatus
+from evictd.evictor.state import EvictorState, Instant, Orphan, Step, TrackedRequest, keep_newest
+from evictd_schemas import Eviction, Layout, Moment, PodTarget, Pressure, ThresholdStatus
 
 HARD_WAIT_SECONDS = 30.0
 """How long a hard eviction blocks the next one; matches the kubelet's pod cleanup timeout."""
@@ -76,7 +77,7 @@ def reconcile_requests(
             state = structs.replace(
                 state, writing=tracker, losses=disk_growth.compute_losses(tracker, layout)
             )
-    state = _mark_gone_targets(rules, state, update, now)
+    state = _follow_orphans(_mark_gone_targets(rules, state, update, now), now)
     state = _skip_restarted_victims(state, update, now)
     state = _fail_stuck_evictions(rules, _discount_outage(rules, state, update), now)
     state = _track_cleared_signals(state, update.pressure, observed)
@@ -324,21 +325,42 @@ def handle_eviction(state: EvictorState, update: EvictionUpdate) -> EvictorState
     if eviction is not None and pod is not None and not eviction.status.dry_run:
         if is_condition_true(eviction.status.conditions, ConditionType.TARGET_EVICTED):
             state = evicted_instances.record(state, pod.uid)
-        elif not is_eviction_finished(eviction.status.conditions) and (
-            name in state.leaving or not _is_request_lost(state, eviction, pod.uid)
-        ):
+        elif not is_eviction_finished(eviction.status.conditions):
             others[name] = pod.uid
+            if name not in state.leaving and (orphan := _find_orphan(state, eviction, pod)):
+                state = structs.replace(state, orphans={**state.orphans, name: orphan})
     return structs.replace(state, leaving=others)
 
 
-def _is_request_lost(state: EvictorState, eviction: Eviction, uid: str) -> bool:
-    """Return whether an earlier evictor process requested this Eviction and left no request.
+def _find_orphan(state: EvictorState, eviction: Eviction, pod: PodTarget) -> Orphan | None:
+    """Describe a running pressure eviction whose request an earlier evictor process has lost."""
+    status = eviction.status
+    is_own = any(requester.name == NODE_PRESSURE for requester in status.requesters)
+    if not is_own or any(request.pod.uid == pod.uid for request in state.own):
+        return None
+    return Orphan(
+        target=f"{eviction.metadata.namespace}/{pod.name}",
+        resource=None if status.reason is None else resource_of(status.reason.signal or ""),
+        hard=status.type == RequestType.HARD,
+    )
 
-    Its target must stay a candidate. The next pass then repeats the request and waits for it,
-    instead of evicting a second workload for the same pressure.
-    """
-    is_own = any(requester.name == NODE_PRESSURE for requester in eviction.status.requesters)
-    return is_own and all(request.pod.uid != uid for request in state.own)
+
+def _follow_orphans(state: EvictorState, now: Now) -> EvictorState:
+    """Start the wait for each orphaned eviction, and end it like that for a tracked request."""
+    if not state.orphans:
+        return state
+    if state.orphans.keys() - state.leaving.keys():
+        gone = Instant(moment=state.observed, boot_seconds=now.boot_seconds)
+        state = structs.replace(state, gone=gone)
+    requested = {request.pod.uid for request in state.own}
+    orphans = {
+        name: structs.replace(orphan, since_boot_seconds=since)
+        for name, orphan in state.orphans.items()
+        if name in state.leaving and state.leaving[name] not in requested
+        if now.boot_seconds - (since := min(orphan.since_boot_seconds, now.boot_seconds))
+        < HARD_WAIT_SECONDS
+    }
+    return structs.replace(state, orphans=orphans)
 
 
 def skip_blocked_victim(state: EvictorState, update: EvictionUpdate, now: Now) -> Step:
@@ -417,6 +439,10 @@ def wait_reason(
             if request.dry_run or request.finished:
                 return f"{name} would have been evicted for this threshold breach"
             return f"{name} is being evicted"
+    for orphan in state.orphans.values():
+        is_relevant = orphan.resource in (None, resource_of(threshold.signal))
+        if is_relevant and (orphan.hard or not is_hard_threshold(threshold)):
+            return f"{orphan.target} is being evicted"
     gone, settle_seconds = state.gone, context.rules.profile.settle_seconds
     if gone is None or not settle_seconds:
         return None
