@@ -153,7 +153,7 @@ def test_observe_mode_decides_identically_without_requests() -> None:
     acted, watched = acting.observe("900Mi"), watching.observe("900Mi")
     assert watched.requests == []
     assert (watched.action, watched.verdicts()) == (acted.action, acted.verdicts())
-    assert watched.events == ["EvictionThresholdMet"]
+    assert watched.events == ["EvictionThresholdMet", "WouldEvict"]
     assert watching.observe("900Mi").events == [], "emitted once per breach"
 
 
