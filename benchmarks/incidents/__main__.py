@@ -1,18 +1,16 @@
 """Run the incident benchmark: `python -m benchmarks.incidents --help`."""
 
 from collections.abc import Sequence
+from math import inf
 
 import click
 
-from benchmarks.incidents.generator import CAUSES, GIB, Incident, generate
+from benchmarks.incidents.generator import CAUSES, Incident, generate
 from benchmarks.incidents.host import Host
+from benchmarks.incidents.patterns import GIB
 from benchmarks.incidents.policies import POLICIES, run_policy
+from benchmarks.incidents.report import format_tables
 from benchmarks.incidents.scoring import GroundTruth, Score
-
-HEADER = (
-    "| Policy | Cause | Healthy, with an eviction | Needless | Avoidable | Relieved | Restored |\n"
-    "|---|---|---|---|---|---|---|"
-)
 
 
 def describe(incident: Incident) -> str:
@@ -23,18 +21,6 @@ def describe(incident: Incident) -> str:
     )
 
 
-def format_row(policy: str, cause: str, scores: Sequence[Score]) -> str:
-    columns = (
-        [bool(score.victims) for score in scores if score.healthy],
-        [bool(score.needless) for score in scores],
-        [bool(score.avoidable) for score in scores],
-        [not score.exhausted for score in scores if score.relievable],
-        [name not in score.unrestored for score in scores for name in score.restorable],
-    )
-    cells = (f"{sum(column)}/{len(column)}" if column else "-" for column in columns)
-    return f"| {policy} | {cause} | {' | '.join(cells)} |"
-
-
 @click.command()
 @click.option("--first", default=0, help="The first seed.")
 @click.option("--count", default=1000, type=click.IntRange(min=1), help="The number of seeds.")
@@ -43,8 +29,20 @@ def format_row(policy: str, cause: str, scores: Sequence[Score]) -> str:
 @click.option(
     "--cause", "causes", multiple=True, default=list(CAUSES), type=click.Choice(list(CAUSES))
 )
+@click.option(
+    "--interval",
+    default=inf,
+    type=click.FloatRange(min=10),
+    help="The most seconds between samples. By default, slow phases are sampled sparsely.",
+)
 def main(
-    *, first: int, count: int, seed: int | None, policies: Sequence[str], causes: Sequence[str]
+    *,
+    first: int,
+    count: int,
+    seed: int | None,
+    policies: Sequence[str],
+    causes: Sequence[str],
+    interval: float,
 ) -> None:
     """Score eviction policies on seeded incidents, and list the first policy's misses."""
     scores: dict[str, list[Score]] = {policy: [] for policy in policies}
@@ -58,16 +56,11 @@ def main(
                     "\n".join([f"{policy}: {describe(incident)}", *map(str, incident.consumers)])
                 )
             host = Host(incident)
-            restorable = run_policy(policy, host, None if seed is None else click.echo)
-            results.append(truth.score(host, restorable))
+            outcome = run_policy(policy, host, None if seed is None else click.echo, interval)
+            results.append(truth.score(host, outcome))
         if misses := scores[policies[0]][-1].misses:
             click.echo(f"{describe(incident)}: {', '.join(misses)}")
-    click.echo(HEADER)
-    for policy, results in scores.items():
-        for cause in causes:
-            if matching := [score for score in results if score.incident.cause == cause]:
-                click.echo(format_row(policy, cause, matching))
-        click.echo(format_row(policy, "all", results))
+    click.echo(format_tables(scores))
 
 
 if __name__ == "__main__":

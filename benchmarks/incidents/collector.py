@@ -4,8 +4,9 @@ from datetime import timedelta
 
 from msgspec import structs
 
-from benchmarks.incidents.generator import MIB, SYSTEM
+from benchmarks.incidents.generator import SYSTEM
 from benchmarks.incidents.host import Host, Usage
+from benchmarks.incidents.patterns import MIB
 from evictd.collector import disk_usage, schedule
 from evictd.collector.sources import memory, psi
 from evictd.simulation.pipeline_and_virtual_clock import (
@@ -40,7 +41,7 @@ class HostPods(PodRegistry):
     def __init__(self, host: Host) -> None:
         super().__init__(lambda _namespace, _name: None)
         self._host = host
-        self._specs: dict[Name, Pod] = {}
+        self._specs: dict[tuple[Name, float], Pod] = {}
         self._scans: dict[str, PodStatistics] = {}
         for consumer in host.incident.consumers:
             if consumer.name == SYSTEM:
@@ -64,7 +65,6 @@ class HostPods(PodRegistry):
     def stop(self, pod: PodReference) -> bool:
         if stopped := super().stop(pod):
             self._host.stop(pod.name)
-            del self._specs[pod.namespace, pod.name]
             self._scans.pop(pod.name, None)
         return stopped
 
@@ -75,9 +75,9 @@ class HostPods(PodRegistry):
 
     def pod(self, name: Name) -> Pod:
         usage = self._host.usages[name[1]]
-        if name not in self._specs:
+        if (instance := (name, usage.started_at)) not in self._specs:
             entry = {**self.entries[name], "startTime": START + timedelta(seconds=usage.started_at)}
-            self._specs[name] = build_pod(entry, self._instances[name])
+            self._specs[instance] = build_pod(entry, len(self._specs))
         stats = structs.replace(
             self._scans.get(name[1]) or PodStatistics(),
             memory=MemoryStatistics(
@@ -88,14 +88,14 @@ class HostPods(PodRegistry):
             ),
             process_stats=ProcessStatistics(process_count=int(usage.pids)),
         )
-        return structs.replace(self._specs[name], stats=stats)
+        return structs.replace(self._specs[instance], stats=stats)
 
     def scan_disk(self) -> None:
         self._scans = {usage.consumer.name: self._measure(usage) for usage in self._host.running}
 
     def _measure(self, usage: Usage) -> PodStatistics:
         consumer, time = usage.consumer, START + timedelta(seconds=self._host.seconds)
-        used = {"layer": MIB, "logs": int(consumer.log_rate * self._host.seconds)}
+        used = {"layer": MIB, "logs": int(usage.log_bytes(self._host.seconds))}
         used[consumer.writes_to] = used.get(consumer.writes_to, 0) + int(usage.written)
         container = ContainerStatistics(
             name=consumer.name,
@@ -139,7 +139,7 @@ class Collector:
             schedule.has_memory_dropped(self._memory, self._read_memory())
         )
 
-    def sample(self) -> Observation:
+    def sample(self, interval_seconds: float) -> Observation:
         host, incident, moment = self._host, self._host.incident, self._time.moment
         self._sequence += 1
         self._sampled_at, self._memory = host.seconds, self._read_memory()
@@ -151,7 +151,7 @@ class Collector:
             sequence=self._sequence,
             boot_id=moment.boot_id,
             uptime_seconds=moment.uptime_seconds,
-            interval_seconds=INTERVALS.interval_seconds,
+            interval_seconds=interval_seconds,
             layout=Layout(),
             signals={
                 "memory.available": self._memory,

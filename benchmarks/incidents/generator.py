@@ -3,17 +3,30 @@
 Memory and disk amounts are in bytes, and times in seconds. Nothing here depends on evictd.
 """
 
+from bisect import bisect_right
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from math import exp, inf, log
+from math import inf
 from random import Random
 
-MIB = 1 << 20
-GIB = 1 << 30
+from benchmarks.incidents.patterns import (
+    ALLOCATION_RATE_MAX,
+    DAY,
+    GIB,
+    HOUR,
+    MIB,
+    MINUTE,
+    Pattern,
+    draw_pattern,
+    draw_times,
+    log_uniform,
+)
+
 ZRAM_COST = 1 / 3
 """Bytes of memory that zram needs to store one byte."""
-ALLOCATION_RATE_MAX = GIB
+RUN_SECONDS_MAX = 22 * DAY
+QUIET_SECONDS = 14 * DAY
 SYSTEM = "system"
 """The consumer that stands for all processes outside workloads."""
 
@@ -29,7 +42,8 @@ class Growth:
     """Usage that grows by `rate` per second from `start`, up to `limit`.
 
     At `end`, the extra memory and PIDs are released; written data stays. Unless the growth
-    `recurs`, it also ends when its workload stops.
+    `recurs`, it also ends when its workload stops. If there are `steps`, it grows only for
+    `step_seconds` from each of these times.
     """
 
     resource: Resource
@@ -38,11 +52,26 @@ class Growth:
     end: float
     limit: float = inf
     recurs: bool = False
+    steps: tuple[float, ...] = field(default=(), repr=False)
+    step_seconds: float = 0
+
+    def active_seconds(self, until: float) -> float:
+        """Return for how long it has grown up to a time."""
+        if not self.steps:
+            return max(0, until - self.start)
+        if not (begun := bisect_right(self.steps, until)):
+            return 0
+        latest = min(self.step_seconds, until - self.steps[begun - 1])
+        return (begun - 1) * self.step_seconds + latest
+
+    @property
+    def mean_rate(self) -> float:
+        return self.rate * self.active_seconds(self.end) / (self.end - self.start)
 
 
 @dataclass(kw_only=True)
 class Consumer:
-    """A workload, or the system, with its normal usage."""
+    """A workload, or the system, with its normal usage. `pattern` is relative to `memory`."""
 
     name: str
     memory: float
@@ -56,6 +85,22 @@ class Consumer:
     limit_stall: float = 0
     """The fraction of time for which it stalls at its own memory limit."""
     growth: Growth | None = None
+    pattern: Pattern = field(default_factory=Pattern)
+    started_at: float = -30 * DAY
+
+    def memory_at(self, seconds: float, started_at: float | None = None) -> float:
+        """Return the normal usage of the instance that was last deployed, or last started."""
+        if started_at is None:
+            started_at = self.pattern.deployed_at(seconds, self.started_at)
+        return self.memory * self.pattern.level(seconds, seconds - started_at)
+
+
+@dataclass(frozen=True, order=True)
+class Restart:
+    """A restart of the eviction daemon. A crash loses what was not yet saved."""
+
+    seconds: float
+    is_crash: bool
 
 
 @dataclass(kw_only=True)
@@ -79,6 +124,12 @@ class Incident:
     disk: int
     disk_free: float
     consumers: list[Consumer] = field(default_factory=list)
+    restarts: list[Restart] = field(default_factory=list)
+
+    @property
+    def leaker(self) -> Consumer | None:
+        is_leak = self.cause.endswith("-leak")
+        return next((item for item in self.consumers if item.growth and is_leak), None)
 
     @property
     def candidates(self) -> list[Consumer]:
@@ -90,8 +141,11 @@ class Incident:
 
     @property
     def available(self) -> float:
-        """The memory available before the incident."""
-        return self.memory - sum(consumer.memory for consumer in self.consumers)
+        """The memory available at the onset."""
+        return self.memory - self.used_at(self.onset)
+
+    def used_at(self, seconds: float) -> float:
+        return sum(consumer.memory_at(seconds) for consumer in self.consumers)
 
     @property
     def headroom(self) -> float:
@@ -100,7 +154,7 @@ class Incident:
 
 
 def generate(seed: int) -> Incident:
-    """Return the seed's incident. Consecutive seeds cycle through the causes."""
+    """Return the seed's incident. Consecutive seeds cycle through `CYCLE`."""
     random = Random(seed)  # noqa: S311 - incidents must be reproducible
     memory = 512 * MIB << random.randrange(12)
     swap_kind = random.choice(("no", "disk", "zram"))
@@ -110,10 +164,11 @@ def generate(seed: int) -> Incident:
         "zram": min(memory / 2, 8 * GIB),
     }
     disk = 16 * GIB << random.randrange(8)
+    cause = CYCLE[seed % len(CYCLE)]
     incident = Incident(
         seed=seed,
-        cause=list(CAUSES)[seed % len(CAUSES)],
-        onset=random.uniform(60, 120),
+        cause=cause,
+        onset=QUIET_SECONDS if cause == "quiet" else log_uniform(random, 10 * MINUTE, 7 * DAY),
         memory=memory,
         hot_cache=min(memory, 64 * GIB) * random.uniform(0.01, 0.04),
         swap_watermark=min(memory, 64 * GIB) * random.uniform(0.02, 0.05),
@@ -126,13 +181,33 @@ def generate(seed: int) -> Incident:
         disk_free=disk * random.uniform(0.2, 0.7),
         consumers=_generate_consumers(random),
     )
+    _add_patterns(incident, random)
     _scale_memory(incident, available=memory * random.uniform(0.25, 0.6))
-    CAUSES[incident.cause](incident, random)
+    CAUSES[cause](incident, random)
+    _add_restarts(incident, random)
     return incident
 
 
-def _log_uniform(random: Random, low: float, high: float) -> float:
-    return exp(random.uniform(log(low), log(high)))
+def _add_patterns(incident: Incident, random: Random) -> None:
+    """Vary each consumer's usage. A third of the hosts have just booted."""
+    has_booted = random.random() < 1 / 3
+    total = sum(consumer.memory for consumer in incident.consumers)
+    for consumer in incident.consumers:
+        deployments: tuple[float, ...] = ()
+        if consumer.evictable and random.random() < 0.5:
+            deployments = draw_times(random, log_uniform(random, DAY / 2, 7 * DAY), RUN_SECONDS_MAX)
+        size = incident.memory * consumer.memory / total
+        consumer.pattern = draw_pattern(random, size, deployments)
+        if has_booted:
+            consumer.started_at = 0
+
+
+def _add_restarts(incident: Incident, random: Random) -> None:
+    """Restart the daemon about twice a week, and once more during a quarter of the leaks."""
+    times = list(draw_times(random, 3.5 * DAY, RUN_SECONDS_MAX))
+    if (leaker := incident.leaker) and (leak := leaker.growth) and random.random() < 0.25:
+        times.append(random.uniform(leak.start, (leak.start + leak.end) / 2))
+    incident.restarts = sorted(Restart(time, random.random() < 0.5) for time in times)
 
 
 def _generate_consumers(random: Random) -> list[Consumer]:
@@ -144,13 +219,13 @@ def _generate_consumers(random: Random) -> list[Consumer]:
         *(
             Consumer(
                 name=f"service-{index}",
-                memory=_log_uniform(random, 0.003, 1),
-                pids=round(_log_uniform(random, 1, 100)),
+                memory=log_uniform(random, 0.003, 1),
+                pids=round(log_uniform(random, 1, 100)),
                 evictable=True,
                 priority=random.choice(priorities),
                 has_request=random.random() < 0.25,
                 stop_seconds=random.choice((0.1, 0.5, 2, 30)),
-                log_rate=_log_uniform(random, 1, 1000),
+                log_rate=log_uniform(random, 1, 1000),
                 writes_to=random.choice(("layer", "logs", "volume", "bind")),
             )
             for index in range(random.randint(3, 7))
@@ -159,21 +234,44 @@ def _generate_consumers(random: Random) -> list[Consumer]:
 
 
 def _scale_memory(incident: Incident, available: float) -> None:
-    factor = (incident.memory - available) / (incident.memory - incident.available)
+    """Leave about this much memory available at the busiest time of the first two weeks."""
+    times = [span * index / 100 for span in (incident.onset, 14 * DAY) for index in range(101)]
+    factor = (incident.memory - available) / max(map(incident.used_at, times))
     for consumer in incident.consumers:
         consumer.memory *= factor
 
 
-def _leak(incident: Incident, random: Random, limit: float = inf) -> Growth:
-    rate = min(ALLOCATION_RATE_MAX, incident.headroom / _log_uniform(random, 30, 1200))
-    return Growth(
+def _add_leak(incident: Incident, random: Random, leaker: Consumer, limit: float = inf) -> None:
+    """Add a leak. It may begin with a deployment, and no later deployment interrupts it."""
+    if random.random() < 0.1:
+        incident.onset = 0
+    start, headroom = incident.onset, incident.headroom
+    seconds = log_uniform(random, *random.choice(((30, 12 * HOUR), (12 * HOUR, 7 * DAY))))
+    seconds = max(seconds, headroom / ALLOCATION_RATE_MAX)
+    leak = Growth(
         resource=Resource.MEMORY,
-        rate=rate,
-        start=incident.onset,
-        end=incident.onset + min(limit, incident.memory + incident.swap) / rate + 120,
+        rate=headroom / seconds,
+        start=start,
+        end=start + 2 * seconds + 120,
         limit=limit,
         recurs=random.random() < 0.25,
     )
+    leaker.growth = _divide(leak, seconds, random) if random.random() < 1 / 3 else leak
+    deployments = tuple(time for time in leaker.pattern.deployments if time < start)
+    if leaker.evictable and start and random.random() < 0.5:
+        deployments += (start,)
+    leaker.pattern = replace(leaker.pattern, deployments=deployments)
+
+
+def _divide(leak: Growth, seconds: float, random: Random) -> Growth:
+    """Turn each `seconds` of a leak into 5 to 50 steps, at regular or irregular intervals."""
+    period, jitter = seconds / log_uniform(random, 5, 50), random.choice((0, 0.7))
+    size = leak.rate * period
+    rise = max(size / ALLOCATION_RATE_MAX, min(random.uniform(2, 60), period / 4))
+    steps = [leak.start]
+    while steps[-1] < leak.end:
+        steps.append(steps[-1] + max(rise, period * random.uniform(1 - jitter, 1 + jitter)))
+    return replace(leak, rate=size / rise, steps=tuple(steps), step_seconds=rise)
 
 
 def _burst(incident: Incident, amount: float, rise: float, hold: float) -> Growth:
@@ -183,14 +281,14 @@ def _burst(incident: Incident, amount: float, rise: float, hold: float) -> Growt
 
 
 def _add_evictable_leak(incident: Incident, random: Random) -> None:
-    random.choice(incident.candidates).growth = _leak(incident, random)
+    _add_leak(incident, random, random.choice(incident.candidates))
 
 
 def _add_exempt_leak(incident: Incident, random: Random) -> None:
     """Grow the system or the database, without bound or by what the candidates can make up for."""
-    evictable = sum(consumer.memory for consumer in incident.candidates)
+    evictable = sum(consumer.memory_at(incident.onset) for consumer in incident.candidates)
     limit = random.choice((inf, incident.headroom + evictable * random.uniform(0.1, 0.6)))
-    random.choice(incident.consumers[:2]).growth = _leak(incident, random, limit)
+    _add_leak(incident, random, random.choice(incident.consumers[:2]), limit)
 
 
 def _add_spike(incident: Incident, random: Random) -> None:
@@ -212,7 +310,7 @@ def _add_thrashing(incident: Incident, random: Random) -> None:
 
 
 def _add_fork_storm(incident: Incident, random: Random) -> None:
-    seconds = _log_uniform(random, 20, 600)
+    seconds = log_uniform(random, 20, 600)
     random.choice(incident.consumers).growth = Growth(
         resource=Resource.PIDS,
         rate=incident.pids / seconds,
@@ -224,7 +322,7 @@ def _add_fork_storm(incident: Incident, random: Random) -> None:
 def _add_disk_writers(incident: Incident, random: Random) -> None:
     """Add up to three writers. All but the first may start later."""
     incident.disk_free = min(incident.disk * random.uniform(0.12, 0.25), 60 * GIB)
-    seconds = _log_uniform(random, 300, 1200)
+    seconds = log_uniform(random, 300, 1200)
     writers = random.sample(incident.candidates, random.randint(1, 3))
     if random.random() < 0.15:
         writers = [random.choice(incident.consumers[:2])]
@@ -247,7 +345,7 @@ def _fill_healthy_host(incident: Incident, random: Random) -> None:
     workload = random.choice(incident.candidates)
     match random.choice(("memory", "limit", "disk", "download")):
         case "memory":
-            workload.growth = _burst(incident, incident.available * 0.1, 60, 120)
+            workload.growth = _burst(incident, lowest * 0.1, 60, 120)
         case "limit":
             _scale_memory(incident, available=incident.memory * random.uniform(0.15, 0.6))
             workload.limit_stall = random.uniform(0.3, 0.8)
@@ -264,6 +362,11 @@ def _fill_healthy_host(incident: Incident, random: Random) -> None:
             )
 
 
+def _keep_quiet(incident: Incident, random: Random) -> None:
+    """Run for two weeks without an incident, with much or little memory to spare."""
+    _scale_memory(incident, available=incident.memory * random.uniform(0.15, 0.6))
+
+
 CAUSES: dict[str, Callable[[Incident, Random], None]] = {
     "evictable-leak": _add_evictable_leak,
     "exempt-leak": _add_exempt_leak,
@@ -272,4 +375,7 @@ CAUSES: dict[str, Callable[[Incident, Random], None]] = {
     "fork-storm": _add_fork_storm,
     "disk-writers": _add_disk_writers,
     "healthy-but-full": _fill_healthy_host,
+    "quiet": _keep_quiet,
 }
+CYCLE = (*CAUSES, *["evictable-leak"] * 4)
+"""Evictable leaks come up more often, so that their score resolves small differences."""

@@ -3,13 +3,21 @@
 The model does not depend on evictd, so it also provides the ground truth.
 """
 
+from bisect import bisect_right
 from dataclasses import dataclass
 from math import exp, inf
 
-from benchmarks.incidents.generator import GIB, MIB, Consumer, Growth, Incident, Resource
+from benchmarks.incidents.generator import Consumer, Growth, Incident, Resource
+from benchmarks.incidents.patterns import GIB, MIB, MINUTE
 
 STEP_SECONDS = 1.0
 RUN_SECONDS_MIN = 300.0
+"""A run lasts at least this long after the onset."""
+PACE_SECONDS_MIN, PACE_SECONDS_MAX = 10.0, 30 * MINUTE
+PACES = 100
+"""The time before the onset, and the time that a leak needs, each have this many paces."""
+STEPS_PER_PACE = 10
+LOG_BYTES_MAX = 10 * MIB
 SWAP_RATES = {"no": inf, "disk": 200 * MIB, "zram": GIB}
 """The swap-out rate per second at which swapping causes its longest stalls."""
 SWAP_STALL_MAX = 0.4
@@ -21,16 +29,21 @@ LIVELOCK_SECONDS = 60.0
 
 @dataclass(slots=True)
 class Usage:
-    """A consumer's current usage. `grown` is the part of it that `growth` added."""
+    """A consumer's current usage. It consists of the `normal` usage and what has `grown`.
+
+    `earlier_peak` is the highest normal usage before the onset.
+    """
 
     consumer: Consumer
     growth: Growth | None
-    resident: float
     pids: float
+    started_at: float
+    resident: float = 0
+    normal: float = 0
+    earlier_peak: float = 0
     swapped: float = 0
     written: float = 0
     grown: float = 0
-    started_at: float = -900
     stopped_at: float | None = None
 
     def amount(self, resource: Resource) -> float:
@@ -38,25 +51,54 @@ class Usage:
             return self.resident + self.swapped
         return self.pids if resource is Resource.PIDS else self.written
 
+    def log_bytes(self, seconds: float) -> float:
+        return min(LOG_BYTES_MAX, self.consumer.log_rate * seconds)
+
+    def start(self, seconds: float) -> None:
+        """Begin a new instance, which has no memory until it is first updated."""
+        self.started_at, self.stopped_at, self.pids = seconds, None, self.consumer.pids
+        self.resident = self.swapped = self.normal = self.grown = 0
+
+    def update(self, seconds: float) -> None:
+        """Follow the deployments and the normal usage. Resident memory is freed before swap."""
+        if (deployed_at := self.consumer.pattern.deployed_at(seconds, -inf)) > self.started_at:
+            self.start(deployed_at)
+        normal = self.consumer.memory_at(seconds, self.started_at)
+        resident = self.resident + normal - self.normal
+        self.normal, self.resident = normal, max(0, resident)
+        self.swapped += min(0, resident)
+
+
+@dataclass(frozen=True)
+class Stop:
+    """A stopped workload, with every consumer's memory usage just before."""
+
+    seconds: float
+    name: str
+    memory: dict[str, float]
+
 
 class Host:
     """The state of an incident's host at `seconds`.
 
-    Exhaustion ends all growth, as the OOM killer or an operator would. `stops` lists the time and
-    name of every stopped workload.
+    Exhaustion ends all growth, as the OOM killer or an operator would.
     """
 
     def __init__(self, incident: Incident) -> None:
         self.incident = incident
         self.usages = {
-            consumer.name: Usage(consumer, consumer.growth, consumer.memory, consumer.pids)
+            consumer.name: Usage(consumer, consumer.growth, consumer.pids, consumer.started_at)
             for consumer in incident.consumers
         }
+        for usage in self.usages.values():
+            usage.update(0)
+            usage.earlier_peak = usage.normal
+        self._leak = incident.leaker.growth if incident.leaker else None
         self.seconds = 0.0
         self.changed_at = -inf
         """The time of the last growth or stop."""
         self.exhausted_at = inf
-        self.stops: list[tuple[float, str]] = []
+        self.stops: list[Stop] = []
         self.stall = self.stall_average = self.stall_seconds = 0.0
         self._livelock_seconds = 0.0
         self._update_totals()
@@ -64,7 +106,30 @@ class Host:
     @property
     def has_cause(self) -> bool:
         """Whether a consumer is growing, or may still do so."""
-        return self.seconds < RUN_SECONDS_MIN or any(usage.growth for usage in self.usages.values())
+        is_early = self.seconds < self.incident.onset + RUN_SECONDS_MIN
+        return is_early or any(usage.growth for usage in self.usages.values())
+
+    @property
+    def pace_seconds(self) -> float:
+        """The interval at which the current phase of the incident is worth sampling."""
+        onset, leak, pace = self.incident.onset, self._leak, 0.0
+        if self.seconds < onset:
+            pace = min(onset / PACES, (onset - self.seconds) / 2)
+        elif leak and self.has_cause:
+            pace = (leak.end - leak.start) / 2 / PACES
+        return min(max(pace, PACE_SECONDS_MIN), PACE_SECONDS_MAX)
+
+    @property
+    def step_seconds(self) -> float:
+        """How far the model may advance at once. Each step of a leak is followed in seconds."""
+        if self.seconds < self.incident.onset:
+            return min(self.pace_seconds, self.incident.onset - self.seconds)
+        step, leak = self.pace_seconds / STEPS_PER_PACE, self._leak
+        if leak and 0 < (begun := bisect_right(leak.steps, self.seconds)) < len(leak.steps):
+            if self.seconds < leak.steps[begun - 1] + leak.step_seconds:
+                return STEP_SECONDS
+            return min(step, leak.steps[begun] - self.seconds)
+        return step
 
     @property
     def running(self) -> list[Usage]:
@@ -77,22 +142,27 @@ class Host:
         if usage.growth and not usage.growth.recurs:
             usage.growth = None
         self.changed_at = self.seconds
-        self.stops.append((self.seconds, name))
+        memory = {key: item.amount(Resource.MEMORY) for key, item in self.usages.items()}
+        self.stops.append(Stop(self.seconds, name, memory))
 
     def start(self, name: str) -> None:
-        """Start a stopped workload with its normal usage."""
-        usage = self.usages[name]
-        usage.started_at, usage.stopped_at = self.seconds, None
-        usage.resident, usage.swapped, usage.pids = usage.consumer.memory, 0, usage.consumer.pids
+        """Start a stopped workload, which then warms up."""
+        self.usages[name].start(self.seconds)
+        self.usages[name].update(self.seconds)
+        self._update_totals()
 
     def advance(self, until: float) -> None:
         while self.seconds < until:
-            end = min(until, self.seconds + STEP_SECONDS)
+            end = min(until, self.seconds + self.step_seconds)
             self._step(end - self.seconds)
             self.seconds = end
 
     def _step(self, elapsed: float) -> None:
         for usage in self.usages.values():
+            if usage.stopped_at is None:
+                usage.update(self.seconds + elapsed)
+                if self.seconds < self.incident.onset:
+                    usage.earlier_peak = max(usage.earlier_peak, usage.normal)
             if usage.growth:
                 self._grow(usage, usage.growth, elapsed)
             if usage.stopped_at is not None and usage.resident:
@@ -111,12 +181,12 @@ class Host:
         if self.seconds >= min(growth.end, self.exhausted_at):
             usage.growth = None
             if usage.stopped_at is None:
-                kept = usage.consumer.memory / usage.amount(Resource.MEMORY)
+                kept = usage.normal / usage.amount(Resource.MEMORY)
                 usage.resident *= kept
                 usage.swapped *= kept
                 usage.pids = usage.consumer.pids
             return
-        active = min(elapsed, self.seconds + elapsed - growth.start)
+        active = growth.active_seconds(self.seconds + elapsed) - growth.active_seconds(self.seconds)
         if active <= 0 or usage.stopped_at is not None:
             return
         added = min(growth.rate * active, growth.limit - usage.grown)
@@ -136,7 +206,7 @@ class Host:
             resident += usage.resident
             swapped += usage.swapped
             pids += usage.pids
-            written += usage.written + usage.consumer.log_rate * self.seconds
+            written += usage.written + usage.log_bytes(self.seconds)
             if usage.stopped_at is None:
                 limit_stall += usage.consumer.limit_stall
         incident = self.incident

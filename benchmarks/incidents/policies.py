@@ -6,17 +6,21 @@ from functools import cache
 from math import inf
 
 from benchmarks.incidents.collector import INTERVALS, NODE, Collector, HostPods
-from benchmarks.incidents.generator import MIB, Resource
+from benchmarks.incidents.generator import Resource
 from benchmarks.incidents.host import STEP_SECONDS, Host
-from evictd.collector.schedule import delay_after_pressure
+from benchmarks.incidents.patterns import MIB
+from benchmarks.incidents.pipeline import RestartablePipeline
+from benchmarks.incidents.scoring import Outcome
+from evictd.collector.schedule import DROP_FRACTION, delay_after_pressure
 from evictd.config import load_text, rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
 from evictd.core.time import Now
-from evictd.simulation.pipeline_and_virtual_clock import DecisionPipeline, VirtualTime
+from evictd.evictor.inputs import is_hard_threshold
+from evictd.simulation.pipeline_and_virtual_clock import VirtualTime
 from evictd.simulation.report import Timeline
 from evictd.simulation.runner import SimulatedExecutor
-from evictd_schemas import Decision, EvictionRequest, Order
+from evictd_schemas import Decision, EvictionRequest, Order, Pressure
 from evictd_schemas.topics import Role
 
 POLICIES = ("host", "kubelet", "largest")
@@ -24,24 +28,29 @@ RESTORE_SECONDS_MAX = 7200.0
 """How long a run waits for restores after the cause is gone."""
 IDLE_SECONDS = 15.0
 """To save CPU time, a host without change for this long is sampled at the normal interval."""
+ALERT_SECONDS = 45.0
+"""After a stop or a newly met threshold, sparse sampling pauses for this long."""
+DOWNTIME_SECONDS = 3.0
 BASELINE_THRESHOLD = 0.1
 
 Trace = Callable[[str], None]
 
 
-def run_policy(policy: str, host: Host, trace: Trace | None = None) -> set[str]:
-    """Run the incident to its end. Return the victims that are to be restored automatically."""
+def run_policy(
+    policy: str, host: Host, trace: Trace | None = None, interval_max: float = inf
+) -> Outcome:
+    """Run the incident to its end, with at most `interval_max` seconds between sparse samples."""
     if policy == "largest":
         kill_largest(host)
-        return set()
-    return ProfileRunner(_default_rules(policy), host, trace).run()
+        return Outcome()
+    return ProfileRunner(_default_rules(policy), host, trace, interval_max).run()
 
 
 def kill_largest(host: Host) -> None:
     """Kill the largest candidate whenever a resource is low, and wait for its release."""
     incident = host.incident
     while host.has_cause:
-        host.advance(host.seconds + STEP_SECONDS)
+        host.advance(host.seconds + host.step_seconds)
         free = {
             Resource.MEMORY: max(
                 host.memory_free / incident.memory, host.swap_free / (incident.swap or inf)
@@ -65,22 +74,31 @@ def _default_rules(profile: str) -> Rules:
 
 
 class ProfileRunner:
-    """Connects the production evaluator and evictor to a host through the simulator."""
+    """Connects the production evaluator and evictor to a host through the simulator.
 
-    def __init__(self, rules: Rules, host: Host, trace: Trace | None) -> None:
-        self._host, self._trace = host, trace
+    Slow phases are sampled at the host's pace, and whenever free memory reaches a clear new low.
+    """
+
+    def __init__(self, rules: Rules, host: Host, trace: Trace | None, interval_max: float) -> None:
+        self._host, self._trace, self._interval_max = host, trace, interval_max
+        self._outcome = Outcome()
+        self._restarts = list(host.incident.restarts)
+        self._alert_until = 0.0
+        self._met: set[str | None] = set()
+        self._lowest_free = inf
+        self._interval = INTERVALS.interval_seconds
         self._time = VirtualTime()
         pods = HostPods(host)
         self._collector = Collector(host, pods, self._time)
-        self._pipeline = DecisionPipeline(rules, self._perform)
+        self._pipeline = RestartablePipeline(rules, self._perform)
         self._executor = SimulatedExecutor(self._pipeline, pods, Timeline(), self._time)
         self._wakes: dict[Role, float] = {}
         self._sample_at = 0.0
         self._stopped_for_disk: set[str] = set()
         self._last_message = ""
 
-    def run(self) -> set[str]:
-        """Run until the cause is gone and the victims are back. Return the restorable victims."""
+    def run(self) -> Outcome:
+        """Run until the cause is gone and the victims are back."""
         host = self._host
         while (host.has_cause and not self._are_writers_stopped) or self._executor.due_seconds:
             self._step()
@@ -90,7 +108,8 @@ class ProfileRunner:
             host.usages[name].stopped_at is not None for name in self._restorable
         ):
             self._step()
-        return self._restorable
+        self._outcome.restorable = self._restorable
+        return self._outcome
 
     @property
     def _are_writers_stopped(self) -> bool:
@@ -108,37 +127,84 @@ class ProfileRunner:
 
     @property
     def _restorable(self) -> set[str]:
-        return {name for _, name in self._host.stops} - self._stopped_for_disk
+        return {stop.name for stop in self._host.stops} - self._stopped_for_disk
+
+    @property
+    def _pace_seconds(self) -> float:
+        if self._host.seconds < self._alert_until or self._executor.due_seconds:
+            return INTERVALS.interval_seconds
+        return min(self._host.pace_seconds, self._interval_max)
+
+    @property
+    def _is_sparse(self) -> bool:
+        return self._pace_seconds > INTERVALS.interval_seconds
+
+    @property
+    def _free(self) -> float:
+        return max(0, self._host.memory_free) + self._host.swap_free
 
     def _step(self) -> None:
         """Advance to the next memory poll, sample, timer or exit, and process it."""
         host, exits = self._host, self._executor.due_seconds
-        host.advance(
-            min(host.seconds + STEP_SECONDS, self._sample_at, *exits, *self._wakes.values())
-        )
+        step_seconds = host.step_seconds if self._is_sparse else STEP_SECONDS
+        restarts = [restart.seconds for restart in self._restarts[:1] if not exits]
+        timers = (self._sample_at, *exits, *restarts, *self._wakes.values())
+        host.advance(min(host.seconds + step_seconds, *timers))
+        if any(due <= host.seconds for due in restarts):
+            self._restart()
         self._time.advance(host.seconds)
         if any(due <= host.seconds for due in exits):
             self._executor.finish_due_stops()
-            self._log(f"{host.stops[-1][1]} exited")
+            self._log(f"{host.stops[-1].name} exited")
+            self._alert_until, self._lowest_free = host.seconds + ALERT_SECONDS, inf
+            self._met.clear()
             self._sample_at = host.seconds + INTERVALS.minimum_seconds
         for role in [role for role, due in self._wakes.items() if due <= host.seconds]:
             del self._wakes[role]
             step = self._pipeline.evaluate if role is Role.EVALUATOR else self._pipeline.decide
             step(Tick(), self._time.now)
-        if self._sample_at <= host.seconds or self._collector.is_triggered:
+        if self._sample_at <= host.seconds or self._is_triggered:
             self._sample()
         self._executor.settle()
 
+    @property
+    def _is_triggered(self) -> bool:
+        if self._is_sparse:
+            return self._free < self._lowest_free * (1 - DROP_FRACTION)
+        return self._collector.is_triggered
+
+    def _restart(self) -> None:
+        is_crash, host = self._restarts.pop(0).is_crash, self._host
+        self._log("evictd crashed" if is_crash else "evictd was restarted")
+        host.advance(host.seconds + DOWNTIME_SECONDS)
+        self._time.advance(host.seconds)
+        self._wakes.clear()
+        self._pipeline.restart(self._time.now, is_crash=is_crash)
+        self._sample_at = host.seconds
+
     def _sample(self) -> None:
-        self._pipeline.observe(self._collector.sample(), self._time.now)
+        host, pace = self._host, self._pace_seconds
+        # Announcing the longer interval keeps the evaluator from taking it for a gap.
+        observation = self._collector.sample(max(pace, self._interval))
+        self._pipeline.observe(observation, self._time.now)
         if (pressure := self._pipeline.pressure) is None:
             raise RuntimeError("the evaluator rejected the benchmark's observation")
-        host = self._host
+        self._note_thresholds(pressure)
+        self._lowest_free = min(self._lowest_free, self._free)
+        self._interval = delay = self._pace_seconds
         is_idle = host.seconds > host.changed_at + IDLE_SECONDS and not host.stall
-        if is_idle or not any(usage.consumer.evictable for usage in host.running):
-            self._sample_at = host.seconds + INTERVALS.interval_seconds
-        else:
-            self._sample_at = host.seconds + delay_after_pressure(pressure, INTERVALS)
+        has_candidates = any(usage.consumer.evictable for usage in host.running)
+        if has_candidates and not (is_idle or self._is_sparse):
+            delay = delay_after_pressure(pressure, INTERVALS)
+        self._sample_at = host.seconds + delay
+
+    def _note_thresholds(self, pressure: Pressure) -> None:
+        seconds, met = self._host.seconds, [item for item in pressure.thresholds if item.met]
+        if names := {item.name for item in met} - self._met:
+            self._met |= names
+            self._alert_until = seconds + ALERT_SECONDS
+        if seconds >= self._host.incident.onset and any(map(is_hard_threshold, met)):
+            self._outcome.breached_at = min(self._outcome.breached_at, seconds)
 
     def _perform(self, role: Role, effect: BusEffect, now: Now) -> None:
         match effect:
@@ -151,6 +217,8 @@ class ProfileRunner:
             case Publish(message=Order() as order):
                 self._executor.order(order, lambda _signal: 0, self._sample)
             case Emit(event=event):
+                if event.data["reason"] == "LeakSuspected":
+                    self._outcome.warnings.append((self._host.seconds, event.data["pod"]["name"]))
                 self._log(f"{event.data['reason']}: {event.data['message']}")
             case WakeAt(boot_seconds=due) if due > now.boot_seconds:
                 self._wakes[role] = self._time.seconds_of(due)

@@ -1,14 +1,43 @@
 """Score a policy's stops by rerunning the incident with other sets of workloads stopped."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from enum import StrEnum
 from math import inf
 
-from benchmarks.incidents.generator import Incident
+from benchmarks.incidents.generator import SYSTEM, Incident
 from benchmarks.incidents.host import Host
+from benchmarks.incidents.patterns import DAY, HOUR
 
 USEFUL_DELAY_SECONDS = 60.0
 """A stop that postpones exhaustion by this long is useful even if it does not prevent it."""
+YIELD_HORIZON_SECONDS = 60.0
+"""A lower priority goes before a leaker if it frees the growth and this much more of it."""
+SLOW_LEAK_SECONDS = 12 * HOUR
+NOTICE_SECONDS = HOUR
+
+
+@dataclass
+class Outcome:
+    """What a policy did besides stopping workloads.
+
+    - `restorable`: the victims that it is to restore automatically.
+    - `warnings`: the time and workload of each leak warning.
+    - `breached_at`: when it first found a hard threshold met, from the onset on.
+    """
+
+    restorable: set[str] = field(default_factory=set)
+    warnings: list[tuple[float, str]] = field(default_factory=list)
+    breached_at: float = inf
+
+
+class FirstVictim(StrEnum):
+    """How the first victim relates to the leaker."""
+
+    LEAKER = "The leaker"
+    YIELDING = "Lower priority, by the rule"
+    OTHER = "Another workload"
+    NONE = "None"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -24,11 +53,22 @@ class Score:
     avoidable: list[str]
     restorable: list[str]
     unrestored: list[str]
+    first_victim: FirstVictim | None
+    """None unless a leak would exhaust the host."""
+    warned: bool | None
+    """Whether a slow leak was reported in time. None for any other incident."""
+    false_warnings: list[str]
+    healthy_days: float
 
     @property
     def misses(self) -> list[str]:
-        """Describe each way in which the outcome counts against a target."""
+        """Describe each way in which the outcome counts against the policy."""
+        is_evictable = self.incident.cause == "evictable-leak"
+        wrong = (FirstVictim.OTHER, FirstVictim.NONE) if is_evictable else (FirstVictim.OTHER,)
         return [
+            *(["wrong first victim"] if self.first_victim in wrong else []),
+            *(["no warning in time"] if self.warned is False else []),
+            *(f"false warning about {name}" for name in self.false_warnings),
             *(["not relieved"] if self.relievable and self.exhausted else []),
             *(["eviction on a healthy host"] if self.healthy and self.victims else []),
             *(f"{name} stopped needlessly" for name in self.needless),
@@ -52,19 +92,24 @@ class GroundTruth:
                 host.stop(name)
                 host.usages[name].growth = None
             while host.has_cause and host.exhausted_at == inf:
-                host.advance(host.seconds + 10)
+                host.advance(host.seconds + host.pace_seconds)
             self._times[names] = host.exhausted_at
         return self._times[names]
 
     def survives(self, stopped: Iterable[str]) -> bool:
         return self.exhaustion_time(stopped) == inf
 
-    def score(self, host: Host, restorable: Iterable[str]) -> Score:
-        """Score a finished run. `restorable` names the victims that should be running again."""
-        victims = list(dict.fromkeys(name for _, name in host.stops))
+    def score(self, host: Host, outcome: Outcome) -> Score:
+        """Score a finished run."""
+        victims = list(dict.fromkeys(stop.name for stop in host.stops))
         healthy = self.survives(())
         avoidable = [name for name in victims if healthy or not self._is_needed(name, victims)]
-        expected = sorted(restorable)
+        expected = sorted(outcome.restorable)
+        healthy_until = {
+            consumer.name: consumer.growth.start if consumer.growth else host.seconds
+            for consumer in self._incident.consumers
+            if consumer.name != SYSTEM
+        }
         return Score(
             incident=self._incident,
             healthy=healthy,
@@ -75,6 +120,10 @@ class GroundTruth:
             avoidable=avoidable,
             restorable=expected,
             unrestored=[name for name in expected if host.usages[name].stopped_at is not None],
+            first_victim=None if healthy else _classify_first_victim(host),
+            warned=_was_warned(host, outcome),
+            false_warnings=[name for at, name in outcome.warnings if at <= healthy_until[name]],
+            healthy_days=sum(healthy_until.values()) / DAY,
         )
 
     def _is_needed(self, name: str, victims: list[str]) -> bool:
@@ -89,3 +138,31 @@ class GroundTruth:
             return False
         delay = self.exhaustion_time([*earlier, name]) - self.exhaustion_time(earlier)
         return delay >= USEFUL_DELAY_SECONDS
+
+
+def _classify_first_victim(host: Host) -> FirstVictim | None:
+    """Apply the rules of docs/relief.md to the model's true usage."""
+    leaker = host.incident.leaker
+    if leaker is None or leaker.growth is None:
+        return None
+    if not host.stops:
+        return FirstVictim.NONE
+    stop = host.stops[0]
+    if stop.name == leaker.name:
+        return FirstVictim.LEAKER
+    growth = stop.memory[leaker.name] - host.usages[leaker.name].earlier_peak
+    needed = growth + leaker.growth.mean_rate * YIELD_HORIZON_SECONDS if leaker.evictable else 0
+    is_lower = host.usages[stop.name].consumer.priority < leaker.priority
+    is_yielding = is_lower and stop.memory[stop.name] >= needed
+    return FirstVictim.YIELDING if is_yielding else FirstVictim.OTHER
+
+
+def _was_warned(host: Host, outcome: Outcome) -> bool | None:
+    """Whether a slow leak was named an hour before the first hard threshold, stop or exhaustion."""
+    leaker, onset = host.incident.leaker, host.incident.onset
+    due = min(outcome.breached_at, host.exhausted_at, *(stop.seconds for stop in host.stops))
+    if leaker is None or not SLOW_LEAK_SECONDS < due - onset < inf:
+        return None
+    return any(
+        name == leaker.name and onset < at <= due - NOTICE_SECONDS for at, name in outcome.warnings
+    )

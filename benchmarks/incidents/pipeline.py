@@ -1,0 +1,65 @@
+"""Restart the simulated evaluator and evictor, keeping only what the broker and the disk hold."""
+
+from evictd.core.compiled_config import Rules
+from evictd.core.effects import BusEffect, Publish, Retract, Tick
+from evictd.core.time import Now
+from evictd.evaluator.state import EvaluatorState
+from evictd.evictor.inputs import (
+    EvictorInput,
+    RecoveredState,
+    RetainedRequest,
+    SavedUsage,
+    StoppedUpdate,
+)
+from evictd.evictor.relief import usage_history
+from evictd.evictor.state import EvictorState
+from evictd.infra.snapshot_file import INTERVAL_SECONDS_MIN
+from evictd.simulation.pipeline_and_virtual_clock import DecisionPipeline, EffectHandler, round_trip
+from evictd_schemas import Decision, EvictionRequest
+from evictd_schemas.topics import Role
+
+
+class RestartablePipeline(DecisionPipeline):
+    """A pipeline that tracks the retained messages and the saved usage history."""
+
+    def __init__(self, rules: Rules, perform: EffectHandler) -> None:
+        super().__init__(rules, self._retain)
+        self._forward = perform
+        self._decision: Decision | None = None
+        self._requests: dict[str, RetainedRequest] = {}
+        self._stopped: dict[str, StoppedUpdate] = {}
+        self._saved: usage_history.UsageHistories = {}
+        self._save_at = 0.0
+
+    def decide(self, update: EvictorInput | Tick, now: Now) -> None:
+        if now.boot_seconds >= self._save_at:
+            self._saved = self.evictor_state.usage_history
+            self._save_at = now.boot_seconds + INTERVAL_SECONDS_MIN
+        if isinstance(update, StoppedUpdate):
+            self._stopped[update.name] = update
+        super().decide(update, now)
+
+    def restart(self, now: Now, *, is_crash: bool) -> None:
+        """Start both workers afresh. After a crash, the history is the one saved periodically."""
+        if not is_crash or now.boot_seconds >= self._save_at:
+            self._saved = self.evictor_state.usage_history
+        self._save_at = now.boot_seconds + INTERVAL_SECONDS_MIN
+        self.evaluator_state, self.evictor_state = EvaluatorState(), EvictorState()
+        decision = None if self._decision is None else round_trip(self._decision)
+        saved = usage_history.decode(usage_history.encode(self._saved))
+        self.decide(SavedUsage(histories=saved), now)
+        self.decide(RecoveredState(decision=decision, requests=(*self._requests.values(),)), now)
+        for update in [update for update in self._stopped.values() if update.stopped]:
+            self.decide(update, now)
+
+    def _retain(self, role: Role, effect: BusEffect, now: Now) -> None:
+        match effect:
+            case Publish(message=Decision() as decision):
+                self._decision = decision
+            case Publish(topic=topic, message=EvictionRequest() as request):
+                self._requests[topic] = RetainedRequest(topic=topic, request=request)
+            case Retract(topic=topic):
+                self._requests.pop(topic, None)
+            case _:
+                pass
+        self._forward(role, effect, now)

@@ -1,0 +1,69 @@
+"""Sum up the scores of each policy in Markdown tables."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from benchmarks.incidents.generator import CAUSES, SYSTEM
+from benchmarks.incidents.scoring import FirstVictim, Score
+
+OUTCOMES = ("Healthy, with an eviction", "Needless", "Avoidable", "Relieved", "Restored")
+LEAKERS = ("candidate", "exempt workload", "host process")
+
+Scores = Mapping[str, Sequence[Score]]
+Row = Sequence[str]
+
+
+def format_tables(scores: Scores) -> str:
+    tables = (
+        (("Policy", "Leaker", *FirstVictim, "Warned"), _list_leaks(scores)),
+        (("Policy", "Hosts", "False warnings", "Healthy workload-days"), _list_warnings(scores)),
+        (("Policy", "Cause", *OUTCOMES), _list_outcomes(scores)),
+    )
+    return "\n\n".join(_format_table(header, rows) for header, rows in tables)
+
+
+def _format_table(header: Row, rows: Iterable[Row]) -> str:
+    return "\n".join(f"| {' | '.join(row)} |" for row in (header, ["---"] * len(header), *rows))
+
+
+def _format_share(results: Sequence[bool]) -> str:
+    return f"{sum(results)}/{len(results)}" if results else "-"
+
+
+def _kind_of_leaker(score: Score) -> str | None:
+    if (leaker := score.incident.leaker) is None:
+        return None
+    return LEAKERS[0 if leaker.evictable else 2 if leaker.name == SYSTEM else 1]
+
+
+def _list_leaks(scores: Scores) -> Iterator[Row]:
+    for policy, results in scores.items():
+        for kind in LEAKERS:
+            leaks = [score for score in results if _kind_of_leaker(score) == kind]
+            victims = [score.first_victim for score in leaks if score.first_victim]
+            columns = [[victim is column for victim in victims] for column in FirstVictim]
+            warned = [score.warned for score in leaks if score.warned is not None]
+            if leaks:
+                yield policy, kind, *map(_format_share, (*columns, warned))
+
+
+def _list_warnings(scores: Scores) -> Iterator[Row]:
+    for hosts, has_leak in (("without a leak", False), ("with a leak", True)):
+        results = [item for item in scores.get("host", ()) if bool(item.incident.leaker) is has_leak]
+        warnings = sum(len(score.false_warnings) for score in results)
+        if results:
+            yield "host", hosts, str(warnings), f"{sum(item.healthy_days for item in results):.0f}"
+
+
+def _list_outcomes(scores: Scores) -> Iterator[Row]:
+    for policy, everything in scores.items():
+        for cause in (*CAUSES, "all"):
+            results = [score for score in everything if cause in (score.incident.cause, "all")]
+            columns = (
+                [bool(score.victims) for score in results if score.healthy],
+                [bool(score.needless) for score in results],
+                [bool(score.avoidable) for score in results],
+                [not score.exhausted for score in results if score.relievable],
+                [name not in score.unrestored for score in results for name in score.restorable],
+            )
+            if results:
+                yield policy, cause, *map(_format_share, columns)
