@@ -93,6 +93,9 @@ class Host:
         for usage in self.usages.values():
             usage.update(0)
             usage.earlier_peak = usage.normal
+        self._rise_rate = 1 + sum(
+            item.memory * item.pattern.rise_rate for item in incident.consumers
+        )
         self._leak = incident.leaker.growth if incident.leaker else None
         self.seconds = 0.0
         self.changed_at = -inf
@@ -121,10 +124,15 @@ class Host:
 
     @property
     def step_seconds(self) -> float:
-        """How far the model may advance at once. Each step of a leak is followed in seconds."""
+        """How far the model may advance at once. Steps are shorter when memory is nearly full.
+
+        Each rise of a stepped leak is followed second by second.
+        """
         if self.seconds < self.incident.onset:
             return min(self.pace_seconds, self.incident.onset - self.seconds)
         step, leak = self.pace_seconds / STEPS_PER_PACE, self._leak
+        safe = (self.memory_free + self.swap_free) / 2 / self._rise_rate
+        step = min(step, max(safe, step / STEPS_PER_PACE, STEP_SECONDS))
         if leak and 0 < (begun := bisect_right(leak.steps, self.seconds)) < len(leak.steps):
             if self.seconds < leak.steps[begun - 1] + leak.step_seconds:
                 return STEP_SECONDS

@@ -38,6 +38,12 @@ class Pattern:
     draws: tuple[float, ...] = field(default=(0.0,) * DRAWS, repr=False)
     """Random numbers between 0 and 1, which make the usage a function of time alone."""
 
+    @property
+    def rise_rate(self) -> float:
+        """Roughly the fraction by which garbage and noise can raise the usage in a second."""
+        noise = sum(self.noise / period for period in NOISE_PERIODS) / len(NOISE_PERIODS)
+        return self.garbage / self.collection_seconds + noise
+
     def level(self, seconds: float, age: float) -> float:
         """Return the fraction in use at a time, by an instance of the given age."""
         noise = 0.0

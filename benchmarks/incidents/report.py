@@ -48,7 +48,9 @@ def _list_leaks(scores: Scores) -> Iterator[Row]:
 
 def _list_warnings(scores: Scores) -> Iterator[Row]:
     for hosts, has_leak in (("without a leak", False), ("with a leak", True)):
-        results = [item for item in scores.get("host", ()) if bool(item.incident.leaker) is has_leak]
+        results = [
+            item for item in scores.get("host", ()) if bool(item.incident.leaker) is has_leak
+        ]
         warnings = sum(len(score.false_warnings) for score in results)
         if results:
             yield "host", hosts, str(warnings), f"{sum(item.healthy_days for item in results):.0f}"

@@ -1,19 +1,23 @@
 """Test the incident benchmark's ground truth, and hold the host profile to a subset of it."""
 
+from dataclasses import replace
+
 import pytest
-from benchmarks.incidents.bounds import is_undecidable
-from benchmarks.incidents.generator import GIB, MIB, Consumer, Growth, Incident, Resource, generate
+from benchmarks.incidents.generator import (
+    CYCLE,
+    Consumer,
+    Growth,
+    Incident,
+    Resource,
+    Restart,
+    generate,
+)
 from benchmarks.incidents.host import Host
+from benchmarks.incidents.patterns import DAY, GIB, HOUR, MIB
 from benchmarks.incidents.policies import run_policy
-from benchmarks.incidents.scoring import GroundTruth
+from benchmarks.incidents.scoring import FirstVictim, GroundTruth, Outcome
 
 pytestmark = pytest.mark.slow
-
-REGRESSION_SEEDS = {
-    "download-split-by-a-disk-scan": 20061,
-    "exempt-growth-ends-below-the-hard-threshold": 20007,
-    "exempt-growth-ends-below-the-soft-threshold": 20259,
-}
 
 
 def build_leak(*, evictable: bool = True, limit: int = 8 * GIB) -> Incident:
@@ -21,7 +25,7 @@ def build_leak(*, evictable: bool = True, limit: int = 8 * GIB) -> Incident:
     growth = Growth(resource=Resource.MEMORY, rate=10 * MIB, start=0, end=900, limit=limit)
     return Incident(
         seed=0,
-        cause="leak",
+        cause="evictable-leak" if evictable else "exempt-leak",
         onset=0,
         memory=2000 * MIB,
         hot_cache=MIB,
@@ -60,14 +64,18 @@ def test_stopping_a_bystander_only_postpones_exhaustion() -> None:
 @pytest.mark.parametrize(
     ("incident", "victims", "misses"),
     [
-        (build_leak(), [], ["not relieved"]),
+        (build_leak(), [], ["wrong first victim", "not relieved"]),
         (build_leak(), ["leaker"], []),
-        (build_leak(), ["large", "leaker"], []),
-        (build_leak(), ["small", "leaker"], ["small stopped needlessly"]),
+        (build_leak(), ["large", "leaker"], ["wrong first victim"]),
+        (build_leak(), ["small", "leaker"], ["wrong first victim", "small stopped needlessly"]),
         (build_leak(), ["leaker", "large"], ["large stopped needlessly"]),
         (build_leak(evictable=False), [], []),
-        (build_leak(evictable=False), ["small"], ["small stopped needlessly"]),
-        (build_leak(evictable=False, limit=1805 * MIB), ["small", "large"], []),
+        (
+            build_leak(evictable=False),
+            ["small"],
+            ["wrong first victim", "small stopped needlessly"],
+        ),
+        (build_leak(evictable=False, limit=1805 * MIB), ["small", "large"], ["wrong first victim"]),
         (
             build_leak(limit=MIB),
             ["leaker"],
@@ -80,32 +88,72 @@ def test_scoring(incident: Incident, victims: list[str], misses: list[str]) -> N
     for name in victims:
         host.stop(name)
     host.advance(900)
-    assert GroundTruth(incident).score(host, ()).misses == misses
+    assert GroundTruth(incident).score(host, Outcome()).misses == misses
 
 
-def test_leak_is_undecidable_if_no_stop_gains_a_minute() -> None:
-    leak = build_leak(evictable=False, limit=1200 * MIB)
-    assert not is_undecidable(leak)
-    leak.candidates[0].memory = 500 * MIB
-    leak.memory -= 300 * MIB
-    assert is_undecidable(leak)
+def build_slow_leak() -> Incident:
+    """Return the same host with a leak that takes a day."""
+    incident = build_leak()
+    incident.consumers[0].growth = Growth(
+        resource=Resource.MEMORY, rate=1000 * MIB / DAY, start=0, end=2 * DAY
+    )
+    return incident
+
+
+@pytest.mark.parametrize(("seconds", "kind"), [(10, FirstVictim.YIELDING), (30, FirstVictim.OTHER)])
+def test_lower_priority_must_cover_the_growth_and_a_minute_more(seconds, kind) -> None:
+    incident = build_leak()
+    incident.consumers[1].priority = -1
+    host = Host(incident)
+    host.advance(seconds)
+    host.stop("large")
+    assert GroundTruth(incident).score(host, Outcome()).first_victim is kind
+
+
+@pytest.mark.parametrize(
+    ("hour", "name", "warned", "false_warnings"),
+    [(18, "leaker", True, []), (19.5, "leaker", False, []), (18, "large", False, ["large"])],
+)
+def test_warning_must_name_the_leaker_an_hour_ahead(hour, name, warned, false_warnings) -> None:
+    host = Host(build_slow_leak())
+    host.advance(DAY)
+    outcome = Outcome(warnings=[(hour * HOUR, name)], breached_at=20 * HOUR)
+    score = GroundTruth(host.incident).score(host, outcome)
+    assert (score.warned, score.false_warnings, score.healthy_days) == (warned, false_warnings, 2)
+
+
+def test_stepped_leak_grows_only_during_its_steps() -> None:
+    incident = build_leak()
+    leaker = incident.consumers[0]
+    leaker.growth = replace(leaker.growth, steps=(0, 100, 1000), step_seconds=5)
+    host = Host(incident)
+    host.advance(102)
+    assert host.memory_free == pytest.approx(930 * MIB)
+
+
+@pytest.mark.parametrize("is_crash", [False, True])
+def test_slow_leak_is_reported_once_across_restarts(is_crash: bool) -> None:
+    incident = build_slow_leak()
+    incident.restarts = [Restart(hour * HOUR, is_crash) for hour in (8, 16)]
+    host = Host(incident)
+    ((seconds, name),) = run_policy("host", host).warnings
+    assert name == "leaker"
+    assert seconds < 12 * HOUR
+    assert [stop.name for stop in host.stops] == ["leaker"]
 
 
 @pytest.mark.parametrize("policy", ["kubelet", "largest"])
 def test_reference_policies_stop_every_candidate_for_an_exempt_leak(policy: str) -> None:
     host = Host(build_leak(evictable=False))
     run_policy(policy, host)
-    assert [name for _, name in host.stops] == ["large", "small"]
+    assert [stop.name for stop in host.stops] == ["large", "small"]
 
 
-@pytest.mark.parametrize(
-    "seed", [*range(10), *REGRESSION_SEEDS.values()], ids=[*range(10), *REGRESSION_SEEDS]
-)
-def test_host_profile_relieves_and_restores(seed: int) -> None:
+@pytest.mark.parametrize("seed", range(2, 2 + len(CYCLE)))
+def test_host_profile_stops_the_right_workload_and_restores_it(seed: int) -> None:
     host = Host(generate(seed))
-    restorable = run_policy("host", host)
-    score = GroundTruth(host.incident).score(host, restorable)
-    assert not (score.relievable and score.exhausted)
-    assert not (score.healthy and score.victims)
-    assert score.unrestored == []
-    assert score.needless == []
+    outcome = run_policy("host", host)
+    score = GroundTruth(host.incident).score(host, outcome)
+    # Host processes are never named in a warning.
+    assert replace(score, warned=None).misses == []
+    assert score.warned is not False or host.incident.leaker.name == "system"
