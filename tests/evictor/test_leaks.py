@@ -80,3 +80,12 @@ def test_slight_drift_is_not_reported_when_another_leak_has_used_up_the_headroom
     host = DefaultHost(HARD + 3000, {"db": leak(6000, 250, 0, DAY), "app": leak(100, 2750, 0, DAY)})
     assert host.run(1.01 * DAY) == ["app"]
     assert [data["pod"]["name"] for _, data in warnings_of(host)] == ["app"]
+
+
+@pytest.mark.parametrize("leaker", ["app", "host process"])
+def test_lesser_growth_is_not_blamed_for_the_headroom_that_a_leak_took(leaker):
+    curves = {"db": leak(2000, 600, 0, DAY), "app": leak(100, 3000, 0, DAY)}
+    outside = flat(0) if leaker == "app" else curves.pop("app")
+    host = DefaultHost(HARD + 3600, curves, outside=outside)
+    assert host.run(0.98 * DAY) == []
+    assert [data["pod"]["name"] for _, data in warnings_of(host)] == ["app"] * (leaker == "app")

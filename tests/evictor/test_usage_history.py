@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from tests.evictor.stage import NODE, START
 
 from evictd.evictor.relief import usage_history
-from evictd.evictor.relief.growth import estimate_growth_limit, measure_growth
+from evictd.evictor.relief.growth import Shape, estimate_growth_limit, measure_growth
 from evictd.evictor.relief.samples import UsageSample
 from evictd.evictor.relief.tracking import record_samples
 from evictd.evictor.relief.usage_history import DAY_SECONDS, INTERVALS_MAX, STOPPED_MAX
@@ -100,3 +100,11 @@ def test_newer_format_is_refused():
     content = zlib.compress(b"\x82\xa7version\x02\xa7signals\x80")
     with pytest.raises(ValueError, match="format version 2"):
         usage_history.decode(content)
+
+
+def test_growth_is_steady_when_each_sample_comes_twice_as_soon_as_the_last():
+    histories = {}
+    for seconds in (0, 10, 20, 36, 44, 48, 50):
+        histories = record(histories, seconds, {"web": 100 * max(20, seconds)})
+    growth = measure_growth(histories[MEMORY], "shop/web")
+    assert (growth.shape, growth.before) == (Shape.STEADY, 2000)

@@ -94,8 +94,14 @@ class Peaks:
             self.levels.append(-valid[0][0])
 
     def at(self, seconds: float) -> float:
-        """Return the peak that applied at a time, which must not precede the first of `times`."""
-        return self.levels[bisect_right(self.times, seconds) - 1]
+        """Return the peak at a time that does not precede the first of `times`.
+
+        It is interpolated, because samples come ever faster as a threshold nears.
+        """
+        index = bisect_right(self.times, seconds, hi=len(self.times) - 1)
+        start, before = self.times[index - 1], self.levels[index - 1]
+        fraction = (seconds - start) / (self.times[index] - start)
+        return before + (self.levels[index] - before) * fraction
 
     def rise_within(self, seconds: float, shape: Shape) -> Growth:
         """Compare the usage with the peak at the last sample that is at least `seconds` old."""
@@ -104,10 +110,17 @@ class Peaks:
         return Growth(before=self.levels[index], usage=self.usage, seconds=elapsed, shape=shape)
 
     def _steady_rises(self, parts: int, share: float) -> Iterator[Growth]:
-        """Yield the rises, shortest first, in which each of `parts` periods has its `share`."""
+        """Yield the rises, shortest first, in which each of `parts` periods has its `share`.
+
+        A rise between two samples may have been a jump, so the others must supply the other shares.
+        """
         now, at = self.times[-1], self.at
+        rises, jump, following = 0, 0.0, self.levels[-1]
         for start, before in zip(self.times[-2::-1], self.levels[-2::-1], strict=True):
-            if (least := (self.usage - before) * share) <= 0:
+            rises += following > before
+            jump, following = max(jump, following - before), before
+            least = (self.usage - before) * share
+            if rises < parts or not 0 < least * (parts - 1) <= self.levels[-1] - before - jump:
                 continue
             later = self.levels[-1]
             for part in range(parts - 1, -1, -1):

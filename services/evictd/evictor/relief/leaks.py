@@ -4,6 +4,7 @@ A warning never stops anything. It lasts until the instance or its growth ends.
 """
 
 from collections.abc import Iterator
+from functools import cache
 
 from msgspec import Struct, structs
 
@@ -14,6 +15,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, add_seconds
 from evictd.evictor import events
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
+from evictd.evictor.relief.causes import RIVAL_FRACTION, find_growers
 from evictd.evictor.relief.growth import Peaks, estimate_growth_limit
 from evictd.evictor.relief.shortfall import CAUSE_FRACTION, RESERVE_FRACTION_MAX
 from evictd.evictor.relief.usage_history import DAY_SECONDS
@@ -49,6 +51,8 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
 
     The history is searched once a minute, and not under pressure, where it could delay an eviction.
     """
+    if not state.leak_check_boot_seconds and state.decision is not None:
+        state = structs.replace(state, leaks=state.decision.leaks)  # reported before a restart
     if state.leaks and update.observation.pods_complete:
         running = {pod.uid for pod in update.observation.pods or () if is_active(pod)}
         remaining = tuple(leak for leak in state.leaks if leak.pod.uid in running)
@@ -59,13 +63,25 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
         return state, ()
     known = {(leak.pod.uid, leak.signal): leak for leak in state.leaks}
     leaks = dict(known)
+
+    @cache
+    def find_largest_growth(signal: str) -> float:
+        growers = find_growers(state.usage_history, signal, update.observation.pods or (), 0, 1)
+        return growers[0].weight if growers else 0
+
+    def is_outgrown(leak: SuspectedLeak) -> bool:
+        """Whether the host's headroom is going to another consumer, which would be the cause."""
+        least = 0 if leak.limit else find_largest_growth(leak.signal) * RIVAL_FRACTION
+        return leak.usage - leak.before < least
+
     for headroom in _list_headroom(state, update):
         history, name = state.usage_history[headroom.signal], qualified_name(headroom.pod)
         key = (headroom.pod.uid, headroom.signal)
         if key not in known and estimate_growth_limit(history, name) < headroom.least_growth:
             continue
         peaks = Peaks(history, name)
-        if (leak := _find_leak(peaks, headroom, now)) is not None:
+        leak = _find_leak(peaks, headroom, now)
+        if leak is not None and (key in known or not is_outgrown(leak)):
             leaks[key] = leak
         elif key in known and _has_ended(peaks, known[key]):
             del leaks[key]
