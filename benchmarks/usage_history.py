@@ -82,7 +82,7 @@ def measure_cpu(action: Callable[[], object]) -> str:
 
 
 def measure_memory(content: bytes) -> int:
-    """Return the bytes held by the saved history once loaded and extended, as by the next sample."""
+    """Return the bytes held by the saved history once it is loaded and extended."""
     tracemalloc.start()
     histories = usage_history.decode(content)
     for history in histories.values():

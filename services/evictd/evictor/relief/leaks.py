@@ -51,12 +51,7 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
 
     The history is searched once a minute, and not under pressure, where it could delay an eviction.
     """
-    if not state.leak_check_boot_seconds and state.decision is not None:
-        state = structs.replace(state, leaks=state.decision.leaks)  # reported before a restart
-    if state.leaks and update.observation.pods_complete:
-        running = {pod.uid for pod in update.observation.pods or () if is_active(pod)}
-        remaining = tuple(leak for leak in state.leaks if leak.pod.uid in running)
-        state = structs.replace(state, leaks=remaining)
+    state = _carry_over(state, update)
     if not state.usage_history or now.boot_seconds < state.leak_check_boot_seconds:
         return state, ()
     if any(item.due and item.signal in state.usage for item in update.pressure.thresholds):
@@ -94,6 +89,17 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
     return state, tuple(
         events.leak_suspected(rules, leak, now) for key, leak in kept if key not in known
     )
+
+
+def _carry_over(state: EvictorState, update: PressureUpdate) -> EvictorState:
+    """Keep the leaks of running instances, including those reported before a restart."""
+    leaks = state.leaks
+    if not state.leak_check_boot_seconds and state.decision is not None:
+        leaks = state.decision.leaks
+    if leaks and update.observation.pods_complete:
+        running = {pod.uid for pod in update.observation.pods or () if is_active(pod)}
+        leaks = tuple(leak for leak in leaks if leak.pod.uid in running)
+    return state if leaks == state.leaks else structs.replace(state, leaks=leaks)
 
 
 def _list_headroom(state: EvictorState, update: PressureUpdate) -> Iterator[_Headroom]:
