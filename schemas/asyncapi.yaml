@@ -1478,9 +1478,10 @@ components:
         latest 100 of each.\n- `losses`: how fast each file system is filling, if
         that affects the decision.\n- `shortfall`, `reliefs`: what memory or PID evictions
         must free, and what recent ones freed.\n- `leaks`: the workloads that are
-        expected to exhaust the host or their limit within a day.\n- `reclaims`: what
-        was or would be reclaimed for each signal under pressure.\n- `relieved`: for
-        each disk signal, the latest workload stopped during the current threshold\n
+        expected to exhaust the host or their limit within a day.\n- `restorePlans`:
+        the evicted workloads that need not wait for the transition period.\n- `reclaims`:
+        what was or would be reclaimed for each signal under pressure.\n- `relieved`:
+        for each disk signal, the latest workload stopped during the current threshold\n
         \ breach.\n- `candidates`: the node's setting of that name, for clients without
         its configuration."
       type: object
@@ -1591,6 +1592,11 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/SuspectedLeak'
+          default: []
+        restorePlans:
+          type: array
+          items:
+            $ref: '#/components/schemas/RestorePlan'
           default: []
         epoch:
           type: integer
@@ -2197,6 +2203,37 @@ components:
       - usage
       - seconds
       - expectedTime
+    RestorePlan:
+      title: RestorePlan
+      description: 'Why an evicted workload may be restored early, published so that
+        this survives a restart.
+
+
+        `pod` is evicted together with `leader`, or is the leader itself. The leader
+        is the cause of the
+
+        pressure if `isCause` is set, and otherwise has `action: restart`. `usageBefore`
+        is the
+
+        cause''s level before its growth, in bytes or PIDs; it is None for the other
+        workloads.'
+      type: object
+      properties:
+        pod:
+          $ref: '#/components/schemas/PodReference'
+        leader:
+          $ref: '#/components/schemas/PodReference'
+        isCause:
+          type: boolean
+          default: false
+        usageBefore:
+          anyOf:
+          - type: integer
+          - type: 'null'
+          default: null
+      required:
+      - pod
+      - leader
     EvictionRequest:
       title: EvictionRequest
       description: A request to evict one workload. `apiVersion`, `kind` and `metadata`

@@ -39,6 +39,20 @@ class AbsentPod(Struct, frozen=True, kw_only=True, rename="camel"):
     falls: int = 1
 
 
+class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
+    """Why an evicted workload may be restored early, published so that this survives a restart.
+
+    `pod` is evicted together with `leader`, or is the leader itself. The leader is the cause of the
+    pressure if `is_cause` is set, and otherwise has `action: restart`. `usage_before` is the
+    cause's level before its growth, in bytes or PIDs; it is None for the other workloads.
+    """
+
+    pod: PodReference
+    leader: PodReference
+    is_cause: bool = False
+    usage_before: int | None = None
+
+
 class Fall(Struct, frozen=True, kw_only=True, rename="camel"):
     """How often evictd recently stopped a workload, published so its backoff survives a restart.
 
@@ -106,6 +120,7 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     - `losses`: how fast each file system is filling, if that affects the decision.
     - `shortfall`, `reliefs`: what memory or PID evictions must free, and what recent ones freed.
     - `leaks`: the workloads that are expected to exhaust the host or their limit within a day.
+    - `restore_plans`: the evicted workloads that need not wait for the transition period.
     - `reclaims`: what was or would be reclaimed for each signal under pressure.
     - `relieved`: for each disk signal, the latest workload stopped during the current threshold
       breach.
@@ -137,5 +152,6 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     reliefs: tuple[Relief, ...] = ()
     candidates: str | None = None
     leaks: tuple[SuspectedLeak, ...] = ()
+    restore_plans: tuple[RestorePlan, ...] = ()
     epoch: int = 0
     rev: int = 0

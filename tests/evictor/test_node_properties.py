@@ -100,11 +100,13 @@ class Node(RestoreStage):
         return pod.protected or pod.critical or held is not None
 
     def check_restore(self, order: Order) -> None:
-        """Assert that no other restore, pressure condition or Hold is active."""
+        """Assert that no other restore, breach, Hold or (without a plan) condition is active."""
         assert self.order is None
         assert self.pressure is not None
-        assert all(item.status != "True" for item in self.pressure.conditions)
         assert order.target is not None
+        assert not any(item.met for item in self.pressure.thresholds)
+        if qualified_name(order.target) not in self.state.returns.plans:
+            assert all(item.status != "True" for item in self.pressure.conditions)
         wishes = self.state.wishes.values()
         name = qualified_name(order.target)
         assert find_hold(wishes, name, hard=False, utc=self.now.utc) is None

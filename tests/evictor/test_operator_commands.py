@@ -334,7 +334,7 @@ def test_stop_count_and_backoff_survive_restart() -> None:
     assert decision is not None
     (absent,) = decision.absent
     assert absent.falls == 2
-    assert absent.why == "backing off after repeated evictions or failed starts"
+    assert absent.why == "backing off after repeated evictions or failed starts; 40 s left"
     assert absent.next_try_time is not None
     stage.restart_with_records()
     assert not stage.observe_healthy(after=39).orders

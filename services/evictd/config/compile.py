@@ -142,6 +142,7 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
         hard_requesters=settings.hard_requesters or (),
         budgets=section_validation.compile_budgets(configuration),
         simulated=simulated,
+        restores_causes_early=configured.eviction_pressure_transition_period is None,
     )
 
 

@@ -218,6 +218,8 @@ class Rules(Struct, frozen=True, kw_only=True):
     simulated: bool = False
     """True for a demo node that exists only as published messages. Its stops are simulated, and a
     workload runs again, under the same UID, as soon as another observation lists it."""
+    restores_causes_early: bool = False
+    """A stopped cause of pressure is restored without waiting for the transition period."""
 
 
 def is_layout_unsupported(rules: Rules, layout: Layout) -> bool:

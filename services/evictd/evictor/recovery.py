@@ -66,7 +66,9 @@ def _recover_stops_and_commands(
                     rules, absent.stopped, recent[name], merged[name], now
                 )
                 effects.extend(loop)
-    state = structs.replace(state, returns=structs.replace(state.returns, falls=merged))
+    plans = {qualified_name(plan.pod): plan for plan in decision.restore_plans}
+    restores = structs.replace(state.returns, falls=merged, plans=plans | state.returns.plans)
+    state = structs.replace(state, returns=restores)
     return operator_commands.recover_answers(state, decision.wishes, decision.node), tuple(effects)
 
 
@@ -102,6 +104,7 @@ def _with_persistent_state(state: EvictorState, decision: Decision, now: Now) ->
         decision,
         absent=tuple(_export_stopped(restores, name) for name in list(restores.absent)[-ROWS_MAX:]),
         falls=tuple(stops.told for stops in list(restores.falls.values())[-ROWS_MAX:]),
+        restore_plans=tuple(restores.plans.values())[-ROWS_MAX:],
         evictions=export_evictions(state.history, now)[-ROWS_MAX:],
         passed_over=export_failures(state.failed, now)[-ROWS_MAX:],
         relieved=state.relieved,

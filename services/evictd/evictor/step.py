@@ -36,6 +36,7 @@ from evictd.evictor.requests import evicted_instances, progress
 from evictd.evictor.requests.progress import reconcile_requests
 from evictd.evictor.restore import orders as restore_orders
 from evictd.evictor.restore.conditions import RestoreContext
+from evictd.evictor.restore.plans import plan_restores
 from evictd.evictor.selection import groups
 from evictd.evictor.state import (
     EvictorState,
@@ -79,7 +80,8 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     if reclaiming is None:
         context = build_context(rules, update, layout, state.judged, now)
         state = structs.replace(state, judged=observation_times(update.pressure))
-        state, effects = eviction_pass.synchronize(context, state)
+        evicting, effects = eviction_pass.synchronize(context, state)
+        state = plan_restores(rules, state, evicting, update)
     else:
         state, effects = recheck.handle_pressure(rules, state, reclaiming, update, now)
     state, restore_effects = apply_restore_step(
@@ -100,7 +102,7 @@ def _build_restore_context(
     rules: Rules, state: EvictorState, update: PressureUpdate, now: Now
 ) -> RestoreContext:
     return RestoreContext(
-        mode=rules.mode,
+        rules=rules,
         returns=state.returns,
         update=update,
         now=now,

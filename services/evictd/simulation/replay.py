@@ -17,6 +17,7 @@ from evictd.config import rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.effects import BusEffect, Publish, Tick, without_revision
+from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.observations import merge_observation, observation_problems, sequence_of
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.time import Now
@@ -240,9 +241,9 @@ class _NodeReplay:
         self._compare(number, line, message, self._recompute_decision(line, now))
 
     def _adopt_normal_usage(self, recorded: Decision) -> None:
-        """Copy each evicted workload's baseline resource usage from a recorded Decision.
+        """Copy each evicted workload's normal usage and restore plan from a recorded Decision.
 
-        Replay cannot recompute the baseline, which may have been measured before the recording
+        Replay cannot recompute them, because they may have been measured before the recording
         began.
         """
         restores = self._evictor_state.returns
@@ -251,8 +252,9 @@ class _NodeReplay:
             name: stops.changed(normal_usage=usage.get(stops.told.pod, stops.told.normal_usage))
             for name, stops in restores.falls.items()
         }
+        plans = {qualified_name(plan.pod): plan for plan in recorded.restore_plans}
         self._evictor_state = structs.replace(
-            self._evictor_state, returns=structs.replace(restores, falls=falls)
+            self._evictor_state, returns=structs.replace(restores, falls=falls, plans=plans)
         )
 
     def _recompute_decision(self, recorded: RecordedMessage, now: Now) -> Decision | None:

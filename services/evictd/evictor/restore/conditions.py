@@ -2,7 +2,8 @@
 
 An automatic restore needs headroom and no pressure on the resource that the workload was stopped
 for, ready dependencies and an expired back-off. Of these, a restore requested by an operator needs
-only that resource to be above its hard thresholds. `restore` publishes the resulting orders.
+only that resource to be above its hard thresholds. A workload with a plan (see `plans`) does not
+wait for the transition period. `orders` publishes the resulting orders.
 """
 
 from collections.abc import Iterator
@@ -10,7 +11,8 @@ from datetime import datetime
 
 from msgspec import Struct
 
-from evictd.core.compiled_config import Mode
+from evictd.core.causes import format_period
+from evictd.core.compiled_config import Mode, Rules
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import is_active
 from evictd.core.protocol.constants import ConditionStatus
@@ -29,21 +31,30 @@ from evictd.core.signals.names import (
     resource_of,
 )
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.time import BACK_OFF_SECONDS_MAX, Now, back_off_seconds
+from evictd.core.time import (
+    BACK_OFF_SECONDS_MAX,
+    Now,
+    back_off_seconds,
+    elapsed_seconds,
+    observation_moment,
+)
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.restore.headroom import (
-    estimate_unknown_usage,
+    estimate_usage,
     measure_headroom,
     relevant_resource,
 )
 from evictd.evictor.restore.state import RestoreState
-from evictd_schemas import Number, Pod, Stopped, Wish
+from evictd_schemas import NodeCondition, Number, Pod, Stopped, Wish
 
 PAUSE_SECONDS = 30.0
 """Pause after each restore attempt, so that its usage shows up before the next automatic one.
 
 Equals three default sampling intervals.
 """
+
+CAUSE_WAIT_SECONDS = 30.0
+"""How long a cause of pressure stays stopped, so that the samples show whether pressure ended."""
 
 READY_SECONDS = 300.0
 """How long the next restore waits for the previously restored workload to become ready.
@@ -87,7 +98,7 @@ class RestoreContext(Struct, frozen=True, kw_only=True):
     has an eviction in progress.
     """
 
-    mode: Mode
+    rules: Rules
     returns: RestoreState
     update: PressureUpdate
     now: Now
@@ -117,8 +128,8 @@ def restore_queue(context: RestoreContext) -> Iterator[tuple[str, str]]:
 
 def find_node_blockers(context: RestoreContext, name: str) -> Iterator[str]:
     """Yield the node states that prevent a workload's restore from starting or continuing."""
-    if context.mode is not Mode.ACT:
-        yield f"mode is {context.mode}"
+    if context.rules.mode is not Mode.ACT:
+        yield f"mode is {context.rules.mode}"
     stopped, pressure = context.returns.absent[name].stopped, context.update.pressure
     met = [item for item in pressure.thresholds if item.met and _is_relevant(item.signal, stopped)]
     if context.overrides.is_requested(name):
@@ -126,14 +137,21 @@ def find_node_blockers(context: RestoreContext, name: str) -> Iterator[str]:
             for item in filter(is_hard_threshold, met):
                 yield f"{item.signal} is below its hard threshold (override with --force)"
         return
-    kind = condition_of(stopped.signal or "")
-    statuses = (item.status for item in pressure.conditions if item.type == kind)
-    if (status := next(statuses, ConditionStatus.UNKNOWN)) != ConditionStatus.FALSE:
-        yield f"{kind} is active" if status == ConditionStatus.TRUE else f"{kind} status is unknown"
+    kind, condition = condition_of(stopped.signal or ""), _find_condition(context, name)
+    if condition is None or condition.status == ConditionStatus.UNKNOWN:
+        yield f"{kind} status is unknown"
+    elif condition.status == ConditionStatus.TRUE and met:
+        yield f"{kind} is active"
     for item in met:
         yield f"{item.signal} is below its threshold"
     if any(_is_relevant(signal, stopped) for signal in context.evicting):
         yield "an eviction is in progress"
+
+
+def _find_condition(context: RestoreContext, name: str) -> NodeCondition | None:
+    """Return the node condition of the resource that a workload was stopped for."""
+    kind = condition_of(context.returns.absent[name].stopped.signal or "")
+    return next((item for item in context.update.pressure.conditions if item.type == kind), None)
 
 
 def _is_relevant(signal: str, stopped: Stopped) -> bool:
@@ -164,13 +182,57 @@ def _find_blockers(context: RestoreContext, pods: dict[str, Pod], name: str) -> 
     if not requested and not is_auto_restorable(stopped.signal):
         yield "manual restore required: it was not stopped for memory or PID pressure"
     yield from find_node_blockers(context, name)
-    if not requested and context.now.boot_seconds < _due_boot_seconds(context.returns, name):
-        yield "backing off after repeated evictions or failed starts"
+    if not requested and (wait := max(_list_waits(context, pods, name), default=None)):
+        seconds, reason = wait
+        yield f"{reason}; {format_period(seconds)} left"
     if (dependency := _find_unready_dependency(context, pods, name)) is not None:
         yield f"its dependency {dependency} is not ready"
     if not requested:
         yield from _find_headroom_blockers(context, name)
     yield from _find_pacing_blockers(context, pods, name)
+
+
+def _list_waits(
+    context: RestoreContext, pods: dict[str, Pod], name: str
+) -> Iterator[tuple[float, str]]:
+    """Yield the remaining seconds and the reason of each delay of an automatic restore.
+
+    A workload whose leader runs again follows it at once, unless its own start has failed.
+    """
+    restores, now = context.returns, context.now.boot_seconds
+    absent, plan = restores.absent[name], restores.plan_of(name)
+    leader = None if plan is None else pods.get(qualified_name(plan.leader))
+    follows = plan is not None and leader is not None and leader.uid != plan.leader.uid
+    has_failed = absent.failures or absent.stopped.attempts
+    if (has_failed or not follows) and (seconds := _due_boot_seconds(restores, name) - now) > 0:
+        yield seconds, "backing off after repeated evictions or failed starts"
+    if follows:
+        return
+    condition = _find_condition(context, name)
+    if condition is None or condition.status != ConditionStatus.TRUE:
+        return
+    if not _is_restored_early(context, name):
+        reason = f"{condition.type} is active until its transition period ends"
+        yield _remaining_transition_seconds(context, condition), reason
+    elif (seconds := absent.since_boot_seconds + CAUSE_WAIT_SECONDS - now) > 0:
+        yield seconds, "confirming that the stop ended the pressure"
+
+
+def _is_restored_early(context: RestoreContext, name: str) -> bool:
+    """Return whether the workload is, or was stopped with, a cause whose normal usage is known.
+
+    A new workload that grew from nothing may just be too large for the host.
+    """
+    plan = context.returns.plan_of(name)
+    if plan is None or not plan.is_cause or not context.rules.restores_causes_early:
+        return False
+    return any(_find_known_usage(context.returns, qualified_name(plan.leader)))
+
+
+def _remaining_transition_seconds(context: RestoreContext, condition: NodeCondition) -> float:
+    observed = context.update.pressure.observed or observation_moment(context.update.observation)
+    elapsed = elapsed_seconds(condition.last_observed or observed, observed)
+    return max(0.0, context.rules.transition_seconds - elapsed)
 
 
 def _find_pacing_blockers(
@@ -188,7 +250,9 @@ def _find_pacing_blockers(
         pod = pods.get(last.name)
         if pod is not None and not pod.ready:
             yield f"the previously restored {last.name} is not ready yet"
-    if seconds < context.returns.next_boot_seconds:
+    plan = context.returns.plan_of(name)
+    is_same_unit = last is not None and plan is not None and last.leader == plan.leader
+    if seconds < context.returns.next_boot_seconds and not is_same_unit:
         yield f"pausing for {PAUSE_SECONDS:g} s after the previous restore"
 
 
@@ -210,11 +274,18 @@ def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[str]
 
 
 def _expected_usage(context: RestoreContext, name: str) -> Number:
-    absent, stops = context.returns.absent[name], context.returns.falls.get(name)
-    if stops is not None and stops.told.normal_usage is not None:
-        return stops.told.normal_usage
+    absent = context.returns.absent[name]
     seconds = context.now.boot_seconds - absent.since_boot_seconds
-    return estimate_unknown_usage(absent.stopped, seconds)
+    return estimate_usage(absent.stopped, *_find_known_usage(context.returns, name), seconds)
+
+
+def _find_known_usage(restores: RestoreState, name: str) -> tuple[int | None, Number | None]:
+    """Return a stopped workload's usage before its growth, and that derived from its baseline."""
+    plan, stops = restores.plan_of(name), restores.falls.get(name)
+    return (
+        None if plan is None else plan.usage_before,
+        None if stops is None else stops.told.normal_usage,
+    )
 
 
 def _restorable_group(context: RestoreContext, name: str) -> tuple[str, ...]:
@@ -297,7 +368,7 @@ def depends_on(restores: RestoreState, name: str, other: str) -> bool:
 def restore_delay_seconds(restores: RestoreState, name: str) -> float:
     """Return the restore back-off, which doubles with each repeated stop or failed start.
 
-    It is zero after the first stop, because the pressure transition period is delay enough.
+    It is zero after the first stop.
     """
     absent, stops = restores.absent[name], restores.falls.get(name)
     failures = max(absent.failures, absent.stopped.attempts)

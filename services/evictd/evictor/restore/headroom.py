@@ -1,8 +1,8 @@
 """Estimate how much memory or how many PIDs a stopped workload needs in order to run again.
 
 Its usage at eviction is a poor estimate: if that usage caused the pressure, it never fits again.
-The evictor therefore keeps a baseline for each running workload, and derives the normal usage from
-it when the workload is stopped.
+A known cause needs what it used before its growth. For other workloads, and in the kubelet profile,
+which measures no growth, the normal usage is derived from a baseline taken while they were running.
 """
 
 from collections.abc import Mapping
@@ -157,12 +157,19 @@ def derive_normal_usage(baselines: Baselines, stopped: Stopped) -> Number | None
     return min(baseline.usage, baseline.request) or None
 
 
-def estimate_unknown_usage(stopped: Stopped, stopped_seconds: float) -> int:
-    """Guess the memory or PIDs needed to restore a workload whose normal usage is unknown.
+def estimate_usage(
+    stopped: Stopped, before: int | None, normal: Number | None, stopped_seconds: float
+) -> Number:
+    """Return the memory or PIDs needed to restore a workload.
 
-    The guess is half its usage at eviction, halved again for every `HALVING_SECONDS` since.
+    That is its level `before` the growth that caused the pressure, or else its `normal` usage, or
+    else half its usage at eviction. The last is a guess, and so is an earlier level that may
+    include part of a leak. A guess is halved for every `HALVING_SECONDS` since the stop.
     """
-    return int(_last_usage(stopped)) >> (1 + int(max(0, stopped_seconds) // HALVING_SECONDS))
+    halvings = int(max(0, stopped_seconds) // HALVING_SECONDS)
+    if before:
+        return before if 2 * before <= _last_usage(stopped) else before >> halvings
+    return int(_last_usage(stopped)) >> (1 + halvings) if normal is None else normal
 
 
 def _last_usage(stopped: Stopped) -> Number:

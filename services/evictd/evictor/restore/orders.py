@@ -300,7 +300,7 @@ def _detect_started_or_removed(
 
     A cleared `Stopped` record is kept until this observation, which shows which case applies.
     """
-    pods = running_pods(update) if restores.absent else None
+    pods = running_pods(update) if restores.absent or restores.plans else None
     if pods is None:
         return restores, ()
     effects: list[BusEffect] = []
@@ -315,6 +315,9 @@ def _detect_started_or_removed(
                 events.forgotten(rules, name, absent.stopped, by_operator=by_operator, now=now)
             )
             restores = restores.without(name)
+    for name, plan in restores.plans.items():
+        if name in pods and pods[name].uid != plan.pod.uid:  # restarted, so it was never recorded
+            restores = restores.without(name)
     return restores, tuple(effects)
 
 
@@ -326,7 +329,9 @@ def _mark_restored(rules: Rules, restores: RestoreState, name: str, now: Now) ->
     ordered = restores.returning is not None and restores.returning.name == name
     stops = restores.falls.get(name)
     if ordered:
-        last = LastRestore(name=name, boot_seconds=now.boot_seconds)
+        plan = restores.plan_of(name)
+        leader = None if plan is None else plan.leader
+        last = LastRestore(name=name, boot_seconds=now.boot_seconds, leader=leader)
         restores = structs.replace(restores, last=last)
     if ordered and stops is not None:
         stops = stops.changed(returned=True)

@@ -12,6 +12,7 @@ from msgspec import Struct, structs
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.restore.headroom import Baselines
 from evictd_schemas import Fall, Order, PodReference, Stopped
+from evictd_schemas.decision import RestorePlan
 
 V = TypeVar("V")
 
@@ -70,16 +71,18 @@ class PendingRestore(Struct, frozen=True, kw_only=True):
 
 
 class LastRestore(Struct, frozen=True, kw_only=True):
-    """The workload that evictd restored most recently, and when."""
+    """The workload that evictd restored most recently, when, and the `leader` of its plan."""
 
     name: str
     boot_seconds: float
+    leader: PodReference | None = None
 
 
 class RestoreState(Struct, frozen=True, kw_only=True):
     """A node's stopped workloads and the progress of restoring them.
 
     - `absent`, `falls`: stopped workloads and stop counts, by `namespace/name`.
+    - `plans`: the evicted workloads that may be restored early, by `namespace/name`.
     - `returning`: the restore order in progress.
     - `last`: the last workload restored; the next restore waits for it to be ready.
     - `next_boot_seconds`: the earliest time of the next restore.
@@ -92,6 +95,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     absent: dict[str, StoppedWorkload] = {}
     falls: dict[str, StopHistory] = {}
+    plans: dict[str, RestorePlan] = {}
     returning: PendingRestore | None = None
     last: LastRestore | None = None
     next_boot_seconds: float = 0.0
@@ -116,7 +120,14 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     def without(self, name: str) -> "RestoreState":
         """Return a copy in which the workload is no longer listed as stopped."""
-        return structs.replace(self, absent=_without(self.absent, name))
+        return structs.replace(
+            self, absent=_without(self.absent, name), plans=_without(self.plans, name)
+        )
+
+    def plan_of(self, name: str) -> RestorePlan | None:
+        """Return the plan for an early restore of a stopped workload's instance, if it has one."""
+        plan, absent = self.plans.get(name), self.absent.get(name)
+        return plan if plan and absent and plan.pod.uid == absent.stopped.uid else None
 
     def is_forgotten(self, name: str) -> bool:
         """Return whether an operator asked evictd never to restore this stopped workload."""

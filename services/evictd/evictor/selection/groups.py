@@ -18,11 +18,13 @@ from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import is_active
+from evictd.core.reclaim_restore_and_pause_types import ACTION_ANNOTATION, EvictionAction
 from evictd.core.time import Now
 from evictd.evictor.disk.selection import describe_disk_victim, victim_growth
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.requests.builder import build_pressure_request, publish_request
 from evictd.evictor.requests.failures import find_failure
+from evictd.evictor.requests.loops import has_exhausted_restarts
 from evictd.evictor.selection.candidates import (
     ELIGIBLE_VERDICTS,
     Verdict,
@@ -39,6 +41,9 @@ SMALL_UNIT_MAX = 20
 COMPARED_MEMBERS_MAX = 10_000
 """Total size of the large units that one pass compares. Further overlapping ones wait for a later
 pass, because a dependency chain of n pods forms units with n * n / 2 members in all."""
+
+ONLY_AS_CAUSE = "evicted only if it causes the pressure"
+"""Starts the ranking's reason for a pod that only inferred dependencies shield."""
 
 EvictionUnit: TypeAlias = tuple[Pod, ...]
 """A workload and all workloads that must be evicted with it, in eviction order."""
@@ -90,7 +95,7 @@ def evict_followers(rules: Rules, state: EvictorState, update: PressureUpdate, n
             continue
         if rest:
             pod = active[rest[0].uid]
-            reason = _follower_reason(rules, state.layout or Layout(), state, following, pod)
+            reason = _follower_reason(rules, state, following, pod, now)
             request = build_pressure_request(
                 rules, pod, reason, hard=following.hard, now=now, following=rest[1:]
             )
@@ -126,16 +131,20 @@ def _find_request(state: EvictorState, pod: PodReference) -> TrackedRequest | No
 
 
 def _follower_reason(
-    rules: Rules, layout: Layout, state: EvictorState, following: FollowerQueue, pod: Pod
+    rules: Rules, state: EvictorState, following: FollowerQueue, pod: Pod, now: Now
 ) -> Reason:
     """Name the pod that this one is evicted with, and describe its own disk writes, if any."""
+    layout = state.layout or Layout()
     prefix = f"Evicted together with {qualified_name(following.after)}"
     message = prefix + (f", group {pod.group}. " if pod.group else ". ")
     if (growth := victim_growth(rules, layout, state, following.signal, pod)) is not None:
         message += f"{describe_disk_victim(following.signal, pod, growth)} "
     if GROWTH_ANNOTATION in following.cause:
         message += f"Cause: {following.cause[GROWTH_ANNOTATION]}. "
-    return Reason(signal=following.signal, message=message, annotations=following.cause)
+    annotations = dict(following.cause)
+    if has_exhausted_restarts(state.history, pod, now):
+        annotations[ACTION_ANNOTATION] = EvictionAction.STOP
+    return Reason(signal=following.signal, message=message, annotations=annotations)
 
 
 def _can_evict(
@@ -184,7 +193,7 @@ def detach_causes(pods: Sequence[Pod], cause_uids: Collection[str]) -> Sequence[
     """
     if not cause_uids or not any(pod.inferred_dependencies for pod in pods):
         return pods
-    explicit = Relations([_without_dependencies(pod, pod.inferred_dependencies) for pod in pods])
+    explicit = _find_explicit_relations(pods)
     units: dict[str, set[str]] = {}
     for cause in (pod for pod in explicit.pods if pod.uid in cause_uids):
         names = set(map(qualified_name, explicit.unit(cause)))
@@ -197,6 +206,24 @@ def detach_causes(pods: Sequence[Pod], cause_uids: Collection[str]) -> Sequence[
         return _without_dependencies(pod, dropped)
 
     return list(map(detach, pods))
+
+
+def detach_inferred(pods: Sequence[Pod]) -> Sequence[Pod]:
+    """Drop the inferred dependencies, except those that only order pods which stop together."""
+    if not any(pod.inferred_dependencies for pod in pods):
+        return pods
+    members = _find_explicit_relations(pods).members
+    units = {qualified_name(pod): members.get(pod.uid, 0) for pod in pods}
+    return [
+        _without_dependencies(
+            pod, {name for name in pod.inferred_dependencies if not units.get(name, 0) >> index & 1}
+        )
+        for index, pod in enumerate(pods)
+    ]
+
+
+def _find_explicit_relations(pods: Sequence[Pod]) -> Relations:
+    return Relations([_without_dependencies(pod, {*pod.inferred_dependencies}) for pod in pods])
 
 
 def _without_dependencies(pod: Pod, names: Collection[str]) -> Pod:
@@ -224,7 +251,25 @@ def apply_relations(
         for index, pod in enumerate(relations.pods)
         if rows[pod.uid].verdict not in allowed
     )
-    return tuple(_apply_to_row(relations, pods[row.pod.uid], row, rows, blocking) for row in order)
+    explicit = relations
+    if blocking and any(pod.inferred_dependencies for pod in relations.pods):
+        explicit = _find_explicit_relations(relations.pods)
+
+    def apply(row: RankedPod) -> RankedPod:
+        pod, members = pods[row.pod.uid], relations.members.get(row.pod.uid)
+        if members is None or row.verdict not in ELIGIBLE_VERDICTS:
+            return row
+        if not members & blocking:
+            return structs.replace(
+                row, why="; ".join((row.why, *_describe_members(relations, pod)))
+            )
+        tied = explicit.members.get(pod.uid, 0) & blocking
+        blocker = next(relations.select(tied or members & blocking))
+        verdict = rows[blocker.uid].verdict
+        why = f"{_describe_relation(pod, blocker)} and cannot be evicted ({verdict}); {row.why}"
+        return structs.replace(row, verdict=verdict, why=why if tied else f"{ONLY_AS_CAUSE}: {why}")
+
+    return tuple(map(apply, order))
 
 
 def rank_units(
@@ -257,25 +302,6 @@ def rank_units(
     return units
 
 
-def _apply_to_row(
-    relations: Relations,
-    pod: Pod,
-    row: RankedPod,
-    rows: Mapping[str, RankedPod],
-    blocking: int,
-) -> RankedPod:
-    members = relations.members.get(pod.uid)
-    if members is None or row.verdict not in ELIGIBLE_VERDICTS:
-        return row
-    blocker = next(relations.select(members & blocking), None)
-    if blocker is not None:
-        verdict = rows[blocker.uid].verdict
-        relation = _describe_relation(pod, blocker)
-        why = f"{relation} and cannot be evicted ({verdict}); {row.why}"
-        return structs.replace(row, verdict=verdict, why=why)
-    return structs.replace(row, why="; ".join((row.why, *_describe_members(relations, pod))))
-
-
 def _describe_members(relations: Relations, pod: Pod) -> Iterable[str]:
     """Name the dependents and group members that would be evicted with the pod."""
     if (size := relations.members[pod.uid].bit_count()) > SMALL_UNIT_MAX:
@@ -293,6 +319,8 @@ def _describe_members(relations: Relations, pod: Pod) -> Iterable[str]:
 
 def _describe_relation(pod: Pod, other: Pod) -> str:
     name = qualified_name(other)
+    if qualified_name(pod) in other.attached_to:
+        return f"{name} shares its network, PID or IPC namespace"
     if qualified_name(pod) in other.depends_on:
         return f"{name} depends on it"
     if pod.group and _group_key(pod) == _group_key(other):

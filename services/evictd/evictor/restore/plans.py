@@ -1,0 +1,68 @@
+"""Note at eviction which workloads need not wait for the transition period to be restored.
+
+That period keeps a workload from returning to pressure that may come back. It serves no purpose if
+the pressure ended because its cause was stopped, or if the victim is restarted anyway.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from msgspec import structs
+
+from evictd.core.compiled_config import Rules
+from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.pods import pod_reference
+from evictd.core.reclaim_restore_and_pause_types import EvictionAction, is_auto_restorable
+from evictd.evictor.decision import ROWS_MAX
+from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.relief.shortfall import Rule
+from evictd.evictor.selection.groups import Relations
+from evictd.evictor.state import EvictorState
+from evictd_schemas import Pod, Shortfall
+from evictd_schemas.decision import RestorePlan
+
+
+def plan_restores(
+    rules: Rules, before: EvictorState, state: EvictorState, update: PressureUpdate
+) -> EvictorState:
+    """Plan the restore of the victims that an eviction pass has added to the state `before` it."""
+    if not rules.profile.checks_relief or state.decision is None:
+        return state
+    known = {request.pod.uid for request in before.own if not request.withdrawn}
+    requests = [
+        request
+        for request in state.own
+        if not (request.pod.uid in known or request.withdrawn or request.dry_run)
+        and is_auto_restorable(request.signal)
+    ]
+    if not requests:
+        return state
+    pods = {pod.uid: pod for pod in update.observation.pods or ()}
+    plans = dict(state.returns.plans)
+    for request in requests:
+        unit = [pods[pod.uid] for pod in (request.pod, *request.following) if pod.uid in pods]
+        for pod in unit:
+            plans.pop(qualified_name(pod), None)
+        for plan in _plan_unit(unit, state.decision.shortfall):
+            plans[qualified_name(plan.pod)] = plan
+    newest = dict(list(plans.items())[-ROWS_MAX:])
+    return structs.replace(state, returns=structs.replace(state.returns, plans=newest))
+
+
+def _plan_unit(unit: Sequence[Pod], shortfall: Shortfall | None) -> Iterator[RestorePlan]:
+    """Yield the plans for workloads that are evicted together; none if they are bystanders."""
+    members = [pod_reference(pod) for pod in unit]
+    cause = shortfall.cause if shortfall is not None and shortfall.rule == Rule.CAUSE else None
+    restarted = _find_restarted(unit)
+    if cause is not None and cause.pod is not None and cause.pod in members:
+        for pod in members:
+            before = cause.before if pod == cause.pod else None
+            yield RestorePlan(pod=pod, leader=cause.pod, is_cause=True, usage_before=before)
+    elif restarted is not None:
+        yield from (RestorePlan(pod=pod, leader=pod_reference(restarted)) for pod in members)
+
+
+def _find_restarted(unit: Sequence[Pod]) -> Pod | None:
+    """Return a workload with `action: restart` whose eviction stops all of the others."""
+    relations = Relations(unit)
+    restarting = (pod for pod in unit if pod.action == EvictionAction.RESTART)
+    return next((pod for pod in restarting if len(relations.unit(pod)) == len(unit)), None)

@@ -1,0 +1,193 @@
+"""When a stopped cause, and what was stopped with a cause or a restart, is started again."""
+
+import pytest
+from tests.evictor.restore_stage import RestoreStage, only_order, restored_names
+from tests.evictor.stage import NODE, uid_of
+
+from evictd.config import load_text, rules_of
+
+MIB = 1 << 20
+SPARE_MIB = 3_000
+"""What is available while `app` has its normal usage."""
+
+
+class Host:
+    """A node with a hard threshold of 1Gi, on which the test carries out stops and starts."""
+
+    def __init__(self, settings="", **fields):
+        text = f"mode: act\ncandidates: all\nevictionHard: {{memory.available: 1Gi}}\n{settings}"
+        self.stage = RestoreStage(rules_of(load_text(text, "test").configuration, NODE))
+        self.fields = {"app": {}, **fields}
+        self.usage = dict.fromkeys(self.fields, 100)
+        self.total = SPARE_MIB + sum(self.usage.values())
+        self.instances = dict.fromkeys(self.fields, 1)
+        self.stops, self.starts = [], []
+        self.run(60)
+
+    def run(self, seconds):
+        for _ in range(seconds // 5):
+            self._sample()
+
+    def leak(self, name="app"):
+        """Let a workload grow until something is evicted, and then let the rest follow."""
+        count = len(self.stops)
+        while len(self.stops) == count:
+            self.usage[name] += 200
+            self._sample()
+        while self.stage.state.following:
+            self._sample()
+
+    def downtime(self, name):
+        """Return how long the workload's last stop lasted."""
+        return dict(self.starts)[name] - dict(self.stops)[name]
+
+    def why(self):
+        return self.stage.state.decision.absent[-1].why
+
+    def _sample(self):
+        stage = self.stage
+        stage.pods = []
+        for name, usage in self.usage.items():
+            uid = uid_of(f"{name} {self.instances[name]}")
+            stage.pod(name, uid=uid, uses=f"{usage}Mi", **self.fields[name])
+        result = stage.observe(f"{self.total - sum(self.usage.values())}Mi", after=5)
+        for request in result.requests:
+            self._evict(request.spec.target.pod.name, request.spec.reason.annotations)
+        for name in restored_names(result):
+            stage.status(only_order(result), "Finished")
+            self._start(name)
+
+    def _evict(self, name, annotations):
+        usage, fields = self.usage.pop(name), self.fields[name]
+        self.stops.append((name, self.stage.seconds))
+        self.stage.answer(name)
+        if annotations.get("action", fields.get("action")) == "restart":
+            self._start(name)
+            return
+        relations = {key: fields[key] for key in fields.keys() & {"depends_on", "group"}}
+        instance = self.instances[name]
+        self.stage.record_stop(name, instance=instance, last_usage=usage * MIB, **relations)
+
+    def _start(self, name):
+        self.instances[name] += 1
+        self.usage[name] = 100
+        self.starts.append((name, self.stage.seconds))
+
+
+DEPENDENT = {"depends_on": ("shop/app",)}
+GROUP = {"group": "shop"}
+
+
+@pytest.mark.parametrize("restart", [False, True])
+def test_cause_is_restored_after_half_a_minute(restart):
+    host = Host()
+    host.leak()
+    if restart:
+        host.stage.restart_with_records()
+    host.run(10)
+    assert host.why() == "confirming that the stop ended the pressure; 20 s left"
+    host.run(60)
+    assert host.downtime("app") == 30
+    assert not host.stage.state.failed, "the restore was taken for an external restart"
+    assert not host.stage.state.decision.restore_plans
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"web": DEPENDENT, "api": DEPENDENT, "job": DEPENDENT},
+        {"app": GROUP, "web": GROUP, "api": GROUP},
+        {"app": {**GROUP, "depends_on": ("shop/db",)}, "db": GROUP},
+    ],
+)
+def test_workloads_stopped_with_the_cause_are_back_within_a_minute(fields):
+    host = Host(**fields)
+    host.leak()
+    host.run(90)
+    assert len(host.stops) == len(host.fields)
+    assert all(host.downtime(name) <= 60 for name in host.fields)
+
+
+@pytest.mark.parametrize(
+    ("settings", "seconds"),
+    [
+        ("evictionPressureTransitionPeriod: 2m", 120),
+        ("evictionPressureTransitionPeriod: 5m", 300),
+        ("profile: kubelet", 300),
+    ],
+)
+def test_configured_transition_period_and_kubelet_profile_delay_the_cause(settings, seconds):
+    host = Host(settings)
+    host.leak()
+    host.run(seconds - 40)
+    assert host.why() == "MemoryPressure is active until its transition period ends; 40 s left"
+    host.run(60)
+    assert host.downtime("app") == seconds
+
+
+def test_repeated_cause_backs_off():
+    host = Host()
+    for seconds in (30, 60, 120):
+        host.leak()
+        host.run(200)
+        assert host.downtime("app") == seconds
+
+
+def test_cause_waits_until_its_earlier_usage_fits():
+    host = Host()
+    host.leak()
+    host.total = 1_200
+    host.run(2_000)
+    assert host.why() == "not enough headroom for the 100Mi that it is expected to use"
+    host.total = 1_250
+    host.run(5)
+    assert [name for name, _ in host.starts] == ["app"]
+
+
+def test_bystander_waits_for_the_transition_period():
+    host = Host(db={"protected": True})
+    host.usage["app"] = 1_500
+    host.run(4_000)
+    host.leak("db")
+    host.usage["db"] = 100
+    host.run(400)
+    assert host.downtime("app") == 300
+
+
+def test_new_workload_that_is_too_large_is_not_restored_early():
+    host = Host()
+    host.fields["huge"], host.instances["huge"] = {"start_time": host.stage.now.utc}, 1
+    host.usage["huge"] = 2_500
+    host.run(400)
+    assert host.downtime("huge") == 300
+
+
+@pytest.mark.parametrize("settings", ["", "evictionPressureTransitionPeriod: 10m"])
+@pytest.mark.parametrize(("own", "other"), [({}, DEPENDENT), (GROUP, GROUP)])
+def test_workloads_stopped_with_a_restarted_one_follow_it_every_time(settings, own, other):
+    host = Host(settings, app={"action": "restart", **own}, web=other, api=other)
+    for _ in range(3):
+        host.leak()
+        host.run(4_000)
+        assert max(host.downtime("web"), host.downtime("api")) <= 20
+    assert len(host.starts) == len(host.stops) == 9
+
+
+def test_dependents_follow_a_restarted_workload_that_was_not_the_cause():
+    host = Host(app={"action": "restart"}, web=DEPENDENT, db={"protected": True})
+    host.usage["app"] = 1_500
+    host.run(4_000)
+    host.leak("db")
+    host.run(60)
+    assert host.downtime("web") <= 20
+
+
+def test_third_restart_of_a_dependency_within_an_hour_becomes_a_stop():
+    host = Host(app={"action": "restart"}, web=DEPENDENT)
+    downtimes = []
+    for _ in range(3):
+        host.leak()
+        host.run(200)
+        downtimes.append(host.downtime("app"))
+    assert downtimes == [0, 0, 30]
+    assert set(host.usage) == {"app", "web"}
