@@ -56,6 +56,25 @@ def test_suggests_an_entry_per_unconfigured_workload(offline_run: Run, pods: lis
     assert offline_run("init", "-").stdout == FILE.read_text()
 
 
+def test_only_explicit_dependencies_are_promoted_or_reported(
+    offline_run: Run, pods: list[Pod]
+) -> None:
+    names = ("shop/api", "shop/web")
+    pods += [
+        pod("api"),
+        pod("web"),
+        pod("proxy", depends_on=names, inferred_dependencies=names[1:]),
+    ]
+    result = offline_run("init")
+    assert load(FILE).configuration.workloads == {
+        "shop/api": Workload(priority="high"),
+        "shop/proxy": Workload(protect=True),
+        "shop/web": Workload(priority="normal"),
+    }
+    assert "warning: shop/api cannot be evicted" in result.stderr
+    assert "set `dependsOn: []` for shop/proxy" in result.stderr
+
+
 @pytest.mark.parametrize("name", ["a[1]", "*", 'a": b', "a\\x2db.service", "café", "a\u2028b"])
 def test_unusual_name_matches_only_itself(offline_run: Run, pods: list[Pod], name: str) -> None:
     pods.append(pod(name))

@@ -137,11 +137,12 @@ def test_critical_pod_gets_no_suggestions() -> None:
     assert suggest_changes(snapshot, explain_ranking(snapshot), uid_of("proxy")) == ()
 
 
-def test_pod_with_protected_dependent_gets_no_suggestions() -> None:
+def test_pod_with_protected_dependent_is_told_how_to_detach_it() -> None:
     web = pod_of("web", protected=True, depends_on=("shop/db",))
     snapshot = snapshot_of(pod_of("db", uses="2Gi"), web)
     explanation = explain_ranking(snapshot)
     assert explanation.ranking[0].why.startswith(
         "shop/web depends on it and cannot be evicted (Protected)"
     )
-    assert suggest_changes(snapshot, explanation, uid_of("db")) == ()
+    (change,) = suggest_changes(snapshot, explanation, uid_of("db"))
+    assert change.setting == "set `dependsOn: []` for shop/web"

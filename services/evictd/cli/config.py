@@ -21,6 +21,7 @@ from evictd.cli.options import config_option, load_config, load_config_quietly, 
 from evictd.cli.output import output_option
 from evictd.cli.rank import print_opt_in_block
 from evictd.config import Loaded, rules_of
+from evictd.config.validation import locate_problem
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.errors import HostError
@@ -28,6 +29,7 @@ from evictd.infra import files
 from evictd.infra.broker.acl import access_list, external_login_problem
 from evictd.views.config import host_warnings, list_settings, threshold_rows
 from evictd.views.formatting import EMPTY_CELL, STRUCTURED, Output, format_document, format_table
+from evictd.views.ties import tie_warnings
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.export import documents, json_schema
 from evictd_schemas.topics import segment_problem
@@ -94,7 +96,11 @@ def check(
     name = node or node_name_for_checks(configuration)
     rules = rules_of(configuration, name, _classify_node(configuration, node))
     sample = sample_host(configuration, name, with_workloads=True) if node is None else None
-    warnings = () if sample is None else host_warnings(config, sample.observation)
+    if sample is None:
+        notes = tie_warnings(configuration, rules, ())
+        warnings = tuple(locate_problem(note, config.places) for note in notes)
+    else:
+        warnings = host_warnings(config, sample.observation)
     print_warnings(warnings)
     count = len(
         rules.thresholds if sample is None else [*threshold_rows(rules, sample.observation)]

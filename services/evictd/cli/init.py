@@ -14,13 +14,15 @@ from evictd.app.host_discovery import node_name_for_checks
 from evictd.app.runtimes import sample_host
 from evictd.cli.options import config_option, load_config_quietly
 from evictd.cli.output import print_notice
+from evictd.cli.ranking_input import apply_workload_settings
 from evictd.config import load, rules_of
 from evictd.config.credential_redaction import redact_for_display
 from evictd.config.loader import load_text
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import HostError
 from evictd.views.starter_config import format_starter_config
-from evictd_schemas import Pod
+from evictd.views.ties import tie_warnings
+from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
 
 STDOUT = Path("-")
@@ -50,10 +52,15 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
         file = None  # EVICTD_CONFIG may already name the file that is about to be created.
     configuration = load_config_quietly(file)
     node = node_name_for_checks(configuration)
-    base, pods = load(file), _list_workloads(configuration, node)
+    base, observation = load(file), _observe_workloads(configuration, node)
+    pods = observation.pods or ()
     text = format_starter_config(base, pods)
     result = load_text(text, str(target), variables=os.environ).configuration
-    if rules_of(result, node).mode is Mode.ACT:
+    rules = rules_of(result, node)
+    configured = apply_workload_settings(result, observation).pods or ()
+    for _, warning in tie_warnings(result, rules, configured):
+        print_notice(f"warning: {warning}")
+    if rules.mode is Mode.ACT:
         print_notice(
             "warning: EVICTD_MODE or an entry under `nodes:` keeps this host in act mode, so the "
             "listed workloads can be evicted as soon as evictd uses this file"
@@ -86,7 +93,7 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
     )
 
 
-def _list_workloads(configuration: Configuration, node: str) -> tuple[Pod, ...]:
+def _observe_workloads(configuration: Configuration, node: str) -> Observation:
     """List the workloads, refusing a partial list that would look complete in the file."""
     sample = sample_host(configuration, node, with_workloads=True, seconds=LIST_SECONDS)
     if not sample.observation.pods_complete:
@@ -94,7 +101,7 @@ def _list_workloads(configuration: Configuration, node: str) -> tuple[Pod, ...]:
         raise HostError(f"cannot list all workloads ({causes or 'timed out'}); run `evictd doctor`")
     if not sample.observation.pods:
         print_notice("warning: no workloads found; start them first, or run `evictd doctor`")
-    return sample.observation.pods or ()
+    return sample.observation
 
 
 def _create_file(path: Path, text: str, mode: int) -> None:

@@ -40,7 +40,13 @@ def match_warnings(configuration: Configuration, observation: Observation) -> It
 
 def has_entry(configuration: Configuration, pod: Pod) -> bool:
     """Return whether any `workloads` pattern matches the workload."""
-    return any(fnmatchcase(_name(pod, pattern), pattern) for pattern in configuration.workloads)
+    return find_entry(configuration, pod) is not None
+
+
+def find_entry(configuration: Configuration, pod: Pod) -> str | None:
+    """Return the first `workloads` pattern that matches the workload, if any does."""
+    patterns = configuration.workloads
+    return next((item for item in patterns if fnmatchcase(_name(pod, item), item)), None)
 
 
 def _describe_unmatched_protection(pattern: str, observation: Observation) -> str:

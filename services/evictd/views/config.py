@@ -56,6 +56,7 @@ from evictd.evaluator.reading_plausibility import effective_readings
 from evictd.evaluator.state import EvaluatorState
 from evictd.evaluator.thresholds import comparator_for, effective_thresholds
 from evictd.evictor.selection.candidates import is_evictable
+from evictd.views.ties import tie_warnings
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings
 
@@ -118,6 +119,7 @@ def host_warnings(loaded: Loaded, observation: Observation) -> tuple[Problem, ..
     ]
     notes += _check_memory_requests(loaded, effective_readings(rules, observation))
     notes += match_warnings(configuration, observation)
+    notes += tie_warnings(configuration, rules, observation.pods or ())
     return tuple(locate_problem(note, loaded.places) for note in notes)
 
 

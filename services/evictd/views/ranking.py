@@ -2,7 +2,7 @@
 
 import glob
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import pairwise
+from itertools import filterfalse, pairwise
 from typing import Any
 
 import msgspec
@@ -12,6 +12,7 @@ from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_t
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
+from evictd.evictor.selection.groups import ONLY_AS_CAUSE
 from evictd.evictor.selection.ranking import explain_order as ranking_explain_order
 from evictd.views import disk_usage
 from evictd.views.formatting import EMPTY_CELL, format_table
@@ -21,6 +22,7 @@ from evictd_schemas import Number, Pod, RankedPod
 
 CANDIDATE_COLUMNS = ("", "WORKLOAD", "STATUS", "PRIORITY", "USAGE", "REQUEST")
 EXEMPT_COLUMNS = ("WORKLOAD", "STATUS", "USAGE", "REASON")
+SHIELDED_COLUMNS = ("WORKLOAD", "USAGE", "REASON")
 OWN_COMPONENTS = frozenset({"evictd", "evictd's broker", "the socket proxy"})
 """The `Pod.managed_by` values that the Docker runtime reports for evictd's own containers."""
 UNKNOWN = "unknown"
@@ -121,14 +123,36 @@ def format_ranking(
         yield f"No workloads in namespace {namespace}."
     elif rows := filter_namespace(list_candidates(explanation), namespace):
         yield from format_candidates(snapshot, explanation, rows)
+    elif any(map(_is_shielded, shown)):
+        yield "Only a workload that causes the pressure can be evicted."
     else:
         yield (
             "No workload can be evicted. "
             "`evictd rank -o config` prints settings to opt workloads in."
         )
-    yield from format_exempt(
-        explanation, [row for row in shown if row.pod.uid not in numbers], wide=wide
-    )
+    others = [row for row in shown if row.pod.uid not in numbers]
+    yield from _format_shielded(explanation.signal, list(filter(_is_shielded, others)))
+    yield from format_exempt(explanation, list(filterfalse(_is_shielded, others)), wide=wide)
+
+
+def _is_shielded(row: RankedPod) -> bool:
+    """Return whether only dependencies inferred from Compose keep it from being a candidate."""
+    return row.why.startswith(ONLY_AS_CAUSE)
+
+
+def _format_shielded(signal: str, rows: Sequence[RankedPod]) -> Iterator[str]:
+    if not rows:
+        return
+    cells = [
+        (
+            qualified_name(row.pod),
+            _format_usage(signal, row.usage, UNKNOWN),
+            row.why.removeprefix(f"{ONLY_AS_CAUSE}: ").partition("; ")[0],
+        )
+        for row in rows
+    ]
+    yield from ("", "Evicted only if they cause the pressure:")
+    yield from (f"    {line}" for line in format_table(SHIELDED_COLUMNS, cells))
 
 
 def format_candidates(
@@ -279,6 +303,8 @@ def summarize_position(explanation: Explanation, index: int) -> str:
     """State in one sentence when the workload would be evicted."""
     row, numbers = explanation.ranking[index], number_candidates(explanation)
     name, signal = qualified_name(row.pod), explanation.signal
+    if _is_shielded(row):
+        return f"{name} is {ONLY_AS_CAUSE}."
     if row.pod.uid not in numbers:
         status = format_rank_status(explanation.places[index].pod, row)
         return f"{name} is exempt from pressure evictions: {status.lower()}."
@@ -306,7 +332,7 @@ def format_explanation(
     yield from format_relief(explanation.signal, explanation.shortfall, explanation.reliefs)
     yield ""
     yield summarize_position(explanation, index)
-    yield f"  {row.why}"
+    yield "  " + row.why.removeprefix(f"{ONLY_AS_CAUSE}: ")
     if row.expected_relief is not None:
         yield f"  expected relief: {format_amount(explanation.signal, row.expected_relief)}"
     for line in disk_usage.describe_disk_growth(snapshot, explanation, row.pod.uid):

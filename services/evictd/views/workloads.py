@@ -17,6 +17,7 @@ from evictd.core.reclaim_restore_and_pause_types import (
 )
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.evictor.operator_commands import describe_hold
+from evictd.evictor.selection.groups import ONLY_AS_CAUSE
 from evictd.views.disk_usage import WRITES_COLUMN, format_disk_usage, format_write_rates
 from evictd.views.evictions import build_message_document, end_time
 from evictd.views.formatting import (
@@ -148,6 +149,8 @@ def format_verdict(pod: Pod, row: RankedPod | None) -> str:
 
     Uses the latest eviction ranking, or the workload's own flags if it was not ranked.
     """
+    if row is not None and row.why.startswith(ONLY_AS_CAUSE):
+        return "Only as cause"
     if row is not None:
         return "Not opted in" if row.why.startswith(NOT_OPTED_IN) else row.verdict
     if pod.critical:

@@ -1,7 +1,7 @@
 """Explain the eviction ranking, and suggest settings that would change a pod's position.
 
-The ranking comes from the code that the eviction pass uses, and every suggestion is verified by
-ranking again.
+The ranking comes from the code that the eviction pass uses, and every suggested position is
+verified by ranking again.
 """
 
 from collections.abc import Iterator
@@ -21,7 +21,9 @@ from evictd.evictor.disk.selection import find_loss, stops_only_writer
 from evictd.evictor.eviction_pass import rank_for_threshold
 from evictd.evictor.inputs import PassContext, PressureUpdate, sort_by_urgency
 from evictd.evictor.selection.candidates import Verdict, is_evictable, next_victim
+from evictd.evictor.selection.groups import Relations
 from evictd.evictor.selection.ranking import RankingEntry, explain_order, rank
+from evictd.evictor.selection.ties import find_ties
 from evictd.evictor.selection.victim import select_victim
 from evictd.evictor.state import EvictorState
 from evictd_schemas import (
@@ -173,26 +175,44 @@ class _RankingTrial:
 
     def changes(self) -> Iterator[Change]:
         """Yield the settings that would change whether the pod is evicted first."""
-        match self._verdict:
-            case Verdict.CRITICAL:
-                return
-            case Verdict.PROTECTED:
+        if self._verdict in (Verdict.CRITICAL, Verdict.PROTECTED):
+            if is_evictable(self._snapshot.rules, self._entry.pod):
+                yield from self._suggest_detaching()
+            elif self._verdict == Verdict.PROTECTED:
                 yield from self._suggest_opt_in()
-                return
+            return
         if self._is_first(self._entry.pod):
             yield from self._suggest_sparing()
         else:
             yield from self._suggest_evicting_first()
         yield Change(setting="protect: true", outcome="it is never evicted")
 
-    def _suggest_opt_in(self) -> Iterator[Change]:
-        """Suggest how to make a protected or unlabelled pod an eviction candidate.
-
-        Yields nothing if the pod is protected only through a group member or a dependent.
-        """
-        pod = self._entry.pod
-        if is_evictable(self._snapshot.rules, pod):
+    def _suggest_detaching(self) -> Iterator[Change]:
+        """Suggest how to free a candidate from the exempt workloads that would stop with it."""
+        rules, pod = self._snapshot.rules, self._entry.pod
+        pods = [entry.pod for entry in self._explanation.places]
+        ties = [
+            tie
+            for tie in find_ties(rules, pods)
+            if any(other.uid == pod.uid for other in tie.exempted)
+        ]
+        for tie in ties:
+            outcome = f"{qualified_name(tie.holder)} no longer exempts it"
+            yield Change(setting=tie.remedy, outcome=outcome)
+        if ties:
             return
+        unit = Relations(pods).unit(pod)
+        evictable = {qualified_name(other) for other in unit if is_evictable(rules, other)}
+        for other in unit:
+            name = qualified_name(other)
+            if name not in evictable and not evictable.isdisjoint(other.inferred_dependencies):
+                outcome = f"{name} no longer shields it when something else causes the pressure"
+                yield Change(setting=f"set `dependsOn: []` for {name}", outcome=outcome)
+        yield Change(setting="protect: true", outcome="it is never evicted")
+
+    def _suggest_opt_in(self) -> Iterator[Change]:
+        """Suggest how to make a protected or unlabelled pod an eviction candidate."""
+        pod = self._entry.pod
         setting = "protect: false" if pod.protected else "a label, or an entry under `workloads:`"
         opted_in = structs.replace(pod, labelled=True, protected=False)
         first = "the first to be evicted" if self._is_first(opted_in) else "at its current rank"

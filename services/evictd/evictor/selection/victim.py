@@ -94,8 +94,11 @@ def _rank_and_select(
         last_resort=last_resort,
         described_max=described_max,
     )
-    cause_uids = () if breach is None else breach.cause_uids
-    detached = groups.detach_causes([entry.pod for entry in entries], cause_uids)
+    ranked = [entry.pod for entry in entries]
+    if stops_only_writer(rules, signal):  # every victim is a cause
+        detached = groups.detach_inferred(ranked)
+    else:
+        detached = groups.detach_causes(ranked, () if breach is None else breach.cause_uids)
     pods = {pod.uid: pod for pod in detached}
     relations = (
         groups.find_relations(tuple(pods.values())) if rules.profile.goes_together else Relations()

@@ -1,0 +1,66 @@
+"""Find the explicit relations through which an exempt workload exempts a candidate too.
+
+Such a candidate is not evicted even if it causes the pressure, which is rarely intended.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from msgspec import Struct
+
+from evictd.core.compiled_config import Rules
+from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.pods import is_active
+from evictd.evictor.selection.candidates import is_evictable
+from evictd.evictor.selection.groups import Relations, detach_inferred
+from evictd_schemas import Pod
+
+
+class Tie(Struct, frozen=True, kw_only=True):
+    """A `relation` of the exempt workload `holder`, and the candidates that it exempts.
+
+    `remedy` is the change of settings that removes it.
+    """
+
+    holder: Pod
+    relation: str
+    remedy: str
+    exempted: tuple[Pod, ...]
+
+
+def find_ties(rules: Rules, pods: Sequence[Pod]) -> Iterator[Tie]:
+    """Yield each group, explicit dependency and shared namespace that exempts a candidate."""
+    if not rules.profile.goes_together:
+        return
+    active = detach_inferred([pod for pod in pods if is_active(pod)])
+    candidates = [pod for pod in active if is_evictable(rules, pod)]
+    relations = Relations(candidates)
+    units = [relations.members.get(pod.uid, 1 << index) for index, pod in enumerate(candidates)]
+    bits = {qualified_name(pod): 1 << index for index, pod in enumerate(candidates)}
+    for holder in (pod for pod in active if not is_evictable(rules, pod)):
+        for names, relation, remedy in _list_relations(holder, candidates):
+            if targets := sum(bits.get(name, 0) for name in names):
+                pairs = zip(candidates, units, strict=True)
+                exempted = tuple(pod for pod, unit in pairs if unit & targets)
+                yield Tie(holder=holder, relation=relation, remedy=remedy, exempted=exempted)
+
+
+def _list_relations(holder: Pod, candidates: Sequence[Pod]) -> Iterator[tuple[set[str], str, str]]:
+    """Yield the names to which a workload is tied, how it is tied, and how to undo that."""
+    name, attached = qualified_name(holder), set(holder.attached_to)
+    yield (
+        attached,
+        "shares a network, PID or IPC namespace",
+        f"remove `network_mode`, `pid` or `ipc` from the container of {name}",
+    )
+    yield (
+        set(holder.depends_on) - attached - set(holder.inferred_dependencies),
+        "has an explicit dependency",
+        f"set `dependsOn: []` for {name}",
+    )
+    if holder.group:
+        key = (holder.namespace, holder.group)
+        yield (
+            {qualified_name(pod) for pod in candidates if (pod.namespace, pod.group) == key},
+            f"is in the group {holder.group}",
+            f"remove `group` or the label evictd.group from {name}",
+        )

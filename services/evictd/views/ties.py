@@ -1,0 +1,52 @@
+"""Warn about groups, explicit dependencies and shared namespaces that exempt a candidate."""
+
+from collections.abc import Iterator, Sequence
+
+from evictd.config.errors import Note
+from evictd.config.workload_pattern_warnings import find_entry
+from evictd.core.compiled_config import Rules
+from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
+from evictd.core.reclaim_restore_and_pause_types import qualify_names
+from evictd.evictor.selection.ties import find_ties
+from evictd_schemas import Pod
+from evictd_schemas.configuration import Configuration
+
+NAMES_MAX = 5
+WILDCARDS = frozenset("*?[")
+
+
+def tie_warnings(configuration: Configuration, rules: Rules, pods: Sequence[Pod]) -> Iterator[Note]:
+    """Yield a warning for each tie among the running `pods` and the workloads listed by name.
+
+    The configuration's settings must already be applied to `pods`.
+    """
+    for tie in find_ties(rules, [*pods, *_list_missing(configuration, pods)]):
+        names = sorted(map(qualified_name, tie.exempted))
+        listed = ", ".join(names[:NAMES_MAX])
+        if len(names) > NAMES_MAX:
+            listed += f" and {len(names) - NAMES_MAX} more"
+        entry = find_entry(configuration, tie.holder)
+        text = (
+            f"{listed} cannot be evicted, even as the cause of pressure, because "
+            f"{qualified_name(tie.holder)} is exempt and {tie.relation}; to change that, "
+            f"{tie.remedy}"
+        )
+        yield ("workloads",) if entry is None else ("workloads", entry), sanitize_text(text)
+
+
+def _list_missing(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[Pod]:
+    """Yield a stand-in for each workload that the file names exactly, but that is not running."""
+    used = {find_entry(configuration, pod) for pod in pods}
+    for pattern, workload in configuration.workloads.items():
+        if pattern not in used and WILDCARDS.isdisjoint(pattern):
+            prefix, _, name = pattern.rpartition("/")
+            namespace = prefix or "*"
+            yield Pod(
+                namespace=namespace,
+                name=name,
+                uid=pattern,
+                labelled=True,
+                protected=workload.protect is True or workload.enable is False,
+                group=workload.group,
+                depends_on=qualify_names(namespace, workload.depends_on or ()),
+            )
