@@ -16,6 +16,7 @@ from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.disk import reclaim
 from evictd.evictor.disk import selection as disk_selection
 from evictd.evictor.inputs import RecoveredState
+from evictd.evictor.relief.leaks import LEAKS_MAX
 from evictd.evictor.relief.verification import RELIEFS_MAX
 from evictd.evictor.requests import loops
 from evictd.evictor.requests.builder import recover_request
@@ -183,10 +184,12 @@ def _disk_victims_from_requests(rules: Rules, state: EvictorState) -> dict[str, 
 
 
 def _merge_histories(state: EvictorState, decision: Decision, now: Now) -> EvictorState:
-    """Add the earlier evictions, failures and reliefs to those recorded since startup."""
+    """Add the earlier evictions, failures, reliefs and leaks to those recorded since startup."""
     reliefs = {relief.pod.uid: relief for relief in (*decision.reliefs, *state.reliefs)}
+    leaks = {(leak.pod.uid, leak.signal): leak for leak in (*decision.leaks, *state.leaks)}
     return structs.replace(
         state,
+        leaks=tuple(leaks.values())[:LEAKS_MAX],
         reliefs=tuple(reliefs.values())[-RELIEFS_MAX:],
         failed={**recover_failures(decision.passed_over, now), **state.failed},
         history=recover_evictions(state.history, decision.evictions, now),
