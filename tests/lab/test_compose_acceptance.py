@@ -26,6 +26,7 @@ from tests.lab.compose_stack import FULL, ROOT, TOPICS, WITH_PROXY, ComposeStack
 from tests.lab.conftest import ENGINE_SCRIPT, until
 from tests.lab.node import REQUESTER, request
 from tests.lab.test_eviction_order import engine_process, suspended
+from tests.lab.timeouts import TIMEOUT_FACTOR
 
 from evictd.infra.kernel_values import read_kernel_integer
 
@@ -97,21 +98,24 @@ def hard_threshold(stack: ComposeStack, signal: str, quantity: str):
     return reconfigured(stack, evictionHard={signal: quantity})
 
 
-def default_thresholds(stack: ComposeStack):
-    """Use the default thresholds and sampling, but shorten the five-minute wait for a restore."""
-    return reconfigured(
-        stack,
-        evictionHard=None,
-        evictionPressureTransitionPeriod="5s",
-        sources={"memory": {"cgroup": f"/{stack.engine.cgroup}"}},
-    )
+def default_thresholds(stack: ComposeStack, *, starter: bool = False):
+    """Use the default thresholds, sampling and restore timing."""
+    sources = {"memory": {"cgroup": f"/{stack.engine.cgroup}"}}
+    return reconfigured(stack, starter=starter, evictionHard=None, sources=sources)
 
 
 @contextmanager
-def reconfigured(stack: ComposeStack, **settings: Any) -> Iterator[None]:
-    """Restart the stack with the settings, and without them afterwards."""
+def reconfigured(stack: ComposeStack, *, starter: bool = False, **settings: Any) -> Iterator[None]:
+    """Restart the stack with the settings, and without them afterwards.
+
+    With `starter`, `evictd init` rewrites the file first, and only its mode is changed.
+    """
     try:
         write_configuration(stack, **settings)
+        if starter:
+            run_cli(stack, "init", "deploy/evictd.yaml", "--force")
+            file = stack.checkout / "deploy/evictd.yaml"
+            file.write_text(file.read_text().replace("\nmode: observe\n", "\nmode: act\n"))
         stack.compose("restart")
         stack.wait_until_healthy()
         yield
@@ -308,23 +312,57 @@ def leak_script(stack: ComposeStack) -> str:
     return f'python3 -c "{code}"'
 
 
-def test_leaking_service_is_drained_stopped_and_restored(
+def start_project(stack: ComposeStack, directory: Path) -> set[str]:
+    """Start 50 services, and return their containers' names.
+
+    The proxy depends on every application, and `server` on `ml`.
+    """
+    hold = """python3 -c "import time; held = b'x' * (16 << 20); time.sleep(600)" &"""
+    script = f"trap 'echo stopped; exit 0' TERM; echo started; {hold} wait"
+    common = {
+        "image": stack.engine.image,
+        "command": ["sh", "-c", IDLE],
+        "network_mode": "none",
+        "restart": "unless-stopped",
+        "labels": ["test-workload"],
+    }
+    services = {f"app{number}": common for number in range(47)}
+    services["ml"] = common | {
+        "command": ["sh", "-c", script],
+        "labels": ["test-workload", "drain=yes"],
+    }
+    services["server"] = common | {"depends_on": ["ml"]}
+    services["proxy"] = common | {"depends_on": list(services)}
+    file = directory / "home.yml"
+    file.write_text(yaml.safe_dump({"services": services}))
+    stack.engine.docker("compose", "-p", "home", "-f", str(file), "up", "-d", seconds=180)
+    return {f"home-{name}-1" for name in services}
+
+
+@pytest.mark.timeout(480, func_only=True)
+def test_leaking_dependency_is_named_drained_stopped_and_restored(
     stack: ComposeStack, tmp_path: Path
 ) -> None:
-    script = "trap 'echo stopped; exit 0' TERM; echo started; sleep 600 & wait"
-    options = (CANDIDATE, "--label=drain=yes", "--restart=unless-stopped")
-    start_workload(stack, "bystander", CANDIDATE)
-    start_workload(stack, "leaker", *options, script=script)
-    idle = start_idle_workloads(stack, 48)
-    with default_thresholds(stack), subscribe(stack, tmp_path) as events:
-        wait_until_observed(stack, "leaker")
-        stack.engine.docker("exec", "--detach", "leaker", "sh", "-c", leak_script(stack))
+    containers = start_project(stack, tmp_path)
+    with default_thresholds(stack, starter=True), subscribe(stack, tmp_path) as events:
+        wait_until_observed(stack, "ml")
+        pods = {pod["name"]: pod for pod in host_observation(stack)["pods"]}
+        assert pods["proxy"]["protected"]
+        assert len(pods["proxy"]["inferredDependencies"]) == 49
+        stack.engine.docker("exec", "--detach", "home-ml-1", "sh", "-c", leak_script(stack))
         stack.until("the service is evicted", lambda: events("Evicted"), seconds=90)
         stack.until("the service is restored", lambda: events("Restored"), seconds=120)
 
-        assert evicted_names(events) == ["leaker"]
-        assert running_workloads(stack) == {*idle, "bystander", "leaker"}
-        log = stack.engine.docker("logs", "leaker").split()
+        [requested], [evicted] = events("EvictionRequested"), events("Evicted")
+        assert evicted["data"]["cause"] == "home/ml"
+        for event in (requested, evicted):
+            assert event["subject"] == "home/ml"
+            assert "home/ml grew from " in event["data"]["message"]
+        [restored] = events("Restored")
+        start, end = (datetime.fromisoformat(event["time"]) for event in (evicted, restored))
+        assert (end - start).total_seconds() < 60 * TIMEOUT_FACTOR
+        assert running_workloads(stack) == containers
+        log = stack.engine.docker("logs", "home-ml-1").split()
         assert log == ["started", "drained", "stopped", "started"]
 
 
