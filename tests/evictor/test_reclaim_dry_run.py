@@ -72,7 +72,9 @@ def test_victim_selection_follows_dry_run(kubelet: bool) -> None:
     (order,) = observe_disk(stage).orders
     result = answer(stage, order)
     assert result.requests == []
-    assert result.events == ["ReclaimFinished"] + ([] if kubelet else ["NothingLeftToEvict"])
+    assert result.events == ["ReclaimFinished"] + (
+        ["WouldEvict"] if kubelet else ["NothingLeftToEvict"]
+    )
     assert result.action == ("Evict" if kubelet else "Wait")
     assert observe_disk(stage).action == result.action
 
