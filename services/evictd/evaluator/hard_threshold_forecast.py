@@ -101,11 +101,15 @@ def forecast_hard_breach(
     """Predict the first hard threshold on `soft`'s signal to trigger within the remaining grace.
 
     Returns None if there is none. The other signals of a composite threshold are assumed constant.
+    A default forecast also ends its grace period once less time is left than it has waited, so that
+    the victim gets at least half of the time between the two thresholds.
     """
     rate = decline_per_second(samples)
     if soft.hard or rate is None:
         return None
-    reading = readings[soft.signal]
+    reading, limit_seconds = readings[soft.signal], remaining_seconds
+    if soft.is_forecast and remaining_seconds > 0:
+        limit_seconds = max(remaining_seconds, soft.wait_seconds - remaining_seconds)
     forecasts = (
         Forecast(
             hard=threshold,
@@ -116,7 +120,7 @@ def forecast_hard_breach(
         for threshold, distance in _measure_headroom(
             comparator, soft, thresholds, readings, reading
         )
-        if (seconds := distance / rate + threshold.sustained_seconds) < remaining_seconds
+        if (seconds := distance / rate + threshold.sustained_seconds) < limit_seconds
     )
     return min(forecasts, key=lambda forecast: forecast.seconds, default=None)
 
