@@ -77,3 +77,10 @@ def test_swapping_is_left_alone_until_swap_is_about_to_run_low(seconds, is_evict
             break
     assert bool(stage.retained) is is_evicted
     assert not is_evicted or 1638 + 1000 <= 16384 - swapped <= 1638 + 1500
+
+
+def test_grace_period_takes_at_most_half_of_the_time_left_for_responders():
+    rate = (SOFT - HARD) / 12
+    host = DefaultHost(SOFT + 30 * rate, {"app": leak(100, rate, 0, 1)}, {"app": DRAIN})
+    assert host.run(60, step=1) == ["app"]
+    assert (host.free - HARD) / rate == pytest.approx(6, abs=1.1)

@@ -51,7 +51,7 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
 
     The history is searched once a minute, and not under pressure, where it could delay an eviction.
     """
-    state = _carry_over(state, update)
+    state = _drop_exited(state, update)
     if not state.usage_history or now.boot_seconds < state.leak_check_boot_seconds:
         return state, ()
     if any(item.due and item.signal in state.usage for item in update.pressure.thresholds):
@@ -91,15 +91,13 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
     )
 
 
-def _carry_over(state: EvictorState, update: PressureUpdate) -> EvictorState:
-    """Keep the leaks of running instances, including those reported before a restart."""
-    leaks = state.leaks
-    if not state.leak_check_boot_seconds and state.decision is not None:
-        leaks = state.decision.leaks
-    if leaks and update.observation.pods_complete:
-        running = {pod.uid for pod in update.observation.pods or () if is_active(pod)}
-        leaks = tuple(leak for leak in leaks if leak.pod.uid in running)
-    return state if leaks == state.leaks else structs.replace(state, leaks=leaks)
+def _drop_exited(state: EvictorState, update: PressureUpdate) -> EvictorState:
+    """Forget the leaks of instances that are no longer running."""
+    if not state.leaks or not update.observation.pods_complete:
+        return state
+    running = {pod.uid for pod in update.observation.pods or () if is_active(pod)}
+    leaks = tuple(leak for leak in state.leaks if leak.pod.uid in running)
+    return structs.replace(state, leaks=leaks)
 
 
 def _list_headroom(state: EvictorState, update: PressureUpdate) -> Iterator[_Headroom]:
