@@ -7,6 +7,7 @@ import pytest
 from evictd.config import ConfigurationError, load, load_text
 from evictd.core.errors import HostError, InputError
 
+TOO_LONG = "is out of range; use at most 292 years"
 FIXTURES = Path(__file__).parents[1] / "fixtures" / "configuration"
 
 ERRORS = {
@@ -128,6 +129,14 @@ ERRORS = {
         "max(5%,100Mi)"
     ),
     "evictionHardGracePeriod: -1": "f:1:26: evictionHardGracePeriod: must not be negative",
+    "settleSeconds: 1.0e+17": f"f:1:16: settleSeconds: 1e+17 {TOO_LONG}",
+    "sources: {intervalSeconds: 1.0e+17}": f"f:1:28: sources.intervalSeconds: 1e+17 {TOO_LONG}",
+    "evictionHardGracePeriod: 99999999999": (
+        f"f:1:26: evictionHardGracePeriod: 99999999999 {TOO_LONG}"
+    ),
+    "evictionPressureTransitionPeriod: 99999999999999h": (
+        f"f:1:35: evictionPressureTransitionPeriod: '99999999999999h' {TOO_LONG}"
+    ),
     "settleSeconds: -0.5": "f:1:16: settleSeconds: must not be negative",
     "evictionPressureTransitionPeriod: 90": (
         "f:1:35: evictionPressureTransitionPeriod: '90' is not a valid duration; did you mean 90s?"

@@ -7,7 +7,14 @@ from typing import Any
 import click
 from click.shell_completion import CompletionItem
 
-from evictd.core.signals.quantities import NANOS, NANOSECONDS_MAX, DurationError, parse_duration
+from evictd.core.signals.quantities import (
+    DURATION_OUT_OF_RANGE,
+    NANOS,
+    NANOSECONDS_MAX,
+    DurationError,
+    DurationRangeError,
+    parse_duration,
+)
 from evictd.views.spelling_suggestions import normalize_spelling, suggest
 
 Command = Callable[..., Any]
@@ -76,6 +83,8 @@ class Duration(click.ParamType):  # type: ignore[type-arg]  # not generic in cli
         except ValueError:
             try:
                 seconds = parse_duration(value.strip())
+            except DurationRangeError:
+                seconds = -math.inf if value.strip().startswith("-") else math.inf
             except DurationError:
                 seconds = math.nan
         if math.isnan(seconds):
@@ -84,7 +93,7 @@ class Duration(click.ParamType):  # type: ignore[type-arg]  # not generic in cli
             least = "greater than zero" if self._positive else "zero or greater"
             self.fail(f"{value!r} must be {least}.", param, ctx)
         if seconds > NANOSECONDS_MAX / NANOS:
-            self.fail(f"{value!r} is out of range; use at most 292 years.", param, ctx)
+            self.fail(f"{value!r} {DURATION_OUT_OF_RANGE}.", param, ctx)
         if self._whole and not seconds.is_integer():
             self.fail(f"{value!r} must be a whole number of seconds.", param, ctx)
         return int(seconds) if self._whole else seconds

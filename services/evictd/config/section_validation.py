@@ -8,7 +8,7 @@ import msgspec
 
 from evictd.config.errors import KeyPath, Note, validate_entry_names
 from evictd.config.profiles import bytes_of, profile_of, seconds_of
-from evictd.config.threshold_errors import suggest_duration, suggest_quantity
+from evictd.config.threshold_errors import describe_invalid_duration, suggest_quantity
 from evictd.core.compiled_config import Budget, Portion
 from evictd.core.protocol.constants import PresenceStatus
 from evictd.core.reclaim_restore_and_pause_types import PRIORITIES, EvictionAction, parse_priority
@@ -319,7 +319,7 @@ def _warn_about_aggressive_reclaim(step: str, options: dict[str, object]) -> Ite
 def _validate_duration(path: KeyPath, text: str) -> Iterator[Note]:
     seconds = seconds_of(text)
     if seconds is None:
-        yield path, f"{text!r} is not a valid duration{suggest_duration(text)}"
+        yield path, describe_invalid_duration(text)
     elif seconds < 0:
         yield path, "must not be negative"
 

@@ -2,6 +2,7 @@
 
 import re
 
+from evictd.core.signals.quantities import DurationError, DurationRangeError, parse_duration
 from evictd.core.signals.threshold_settings import Fault
 
 DISABLE_WORDS = frozenset({"false", "off", "no", "none", "never", "disabled"})
@@ -14,7 +15,7 @@ def describe_fault(code: Fault, text: str) -> str:
         case Fault.MISSING_GRACE_PERIOD:
             return "has no grace period; add one for this signal to evictionSoftGracePeriod"
         case Fault.MALFORMED_DURATION:
-            return f"{text!r} is not a valid duration{suggest_duration(text)}"
+            return describe_invalid_duration(text)
         case Fault.MALFORMED_QUANTITY:
             return f"{text!r} is not a valid quantity{suggest_quantity(text)}"
         case Fault.MALFORMED_PERCENTAGE:
@@ -31,6 +32,17 @@ def describe_fault(code: Fault, text: str) -> str:
             return "unknown signal"
         case _:
             return f"{text!r} must not be negative"
+
+
+def describe_invalid_duration(text: str, hint: str = "") -> str:
+    """Return the error for a rejected duration. `hint` replaces the advice about its syntax."""
+    try:
+        parse_duration(text)
+    except DurationRangeError as error:
+        return str(error)
+    except DurationError:
+        pass
+    return f"{text!r} is not a valid duration{hint or suggest_duration(text)}"
 
 
 def suggest_duration(text: str) -> str:

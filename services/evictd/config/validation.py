@@ -42,7 +42,7 @@ from evictd.config.profiles import (
     seconds_of,
     with_defaults,
 )
-from evictd.config.threshold_errors import suggest_duration
+from evictd.config.threshold_errors import describe_invalid_duration
 from evictd.core.redaction import ambiguous_login_problem, redact_url
 from evictd.core.signals.names import (
     CONTAINERFS_AVAILABLE,
@@ -56,7 +56,12 @@ from evictd.core.signals.names import (
     is_byte_signal,
     resource_of,
 )
-from evictd.core.signals.quantities import fractional_bytes_problem
+from evictd.core.signals.quantities import (
+    DURATION_OUT_OF_RANGE,
+    NANOS,
+    NANOSECONDS_MAX,
+    fractional_bytes_problem,
+)
 from evictd.core.signals.threshold_settings import (
     Fault,
     parse_host_threshold,
@@ -501,6 +506,7 @@ def _collect_errors(configuration: Configuration, *, kubelet: bool) -> Iterator[
     yield from _validate_broker(configuration.broker)
     yield from _validate_node_names(configuration)
     yield from _validate_sources(configuration.sources)
+    yield from _validate_seconds((), msgspec.to_builtins(configuration))
     yield from section_validation.validate_budgets(configuration)
     yield from section_validation.validate_responders(configuration)
     yield from section_validation.validate_reclaim(configuration)
@@ -571,6 +577,19 @@ def _validate_sources(sources: Sources) -> Iterator[Note]:
             yield path, f"{redact_url(text)!r} is not an absolute path"
 
 
+def _validate_seconds(path: KeyPath, value: Any) -> Iterator[Note]:
+    """Apply the limit of durations to every setting that is a number of seconds."""
+    if isinstance(value, dict | list | tuple):
+        for key, inner in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _validate_seconds((*path, key), inner)
+    elif (
+        isinstance(value, int | float)
+        and str(path[-1]).endswith(("Seconds", "GracePeriod"))
+        and value > NANOSECONDS_MAX // NANOS
+    ):
+        yield path, f"{value} {DURATION_OUT_OF_RANGE}"
+
+
 def _walk_leaves(path: KeyPath, value: Any) -> Iterator[tuple[KeyPath, Any]]:
     if isinstance(value, dict):
         for name, inner in value.items():
@@ -585,10 +604,7 @@ def _validate_node_settings(settings: NodeSettings) -> Iterator[Note]:
     if period is not None:
         seconds = seconds_of(period)
         if seconds is None:
-            yield (
-                ("evictionPressureTransitionPeriod",),
-                f"{period!r} is not a valid duration{suggest_duration(period)}",
-            )
+            yield ("evictionPressureTransitionPeriod",), describe_invalid_duration(period)
         elif seconds < 0:
             yield ("evictionPressureTransitionPeriod",), "must not be negative"
     yield from _validate_periods(settings)

@@ -42,7 +42,7 @@ from evictd.config.parser import (
     read_file,
 )
 from evictd.config.profiles import seconds_of
-from evictd.config.threshold_errors import suggest_quantity
+from evictd.config.threshold_errors import describe_invalid_duration, suggest_quantity
 from evictd.core.demo_node_detection import SIMULATED_MACHINE, NodeKind, node_kind
 from evictd.core.errors import EvictdError, InputError
 from evictd.core.signals.names import STALL_SIGNALS
@@ -430,7 +430,7 @@ class _ScenarioLoader:
         text = f"{value}s" if re.fullmatch(r"[-+]?[0-9.]+", str(value)) else str(value)
         seconds = seconds_of(text)
         if seconds is None:
-            self._add_problem(path, f"{value!r} is not a valid duration, such as 10 or 1m30s")
+            self._add_problem(path, describe_invalid_duration(text, ", such as 10 or 1m30s"))
         return seconds or 0.0
 
     def _add_problem(self, path: KeyPath, text: str) -> None:

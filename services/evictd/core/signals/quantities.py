@@ -59,6 +59,7 @@ _EXPONENT = re.compile(r"[eE]([+-]?[0-9]+)")
 
 NANOSECONDS_MAX = 2**63 - 1
 """The longest duration, a little over 292 years."""
+DURATION_OUT_OF_RANGE = "is out of range; use at most 292 years"
 NANOSECONDS = {
     "ns": 1,
     "us": 10**3,
@@ -246,7 +247,19 @@ class DurationError(InputError):
     """A string is not a valid duration."""
 
     def __init__(self, text: str) -> None:
-        super().__init__(f"{text[:80]!r} is not a valid duration such as 30s or 1m30s")
+        super().__init__(f"{text[:80]!r} {self._explain(text[:80])}")
+
+    def _explain(self, text: str) -> str:
+        if re.fullmatch(r"[0-9]+(\.[0-9]+)?", text):
+            return f"is not a valid duration: the unit is missing, as in {text}s or {text}m"
+        return "is not a valid duration such as 30s or 1m30s"
+
+
+class DurationRangeError(DurationError):
+    """A duration is well formed, but too long."""
+
+    def _explain(self, _text: str) -> str:
+        return DURATION_OUT_OF_RANGE
 
 
 def parse_duration(text: str, *, days: bool = True) -> float:
@@ -266,7 +279,7 @@ def parse_nanoseconds(text: str, *, days: bool = False) -> int:
     for part in _DURATION_PART.finditer(whole[2]):
         total += _part_nanoseconds(text, part[1], part[2] or "", part[3])
     if total > NANOSECONDS_MAX:
-        raise DurationError(text)
+        raise DurationRangeError(text)
     return -total if whole[1] == "-" else total
 
 
