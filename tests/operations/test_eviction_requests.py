@@ -250,6 +250,24 @@ async def test_watcher_can_wait_again_after_a_timeout() -> None:
     await watcher.close()
 
 
+@pytest.mark.parametrize(
+    ("state", "failed", "text"),
+    [
+        ("Completed", "False", "waiting for the workload to terminate"),
+        ("Canceled", "False", "no responder is active"),
+        ("Canceled", "True", "the Eviction has ended without evicting the workload"),
+    ],
+)
+def test_progress_awaits_termination_only_after_a_stop(state: str, failed: str, text: str) -> None:
+    bus = FakeBus()
+    bus.publish_status(*PENDING, eviction=REFERENCE)
+    bus.evict(
+        targetResponders=[{"name": DRAIN, "priority": 100, "state": state}],
+        conditions=[condition("Failed", failed, "CanceledDueToNoRequesters")],
+    )
+    assert format_progress(handle().status(bus.mirror), handle().eviction(bus.mirror), NOW) == text
+
+
 def test_progress_shows_responder_heartbeat_and_deadlines() -> None:
     bus = FakeBus()
     assert format_progress(None, None, NOW) == "no controller has answered yet"

@@ -24,6 +24,7 @@ from evictd.core.protocol.constants import (
     ConditionType,
     Intent,
     RequestType,
+    ResponderState,
 )
 from evictd.core.protocol.responders import (
     active_responder_status,
@@ -254,9 +255,21 @@ def summarize_progress(
         return f"no Eviction yet{waiting}", None
     entry = active_responder_status(eviction.status)
     if entry is None:
-        return "waiting for the workload to terminate", eviction.status
+        return _describe_idle(eviction.status), eviction.status
     report = f": {sanitize_text(entry.message)}" if entry.message else ""
     return f"{entry.name} is active{report}{failure_suffix(eviction.status)}", eviction.status
+
+
+def _describe_idle(status: EvictionStatus) -> str:
+    """Describe an Eviction without an active responder."""
+    if failure_reason(status.conditions):
+        return "the Eviction has ended without evicting the workload"
+    last = status.target_responders[-1] if status.target_responders else None
+    if last is None or last.state != ResponderState.COMPLETED or status.dry_run:
+        return "no responder is active"
+    if any(entry.name == last.name for entry in failed_responders(status)):
+        return f"no responder is active{failure_suffix(status)}"
+    return "waiting for the workload to terminate"
 
 
 def format_progress(status: RequestStatus | None, eviction: Eviction | None, now: datetime) -> str:
