@@ -3165,7 +3165,11 @@ components:
         to `lost`.
 
 
-        `epoch` and `connection` order the messages of one worker.'
+        `epoch` and `connection` order the messages of one worker. `fileHolds` lists
+        the holds in the
+
+        node''s hold file, and is null unless the process runs the responder and has
+        read that file.'
       type: object
       properties:
         worker:
@@ -3208,6 +3212,13 @@ components:
           additionalProperties:
             type: number
           default: {}
+        fileHolds:
+          anyOf:
+          - type: array
+            items:
+              $ref: '#/components/schemas/Wish'
+          - type: 'null'
+          default: null
       required:
       - worker
       - status

@@ -5,6 +5,7 @@ from typing import Any
 from msgspec import Struct
 
 from evictd_schemas.common import Presence, Timestamp
+from evictd_schemas.orders import Wish
 
 
 class Event(Struct, frozen=True, kw_only=True):
@@ -27,7 +28,8 @@ class Event(Struct, frozen=True, kw_only=True):
 class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     """The status of a worker process. Its MQTT last will sets `status` to `lost`.
 
-    `epoch` and `connection` order the messages of one worker.
+    `epoch` and `connection` order the messages of one worker. `fileHolds` lists the holds in the
+    node's hold file, and is null unless the process runs the responder and has read that file.
     """
 
     worker: str
@@ -40,3 +42,4 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     serves: tuple[str, ...] = ()
     message: str = ""
     lag: dict[str, float] = {}
+    file_holds: tuple[Wish, ...] | None = None

@@ -19,6 +19,8 @@ from evictd.app.runtimes import HostSample
 from evictd.cli import offline_status, status
 from evictd.config import rules_of
 from evictd.core.errors import HostError, PeerError
+from evictd.infra.clock import SystemClock
+from evictd.infra.health import Liveness
 from evictd.infra.journal.store import Store
 from evictd.responder.builtin.policy.state import ResponderState
 from evictd.views.status import NodeStatus, build_status
@@ -312,3 +314,54 @@ def test_vanishing_liveness_file_is_ignored(
 
     monkeypatch.setattr(offline_status, "read_heartbeat", vanished)
     assert offline_status.read_heartbeat_ages() == {}
+
+
+def test_killed_worker_is_not_alive_despite_a_recent_heartbeat(
+    host_root: Path, offline_run: Run
+) -> None:
+    liveness = Liveness(host_root / "run", {}, SystemClock())
+    for _ in range(2):
+        liveness._write(host_root / "run", ["evictor"])
+        assert "workers:     evictor, alive" in offline_screen(host_root / "none")
+    liveness._locks["evictor"].close()  # as the kernel does for a killed process
+    lines = offline_screen(host_root / "none")
+    assert lines[-2].startswith("workers:     none running")
+    assert lines[-1] == "late:        evictor has exited without shutting down"
+    assert offline_run("health").exit_code == HostError.exit_code
+
+
+def test_offline_status_obeys_stored_holds(host_root: Path) -> None:
+    holds = {
+        "evictd.io/cli/hold": {"verb": "Hold", "includeHard": True},
+        "evictd.io/cli/old": {"verb": "Hold", "until": ago(1)},
+    }
+    stored = msgspec.json.encode({NODE: {"holds": holds}})
+    (host_root / "state" / "accepted-holds.json").write_bytes(stored)
+    configuration = structs.replace(CONFIGURATION, state_folder=str(host_root / "state"))
+    reported = offline_status.build_offline_status(
+        configuration, sample(pod("cache")), host_root / "none", NOW
+    )
+    assert reported.holds == ("every workload is on hold until released, by evictd.io/cli",)
+    assert reported.next is None
+
+
+def test_reported_file_hold_is_shown_and_its_workload_is_not_next() -> None:
+    bus = FakeBus()
+    bus.observe(pod("web"), memory_available=(400 * MIB, 4096 * MIB))
+    bus.publish_pressure()
+    assert node_status(bus).next is not None
+    hold = {"verb": "Hold", "target": "shop/web", "includeHard": True}
+    worker = {"worker": "all", "status": "ready", "fileHolds": [hold]}
+    bus.publish(topics.WORKER, worker, worker="all")
+    reported = node_status(bus)
+    assert reported.holds == ("shop/web is on hold until released, by the node's hold file",)
+    assert reported.next is None
+
+
+def test_hold_that_expires_beyond_the_last_utc_time_is_listed_once() -> None:
+    bus = FakeBus()
+    hold = {"verb": "Hold", "until": "9999-12-31T23:59:59-23:00"}
+    bus.publish(topics.WISH, hold, domain="acme.io", key="ops", name="hold")
+    answer = {"wish": "acme.io/ops/hold", "verb": "Hold", "until": "9999-12-31T23:59:59Z"}
+    bus.decide(wishes=[{**answer, "state": "InForce", "message": "on hold"}])
+    assert node_status(bus).holds == ("on hold, by acme.io/ops",)

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import logging
+import shutil
 import socket
 import threading
 import traceback
@@ -191,8 +192,7 @@ async def test_liveness_write_failure_is_reported_and_not_fatal(
     assert await liveness.beat() == ["evictor"]
     assert liveness.problem == ""
     assert await asyncio.to_thread((path / "evictor.alive").exists)
-    await asyncio.to_thread((path / "evictor.alive").unlink)
-    await asyncio.to_thread(path.rmdir)
+    await asyncio.to_thread(shutil.rmtree, path)
     await asyncio.to_thread(path.touch)
     await asyncio.to_thread(liveness.close)
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import re
 import signal
+import subprocess
+import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any
@@ -13,6 +15,8 @@ import pytest
 from tests.integration.deployment import LOCAL_NODE, TIMEOUT_SECONDS, Deployment, until
 from tests.integration.scenarios.conftest import DEMO, pod, settings, uid
 from tests.integration.test_cli import DB, ROOT, CliUser
+
+from evictd.core.protocol.constants import CENTRAL_NODE
 
 
 @pytest.fixture(scope="module")
@@ -199,11 +203,45 @@ def test_local_hold_file_works_without_broker(operator: Operator, unreachable_ur
     assert operator.run("hold", "1h", "--file").returncode == 0
     released = operator.run("hold", "--end", "web", "--broker", unreachable_url)
     assert released.returncode == 5
-    assert released.stdout.startswith("Hold on shop/web removed.")
+    assert released.stdout.startswith("Hold on shop/web removed from the hold file.")
     assert operator.run("hold", "30m", "shop/web", "--file").returncode == 0
     assert {hold["target"] for hold in json.loads(file.read_text())} == {"shop/web", None}
     assert operator.run("hold", "--end", "--file").returncode == 0
     assert not file.exists()
+
+
+def test_hold_file_is_visible_from_a_host_that_cannot_change_it(
+    operator: Operator, unreachable_url: str
+) -> None:
+    topic = f"evictd/v1/{LOCAL_NODE}/workers/all"
+
+    def run_at_center(*arguments: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(
+            [sys.executable, "-m", "evictd", *arguments, "--node", LOCAL_NODE],
+            env={**operator.deployment.environment, "EVICTD_NODE": CENTRAL_NODE},
+            check=False,
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_SECONDS,
+        )
+
+    assert operator.run("hold", "1h").returncode == 0
+    offline = operator.run("hold", "--end", "--broker", unreachable_url)
+    assert offline.returncode == 5
+    assert offline.stdout == "Hold removed from the hold file, but still in force.\n"
+    assert "keeps it across restarts" in offline.stderr
+
+    assert operator.run("hold", "1h").returncode == 0
+    until("the file is reported", lambda: operator.deployment.subscriber.latest(topic)["fileHolds"])
+    ended = run_at_center("hold", "--end")
+    assert ended.returncode == 0
+    assert "still in force through the hold file" in ended.stdout
+    assert "by the node's hold file" in run_at_center("status").stdout
+    again = run_at_center("hold", "--end")
+    assert (again.returncode, "cannot be changed from here" in again.stderr) == (4, True)
+
+    assert operator.run("hold", "--end").stdout == "Hold removed.\n"
+    assert operator.deployment.subscriber.latest(topic)["fileHolds"] == []
 
 
 @pytest.mark.parametrize(

@@ -1,5 +1,6 @@
 """Locate the workers' liveness files. Imports stay minimal so that `evictd health` is fast."""
 
+import fcntl
 import os
 from pathlib import Path
 
@@ -22,3 +23,13 @@ def liveness_files(worker: str = "*") -> list[Path]:
         return sorted(runtime_directory().glob(f"{worker}.alive"))
     except PermissionError:
         return []
+
+
+def has_exited(liveness_file: Path) -> bool:
+    """Return whether a worker has left its lock file unlocked, as it does when it is killed."""
+    try:
+        with liveness_file.with_suffix(".lock").open("rb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            return os.fstat(lock.fileno()).st_nlink > 0  # A live worker replaces the file.
+    except OSError:
+        return False

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from evictd.app.liveness_files import liveness_files, runtime_directory
+from evictd.app.liveness_files import has_exited, liveness_files, runtime_directory
 from evictd.core.errors import HostError
 
 HEARTBEAT_TIMEOUT_SECONDS = 30.0
@@ -24,6 +24,8 @@ def health_command(worker: str | None) -> None:
         missing = "no worker is running" if worker is None else f"{worker} is not running"
         raise HostError(f"{missing}: no liveness file in {runtime_directory()}")
     for file in files:
+        if has_exited(file):
+            raise HostError(f"{file.stem} is not running: its process has exited")
         age_seconds = time.clock_gettime(time.CLOCK_BOOTTIME) - read_heartbeat(file)
         if not is_alive(age_seconds):
             raise HostError(f"{file.stem} has written no heartbeat for {age_seconds:.0f} s")

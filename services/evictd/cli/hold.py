@@ -4,7 +4,8 @@ A hold is published on the bus and, for the local node, also written to the hold
 """
 
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
+from dataclasses import dataclass, field
 from datetime import timedelta
 from pathlib import Path
 
@@ -13,6 +14,7 @@ import click
 from evictd.app import hold_file
 from evictd.app.broker_address_and_credentials import state_directory_of
 from evictd.app.host_discovery import local_node_name
+from evictd.app.stored_holds import read_stored_holds
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.options import namespace_options, qualify_optional
 from evictd.cli.output import output_option, print_notice, print_result
@@ -21,13 +23,15 @@ from evictd.client import Mirror
 from evictd.core.errors import HostError, InputError, NotFoundError, PeerError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.reclaim_restore_and_pause_types import CommandVerb
-from evictd.core.signals.quantities import DurationError, parse_duration
+from evictd.core.signals.quantities import DurationError, DurationRangeError, parse_duration
 from evictd.evictor.operator_commands import describe_hold
 from evictd.infra.concurrency import in_thread
 from evictd.operations.holds import (
     clear_holds,
+    find_file_holds,
     find_retained_holds,
     find_unretained_holds,
+    wait_for_file_report,
     wait_until_ended,
 )
 from evictd.operations.name_lookup import (
@@ -44,7 +48,7 @@ from evictd.operations.operator_commands import (
 )
 from evictd.operations.reply_watcher import PARTICIPANT, TimedOutError
 from evictd.views.formatting import STRUCTURED, Output
-from evictd.views.holds import list_holds
+from evictd.views.holds import get_file_holds, list_holds
 from evictd.views.node_health import explain_unresponsive
 from evictd_schemas import Wish
 from evictd_schemas.topics import Role
@@ -91,12 +95,15 @@ def _parse_arguments(words: Sequence[str], *, end: bool) -> tuple[float, str | N
         raise click.UsageError("expected DURATION [POD], or --end [POD]")
     if end:
         return 0.0, words[0] if words else None
+    out_of_range = f"{words[0][:80]} is not between 1s and {HOLD_SECONDS_MAX / 3600:.0f}h"
     try:
         seconds = parse_duration(words[0])
+    except DurationRangeError as error:
+        raise click.UsageError(out_of_range) from error
     except DurationError as error:
         raise click.UsageError(str(error)) from error
     if not 0 < seconds <= HOLD_SECONDS_MAX:
-        raise InputError(f"{words[0]} is not between 1s and {HOLD_SECONDS_MAX / 3600:.0f}h")
+        raise InputError(out_of_range)
     return seconds, words[1] if len(words) > 1 else None
 
 
@@ -166,72 +173,121 @@ async def _publish_hold(bus: BusOptions, mirror: Mirror, node: str, hold: Wish, 
     return print_reply(command, reply, output, f"{node}: ")
 
 
+@dataclass(kw_only=True)
+class Removal:
+    """What `hold --end` has achieved so far.
+
+    - `result`: completes the sentence "Hold on POD ...".
+    - `warnings`: by node, why a hold may still be in force there.
+    - `still_held`: the nodes whose hold file is known to keep a matching hold.
+    """
+
+    removed: list[Wish] = field(default_factory=list)
+    result: str = "removed from the hold file."
+    warnings: dict[str, str] = field(default_factory=dict)
+    still_held: list[str] = field(default_factory=list)
+
+
 async def _remove_holds(bus: BusOptions, pod: str | None, output: str, *, only_file: bool) -> int:
     """Resume evictions by removing the holds set with `evictd hold`, and return the exit code.
 
     The local hold file is updated first, in case the broker is down.
     """
     local_node, path = await in_thread(lambda: _locate_hold_file(bus))
-    removed: list[Wish] = []
-    unconfirmed: dict[str, str] = {}
+    path = path if bus.node in (None, local_node) else None
+    removal = Removal()
 
     async def remove_from_file(name: str | None) -> None:
-        if path is not None and bus.node in (None, local_node):
-            removed.extend(await in_thread(lambda: hold_file.remove_holds(path, name, utc_now())))
+        if path is not None:
+            holds = await in_thread(lambda: hold_file.remove_holds(path, name, utc_now()))
+            removal.removed.extend(holds)
 
     try:
         await remove_from_file(pod)
+        if path is not None and await in_thread(lambda: _is_stored(path.parent, local_node, pod)):
+            removal.result = "removed from the hold file, but still in force."
+            removal.warnings[local_node] = (
+                "evictd has also stored the hold, and keeps it across restarts; "
+                "run `evictd hold --end` again, without --file, while evictd is running"
+            )
+        elif not only_file:
+            removal.warnings[local_node] = (
+                "the broker may also have the hold; run `evictd hold --end` again when it is up"
+            )
         if not only_file:
             async with bus.connect(bus.connect_seconds, writable=True) as mirror:
                 name = None if pod is None else resolve_name(mirror, pod)
                 if name != pod:  # Only the bus can translate a container name.
                     await remove_from_file(name)
-                holds = _clear_bus_holds(bus, mirror, local_node, name)
-                removed.extend(hold.wish for hold in holds)
-                unconfirmed = {hold.node: "the command was interrupted" for hold in holds}
-                seconds = REPLY_TIMEOUT_SECONDS if bus.timeout is None else bus.timeout
-                unconfirmed = await wait_until_ended(mirror, holds, seconds)
+                node = bus.node or local_node
+                await _end_on_bus(bus, mirror, node, name, removal, has_file=path is not None)
     finally:
-        if removed:
-            _print_removed(removed, unconfirmed, output)
-    if not removed:
-        raise NotFoundError("no matching hold was set with `evictd hold`")
+        if removal.removed:
+            _print_removal(removal, output)
+    if not removal.removed:
+        reasons = [removal.warnings[node] for node in removal.still_held]
+        raise NotFoundError("; ".join(reasons) or "no matching hold was set with `evictd hold`")
     return 0
 
 
-def _clear_bus_holds(
-    bus: BusOptions, mirror: Mirror, local_node: str, pod: str | None
-) -> list[OperatorCommand]:
-    """Delete the CLI's holds, or only those on `pod`, and return them.
+def _is_stored(state_directory: Path, node: str, pod: str | None) -> bool:
+    """Return whether the local evictor has stored a matching hold of the CLI. Blocks on I/O."""
+    return any(
+        name.startswith(f"{PARTICIPANT}/") and (pod is None or hold_file.matches_target(hold, pod))
+        for name, hold in read_stored_holds(state_directory, node, utc_now()).items()
+    )
 
-    Holds that are not on this broker are ended only on the selected node, never fleet-wide.
+
+async def _end_on_bus(
+    bus: BusOptions, mirror: Mirror, node: str, pod: str | None, removal: Removal, *, has_file: bool
+) -> None:
+    """Delete the CLI's holds, or only those on `pod`, and record the result in `removal`.
+
+    Holds that are not on this broker are ended only on `node`, never fleet-wide. `has_file` means
+    that this host has that node's hold file, which is already updated.
     """
-    node = bus.node or local_node
     unretained = find_unretained_holds(mirror, PARTICIPANT, node, pod)
     holds = [*find_retained_holds(mirror, PARTICIPANT, bus.node, pod), *unretained]
     clear_holds(mirror, holds)
-    if unretained and node != local_node:
-        print_notice(
-            f"note: a hold that was made on {node} itself is also in its hold file; "
-            "run `evictd hold --end` there"
+    for other in list_holds(mirror, node, utc_now()):
+        if other.sender != PARTICIPANT:
+            print_notice(f"still held by {other.sender}")
+    removal.removed.extend(hold.wish for hold in holds)
+    removal.result = "removed from the broker, but not confirmed."
+    removal.warnings = {hold.node: "the command was interrupted" for hold in holds}
+    seconds = REPLY_TIMEOUT_SECONDS if bus.timeout is None else bus.timeout
+    removal.warnings = {
+        name: f"{name} has not confirmed the removal: {reason}; the hold may stay in force "
+        f"until the node reconnects (see `evictd status --node {name}`)"
+        for name, reason in (await wait_until_ended(mirror, holds, seconds)).items()
+    }
+    if has_file or unretained:  # A hold that was made on the node is also in its file.
+        await wait_for_file_report(mirror, node, pod, seconds, is_held=not has_file)
+    if unretained and not has_file and get_file_holds(mirror, node) is None:
+        removal.warnings.setdefault(
+            node, f"the hold may also be in the hold file of {node}; run `evictd hold --end` there"
         )
-    for hold in list_holds(mirror, node, utc_now()):
-        if hold.sender != PARTICIPANT:
-            print_notice(f"still held by {hold.sender}")
-    return holds
+    for name in sorted({node, *(hold.node for hold in holds)} - ({node} if has_file else set())):
+        if in_file := find_file_holds(mirror, name, pod):
+            removal.still_held.append(name)
+            removal.result = "removed from the broker, but still in force through the hold file."
+            removal.warnings[name] = (
+                f"the hold file of {name} cannot be changed from here: "
+                f"{describe_hold(in_file[0])}; "
+                f"run `evictd hold --end{f' {pod}' if pod else ''}` where its responder runs"
+            )
+    if not removal.warnings:
+        removal.result = "removed."
 
 
-def _print_removed(removed: Sequence[Wish], unconfirmed: Mapping[str, str], output: str) -> None:
-    targets = list(dict.fromkeys(hold.target for hold in removed))
-    result = "removed from the broker, but not confirmed." if unconfirmed else "removed."
-    lines = (f"Hold on {target} {result}" if target else f"Hold {result}" for target in targets)
-    pending = {"unconfirmed": sorted(unconfirmed)} if unconfirmed else {}
-    print_result(output, {"removed": targets, **pending}, *lines)
-    for node, reason in sorted(unconfirmed.items()):
-        print_notice(
-            f"warning: {node} has not confirmed the removal: {reason}; the hold may stay in force "
-            f"until the node reconnects (see `evictd status --node {node}`)"
-        )
+def _print_removal(removal: Removal, output: str) -> None:
+    targets = list(dict.fromkeys(hold.target for hold in removal.removed))
+    subjects = (f"Hold on {target}" if target else "Hold" for target in targets)
+    pending = {"unconfirmed": sorted(removal.warnings), "stillHeld": removal.still_held}
+    result = {"removed": targets, **{key: nodes for key, nodes in pending.items() if nodes}}
+    print_result(output, result, *(f"{subject} {removal.result}" for subject in subjects))
+    for _, warning in sorted(removal.warnings.items()):
+        print_notice(f"warning: {warning}")
 
 
 def _locate_hold_file(bus: BusOptions) -> tuple[str, Path | None]:

@@ -9,8 +9,12 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from evictd.app.liveness_files import liveness_files, runtime_directory
+from msgspec import structs
+
+from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.app.liveness_files import has_exited, liveness_files, runtime_directory
 from evictd.app.runtimes import HostSample, sample_host
+from evictd.app.stored_holds import read_stored_holds
 from evictd.cli.health import is_alive, read_heartbeat
 from evictd.cli.ranking_input import build_snapshot
 from evictd.config import rules_of
@@ -18,6 +22,7 @@ from evictd.core.errors import HostError
 from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import ConditionType
 from evictd.core.reclaim_restore_and_pause_types import is_auto_restorable
+from evictd.evictor.operator_commands import describe_hold
 from evictd.evictor.selection.explanation import explain_ranking
 from evictd.views import history, workloads
 from evictd.views.evictions import end_time, target_name
@@ -44,9 +49,11 @@ EVICTIONS_SHOWN_MAX = 10
 
 
 def read_heartbeat_ages() -> dict[str, float | None]:
-    """Map each local worker to its heartbeat age in seconds, or None if that is unreadable."""
+    """Map each running worker to its heartbeat age in seconds, or None if that is unreadable."""
     ages: dict[str, float | None] = {}
     for file in liveness_files():
+        if has_exited(file):
+            continue
         try:
             ages[file.stem] = time.clock_gettime(time.CLOCK_BOOTTIME) - read_heartbeat(file)
         except HostError:
@@ -57,6 +64,8 @@ def read_heartbeat_ages() -> dict[str, float | None]:
 
 def describe_stalled_workers() -> Iterator[str]:
     """Yield a message for each local worker whose heartbeat is stale or unreadable."""
+    for file in filter(has_exited, liveness_files()):
+        yield f"{file.stem} has exited without shutting down"
     for worker, seconds in read_heartbeat_ages().items():
         if seconds is None:
             yield f"{worker}: {runtime_directory()}/{worker}.alive cannot be read"
@@ -85,8 +94,13 @@ def build_offline_status(
 ) -> NodeStatus:
     """Build a node's status from a host sample, the journals and the liveness files."""
     observation = sample.observation
+    directory = state_directory_of(configuration)
+    stored = read_stored_holds(directory, observation.node, now)
     snapshot = build_snapshot(configuration, observation)
-    order = explain_ranking(snapshot)
+    state = snapshot.state.with_holds(
+        (*stored.values(), *workloads.read_file_holds(directory, now))
+    )
+    order = explain_ranking(structs.replace(snapshot, state=state))
     failing = (f"{source}: {reason}" for source, reason in sorted(sample.failures.items()))
     running, ended, problem = _read_journal(journal)
     manual = _read_manual_restores(journal)
@@ -99,6 +113,9 @@ def build_offline_status(
         conditions=tuple(list_notable_conditions(snapshot.update.pressure)),
         leaving=running,
         down=tuple(_infer_stopped(ended, manual, observation, now)),
+        holds=tuple(
+            f"{describe_hold(hold)}, by {name.rpartition('/')[0]}" for name, hold in stored.items()
+        ),
         next=find_next_victim(filter_eligible(order.ranking, spared=order.spared), running),
         workers=tuple(list_live_workers()),
         late=(*describe_stalled_workers(), *failing, *sample.silent),

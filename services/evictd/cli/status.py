@@ -27,6 +27,7 @@ from evictd.views import workloads
 from evictd.views.formatting import STRUCTURED, Output, format_age, format_deadline, format_list
 from evictd.views.freed_resources import format_relief
 from evictd.views.history import find_controller_journal
+from evictd.views.holds import BY_HOLD_FILE, merge_descriptions
 from evictd.views.node_health import BridgeState, rule_out_clock_skew
 from evictd.views.responders import responder_warnings
 from evictd.views.status import NodeStatus, OtherNode, RecentEviction, RunningEviction, build_status
@@ -187,18 +188,16 @@ def status_command(bus: BusOptions, output: str) -> None:
         return
     if bus.node is None:  # A worker that is ready on the bus may have stalled since.
         status = structs.replace(status, late=(*status.late, *describe_stalled_workers()))
-        status = _with_file_holds(status, configuration)
     _print(status, output)
     if status.unreachable:
         sys.exit(PeerError.exit_code)
 
 
 def _with_file_holds(status: NodeStatus, configuration: Configuration) -> NodeStatus:
-    """Add the eviction pauses from the local hold file to a node's status, skipping duplicates."""
-    known = {text.rpartition(", by ")[0] for text in status.holds}
-    holds = workloads.describe_file_holds(state_directory_of(configuration), utc_now())
-    more = (text for text in holds if text.rpartition(", by the file ")[0] not in known)
-    return structs.replace(status, holds=(*status.holds, *more))
+    """Add the holds in the local hold file, which is newer than the responder's report of it."""
+    in_file = [*workloads.describe_file_holds(state_directory_of(configuration), utc_now())]
+    others = (text for text in status.holds if not (in_file and text.endswith(BY_HOLD_FILE)))
+    return structs.replace(status, holds=merge_descriptions(others, in_file))
 
 
 async def _fetch_status(bus: BusOptions, configuration: Configuration, node: str) -> NodeStatus:
@@ -211,9 +210,8 @@ async def _fetch_status(bus: BusOptions, configuration: Configuration, node: str
         await rule_out_clock_skew(mirror, node, seconds)
         status = build_status(mirror, rules_on_bus(mirror, configuration, node), node, utc_now())
         if bus.node is None or node == await in_thread(lambda: node_name_for_checks(configuration)):
-            status = structs.replace(
-                status, warnings=responder_warnings(mirror, configuration, node)
-            )
+            warnings = responder_warnings(mirror, configuration, node)
+            status = _with_file_holds(structs.replace(status, warnings=warnings), configuration)
         return status if bus.node is None else structs.replace(status, others=())
 
 

@@ -123,8 +123,7 @@ class HoldStore:
 
     def _read(self, path: Path) -> dict[str, AcceptedHolds]:
         try:
-            with path.open("rb") as file:
-                return _decode(file.read(FILE_BYTES_MAX))
+            return read_file(path)
         except FileNotFoundError:
             return {}
         except (ValueError, *DECODE_ERRORS) as error:
@@ -137,9 +136,10 @@ class HoldStore:
         self._damaged = files.find_quarantined(path.parent, path.name)
 
 
-def _decode(content: bytes) -> dict[str, AcceptedHolds]:
+def read_file(path: Path) -> dict[str, AcceptedHolds]:
     """Decode the file, and raise `ValueError` if a name in it makes no valid topic."""
-    stored = msgspec.json.decode(content, type=dict[str, AcceptedHolds])
+    with path.open("rb") as file:
+        stored = msgspec.json.decode(file.read(FILE_BYTES_MAX), type=dict[str, AcceptedHolds])
     for node, accepted in stored.items():
         topics.HOLDS.at(node)
         for name in accepted.holds:

@@ -4,6 +4,7 @@ A Hold applies until it is cleared or expires. Restore and Forget are carried ou
 """
 
 from collections.abc import Iterator
+from datetime import datetime
 from enum import StrEnum
 
 from msgspec import structs
@@ -50,7 +51,7 @@ def record_command(state: EvictorState, topic: str, command: Wish | None) -> Evi
         if command.verb == CommandVerb.RESTORE:
             state = _clear_refusals(state, command)
         earlier = state.answers.get(topic)
-        if topic not in state.wishes and earlier is not None and _is_answer_to(earlier, command):
+        if topic not in state.wishes and earlier is not None and is_answer_to(earlier, command):
             answers[topic] = earlier
     return structs.replace(state, wishes=keep_newest(commands), answers=keep_newest(answers))
 
@@ -75,7 +76,7 @@ def recover_answers(
     matching = {
         topic: answer
         for topic, answer in recovered.items()
-        if topic not in state.wishes or _is_answer_to(answer, state.wishes[topic])
+        if topic not in state.wishes or is_answer_to(answer, state.wishes[topic])
     }
     return structs.replace(state, answers=keep_newest({**state.answers, **matching}))
 
@@ -228,16 +229,18 @@ def _build_answer(topic: str, command: Wish, state: CommandState, message: str) 
         state=state,
         message=message,
         target=command.target,
-        until=None if command.until is None else in_utc(command.until),
+        until=_expiry_in_utc(command),
     )
 
 
-def _is_answer_to(answer: WishAnswer, command: Wish) -> bool:
-    return (answer.verb, answer.target, answer.until) == (
-        command.verb,
-        command.target,
-        command.until,
-    )
+def _expiry_in_utc(command: Wish) -> datetime | None:
+    return None if command.until is None else in_utc(command.until)
+
+
+def is_answer_to(answer: WishAnswer, command: Wish) -> bool:
+    """Whether a status was computed for this version of a command."""
+    expected = (command.verb, command.target, _expiry_in_utc(command))
+    return (answer.verb, answer.target, answer.until) == expected
 
 
 def _command_topic(node: str, answer: WishAnswer) -> str:

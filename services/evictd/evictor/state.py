@@ -5,6 +5,7 @@ is read from a file.
 """
 
 import math
+from collections.abc import Iterable
 from datetime import datetime
 from typing import TypeAlias, TypeVar
 
@@ -242,6 +243,11 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     def hold(self, pod: Pod | PodReference, *, hard: bool, now: Now) -> Wish | None:
         """Return the operator's Hold command that prevents the pod's eviction, if any."""
         return find_hold(self.wishes.values(), qualified_name(pod), hard=hard, utc=now.utc)
+
+    def with_holds(self, holds: Iterable[Wish]) -> "EvictorState":
+        """Return a copy that also obeys holds which have no topic, for display only."""
+        added = {f"hold {index}": hold for index, hold in enumerate(holds)}
+        return structs.replace(self, wishes={**self.wishes, **added})
 
     def with_request(self, request: TrackedRequest) -> "EvictorState":
         """Return a copy with the request added, replacing any on the same topic."""

@@ -4,19 +4,21 @@
 """
 
 import asyncio
+import fcntl
 import os
 import socket
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Protocol, runtime_checkable
+from typing import Any, BinaryIO, Protocol, runtime_checkable
 
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.clock import Clock
 from evictd.infra.journal.sqlite import SqliteJournal
 from evictd.infra.worker_loop import Inbox
+from evictd_schemas import Wish
 from evictd_schemas.topics import Role
 
 HEARTBEAT_SECONDS = 1.0
@@ -50,6 +52,7 @@ class Liveness:
         self._thread = ThreadPoolExecutor(max_workers=1, thread_name_prefix="alive")
         self._lags = [0.0] * LAG_WINDOW_HEARTBEATS
         self._beats = 0
+        self._locks: dict[str, BinaryIO] = {}
         self.problem = ""
         """The last write error, or empty. The text stays the same while the failure persists."""
 
@@ -93,9 +96,11 @@ class Liveness:
         """Delete the liveness files, so that a clean shutdown does not look like a hang."""
         if self._directory is not None:
             for name in self._inboxes:
-                for kind in ("alive", "fresh"):
+                for kind in ("alive", "fresh", "lock"):
                     with suppress(OSError):  # A leftover file just becomes stale.
                         (self._directory / f"{name}.{kind}").unlink(missing_ok=True)
+        for lock in tuple(self._locks.values()):
+            lock.close()
         self._thread.shutdown(wait=False)
 
     def _write(self, directory: Path, alive: list[str]) -> str:
@@ -105,12 +110,28 @@ class Liveness:
             # A user's runtime directory can be removed at logout.
             directory.mkdir(mode=0o711, parents=True, exist_ok=True)
             for name in alive:
+                self._renew_lock(directory, name)
                 temporary = directory / f"{name}.fresh"
                 temporary.write_text(f"{seconds:.3f}\n")
                 temporary.replace(directory / f"{name}.alive")
         except OSError as error:
             return f"{WRITE_FAILURE}: {error.strerror}"
         return ""
+
+    def _renew_lock(self, directory: Path, name: str) -> None:
+        """Put a locked file in place. The kernel unlocks it as soon as this process is killed."""
+        temporary = directory / f"{name}.fresh"
+        with ExitStack() as cleanup:
+            lock = cleanup.enter_context(temporary.open("wb"))
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except OSError:
+                return  # Without locks, only the heartbeat's age shows that the process is gone.
+            temporary.replace(directory / f"{name}.lock")
+            cleanup.pop_all()
+        if name in self._locks:
+            self._locks[name].close()
+        self._locks[name] = lock
 
 
 class SystemdNotifier:
@@ -153,6 +174,15 @@ class ProblemReporter(Protocol):
         ...
 
 
+@runtime_checkable
+class HoldFileReporter(Protocol):
+    """A worker that obeys the hold file, and lists its holds in the worker status message."""
+
+    def list_file_holds(self) -> tuple[Wish, ...] | None:
+        """Return the unexpired holds, or None if the file has not been read."""
+        ...
+
+
 @dataclass(frozen=True, kw_only=True)
 class Health:
     """Collects the problems and statistics of a process for its worker status message."""
@@ -185,6 +215,11 @@ class Health:
             if isinstance(worker, ProblemReporter):
                 problems += worker.troubles()[:WORKER_PROBLEMS_MAX]
         return "; ".join(problems)
+
+    def list_file_holds(self) -> tuple[Wish, ...] | None:
+        """Return the holds in the hold file, or None if no worker of this process has read it."""
+        responder = self.workers.get(Role.RESPONDER)
+        return responder.list_file_holds() if isinstance(responder, HoldFileReporter) else None
 
     def figures(self) -> dict[str, float]:
         """Return delays in seconds, queue lengths and counts of dropped messages."""

@@ -266,16 +266,17 @@ class _Supervisor:
         while True:
             alive = await self._liveness.beat()
             self._save_revisions()
-            self._set_status_message(self._health.problems())
+            self._update_status()
             if len(alive) == len(self._inboxes):
                 self._notifier.notify(WATCHDOG="1")
             else:
                 log.error("a worker is stuck", alive=alive)
 
-    def _set_status_message(self, message: str) -> None:
-        if message == self._presence.message:
+    def _update_status(self) -> None:
+        message, file_holds = self._health.problems(), self._health.list_file_holds()
+        if (message, file_holds) == (self._presence.message, self._presence.file_holds):
             return
-        self._presence.message = message
+        self._presence.message, self._presence.file_holds = message, file_holds
         self._notifier.notify(STATUS=message or "healthy")
         if self._link is not None:
             self._link.republish_status()

@@ -9,12 +9,14 @@ from evictd.app.hold_file import matches_target
 from evictd.client import Mirror
 from evictd.core.reclaim_restore_and_pause_types import CommandVerb
 from evictd.operations.operator_commands import OperatorCommand, list_own_commands
-from evictd.views.holds import list_holds_in_force
+from evictd.views.holds import get_file_holds, list_file_holds, list_holds_in_force
 from evictd.views.node_health import explain_unresponsive
-from evictd_schemas import topics
+from evictd_schemas import Wish, topics
 from evictd_schemas.topics import Role
 
 POLL_SECONDS = 0.05
+FILE_REPORT_SECONDS = 4.0
+"""The time within which a responder reports a change of its hold file."""
 
 
 def find_retained_holds(
@@ -66,6 +68,25 @@ async def wait_until_ended(
         for hold in holds
         if _is_in_force(mirror, hold) or mirror.is_bridge_down(hold.node)
     }
+
+
+def find_file_holds(mirror: Mirror, node: str, target: str | None) -> list[Wish]:
+    """Return the holds that a node reports in its hold file. None means every target."""
+    holds = list_file_holds(mirror, node, datetime.now(UTC))
+    return [hold for hold in holds if target is None or matches_target(hold, target)]
+
+
+async def wait_for_file_report(
+    mirror: Mirror, node: str, target: str | None, seconds: float, *, is_held: bool
+) -> None:
+    """Give a connected responder time to report an expected change of its hold file."""
+    if get_file_holds(mirror, node) is None or explain_unresponsive(
+        mirror, node, Role.RESPONDER, datetime.now(UTC)
+    ):
+        return
+    with anyio.move_on_after(min(seconds, FILE_REPORT_SECONDS)):
+        while bool(find_file_holds(mirror, node, target)) != is_held:  # noqa: ASYNC110 - bounded poll
+            await anyio.sleep(POLL_SECONDS)
 
 
 def _is_awaited(mirror: Mirror, hold: OperatorCommand) -> bool:

@@ -1,18 +1,20 @@
-"""List a node's holds from its Decision and from the commands on this broker.
+"""List a node's holds from its Decision, the commands on this broker and its hold file.
 
-Neither is complete: a central broker lacks the commands made on the node, and the Decision lacks
-those that have not reached it.
+None is complete: a central broker lacks the commands made on the node, the Decision lacks
+those that have not reached it, and only the responder reads the hold file.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
 from evictd.client import Mirror
 from evictd.core.reclaim_restore_and_pause_types import CommandVerb, is_hold_active
-from evictd.evictor.operator_commands import CommandState, describe_hold
+from evictd.evictor.operator_commands import CommandState, describe_hold, is_answer_to
 from evictd.views.node_health import explain_unreachable
 from evictd_schemas import Wish, topics
+
+BY_HOLD_FILE = ", by the node's hold file"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -46,16 +48,48 @@ def list_holds(mirror: Mirror, node: str, now: datetime) -> Iterator[Hold]:
             yield hold
     decision = mirror.get(topics.DECISION, node)
     answers = () if decision is None else decision.wishes
-    answered = {(answer.wish, answer.verb, answer.target, answer.until) for answer in answers}
+    answered = {answer.wish: answer for answer in answers}
     for entry in mirror.objects(topics.WISH, node):
         wish, sender, name = entry.message, entry.place.participant, entry.place.names["name"]
-        key = (f"{sender}/{name}", wish.verb, wish.target, wish.until)
-        if is_hold_active(wish, now) and key not in answered:
+        answer = answered.get(f"{sender}/{name}")
+        if is_hold_active(wish, now) and not (answer and is_answer_to(answer, wish)):
             yield Hold(sender=sender, name=name, wish=wish, description=describe_hold(wish))
 
 
+def get_file_holds(mirror: Mirror, node: str) -> tuple[Wish, ...] | None:
+    """Return the holds that the responder last saw in the hold file, or None if it has not said."""
+    statuses = (entry.message for entry in mirror.objects(topics.WORKER, node))
+    reports = [status for status in statuses if status.file_holds is not None]
+    return max(reports, key=lambda status: status.epoch).file_holds if reports else None
+
+
+def list_file_holds(mirror: Mirror, node: str, now: datetime) -> list[Wish]:
+    """Return the holds in a node's hold file, by the node's own clock while it reports."""
+    is_reporting = not explain_unreachable(mirror, node, now)
+    holds = get_file_holds(mirror, node) or ()
+    return [hold for hold in holds if is_reporting or is_hold_active(hold, now)]
+
+
+def list_all_holds(mirror: Mirror, node: str, now: datetime) -> list[Wish]:
+    """Return every hold that may block an eviction on a node."""
+    commands = (hold.wish for hold in list_holds(mirror, node, now))
+    return [*commands, *list_file_holds(mirror, node, now)]
+
+
+def merge_descriptions(commands: Iterable[str], file_holds: Iterable[str]) -> tuple[str, ...]:
+    """Append the descriptions of the hold file's holds, except for copies of a command."""
+    first = tuple(commands)
+    known = {text.partition(", by ")[0] for text in first}
+    return (*first, *(text for text in file_holds if text.partition(", by ")[0] not in known))
+
+
 def describe_holds(mirror: Mirror, node: str, now: datetime) -> Iterator[str]:
-    """Describe each hold on a node, with the client that set it."""
+    """Describe each hold on a node, with the client or file that set it."""
+    in_file = (describe_hold(hold) + BY_HOLD_FILE for hold in list_file_holds(mirror, node, now))
+    yield from merge_descriptions(_describe_commands(mirror, node, now), in_file)
+
+
+def _describe_commands(mirror: Mirror, node: str, now: datetime) -> Iterator[str]:
     has_decision = mirror.get(topics.DECISION, node) is not None
     in_force = set(list_holds_in_force(mirror, node))
     for hold in list_holds(mirror, node, now):

@@ -21,6 +21,7 @@ from evictd.evictor.inputs import (
 from evictd.evictor.selection.explanation import NodeSnapshot
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
+from evictd.views.holds import list_all_holds
 from evictd_schemas import topics
 
 SIGNAL_ALIASES = {
@@ -59,6 +60,7 @@ def recover_snapshot(
     state = EvictorState()
     for recovered in _build_recovery_inputs(mirror, rules.node):
         state, _ = decide(rules, state, recovered, now)
+    state = state.with_holds(list_all_holds(mirror, rules.node, now.utc))
     return NodeSnapshot(rules=rules, state=state.as_told(state.decision), update=update, now=now)
 
 

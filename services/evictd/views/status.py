@@ -22,7 +22,7 @@ from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.state import EvictorState
 from evictd.views import workloads
 from evictd.views.evictions import end_time, next_deadline, target_name
-from evictd.views.holds import describe_holds
+from evictd.views.holds import describe_holds, list_all_holds
 from evictd.views.node_health import (
     REQUIRED_ROLES,
     BridgeState,
@@ -271,9 +271,8 @@ def get_ranking(mirror: Mirror, rules: Rules, node: str, now: datetime) -> tuple
         return ()
     update = PressureUpdate(pressure=pressure, observation=observation)
     moment = Now(boot_seconds=observation.uptime_seconds or 0.0, utc=now)
-    explanation = explain_ranking(
-        NodeSnapshot(rules=rules, state=EvictorState(), update=update, now=moment)
-    )
+    state = EvictorState().with_holds(list_all_holds(mirror, node, now))
+    explanation = explain_ranking(NodeSnapshot(rules=rules, state=state, update=update, now=moment))
     return filter_eligible(explanation.ranking, spared=explanation.spared)
 
 

@@ -29,7 +29,7 @@ from evictd.views.formatting import (
     format_deadline,
     format_list,
 )
-from evictd_schemas import AbsentPod, Decision, Number, Pod, RankedPod, Stopped, topics
+from evictd_schemas import AbsentPod, Decision, Number, Pod, RankedPod, Stopped, Wish, topics
 
 RESTORE_AUTOMATIC, RESTORE_MANUAL = "when there is enough headroom", "only manually"
 """Descriptions of when a stopped workload restarts, with and without automatic restore."""
@@ -66,17 +66,19 @@ def describe_restore(stopped: Stopped, state: AbsentPod | None, now: datetime) -
     return f"when unblocked: {state.why}{suffix}" if state.why else f"immediately{suffix}"
 
 
-def describe_file_holds(state_directory: Path, now: datetime) -> Iterator[str]:
-    """Describe each eviction pause in the local hold file. Yield nothing if it is unreadable."""
+def read_file_holds(state_directory: Path, now: datetime) -> tuple[Wish, ...]:
+    """Return the holds in the local hold file, or none if it is unreadable."""
     path = hold_file.locate(state_directory)
-    if path is None:
-        return
     try:
-        active = hold_file.read_holds(path, now)
+        return () if path is None else hold_file.read_holds(path, now)
     except HostError:
-        return
-    for hold in active:
-        yield f"{describe_hold(hold)}, by the file {path}"
+        return ()
+
+
+def describe_file_holds(state_directory: Path, now: datetime) -> Iterator[str]:
+    """Describe each hold in the local hold file. Yield nothing if it is unreadable."""
+    for hold in read_file_holds(state_directory, now):
+        yield f"{describe_hold(hold)}, by the file {hold_file.locate(state_directory)}"
 
 
 def list_workloads(mirror: Mirror, now: datetime) -> Iterator[Item]:

@@ -16,7 +16,7 @@ from evictd.core.errors import EvictdError, InputError
 from evictd.core.protocol.constants import ONLINE_STATUSES, PresenceStatus
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.revision_counter import EPOCH_MAX, Epoch
-from evictd_schemas import WorkerStatus, topics
+from evictd_schemas import Wish, WorkerStatus, topics
 from evictd_schemas.topics import ALL, WORKER, Role
 
 ECHOES_MAX = 100
@@ -96,6 +96,8 @@ class Presence:
         """Delays and other statistics to include in the status, by name."""
         self.message = ""
         """A description of the process's current problems; empty if it is healthy."""
+        self.file_holds: tuple[Wish, ...] | None = None
+        """The holds in the hold file. The will omits them, since it cannot be updated."""
         self._snapshot_count = 0
         self._echoes: deque[bytes] = deque(maxlen=ECHOES_MAX)
 
@@ -175,6 +177,7 @@ class Presence:
                 serves=self.member.serves,
                 message=self.message,
                 lag={**self.read_statistics(), "lists": self._snapshot_count},
+                file_holds=None if status == PresenceStatus.LOST else self.file_holds,
             )
         )
 

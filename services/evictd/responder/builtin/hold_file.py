@@ -2,16 +2,21 @@
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
+import anyio
 import structlog
+from msgspec import structs
 
 from evictd.core.errors import HostError
 from evictd.core.reclaim_restore_and_pause_types import (
     find_hold,
     format_hold_expiry,
+    is_hold_active,
     parse_hold_file,
 )
+from evictd.core.time import in_utc
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.files import modification_time
@@ -26,6 +31,9 @@ READ_WAITS = 10
 """`READ_SECONDS` is split into waits, so that a busy event loop is not taken for a slow disk."""
 FILE_BYTES_MAX = 65_536
 """Maximum amount read from the hold file. A hundred holds take about 10 kB."""
+WATCH_SECONDS = 2.0
+"""How often the file is read for the worker status."""
+REPORTED_HOLDS_MAX = 500
 WHOLE_NODE = ""
 """A name that no workload has, so only a node-wide hold matches it."""
 
@@ -45,6 +53,25 @@ class HoldFile:
         self._holds: Sequence[Wish] = ()
         self._reading: asyncio.Task[str | None] | None = None
         self._refresh = SharedRead(self._reload_in_time)
+        self._watched: Sequence[Wish] | None = None
+
+    async def watch(self) -> None:
+        """Keep `list_holds` current until cancelled. A stop never waits for these reads."""
+        while self._path is not None:
+            with suppress(OSError, HostError):  # A stop reports why it cannot read the file.
+                self._watched = await self._run_blocking(self._read)
+            await anyio.sleep(WATCH_SECONDS)
+
+    def list_holds(self) -> tuple[Wish, ...] | None:
+        """Return the unexpired holds that `watch` last read, or None before its first read."""
+        if self._watched is None:
+            return None
+        now = self._clock.now().utc
+        return tuple(
+            structs.replace(hold, until=hold.until and in_utc(hold.until))
+            for hold in self._watched
+            if is_hold_active(hold, now)
+        )[:REPORTED_HOLDS_MAX]
 
     async def hold_reason(self, name: str, *, hard: bool) -> str | None:
         """Return why evictions of the workload `namespace/name` are paused, or else None.

@@ -43,7 +43,7 @@ from evictd.responder.builtin.runtime_executor import (
     is_reattach_key,
 )
 from evictd.runtimes import Runtime
-from evictd_schemas import Eviction, Observation, Order, Pod, Stopped, topics
+from evictd_schemas import Eviction, Observation, Order, Pod, Stopped, Wish, topics
 from evictd_schemas.topics import Place, Role
 
 EVICTIONS_MAX = 10_000
@@ -163,13 +163,13 @@ class DefaultResponder:
         self.executor = RuntimeExecutor(runtimes)
         self.states: dict[str, ResponderState] = {}
         """The current state of each inbox key."""
-        holds = HoldFile(hold_file, context.run_blocking, context.clock)
+        self._hold_file = HoldFile(hold_file, context.run_blocking, context.clock)
         self.reattacher = NetworkReattacher(context, self.executor)
-        self.runtime_tasks = RuntimeTasks(context, self.reattacher, holds, self.states)
+        self.runtime_tasks = RuntimeTasks(context, self.reattacher, self._hold_file, self.states)
         self.unavailable = UnavailableWorkloads(self.publisher.published)
         self.reclaimer = ReclaimExecutor(runtimes, disks or Disks({}), self.unavailable.runtime_ids)
         self.order_tasks = OrderTasks(
-            context, self.publisher, self.reattacher, self.reclaimer, holds
+            context, self.publisher, self.reattacher, self.reclaimer, self._hold_file
         )
         self.refused = 0
         """Number of Evictions ignored because `EVICTIONS_MAX` was reached."""
@@ -194,6 +194,10 @@ class DefaultResponder:
             topics.STOPPED.everywhere(node),
         )
 
+    def list_file_holds(self) -> tuple[Wish, ...] | None:
+        """Return the holds in the hold file, for the worker status."""
+        return self._hold_file.list_holds()
+
     async def run(self) -> None:
         """Serve until the inbox is closed or the task is cancelled.
 
@@ -209,6 +213,7 @@ class DefaultResponder:
         async with anyio.create_task_group() as tasks:
             self._tasks = tasks
             tasks.start_soon(self.reclaimer.track_usage)
+            tasks.start_soon(self._hold_file.watch)
             self._context.bus.attach(self)
             self._republish_records(records)
             try:

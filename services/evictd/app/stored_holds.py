@@ -1,0 +1,19 @@
+"""Read the holds that the local evictor has stored, for commands that run without a broker."""
+
+from datetime import datetime
+from pathlib import Path
+
+from evictd.core.reclaim_restore_and_pause_types import is_hold_active
+from evictd.evictor import hold_store
+from evictd.infra.concurrency import DECODE_ERRORS
+from evictd_schemas import AcceptedHolds, Wish
+
+
+def read_stored_holds(state_directory: Path, node: str, now: datetime) -> dict[str, Wish]:
+    """Return a node's unexpired holds by `domain/key/name`, or none if the file is unusable."""
+    try:
+        stored = hold_store.read_file(state_directory / hold_store.FILE_NAME)
+    except (OSError, ValueError, *DECODE_ERRORS):
+        return {}
+    holds = stored.get(node, AcceptedHolds()).holds
+    return {name: hold for name, hold in holds.items() if is_hold_active(hold, now)}
