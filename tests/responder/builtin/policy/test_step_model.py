@@ -389,3 +389,15 @@ class NodeModel(RuleBasedStateMachine):
 
 TestNodeModel = NodeModel.TestCase
 TestNodeModel.settings = settings(max_examples=150, stateful_step_count=40, deadline=None)
+
+
+def test_failed_hard_stop_that_takes_effect_is_recorded_although_a_webhook_has_taken_over():
+    node = NodeModel()
+    node.request_eviction("webhook", 10)
+    node.update_eviction("Active", "Hard", 10)
+    node.finish_next_task()
+    node.finish_stop(0, StopResult.FAILED)
+    node.update_eviction("Active", "Soft", 0)
+    node.apply_failed_stop()
+    node.teardown()
+    assert node.record is not None
