@@ -14,6 +14,7 @@ import pytest
 import structlog
 from blockbuster import blockbuster_ctx
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 if (root := str(Path(__file__).parents[1])) not in sys.path:
     sys.path.insert(0, root)
@@ -41,6 +42,9 @@ settings.register_profile(
     "explore", settings.get_profile("evictd"), derandomize=False, print_blob=True
 )
 settings.load_profile("evictd")
+# Hypothesis also draws constants from whichever modules happen to be imported, which varies with
+# the scheduling of the tests. It has no setting to turn that off.
+providers._get_local_constants = lambda: providers._local_constants
 
 ORDER_SEED = 1
 """Shuffles the tests in the same way in every run, unless `--randomly-seed` is given."""
