@@ -86,7 +86,9 @@ def show(run: Callable[..., Result], tmp_path: Path) -> Show:
 
 
 def test_candidates_come_first_and_exempt_workloads_have_reasons(show: Show) -> None:
-    assert show("rank").splitlines()[3:] == [
+    assert show("rank").splitlines()[2:] == [
+        "this is the order on a full host; a workload whose growth causes pressure goes first",
+        "",
         "    WORKLOAD    STATUS     PRIORITY  USAGE  REQUEST",
         "1.  shop/batch  Next       0         700Mi  -",
         "      stopping shop/batch would free 700Mi, shop/web 500Mi",

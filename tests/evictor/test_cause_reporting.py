@@ -1,7 +1,7 @@
 """How requests and events name the cause of the pressure."""
 
 from msgspec import structs
-from tests.evictor.default_host import HARD, DefaultHost, flat, leak
+from tests.evictor.default_host import HARD, DefaultHost, flat, leak, ramp
 
 from evictd.core.compiled_config import Mode
 
@@ -25,7 +25,9 @@ def test_explicit_dependent_and_its_dependency_both_name_the_cause():
 def test_observe_mode_publishes_once_what_it_would_have_evicted():
     host = leaking_host({})
     host.stage.rules = structs.replace(host.stage.rules, mode=Mode.OBSERVE)
-    assert host.run(120, step=1) == []
+    host.curves["ml"] = ramp(84, 900, 0, 90)
+    host.fields["server"] = {"priority": -1}
+    assert host.run(400, step=1) == []
     (event,) = (data for _, data in host.events if data["reason"] == "WouldEvict")
     assert event["message"].startswith("Would evict shop/ml: memory.available is 814Mi")
     assert event["message"].endswith("; shop/ml grew from 84Mi to 784Mi in 70 s")

@@ -194,3 +194,40 @@ def test_explicit_dependent_stops_with_the_cause_or_exempts_it(protected, victim
     host = DefaultHost(HARD + 500, curves, {"proxy": proxy})
     host.run(70, step=1)
     assert host.run(70, step=1) == victims
+
+
+@pytest.mark.parametrize("pause", [15 * MINUTE, 25 * MINUTE])
+def test_larger_warm_up_that_has_just_ended_is_not_blamed_for_a_leak(pause):
+    end = 5000 + pause
+    curves = {"db": ramp(1500, 5000, 0, 5000), "app": leak(2200, 900, 3000, end - 3000)}
+    assert DefaultHost(HARD + 5900, curves).run(2 * end, step=30) == ["app"]
+
+
+def test_start_up_spike_does_not_hide_a_leak_that_follows_at_once():
+    app = bump(leak(400, 6, 700, 1), 6000, 0, 600)
+    curves = {"app": app, "db": ramp(3000, 3400, 660, 1)}
+    assert DefaultHost(HARD + 1400, curves).run(HOUR, step=10) == ["app"]
+
+
+def test_leak_in_irregular_steps_goes_before_a_slight_drift():
+    steps = ((1000, 1800), (1500, 1600), (2000, 1400), (9000, 600))
+    curves = {
+        "app": lambda seconds: 1400 + sum(size for start, size in steps if seconds > start),
+        "db": leak(8000, 0.2, 9500, 1),
+    }
+    assert DefaultHost(HARD + 5580, curves).run(4 * HOUR, step=60) == ["app"]
+
+
+def test_large_workload_that_started_recently_does_not_outweigh_a_small_leak():
+    curves = {"db": started(100, flat(9000)), "app": leak(100, 300, 200, 300)}
+    assert DefaultHost(HARD + 9300, curves).run(HOUR, step=10) == ["app"]
+
+
+def test_leak_that_slows_down_is_still_the_cause():
+    def app(seconds):
+        return 100 + 30 * min(seconds, 100) + 2 * max(0, seconds - 100)
+
+    host = DefaultHost(
+        HARD + 3300, {"db": DB, "batch": flat(200), "app": app}, {"batch": {"priority": -1}}
+    )
+    assert host.run(400, step=2) == ["app"]

@@ -77,7 +77,7 @@ def test_any_sequence_of_samples_can_be_measured_and_stored(samples):
         seconds += elapsed
         histories = record(histories, seconds, usage)
         for name in histories[MEMORY].series:
-            growth = measure_growth(histories[MEMORY], name)
+            growth = measure_growth(histories[MEMORY], name, significant=2**40)
             assert growth is None or growth.per_second >= 0
             assert growth is None or growth.amount <= estimate_growth_limit(histories[MEMORY], name)
     assert usage_history.decode(usage_history.encode(histories)) == histories

@@ -64,7 +64,11 @@ def test_saved_history_reveals_a_leak_in_every_place(tmp_path):
 
     assert [item["title"] for item in messages] == ["evictd on edge-7: pods/job may be leaking"]
     assert "leak:        pods/job grew from 0 to 600Mi in 6 h, and at that rate will" in status
-    (metric,) = (line for line in metrics.splitlines() if line.startswith("evictd_leak_"))
+    (metric,) = (
+        line
+        for line in metrics.splitlines()
+        if line.startswith("evictd_leak_exhaustion_timestamp_seconds{")
+    )
     assert 'workload="pods/job"' in metric
 
 

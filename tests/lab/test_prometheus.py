@@ -95,7 +95,9 @@ def test_first_eviction_fires_an_alert(tmp_path):
         expect('evictd_condition_active{condition="MemoryPressure"}', [1])
 
         assert promtool("check", "metrics", text=fetch(node.port, "/metrics")) == 0
-        for name in set(re.findall(r"evictd_\w+", RULES.read_text() + DASHBOARD.read_text())):
+        names = set(re.findall(r"evictd_\w+", RULES.read_text() + DASHBOARD.read_text()))
+        names.remove("evictd_leak_exhaustion_timestamp_seconds")  # see test_usage_history.py
+        for name in names:
             assert query(name), name
         for panel in json.loads(DASHBOARD.read_text())["panels"]:
             for target in panel["targets"]:

@@ -18,7 +18,7 @@ from evictd.core.signals.names import resource_of
 from evictd.core.time import Now
 from evictd.evictor.disk.reclaim import describe_dry_run, describe_freed
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
-from evictd.evictor.state import EvictorState, keep_newest
+from evictd.evictor.state import EvictorState
 from evictd_schemas import (
     OrderStatus,
     Pod,
@@ -84,12 +84,16 @@ def would_evict(
     threshold: ThresholdStatus,
     unit: Sequence[Pod],
     *,
+    running: Sequence[Pod],
     cause: str,
     now: Now,
 ) -> tuple[EvictorState, tuple[Emit, ...]]:
-    """Emit `WouldEvict` for what `observe` mode leaves running, once while the condition lasts."""
-    key = f"{threshold.signal}/{threshold_kind(threshold)}/{unit[0].uid}"
-    if key in state.announced:
+    """Emit `WouldEvict` for what `observe` mode leaves running, once while the condition lasts.
+
+    A second victim is named only if the first has exited, since evicting that might have sufficed.
+    """
+    key = f"{threshold.signal}/{threshold_kind(threshold)}/victim"
+    if any(pod.uid == state.announced.get(key) for pod in running):
         return state, ()
     names = ", ".join(map(qualified_name, unit[:CONSUMERS_MAX]))
     if len(unit) > CONSUMERS_MAX:
@@ -107,7 +111,7 @@ def would_evict(
         subject=qualified_name(unit[0]),
         details={**_threshold_details(threshold), "pod": to_builtins(pod_reference(unit[0]))},
     )
-    return structs.replace(state, announced=keep_newest({**state.announced, key: ""})), (event,)
+    return structs.replace(state, announced={**state.announced, key: unit[0].uid}), (event,)
 
 
 def reclaim_finished(

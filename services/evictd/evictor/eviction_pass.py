@@ -256,7 +256,13 @@ def evict(
     if context.rules.mode is Mode.OBSERVE:
         reason = f"{reason}; mode is observe"
         state, announcements = events.would_evict(
-            context.rules, state, threshold, choice.unit, cause=cause, now=context.now
+            context.rules,
+            state,
+            threshold,
+            choice.unit,
+            running=context.active_pods,
+            cause=cause,
+            now=context.now,
         )
         state, effects = _publish_decision(
             context, state, threshold, Action.EVICT, reason=reason, choice=choice

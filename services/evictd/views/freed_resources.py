@@ -22,7 +22,8 @@ def format_relief(
     Where relevant, also name the main consumer that cannot be evicted.
     """
     if signal is not None and shortfall is not None:
-        yield f"shortfall:   {describe_shortfall(signal, shortfall)}"
+        rule = f"; rule {sanitize_text(shortfall.rule)} applies" if shortfall.rule else ""
+        yield f"shortfall:   {describe_shortfall(signal, shortfall)}{rule}"
         if shortfall.cause is not None:
             yield f"cause:       {sanitize_text(describe_cause(signal, shortfall.cause))}"
         is_unsolved = shortfall.restriction or shortfall.evictable < shortfall.deficit

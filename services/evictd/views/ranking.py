@@ -9,6 +9,7 @@ import msgspec
 
 from evictd.core.causes import format_amount
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
+from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
@@ -111,6 +112,9 @@ def format_ranking(
     yield from format_node_summary(snapshot, explanation.signal)
     yield from disk_usage.describe_pressure(snapshot, explanation)
     yield from format_relief(explanation.signal, explanation.shortfall, explanation.reliefs)
+    is_disk = resource_of(explanation.signal) in DISK_RESOURCES
+    if snapshot.rules.profile.checks_relief and explanation.shortfall is None and not is_disk:
+        yield "this is the order on a full host; a workload whose growth causes pressure goes first"
     yield ""
     if not explanation.ranking:
         yield "no workloads found; run `evictd doctor` to check the container engine"

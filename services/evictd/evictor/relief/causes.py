@@ -7,7 +7,13 @@ from msgspec import Struct
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import pod_reference
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE
-from evictd.evictor.relief.growth import Growth, Shape, estimate_growth_limit, measure_growth
+from evictd.evictor.relief.growth import (
+    ENDED_WEIGHT,
+    Growth,
+    Shape,
+    estimate_growth_limit,
+    measure_growth,
+)
 from evictd.evictor.relief.usage_history import OUTSIDE, UsageHistories, UsageHistory
 from evictd_schemas import Pod
 from evictd_schemas.relief import Cause
@@ -32,6 +38,10 @@ class Grower(Struct, frozen=True, kw_only=True):
     def is_steady(self) -> bool:
         return self.growth.shape is Shape.STEADY
 
+    @property
+    def has_ended(self) -> bool:
+        return self.growth.shape is Shape.ENDED
+
     def to_cause(self) -> Cause:
         return Cause(
             pod=None if self.pod is None else pod_reference(self.pod),
@@ -42,10 +52,15 @@ class Grower(Struct, frozen=True, kw_only=True):
 
 
 def find_growers(
-    histories: UsageHistories, gauge: str, pods: Iterable[Pod], breach_seconds: float, least: float
+    histories: UsageHistories,
+    gauge: str,
+    pods: Iterable[Pod],
+    breach_seconds: float,
+    significant: float,
 ) -> tuple[Grower, ...]:
-    """Return the consumer with the largest growth, then its rivals. Each weighs at least `least`.
+    """Return the consumer with the largest growth under way, its rivals, and larger ended rises.
 
+    They are sorted by weight, which is at least a tenth of the `significant` amount.
     `breach_seconds` is how long the threshold has been met.
     """
     is_allocatable = gauge == ALLOCATABLE_MEMORY_AVAILABLE
@@ -57,11 +72,14 @@ def find_growers(
         consumers.append({OUTSIDE: None})
     limits = [sum(estimate_growth_limit(history, name) for name in names) for names in consumers]
     growers: list[Grower] = []
+    least = max(1.0, significant * ENDED_WEIGHT)
     for limit, members in sorted(zip(limits, consumers, strict=True), key=lambda item: -item[0]):
         if limit < least:
             break
-        if (grower := _measure(history, members, breach_seconds)) is not None:
-            growers.append(grower)
+        if (grower := _measure(history, members, breach_seconds, significant)) is None:
+            continue
+        growers.append(grower)
+        if not grower.has_ended:
             least = max(least, grower.weight * RIVAL_FRACTION)
     rivals = (grower for grower in growers if grower.weight >= least)
     return tuple(sorted(rivals, key=lambda grower: -grower.weight))
@@ -82,12 +100,13 @@ def _group_consumers(history: UsageHistory, pods: Iterable[Pod]) -> Iterator[dic
 
 
 def _measure(
-    history: UsageHistory, members: dict[str, Pod | None], breach_seconds: float
+    history: UsageHistory, members: dict[str, Pod | None], breach_seconds: float, significant: float
 ) -> Grower | None:
     growths = {
         name: growth
         for name in members
-        if (growth := measure_growth(history, name, breach_seconds)) is not None
+        if (growth := measure_growth(history, name, breach_seconds, significant / len(members)))
+        is not None
     }
     if not growths:
         return None

@@ -5,10 +5,10 @@ whatever its speed or shape.
 """
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from enum import Enum, auto
 from heapq import heappop, heappush
-from itertools import accumulate
+from itertools import accumulate, pairwise
 
 from msgspec import Struct, structs
 
@@ -17,13 +17,19 @@ from evictd.evictor.relief.usage_history import DAY_SECONDS, UsageHistory
 SIMILAR_FRACTION = 0.9
 """Usage that comes this close to a peak counts as reaching it."""
 PEAK_LIFETIME_RATIO = 2
-"""A peak is forgotten after this many times the span over which it was reached. A start-up spike
-or a single import therefore expires soon, while a recurring peak does not."""
+"""A peak is forgotten after this many times the span over which it was reached. A single import
+therefore expires soon, while a recurring peak does not."""
 STEADY_SHARE = 1 / 6
 """Growth is steady if each third of its period accounts for at least this share of it."""
+PAUSE_SLICES = 10
+PAUSE_RATIO = 2
+"""Growth has ended once its last tenth has taken this many times as long as any other tenth."""
+START_UP_SECONDS = 900.0
+"""If usage halves within this time, the peak before it was a start-up spike and does not count."""
 STEP_SECONDS = 2.0
 """A rise belongs to the step that breached a threshold if it came at most this much earlier."""
-ENDED_SECONDS = 3_600.0
+ROUNDING_SECONDS = 1e-6
+ENDED_SECONDS = DAY_SECONDS
 ENDED_WEIGHT = 0.1
 """A rise that has ended counts for `ENDED_SECONDS`, at this fraction of its size."""
 
@@ -77,11 +83,13 @@ class Peaks:
             bisect_left(history.times, series.since_seconds, offset), len(history.times) - 1
         )
         times, usage = history.times[first:], series.usage[first - offset :].tolist()
+        if spike := _count_start_up_spike(times, usage):
+            times, usage = times[spike:], usage[spike:]
         self.usage: float = usage[-1]
         self.times: tuple[float, ...] = times
         self.levels: list[float] = []
         valid: list[tuple[float, float]] = []  # a heap of negated levels, with their expiry
-        if series.initial is not None and first:
+        if series.initial is not None and first and not spike:
             self.times = (history.times[first - 1], *times)
             self.levels.append(series.initial)
             valid.append((-series.initial, series.since_seconds + DAY_SECONDS))
@@ -106,8 +114,11 @@ class Peaks:
     def rise_within(self, seconds: float, shape: Shape) -> Growth:
         """Compare the usage with the peak at the last sample that is at least `seconds` old."""
         index = max(0, bisect_right(self.times, self.times[-1] - seconds) - 1)
+        before = self.levels[index]
+        while index < len(self.times) - 2 and self.levels[index + 1] <= before:
+            index += 1
         elapsed = self.times[-1] - self.times[index]
-        return Growth(before=self.levels[index], usage=self.usage, seconds=elapsed, shape=shape)
+        return Growth(before=before, usage=self.usage, seconds=elapsed, shape=shape)
 
     def _steady_rises(self, parts: int, share: float) -> Iterator[Growth]:
         """Yield the rises, shortest first, in which each of `parts` periods has its `share`.
@@ -134,24 +145,55 @@ class Peaks:
                 )
 
     def steady_growth(self, parts: int = 3, share: float = STEADY_SHARE) -> Growth | None:
-        """Return the largest steady growth, if there is any."""
-        return max(self._steady_rises(parts, share), key=lambda growth: growth.amount, default=None)
+        """Return the largest steady growth that is still under way, if there is any."""
+        rises = list(self._steady_rises(parts, share))
+        while rises:
+            growth = max(rises, key=lambda rise: rise.amount)
+            *earlier, latest = self._measure_slices(growth)
+            if latest <= PAUSE_RATIO * max(earlier):
+                return growth
+            rises = [rise for rise in rises if rise.seconds <= latest and rise is not growth]
+        return None
+
+    def _measure_slices(self, growth: Growth) -> list[float]:
+        """Return the seconds that each tenth of a rise took, except the first, up to now."""
+        now = self.times[-1]
+        first = bisect_right(self.times, now - growth.seconds + ROUNDING_SECONDS) - 1
+        times, records = self.times[first:], list(accumulate(self.levels[first:], max))
+        reached = []
+        for number in range(1, PAUSE_SLICES):
+            level = records[0] + (self.levels[-1] - records[0]) * number / PAUSE_SLICES
+            index = max(1, bisect_left(records, level))
+            fraction = (level - records[index - 1]) / (records[index] - records[index - 1] or 1)
+            reached.append(times[index - 1] + (times[index] - times[index - 1]) * fraction)
+        return [end - start for start, end in pairwise((*reached, now))]
 
 
-def measure_growth(history: UsageHistory, name: str, breach_seconds: float = 0) -> Growth | None:
-    """Return the consumer's weightiest growth, or None if it is within its earlier peak.
+def _count_start_up_spike(times: Sequence[float], usage: Sequence[float]) -> int:
+    """Return how many of the first intervals belong to a start-up spike; 0 if there was none."""
+    count = bisect_right(times, times[0] + START_UP_SECONDS)
+    for index, peak in enumerate(accumulate(usage[:count], max)):
+        if 0 < usage[index] < peak / 2:
+            return index
+    return 0
 
-    `breach_seconds` is how long the threshold has been met.
+
+def measure_growth(
+    history: UsageHistory, name: str, breach_seconds: float = 0, significant: float = 0
+) -> Growth | None:
+    """Return the consumer's growth, or None if it is within its earlier peak.
+
+    `breach_seconds` is how long the threshold has been met. A rise that has ended is considered
+    only if the consumer's other growth is less than `significant`.
     """
     peaks = Peaks(history, name)
-    step = peaks.rise_within(breach_seconds + STEP_SECONDS, Shape.STEP)
-    ended = peaks.rise_within(breach_seconds + ENDED_SECONDS, Shape.ENDED)
-    growth = max(step, ended, key=lambda rise: rise.weight)
-    steady = peaks.steady_growth()
-    if steady is not None and steady.weight >= growth.weight:
-        return steady
-    if steady is not None and growth is step and steady.amount >= step.amount / 2:
-        return structs.replace(step, shape=Shape.STEADY)  # a step that is mostly steady growth
+    growth = peaks.rise_within(breach_seconds + STEP_SECONDS, Shape.STEP)
+    if (steady := peaks.steady_growth()) is not None and steady.amount >= growth.amount / 2:
+        larger = max(steady, growth, key=lambda rise: rise.amount)
+        growth = structs.replace(larger, shape=Shape.STEADY)
+    if growth.amount < significant:
+        ended = peaks.rise_within(breach_seconds + ENDED_SECONDS, Shape.ENDED)
+        growth = max(growth, ended, key=lambda rise: rise.weight)
     return growth if growth.amount > 0 else None
 
 

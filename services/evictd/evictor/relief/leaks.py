@@ -61,7 +61,7 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
 
     @cache
     def find_largest_growth(signal: str) -> float:
-        growers = find_growers(state.usage_history, signal, update.observation.pods or (), 0, 1)
+        growers = find_growers(state.usage_history, signal, update.observation.pods or (), 0, 0)
         return growers[0].weight if growers else 0
 
     def is_outgrown(leak: SuspectedLeak) -> bool:

@@ -19,7 +19,6 @@ from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.relief import consumers, verification
 from evictd.evictor.relief.causes import Grower, find_growers
-from evictd.evictor.relief.growth import ENDED_WEIGHT, Shape
 from evictd.evictor.relief.samples import UsageSample, expected_relief, gauge_of, take_sample
 from evictd.evictor.relief.verification import ReliefState
 from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict
@@ -101,9 +100,9 @@ class Breach:
     def growers(self) -> tuple[Grower, ...]:
         """The consumers with the largest growth, including growth too slight to be a cause."""
         seconds = elapsed_seconds(self.began, self.sample.moment)
-        least = max(1, self.reserve * CAUSE_FRACTION * ENDED_WEIGHT)
-        pods = self.context.active_pods
-        return find_growers(self.state.usage_history, gauge_of(self.signal), pods, seconds, least)
+        histories, pods = self.state.usage_history, self.context.active_pods
+        significant = self.reserve * CAUSE_FRACTION
+        return find_growers(histories, gauge_of(self.signal), pods, seconds, significant)
 
     @cached_property
     def causes(self) -> tuple[Grower, ...]:
@@ -111,8 +110,7 @@ class Breach:
         return tuple(
             grower
             for grower in self.growers
-            if grower.growth.shape is not Shape.ENDED
-            and grower.weight >= self.reserve * CAUSE_FRACTION
+            if not grower.has_ended and grower.weight >= self.reserve * CAUSE_FRACTION
         )
 
     @property

@@ -8,7 +8,7 @@ from msgspec import structs
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.time import elapsed_seconds
-from evictd.evictor.relief.growth import measure_growth
+from evictd.evictor.relief.growth import Peaks, Shape
 from evictd.evictor.relief.samples import UsageSample
 from evictd.evictor.relief.usage_history import (
     OUTSIDE,
@@ -25,6 +25,8 @@ SPACING_SECONDS_MIN = 0.001
 """Keeps the history's times distinct if samples repeat a time, or the clock was set back."""
 LISTING_DELAY_SECONDS = 60.0
 """How long after its start a workload may first be measured, and still count as new."""
+FINAL_SECONDS = 3_600.0
+"""A rise this shortly before an instance ended may have been what ended it."""
 USAGE_MAX = float(2**63)
 
 
@@ -75,8 +77,10 @@ def _end_instance(history: UsageHistory, name: str, seconds: float) -> Series:
     A redeployed service may return to its usual size, but a leak must be found again.
     """
     series = structs.replace(history.series[name], uid=None)
-    growth = measure_growth(history, name)
-    if growth is None or not growth.is_material:
+    peaks = Peaks(history, name)
+    rises = (peaks.steady_growth(), peaks.rise_within(FINAL_SECONDS, Shape.ENDED))
+    growth = min(filter(None, rises), key=lambda rise: rise.before)
+    if not growth.is_material:
         return series
     return structs.replace(series, since_seconds=seconds, initial=growth.before)
 
