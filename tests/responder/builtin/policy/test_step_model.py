@@ -37,6 +37,7 @@ from evictd.responder.builtin.policy.state import (
     StopEnded,
 )
 from evictd.responder.builtin.policy.stop_state_machine import respond
+from evictd.responder.builtin.policy.unconfirmed_stops import POLL_SECONDS
 from evictd_schemas import Eviction, PodTarget, Report, Stopped, Target
 
 PHASE_EFFECTS = {
@@ -374,6 +375,8 @@ class NodeModel(RuleBasedStateMachine):
         self.eviction = None
         self.deliver_eviction()
         for _ in range(ROUNDS_MAX):
+            if not self.running and self.responder_state.phase is Phase.PAUSING:
+                self.time_passes(POLL_SECONDS)
             if not (self.stops or self.lookups or self.starts):
                 break
             if self.stops:
@@ -391,10 +394,9 @@ TestNodeModel = NodeModel.TestCase
 TestNodeModel.settings = settings(max_examples=150, stateful_step_count=40, deadline=None)
 
 
-def test_failed_hard_stop_that_takes_effect_is_recorded_although_a_webhook_has_taken_over():
+def test_failed_stop_that_takes_effect_during_a_lookup_is_recorded_by_the_next_poll():
     node = NodeModel()
-    node.request_eviction("webhook", 10)
-    node.update_eviction("Active", "Hard", 10)
+    node.request_eviction("stop", 10)
     node.finish_next_task()
     node.finish_stop(0, StopResult.FAILED)
     node.update_eviction("Active", "Soft", 0)

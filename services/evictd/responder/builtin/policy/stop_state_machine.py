@@ -244,7 +244,7 @@ def _try_stop(
         return _reconcile(
             rules, progress_reports.report_budget_refusal(state, budget_reason, now), now
         )
-    if eviction_actions.is_delegated_to_webhook(state, pod) and not (gone and state.signalled):
+    if eviction_actions.is_delegated_to_webhook(state, pod):
         return _reconcile(rules, eviction_actions.wait_for_webhook_stop(state, pod, now), now)
     requested = _requested_grace_seconds(state)
     grace = pod.termination_grace_period_seconds if requested is None else requested
