@@ -72,8 +72,8 @@ class Profile(Struct, frozen=True, kw_only=True):
     needless second eviction.
     """
     checks_relief: bool = False
-    """Evict for memory or PIDs only if that is expected to help, and verify that it did. The
-    kubelet's victims are rescheduled elsewhere, but on a single host a useless stop is an outage.
+    """Under memory or PID pressure, evict the workload whose growth causes it, and verify that this
+    helped. The kubelet's victims are rescheduled, but on a single host a wrong stop is an outage.
     """
     failed_victim_moves_on: bool = False
     """Skip a victim for ten minutes if it failed to stop or was restarted externally within a
@@ -220,6 +220,11 @@ class Rules(Struct, frozen=True, kw_only=True):
     workload runs again, under the same UID, as soon as another observation lists it."""
     restores_causes_early: bool = False
     """A stopped cause of pressure is restored without waiting for the transition period."""
+
+    @property
+    def reclaims_like_kubelet(self) -> bool:
+        """Whether disk cleanup uses the kubelet's steps, on every pass and for every threshold."""
+        return self.reclaim_steps is None
 
 
 def is_layout_unsupported(rules: Rules, layout: Layout) -> bool:

@@ -54,7 +54,7 @@ PROTECTED_NAMES_MAX = 3
 def synchronize(context: PassContext, state: EvictorState) -> Step:
     """Run one eviction pass: enforce storage limits, or else reclaim or evict one victim."""
     rules, update, now = context.rules, context.update, context.now
-    context = _defer_forecasts(context, state)
+    context = _defer_forecasts(context, state)  # A forecast acts only if its victim needs the time.
     threshold = acting_threshold(context.fresh)
 
     # 1. Evict all pods that exceed their own storage limits. In observe mode they never go away,
@@ -83,7 +83,7 @@ def synchronize(context: PassContext, state: EvictorState) -> Step:
         # 6. Reclaim disk space first. `disk.recheck` runs step 7 if that is not enough.
         state, effects = _start_reclaim(context, state, threshold, steps)
     else:
-        # 7. Rank the pods and request the eviction of one victim, if that would help.
+        # 7. Select one victim, by rank or as the cause, and request its eviction.
         choice = select_victim(context, state, threshold)
         state, effects = evict(context, state, threshold, choice)
     return state, (*breach_events, *effects)

@@ -1,6 +1,6 @@
 """Read kernel files that hold a single value.
 
-Files such as `oom_score_adj` are formatted anew for each `read` call, so reading until the end of
+Files such as `oom_score_adj` are formatted again for each `read` call, so reading until the end of
 the file can join the old value to the end of a new one. Numeric sysctls, cgroup files and tables
 such as `meminfo` do not have this problem.
 """

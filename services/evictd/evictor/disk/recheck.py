@@ -185,7 +185,7 @@ def _record_order_result(
         return state
     why = None if status.steps else status.message or None
     state = _store_outcome(state, reclaiming, now, steps=status.steps, error=why)
-    if rules.reclaim_steps is None or reclaiming.dry_run:
+    if rules.reclaims_like_kubelet or reclaiming.dry_run:
         return state
     signal = reclaiming.signal
     tried = {**state.fruitless.get(signal, {}), **reclaim.find_empty_steps(status.steps, now)}

@@ -180,7 +180,7 @@ def is_pressure_resolved(rules: Rules, signal: str, update: PressureUpdate) -> b
     return not any(
         item.met_with_minimum_reclaim
         for item in update.pressure.thresholds
-        if rules.reclaim_steps is None or item.signal == signal
+        if rules.reclaims_like_kubelet or item.signal == signal
     )
 
 

@@ -6,6 +6,7 @@ controller's updates. `wait_reason` tells the pass whether to wait for an evicti
 """
 
 from collections.abc import Callable
+from typing import TypeVar
 
 from msgspec import structs
 
@@ -54,6 +55,8 @@ from evictd.evictor.selection import groups
 from evictd.evictor.selection.storage_limits import find_violations
 from evictd.evictor.state import EvictorState, Instant, Orphan, Step, TrackedRequest, keep_newest
 from evictd_schemas import Eviction, Layout, Moment, PodTarget, Pressure, ThresholdStatus
+
+V = TypeVar("V")
 
 HARD_WAIT_SECONDS = 30.0
 """How long a hard eviction blocks the next one; matches the kubelet's pod cleanup timeout."""
@@ -215,34 +218,23 @@ def _track_cleared_signals(
         if request.signal not in met and _is_condition_known(conditions, request.signal)
     }
     resolved = {kind for kind, status in conditions.items() if status == ConditionStatus.FALSE}
+
+    def keep_unresolved(entries: dict[str, V]) -> dict[str, V]:
+        """Filter a map whose keys are, or start with, a signal."""
+        return {
+            key: value
+            for key, value in entries.items()
+            if not _is_resolved(key.partition("/")[0], resolved)
+        }
+
     return structs.replace(
         state,
         clear_since=since,
-        exhausted={
-            signal: when
-            for signal, when in state.exhausted.items()
-            if not _is_resolved(signal, resolved)
-        },
-        relieved={
-            signal: pod
-            for signal, pod in state.relieved.items()
-            if not _is_resolved(signal, resolved)
-        },
-        reclaimed={
-            signal: outcome
-            for signal, outcome in state.reclaimed.items()
-            if not _is_resolved(signal, resolved)
-        },
-        fruitless={
-            signal: steps
-            for signal, steps in state.fruitless.items()
-            if not _is_resolved(signal, resolved)
-        },
-        announced={
-            key: breach
-            for key, breach in state.announced.items()
-            if not _is_resolved(key.partition("/")[0], resolved)
-        },
+        exhausted=keep_unresolved(state.exhausted),
+        relieved=keep_unresolved(state.relieved),
+        reclaimed=keep_unresolved(state.reclaimed),
+        fruitless=keep_unresolved(state.fruitless),
+        announced=keep_unresolved(state.announced),
     )
 
 

@@ -1,7 +1,7 @@
 """Select the victim for a threshold, together with the pods that must be evicted with it.
 
-`select_victim` takes the first eligible pod in the ranking. The host profile skips pods whose
-eviction would not help (see `relief.rules`). Under disk pressure it selects by write rate
+`select_victim` takes the first eligible pod in the ranking. The host profile evicts the cause of
+memory or PID pressure (see `relief.shortfall`). Under disk pressure it selects by write rate
 instead (see `disk.selection`), because a stop frees no space.
 """
 
