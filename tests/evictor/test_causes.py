@@ -231,3 +231,17 @@ def test_leak_that_slows_down_is_still_the_cause():
         HARD + 3300, {"db": DB, "batch": flat(200), "app": app}, {"batch": {"priority": -1}}
     )
     assert host.run(400, step=2) == ["app"]
+
+
+@pytest.mark.parametrize("drifting", ["db", "host"])
+def test_weeks_of_exempt_drift_do_not_hide_a_smaller_but_faster_leak(drifting):
+    drift, start = leak(0, 3000, 0, 10 * DAY), 10 * DAY
+    curves = {
+        "db": lambda seconds: 3000 + drift(seconds) * (drifting == "db"),
+        "search": flat(3000),
+        "app": leak(100, 1000, start, HOUR),
+    }
+    outside = drift if drifting == "host" else flat(0)
+    host = DefaultHost(HARD + 4000, curves, {"db": {"protected": True}}, outside=outside)
+    assert host.run(start, step=HOUR) == []
+    assert host.run(start + 1.2 * HOUR, step=60) == ["app"]

@@ -57,6 +57,8 @@ def find_growers(
     pods: Iterable[Pod],
     breach_seconds: float,
     significant: float,
+    *,
+    with_outside: bool = True,
 ) -> tuple[Grower, ...]:
     """Return the consumer with the largest growth under way, its rivals, and larger ended rises.
 
@@ -68,7 +70,7 @@ def find_growers(
     if history is None:
         return ()
     consumers = list(_group_consumers(history, pods))
-    if not is_allocatable:  # usage outside the workloads does not count toward their own limit
+    if with_outside and not is_allocatable:  # it does not count toward the workloads' own limit
         consumers.append({OUTSIDE: None})
     limits = [sum(estimate_growth_limit(history, name) for name in names) for names in consumers]
     growers: list[Grower] = []

@@ -6,7 +6,7 @@
 
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import takewhile
 
 from msgspec import structs
@@ -21,7 +21,7 @@ from evictd.evictor.relief import consumers, verification
 from evictd.evictor.relief.causes import Grower, find_growers
 from evictd.evictor.relief.samples import UsageSample, expected_relief, gauge_of, take_sample
 from evictd.evictor.relief.verification import ReliefState
-from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict
+from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict, is_evictable
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Relief, Shortfall, ThresholdStatus
 
@@ -98,11 +98,26 @@ class Breach:
 
     @cached_property
     def growers(self) -> tuple[Grower, ...]:
-        """The consumers with the largest growth, including growth too slight to be a cause."""
-        seconds = elapsed_seconds(self.began, self.sample.moment)
-        histories, pods = self.state.usage_history, self.context.active_pods
-        significant = self.reserve * CAUSE_FRACTION
-        return find_growers(histories, gauge_of(self.signal), pods, seconds, significant)
+        """The consumers with the largest growth, including growth too slight to be a cause.
+
+        If the largest is exempt, candidates that are growing faster follow, so that weeks of drift
+        in a protected workload or on the host cannot hide a new leak.
+        """
+        find = partial(
+            find_growers,
+            self.state.usage_history,
+            gauge_of(self.signal),
+            breach_seconds=elapsed_seconds(self.began, self.sample.moment),
+            significant=self.reserve * CAUSE_FRACTION,
+        )
+        rules, pods = self.context.rules, self.context.active_pods
+        growers = find(pods)
+        largest = next((grower for grower in growers if grower.is_steady), None)
+        if largest is None or (largest.pod is not None and is_evictable(rules, largest.pod)):
+            return growers
+        candidates = find((pod for pod in pods if is_evictable(rules, pod)), with_outside=False)
+        faster = (item for item in candidates if item.per_second > largest.per_second)
+        return (*growers, *(item for item in faster if item.is_steady and item not in growers))
 
     @cached_property
     def causes(self) -> tuple[Grower, ...]:
