@@ -126,7 +126,7 @@ async def test_integer_beyond_64_bits_is_rejected() -> None:
     step = b'{"step":"images","freedBytes":-%d}' % 10**400
     assert harness.open(b'{"orderUid":"a","state":"Running","steps":[%s]}' % step, topic) is None
     (event,) = harness.subscriber.events()
-    assert event.data["field"] == "$.steps[0].freedBytes"
+    assert event.data["field"] == "steps[0].freedBytes"
 
 
 def status(epoch: int, rev: int) -> bytes:

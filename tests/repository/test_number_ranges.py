@@ -179,3 +179,10 @@ def test_scenario_readings(value: str, tmp_path: Path) -> None:
     file.write_text(re.sub(r"(?s)(.*memory.available: )[^,}\n]*", rf'\1"{value}"', scenario))
     with pytest.raises(InputError, match="out of range"):
         CliRunner().invoke(simulate_command, [str(file)], catch_exceptions=False)
+
+
+def test_out_of_range_number_never_reaches_further_validation():
+    payload = b'{"node":"a","time":"2026-01-01T00:00:00Z","signals":{"memory.available":%s}}'
+    decoded = decode(Observation, payload % (b'{"available":%d,"capacity":1}' % 10**400), "a")
+    assert [problem.field for problem in decoded.problems] == ["signals.memory.available.available"]
+    assert list(observation_problems("a", decoded.message, None)) == []

@@ -80,7 +80,7 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
     walker = _Walker(message_type, node, time)
     try:
         document = walker.visit(_type_info(message_type), _JSON.decode(payload), "$")
-        if strict_problems:
+        if strict_problems or walker.invalid_paths:
             message = msgspec.convert(document, message_type)
     except _TooManyProblemsError:
         return Decoded(problems=tuple(walker.problems))
@@ -123,6 +123,10 @@ class _TooManyProblemsError(Exception):
     """Aborts the validation of a JSON payload once `PROBLEMS_MAX` errors have been found."""
 
 
+class _OutOfRangeError(ValueError):
+    """A number would overflow in arithmetic or in storage."""
+
+
 class _Walker:
     """Rebuilds a JSON document so that it matches a type, recording each mismatch."""
 
@@ -147,6 +151,8 @@ class _Walker:
             return self._convert(expected, value, path)
         except (msgspec.ValidationError, ValueError) as error:
             self.invalid_paths.append(path)
+            if isinstance(error, _OutOfRangeError):  # named like the fields in other range errors
+                path = _MAP_KEY.sub(r".\1", path).removeprefix("$.")
             self._report(path, str(error))
             return _placeholder(expected)
 
@@ -174,10 +180,9 @@ class _Walker:
         return msgspec.convert(value, _SCALARS[type(expected)][0])
 
     def _check_range(self, value: float) -> None:
-        """Raise `ValueError` for a number that would overflow in arithmetic or in storage."""
         is_estimate = self._message_type in _WITH_ESTIMATES and isinstance(value, float)
         if abs(value) > (sys.float_info.max if is_estimate else quantities.AMOUNT_MAX):
-            raise ValueError(f"the absolute value must not exceed {quantities.AMOUNT_MAX}")
+            raise _OutOfRangeError(f"the absolute value must not exceed {quantities.AMOUNT_MAX}")
 
     def _allows_quantity(self, path: str) -> bool:
         return self._message_type is Observation and not _NOT_AN_AMOUNT.search(path)
