@@ -103,6 +103,7 @@ def test_rank_prints_a_table(run: Run, observation: Path) -> None:
     assert result.stdout == """\
 edge-7: memory.available is 384Mi of 4Gi; no pressure
 mode is observe; candidates: labelled
+this is the order on a full host; a workload whose growth causes pressure goes first
 
     WORKLOAD    STATUS     PRIORITY  USAGE  REQUEST
 1.  shop/batch  Next       0         900Mi  -
