@@ -72,9 +72,11 @@ def find_growers(
     consumers = list(_group_consumers(history, pods))
     if with_outside and not is_allocatable:  # it does not count toward the workloads' own limit
         consumers.append({OUTSIDE: None})
-    limits = [sum(estimate_growth_limit(history, name) for name in names) for names in consumers]
-    growers: list[Grower] = []
     least = max(1.0, significant * ENDED_WEIGHT)
+    limits = [
+        sum(estimate_growth_limit(history, name, least) for name in names) for names in consumers
+    ]
+    growers: list[Grower] = []
     for limit, members in sorted(zip(limits, consumers, strict=True), key=lambda item: -item[0]):
         if limit < least:
             break

@@ -128,10 +128,13 @@ class Peaks:
         now, at = self.times[-1], self.at
         rises, jump, following = 0, 0.0, self.levels[-1]
         for start, before in zip(self.times[-2::-1], self.levels[-2::-1], strict=True):
-            rises += following > before
-            jump, following = max(jump, following - before), before
+            if following > before:
+                rises, jump = rises + 1, max(jump, following - before)
+            following = before
+            if rises < parts:
+                continue
             least = (self.usage - before) * share
-            if rises < parts or not 0 < least * (parts - 1) <= self.levels[-1] - before - jump:
+            if not 0 < least * (parts - 1) <= self.levels[-1] - before - jump:
                 continue
             later = self.levels[-1]
             for part in range(parts - 1, -1, -1):
@@ -197,9 +200,11 @@ def measure_growth(
     return growth if growth.amount > 0 else None
 
 
-def estimate_growth_limit(history: UsageHistory, name: str) -> float:
-    """Return an upper bound of `measure_growth`, at a small part of its cost."""
+def estimate_growth_limit(history: UsageHistory, name: str, least: float = 0) -> float:
+    """Return an upper bound of `measure_growth` cheaply, and only a rough one below `least`."""
     series = history.series[name]
-    lowest: float = min(series.usage)
     latest: float = series.usage[-1]
+    if latest < least:
+        return latest
+    lowest: float = min(series.usage)
     return latest - (lowest if series.initial is None else min(lowest, series.initial))

@@ -205,14 +205,13 @@ def _evict_cause(breach: Breach, shortfall: Shortfall, causes: Sequence[Grower])
     """Select the cause with the lowest priority, and among those the one that grew most."""
     ordered = sorted(causes, key=_priority_of)
     first = ordered[0]
-    growth = describe_cause(breach.signal, first.to_cause())
     return structs.replace(
         shortfall,
         rule=Rule.CAUSE,
         cause=first.to_cause(),
         growing=tuple(grower.pod.uid for grower in ordered if grower.pod is not None),
         minimum_relief=int(first.amount + first.per_second * HORIZON_SECONDS),
-        restriction=f"another candidate causes the pressure: {growth}",
+        restriction="another candidate's growth causes the pressure",
     )
 
 

@@ -17,7 +17,7 @@ from evictd.core.time import elapsed_seconds, has_rebooted
 from evictd.evictor.relief.growth import Peaks
 from evictd.evictor.relief.samples import GAUGES, UsageSample, gauge_of, take_sample
 from evictd.evictor.relief.tracking import record_samples
-from evictd.evictor.relief.usage_history import OUTSIDE
+from evictd.evictor.relief.usage_history import OUTSIDE, UsageHistory
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Moment, Observation, PodReference, Relief, ThresholdStatus
 
@@ -48,7 +48,7 @@ def observe(rules: Rules, state: EvictorState, observation: Observation) -> Evic
     moment = state.observed
     if not rules.profile.checks_relief or moment is None:
         return structs.replace(state, usage={}, usage_history={}, reliefs=(), leaks=())
-    previous = state.usage
+    previous, earlier = state.usage, state.usage_history
     usage = {
         gauge: sample
         for gauge in GAUGES
@@ -66,7 +66,8 @@ def observe(rules: Rules, state: EvictorState, observation: Observation) -> Evic
         if sample is None or relief.state not in (ReliefState.STOPPING, ReliefState.RELEASING):
             reliefs.append(relief)
         elif relief.pod.uid not in sample.usage:
-            reliefs.append(_measure(relief, previous.get(gauge, sample), sample))
+            measured = _note_outside_growth(relief, earlier.get(gauge))
+            reliefs.append(_measure(measured, previous.get(gauge, sample), sample))
         elif relief.pod.uid in requested:
             reliefs.append(_refresh_baseline(state, relief))
     return structs.replace(state, reliefs=tuple(reliefs))
@@ -96,8 +97,7 @@ def track_requests(state: EvictorState, rule: str = "") -> EvictorState:
 
 
 def _take_baseline(state: EvictorState, pod: PodReference, signal: str, rule: str) -> Relief:
-    sample, history = state.usage[gauge_of(signal)], state.usage_history.get(gauge_of(signal))
-    outside = None if history is None else Peaks(history, OUTSIDE).steady_growth()
+    sample = state.usage[gauge_of(signal)]
     return Relief(
         pod=pod,
         signal=signal,
@@ -106,7 +106,6 @@ def _take_baseline(state: EvictorState, pod: PodReference, signal: str, rule: st
         expected=sample.usage[pod.uid],
         free_before=sample.free,
         outside_before=sample.outside,
-        outside_growth_per_second=0 if outside is None else outside.per_second,
         rule=rule,
     )
 
@@ -119,6 +118,17 @@ def _refresh_baseline(state: EvictorState, relief: Relief) -> Relief:
     latest = _take_baseline(state, relief.pod, relief.signal, relief.rule)
     has_shrunk = (latest.expected or 0) < (relief.expected or 0) * RELEASED_FRACTION
     return relief if has_shrunk or latest.free_before > relief.free_before else latest
+
+
+def _note_outside_growth(relief: Relief, history: UsageHistory | None) -> Relief:
+    """Complete the baseline of a victim that has just exited, from the history before its exit.
+
+    Doing this at the request would delay the eviction.
+    """
+    if relief.state != ReliefState.STOPPING or history is None or OUTSIDE not in history.series:
+        return relief
+    growth = Peaks(history, OUTSIDE).steady_growth()
+    return structs.replace(relief, outside_growth_per_second=growth.per_second if growth else 0)
 
 
 def _measure(relief: Relief, previous: UsageSample, sample: UsageSample) -> Relief:
