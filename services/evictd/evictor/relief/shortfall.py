@@ -189,7 +189,7 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
         ),
     )
     if candidates := list(filter(is_candidate, breach.causes)):
-        return _evict_cause(breach, shortfall, candidates)
+        return _evict_cause(shortfall, candidates)
     held = [item for item in exempt if item.pod and verdicts[item.pod.uid] == Verdict.HELD]
     if held and not is_hard_threshold(breach.threshold):
         return _wait_for_hold(breach, shortfall, held[0])
@@ -201,7 +201,7 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
     return _follow_ranking(breach, shortfall, list(filter(is_candidate, breach.growers)))
 
 
-def _evict_cause(breach: Breach, shortfall: Shortfall, causes: Sequence[Grower]) -> Shortfall:
+def _evict_cause(shortfall: Shortfall, causes: Sequence[Grower]) -> Shortfall:
     """Select the cause with the lowest priority, and among those the one that grew most."""
     ordered = sorted(causes, key=_priority_of)
     first = ordered[0]
