@@ -125,9 +125,10 @@ def test_walkthrough_produces_the_output_shown_twice_in_a_row(deployment: Deploy
     expected: list[str] = []
 
     def has_heartbeat() -> bool:
-        drain = deployment.subscriber.latest("evictd/v1/demo-8/evictions/shop/pod-1-web")["status"][
-            "responders"
-        ][0]
+        eviction = deployment.subscriber.latest("evictd/v1/demo-8/evictions/shop/pod-1-web")
+        if eviction is None:  # this subscriber can be behind the one that the walkthrough starts
+            return False
+        drain = eviction["status"]["responders"][0]
         return drain.get("message") == "closing connections" and bool(drain["heartbeatTime"])
 
     with (
