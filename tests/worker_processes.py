@@ -88,6 +88,8 @@ class MosquittoSubscriber:
     def _listen(self) -> None:
         assert self._process.stdout is not None
         for line in self._process.stdout:
+            if not line.endswith("\n"):  # the subscriber was stopped while it was printing
+                return
             retained, topic, payload = line.rstrip("\n").split(" ", 2)
             self.record(
                 ReceivedMessage(

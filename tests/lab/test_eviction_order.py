@@ -6,7 +6,7 @@ import os
 import signal
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -24,20 +24,17 @@ CAP_MIB = 1536
 ENGINE_SECONDS = 5
 """The delay that a sample would incur if it waited for the hung engine."""
 STEADY_SECONDS = 4
-"""Separates the allocations, which would otherwise look like a leak that eviction cannot end."""
+"""Lets the services' start-up growth end, and shows that nothing more is evicted."""
 GROW = """
 import signal, sys
 steps = [int(word) for word in sys.argv[1:]]
-signals = {signal.SIGUSR1, signal.SIGUSR2, signal.SIGTERM}
+signals = {signal.SIGUSR1, signal.SIGTERM}
 signal.pthread_sigmask(signal.SIG_BLOCK, signals)
 held = [bytearray(steps.pop(0) << 20)]
-while (received := signal.sigwait(signals)) != signal.SIGTERM:
-    if received == signal.SIGUSR1:
-        held.append(bytearray(steps.pop(0) << 20))
-    else:
-        del held[1:]
+while signal.sigwait(signals) != signal.SIGTERM:
+    held.append(bytearray(steps.pop(0) << 20))
 """
-"""Allocates argv[1] MiB. Each SIGUSR1 adds the next amount; SIGUSR2 frees the additions."""
+"""Allocates argv[1] MiB. Each SIGUSR1 adds the next amount."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -79,13 +76,20 @@ def build_node(engine: Any, folder: Path) -> Node:
     return Node(folder=folder, settings=settings)
 
 
+def set_capacity(engine: Any, mib: int) -> None:
+    """Change the memory limit of the cgroup that stands for the host."""
+    v1 = Path("/sys/fs/cgroup/memory", engine.cgroup, "memory.limit_in_bytes")
+    limit = v1 if v1.exists() else Path("/sys/fs/cgroup", engine.cgroup, "memory.max")
+    limit.write_text(str(mib << 20))
+
+
 def labels(**values: str) -> dict[str, str]:
     """Prefix each key with `evictd.`."""
     return {f"evictd.{name}": value for name, value in values.items()}
 
 
 SERVICES: dict[str, dict[str, Any]] = {
-    "db": {"takes": (150, 256, 128, 160, 200), "labels": labels(protect="true")},
+    "db": {"takes": (150,), "labels": labels(protect="true")},
     "web": {"takes": (80,), "labels": labels(priority="high")},
     "queue": {"takes": (110,), "labels": labels(priority="normal")},
     "api": {"takes": (100,), "labels": labels(priority="0"), "depends_on": ["queue"]},
@@ -98,13 +102,13 @@ SERVICES: dict[str, dict[str, Any]] = {
     "report": {"takes": (100,), "labels": labels(priority="-2000", restore="never")},
     "metrics": {"takes": (60,)},
 }
-"""About 930 MiB initially. The protected database then grows and displaces the others."""
+"""About 930 MiB initially. The host then shrinks, so it is full without any workload's growth."""
 ORDER = ("report", "batch", "cache", "api", "queue")
 """Expected order: lowest priority first, then usage above the reservation. Dependents precede their
 dependencies regardless of usage.
 """
-STEPS = (("report",), ("batch",), ("cache",), ("api", "queue"))
-"""The services evicted after each allocation by the database."""
+STEPS = ((256, ("report",)), (128, ("batch",)), (160, ("cache",)), (200, ("api", "queue")))
+"""The MiB that the host loses in each step, and the services that are then evicted."""
 NEVER_RESTORED = {"report", "batch", "cache"}
 
 
@@ -112,16 +116,22 @@ def test_services_are_evicted_by_priority_and_restored_in_dependency_order(
     docker_engine: Any, tmp_path: Path
 ) -> None:
     node = build_node(docker_engine, tmp_path)
-    with project(docker_engine, tmp_path, SERVICES) as home, node.run_single_process():
+    with (
+        project(docker_engine, tmp_path, SERVICES) as home,
+        node.run_single_process(),
+        ExitStack() as cleanup,
+    ):
+        cleanup.callback(set_capacity, docker_engine, CAP_MIB)
         home.compose("up", "--detach")
         node.until("all are observed", lambda: all(node.pod(name) for name in SERVICES))
-        database = home.process("db")
         gone: list[str] = []
-        for step in STEPS:
+        capacity_mib = CAP_MIB
+        for lost_mib, step in STEPS:
             time.sleep(STEADY_SECONDS)
             node.wait_for_observations()
             assert subjects(node, "Evicted") == gone
-            os.kill(database, signal.SIGUSR1)
+            capacity_mib -= lost_mib
+            set_capacity(docker_engine, capacity_mib)
             gone += step
             node.until(f"{step} evicted", partial(has_evicted, node, len(gone)), 20)
             node.until("memory recovers", lambda: node.available() >= THRESHOLD_MIB << 20)
@@ -133,7 +143,7 @@ def test_services_are_evicted_by_priority_and_restored_in_dependency_order(
             SERVICES
         ) - set(ORDER)
 
-        os.kill(database, signal.SIGUSR2)
+        set_capacity(docker_engine, CAP_MIB)
         node.until("both are restored", lambda: len(subjects(node, "Restored")) == 2, 75)
         assert subjects(node, "Restored") == ["queue", "api"]
         node.until(

@@ -96,7 +96,8 @@ def test_first_eviction_fires_an_alert(tmp_path):
 
         assert promtool("check", "metrics", text=fetch(node.port, "/metrics")) == 0
         names = set(re.findall(r"evictd_\w+", RULES.read_text() + DASHBOARD.read_text()))
-        names.remove("evictd_leak_exhaustion_timestamp_seconds")  # see test_usage_history.py
+        # These exist only with a leak or a bridge, and are checked by the tests of those.
+        names -= {"evictd_leak_exhaustion_timestamp_seconds", "evictd_bridge_connected"}
         for name in names:
             assert query(name), name
         for panel in json.loads(DASHBOARD.read_text())["panels"]:
