@@ -25,8 +25,13 @@ RUN install --mode 0644 scripts/* /opt/evictd/
 FROM ${BASE}
 # The user has a fixed number, so that files in volumes stay readable across images, and the group
 # root, so that a service which has to run as user 0 without any capability can write its state too.
+# With userns-remap, the image's files have other owners. bus-init corrects those of the volumes,
+# but node-name runs before it, so any user may write to /run/node.
+# Health checks and `docker exec` run without no_new_privs, so no program keeps its setuid bit.
 RUN useradd --uid 10001 --gid 0 --no-create-home --home-dir /var/lib/evictd --shell /usr/sbin/nologin evictd \
- && install -d --owner 10001 --group 0 --mode 0770 /var/lib/evictd /run/evictd /run/node
+ && install -d --owner 10001 --group 0 --mode 0775 /var/lib/evictd /run/evictd \
+ && install -d --owner 10001 --group 0 --mode 0777 /run/node \
+ && find / -xdev -type f -perm /6000 -exec chmod a-s {} +
 COPY --from=build /opt/evictd /opt/evictd
 # RUNTIME_DIRECTORY holds the liveness files that `evictd health` reads. Everything else is read-only.
 ENV PATH=/opt/evictd/bin:$PATH \
@@ -36,5 +41,5 @@ ENV PATH=/opt/evictd/bin:$PATH \
     EVICTD_STATEFOLDER=/var/lib/evictd
 USER 10001:0
 WORKDIR /var/lib/evictd
-ENTRYPOINT ["/bin/sh", "/opt/evictd/entrypoint.sh"]
+ENTRYPOINT ["setpriv", "--nnp", "/bin/sh", "/opt/evictd/entrypoint.sh"]
 CMD ["--help"]

@@ -9,11 +9,13 @@
 # The dashboard is at http://127.0.0.1:18880/.
 # Every variable is optional; see docs/compose.md. Works with docker-compose 1.29 and later.
 
+# Each service sets no_new_privs itself, with setpriv. The engine's option for it would keep
+# containers from starting under the Docker snap.
 x-service: &service
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
-  security_opt: ["no-new-privileges:true"]
+  userns_mode: host # with userns-remap, required for `pid: host` and to share volumes
   pids_limit: 64
   mem_limit: 256m
   cpu_shares: 4096 # four times the default, so that busy workloads do not delay an eviction
@@ -38,10 +40,11 @@ x-worker: &worker
 
 # Access to the engine socket is equivalent to root on the host. User 0 owns the socket on every
 # host, whereas the ID of its group varies. SELinux denies the socket to confined containers.
+# Docker's AppArmor profile denies PSI triggers, and signals to processes with another profile.
 x-engine-client: &engine-client
   <<: *evictd
   user: ${EVICTD_ENGINE_USER:-0:0}
-  security_opt: ["no-new-privileges:true", "label=disable"]
+  security_opt: ["label=disable", "apparmor:unconfined"]
 
 x-environment: &environment
   EVICTD_BROKER: ${EVICTD_BROKER:-mqtt://bus:1883}
@@ -73,7 +76,7 @@ services:
     user: "0:0"
     cap_add: [DAC_OVERRIDE]
     network_mode: none
-    entrypoint: ["/bin/sh", "/opt/evictd/responder-acl.sh"]
+    entrypoint: ["setpriv", "--nnp", "/bin/sh", "/opt/evictd/responder-acl.sh"]
     command: []
     depends_on:
       node-name: {condition: service_started} # builds the image
@@ -89,7 +92,7 @@ services:
     user: "0:0"
     cap_add: [CHOWN, DAC_OVERRIDE]
     network_mode: none
-    entrypoint: ["/bin/sh", "/mosquitto/config/bus-init.sh"]
+    entrypoint: ["setpriv", "--nnp", "/bin/sh", "/mosquitto/config/bus-init.sh"]
     command: []
     environment:
       STATE_OWNER: ${EVICTD_ENGINE_USER:-0:0}
@@ -100,16 +103,22 @@ services:
       - *config
       - ./deploy/mosquitto:/mosquitto/config:ro,z
       - bus-auth:/mosquitto/auth
+      - bus-data:/mosquitto/data
       - logins:/logins
       - collector-state:/state/collector
       - responder-state:/state/responder
+      - evaluator-state:/worker-state/evaluator
+      - evictor-state:/worker-state/evictor
+      - controller-state:/worker-state/controller
+      - gateway-state:/worker-state/gateway
 
   bus:
     <<: *service
     # Pinned because the defaults of 2.0 and 2.1 differ.
     image: eclipse-mosquitto:2.1.2-alpine
     user: "1883:1883"
-    command: ["/bin/sh", "/mosquitto/auth/bus-start.sh"] # copied from deploy/mosquitto by bus-init
+    # bus-init copies the script from deploy/mosquitto.
+    command: ["setpriv", "--nnp", "/bin/sh", "/mosquitto/auth/bus-start.sh"]
     environment:
       # The operator's option files, for `docker compose exec bus mosquitto_sub ...`.
       XDG_CONFIG_HOME: /mosquitto/auth/operator
@@ -144,7 +153,7 @@ services:
   # Protects the services from the kernel's OOM killer where the engine permits it.
   oom-guard:
     <<: *engine-client
-    entrypoint: ["python3", "-I", "-S", "/opt/evictd/oom_guard.py"]
+    entrypoint: ["setpriv", "--nnp", "python3", "-I", "-S", "/opt/evictd/oom_guard.py"]
     command: ["${EVICTD_OOM_SCORE_ADJ:--900}"]
     pid: host
     network_mode: none
@@ -305,7 +314,7 @@ services:
     pid: host
     cap_add: [DAC_OVERRIDE, SETUID, SETGID] # to write files as the owner of the checkout
     working_dir: /project
-    entrypoint: ["/bin/sh", "/opt/evictd/cli-entrypoint.sh"]
+    entrypoint: ["setpriv", "--nnp", "/bin/sh", "/opt/evictd/cli-entrypoint.sh"]
     command: ["status"]
     environment:
       <<: *environment

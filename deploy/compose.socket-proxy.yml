@@ -11,7 +11,8 @@ x-proxy: &proxy
   user: "0:0"
   read_only: true
   cap_drop: [ALL]
-  security_opt: ["no-new-privileges:true", "label=disable"]
+  userns_mode: host # with userns-remap, only the host's user 0 may open the socket
+  security_opt: ["label=disable"]
   oom_score_adj: ${EVICTD_OOM_SCORE_ADJ:-0}
   mem_limit: 64m
   labels: {evictd.protect: "true"}
@@ -24,6 +25,8 @@ x-proxy: &proxy
 # An override file cannot remove the socket mount, so /dev/null replaces it.
 x-no-socket: &no-socket
   user: "10001:0"
+  # The last profile wins. docker-compose 1.29 sorts the options, and `=` follows the base file's `:`.
+  security_opt: ["apparmor=docker-default"]
   volumes: ["/dev/null:/var/run/docker.sock"]
 
 services:

@@ -17,6 +17,7 @@ AUTH=/mosquitto/auth
 LOGINS=/logins
 CONFIG=/etc/evictd/evictd.yaml
 BROKER=1883:1883 # user and group of Mosquitto in its image
+WORKER=10001:0   # and of evictd in its image
 
 # Each worker has its own group (group_add in the Compose file), so it cannot read another
 # worker's password.
@@ -57,7 +58,23 @@ options() { # USER PASSWORD
   done
 }
 
-chmod 0755 "$AUTH" "$LOGINS"
+# Sets the owner of a new volume, which is a remapped user if the engine runs with userns-remap.
+# The marker also keeps the engine from resetting the owner, as it does while a volume is empty.
+prepare_volume() { # DIRECTORY MODE OWNER
+  [ -d "$1" ] && [ ! -e "$1/.prepared" ] || return 0
+  chown 0:0 "$1"
+  chmod "$2" "$1"
+  chown "$3" "$1"
+  touch "$1/.prepared" || true # a full disk must not keep the stack from starting
+}
+
+prepare_volume "$AUTH" 0755 0:0
+prepare_volume "$LOGINS" 0755 0:0
+prepare_volume /mosquitto/data 0755 "$BROKER"
+for volume in /state/* /worker-state/*; do
+  prepare_volume "$volume" 0770 "$WORKER"
+done
+
 passwords=$(mktemp)
 for user in operator health viewer workload; do
   password=$(login "$AUTH/$user.password" 0400 0)

@@ -42,13 +42,34 @@ EACH_SERVICE = [
 def test_services_are_unprivileged_and_resource_limited(service: dict[str, Any]) -> None:
     assert service["read_only"]
     assert service["cap_drop"] == ["ALL"]
-    assert set(service["security_opt"]) - {"label=disable"} == {"no-new-privileges:true"}
     assert "privileged" not in service
     assert service["pids_limit"]
     assert service["mem_limit"]
     assert service["oom_score_adj"] == "${EVICTD_OOM_SCORE_ADJ:-0}"
     assert {"max-size", "max-file"} <= set(service["logging"]["options"])
     assert service["labels"] == {"evictd.protect": "true"}
+
+
+@pytest.mark.parametrize("service", EACH_SERVICE)
+def test_services_set_no_new_privs_themselves(service: dict[str, Any]) -> None:
+    """The Docker snap cannot start a container with the engine's option."""
+    assert "no-new-privileges" not in str(service.get("security_opt"))
+    (image_entrypoint,) = re.findall(r"\nENTRYPOINT (.*)", (ROOT / "Dockerfile").read_text())
+    default = yaml.safe_load(image_entrypoint) if "evictd" in service["image"] else []
+    assert [*service.get("entrypoint", default), *service["command"]][:2] == ["setpriv", "--nnp"]
+
+
+@pytest.mark.parametrize("file", [SYSTEM, SMALL])
+def test_only_engine_clients_run_without_apparmor(file: str) -> None:
+    """Docker's default profile would deny the collector its PSI trigger."""
+    options = {name: item.get("security_opt", []) for name, item in services(file).items()}
+    unconfined = {name for name in options if "apparmor:unconfined" in options[name]}
+    assert unconfined == engine_users(file)
+
+
+@pytest.mark.parametrize("service", EACH_SERVICE)
+def test_services_share_the_user_namespace_of_the_host(service: dict[str, Any]) -> None:
+    assert service["userns_mode"] == "host"
 
 
 def test_only_setup_cli_and_engine_clients_run_as_root() -> None:
@@ -111,10 +132,8 @@ def test_host_mounts_are_read_only_and_state_uses_named_volumes(file: str) -> No
     for name in WORKERS if file == SYSTEM else ["evictd"]:
         state = "state" if file == SMALL else f"{name}-state"
         assert f"{state}:/var/lib/evictd" in services(file)[name]["volumes"]
-    install = "install -d --owner 10001 --group 0 --mode 0770 /var/lib/evictd "
-    assert install in (ROOT / "Dockerfile").read_text(), (
-        "a new volume takes the owner from the image"
-    )
+        prepared = [volume.split(":")[0] for volume in services(file)["bus-init"]["volumes"]]
+        assert state in prepared, "bus-init sets the owner of a new volume"
 
 
 @pytest.mark.parametrize("file", [SYSTEM, SMALL])
@@ -188,7 +207,7 @@ def test_both_compose_files_have_the_same_broker() -> None:
     """The definition is duplicated because docker-compose 1.29 has no `include`."""
     full, small = services(SYSTEM), services(SMALL)
     for init in (full["bus-init"], small["bus-init"]):
-        init["volumes"] = [volume for volume in init["volumes"] if ":/state/" not in volume]
+        init["volumes"] = [volume for volume in init["volumes"] if "state/" not in volume]
     for name in ("bus", "oom-guard", *ONE_SHOT):
         assert full[name] == small[name]
 
@@ -222,7 +241,7 @@ def test_bind_mounts_are_usable_under_selinux(service: dict[str, Any]) -> None:
     binds = [volume for volume in service["volumes"] if volume.startswith((".", "/", "$"))]
     relabelled = [volume for volume in binds if volume.endswith(",z")]
     assert all(volume.startswith("./deploy/") for volume in relabelled)
-    assert ("label=disable" in service["security_opt"]) == (binds != relabelled)
+    assert ("label=disable" in service.get("security_opt", [])) == (binds != relabelled)
 
 
 def test_proxies_resolve_a_long_running_client_first() -> None:

@@ -1,6 +1,7 @@
 """Doctor checks of the host's kernel, disks, clock and container environment."""
 
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 from msgspec import structs
@@ -9,6 +10,8 @@ from evictd.doctor.checks import disks, host
 from evictd.doctor.checks.disks import ImageFacts, StateFacts
 from evictd.doctor.checks.findings import Finding, Severity
 from evictd.doctor.checks.host import CgroupFacts, ClockFacts, EnvironmentFacts, PsiFacts, Sysctls
+from evictd.doctor.probes.host import probe_psi
+from evictd_schemas.sources import Sources
 
 FULL_ACCOUNTING = CgroupFacts(version="v2", memory=True, pids=True, swap=True)
 NOW = datetime(2026, 11, 30, 8, tzinfo=UTC)
@@ -129,6 +132,27 @@ def test_swap_accounting_is_not_required_without_swap() -> None:
 def test_harmful_sysctls_are_reported(facts: Sysctls, check: str, state: Severity) -> None:
     (finding,) = host.check_sysctls(facts)
     assert (finding.check, finding.state) == (check, state)
+
+
+@pytest.mark.parametrize(
+    ("file", "label", "is_confined"),
+    [
+        ("apparmor/current", "docker-default (enforce)\n", True),
+        ("current", "docker-default (enforce)\n", True),
+        ("apparmor/current", "docker-default (complain)\n", False),
+        ("apparmor/current", "unconfined\n", False),
+        ("current", "system_u:system_r:container_t:s0\0", False),
+    ],
+)
+def test_missing_psi_trigger_names_the_apparmor_option(
+    tmp_path: Path, file: str, label: str, is_confined: bool
+) -> None:
+    (tmp_path / "self/attr/apparmor").mkdir(parents=True)
+    (tmp_path / "self/attr" / file).write_text(label)
+    profile = probe_psi(Sources(proc_path=str(tmp_path))).apparmor_profile
+    _, trigger = host.check_psi(PsiFacts(place=PSI_PATH, exists=True, apparmor_profile=profile))
+    assert ("docker-default" in trigger.text) == is_confined
+    assert ("apparmor=unconfined" in trigger.remedy) == is_confined
 
 
 def test_psi_parameter_is_not_suggested_if_already_set() -> None:

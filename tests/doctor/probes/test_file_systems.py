@@ -2,6 +2,7 @@
 
 import os
 from datetime import UTC, datetime
+from pathlib import Path
 
 from evictd.app.runtimes import sample_host
 from evictd.doctor.checks.disks import check_filesystems
@@ -65,6 +66,19 @@ def test_unrelated_thresholds_are_ignored() -> None:
 
 def test_filesystem_without_reading_is_skipped() -> None:
     assert [*check_filesystems(probe_filesystems(Sources(), observed(), ()))] == []
+
+
+def test_directory_inside_the_docker_snap_is_reported_with_its_remedy(tmp_path: Path) -> None:
+    (tmp_path / "self").mkdir()
+    (tmp_path / "self/mountinfo").write_text(
+        "1 0 7:2 /var/lib/misc /host/nodefs ro - squashfs /dev/loop2 ro,errors=continue\n"
+        "2 0 8:1 /var/snap/docker /host/imagefs ro - ext4 /dev/sda1 rw\n"
+    )
+    directories = FileSystemSources(nodefs="/host/nodefs", imagefs="/host/imagefs")
+    sources = Sources(proc_path=str(tmp_path), file_systems=directories)
+    nodefs, imagefs = check_filesystems(probe_filesystems(sources, observed(imagefs=9), ()))
+    assert (nodefs.state, imagefs.state) == (Severity.NOTE, Severity.OK)
+    assert "EVICTD_FOLDER" in nodefs.remedy
 
 
 def test_capacity_matches_statvfs() -> None:

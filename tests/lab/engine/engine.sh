@@ -19,6 +19,7 @@
 # ENGINE_CAP_MIB   memory limit of that cgroup, which protects the host from the tests
 # ENGINE_DATA_MIB  if set, the data root is a tmpfs of this size with ENGINE_DATA_INODES inodes,
 #                  mounted only in dockerd's mount namespace
+# ENGINE_REMAP     if set, the engine runs with userns-remap and has its own images
 #
 # Packages come from the host's apt and pip sources. Images are built from Debian packages, so no
 # registry is needed.
@@ -35,6 +36,7 @@ PID_FILE=$ENGINE_FOLDER/dockerd.pid
 # The data root: persistent by default, otherwise the mount point of the tmpfs.
 DATA=$ENGINE_FOLDER/data
 [ -z "$ENGINE_DATA_MIB" ] || DATA=$ENGINE_FOLDER/small
+[ -z "${ENGINE_REMAP:-}" ] || DATA=$ENGINE_FOLDER/remapped
 BASE=$ENGINE_CACHE/base.tar
 PLUGINS=$ENGINE_CACHE/client/cli-plugins
 TRUSTED=/etc/ssl/certs/ca-certificates.crt
@@ -136,6 +138,13 @@ launch() {
     mkdir -p "$DATA"
     mounted=(sh -c 'mount -t tmpfs -o "$1" small "$2" && shift 2 && exec "$@"' mounted
       "size=${ENGINE_DATA_MIB}m,nr_inodes=$ENGINE_DATA_INODES" "$DATA")
+  fi
+  if [ -n "${ENGINE_REMAP:-}" ]; then
+    # Only dockerd's mount namespace gets the range of subordinate IDs.
+    echo daemon:200000:65536 >"$ENGINE_FOLDER/subid"
+    mounted+=(sh -c 'mount --bind "$1" /etc/subuid && mount --bind "$1" /etc/subgid && shift && exec "$@"' mounted
+      "$ENGINE_FOLDER/subid")
+    arguments+=(--userns-remap daemon)
   fi
   case $1 in
   host)

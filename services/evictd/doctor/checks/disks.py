@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec import Struct
 
+from evictd.core.signals.filesystems import NODEFS
 from evictd.core.signals.quantities import format_rounded
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd_schemas import SignalReading
@@ -180,7 +181,7 @@ class FileSystemFacts(Struct, frozen=True, kw_only=True):
     """The free space and inodes of the monitored directory `place`.
 
     `names` lists its roles, such as `nodefs`, and `met` the thresholds currently met. A reading is
-    None if it failed or, for inodes, if the file system has no inode limit.
+    None if it failed, if the file system is `read_only` or, for inodes, if it has no inode limit.
     """
 
     names: tuple[str, ...]
@@ -189,14 +190,17 @@ class FileSystemFacts(Struct, frozen=True, kw_only=True):
     space: SignalReading | None = None
     inodes: SignalReading | None = None
     met: tuple[str, ...] = ()
+    read_only: bool = False
 
 
 def check_filesystems(every: Iterable[FileSystemFacts]) -> Iterator[Finding]:
     """Report each file system's free space. `check_config` reports the unreadable ones."""
     for facts in every:
+        check = " ".join(("file system", *facts.names))
+        if facts.read_only:
+            yield _report_read_only(check, facts)
         if facts.space is None:
             continue
-        check = " ".join(("file system", *facts.names))
         text = _format_free_space(facts, facts.space)
         if not facts.met:
             yield ok(check, f"{text}; no threshold is met")
@@ -211,6 +215,19 @@ def check_filesystems(every: Iterable[FileSystemFacts]) -> Iterator[Finding]:
                 "run `evictd status` for current actions and `evictd rank` for usage by workload"
             ),
         )
+
+
+def _report_read_only(check: str, facts: FileSystemFacts) -> Finding:
+    name = facts.names[0]
+    remedy = f"set sources.fileSystems.{name} to a directory on a writable disk"
+    if name == NODEFS:
+        remedy += "; under Compose, set EVICTD_FOLDER in .env (with the Docker snap, to /var/snap)"
+    return note(
+        check,
+        f"{facts.place} is on a read-only file system",
+        means="its thresholds are never met",
+        remedy=remedy,
+    )
 
 
 def _format_free_space(facts: FileSystemFacts, space: SignalReading) -> str:

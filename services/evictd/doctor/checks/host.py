@@ -264,6 +264,7 @@ class PsiFacts(Struct, frozen=True, kw_only=True):
     - `group`: the cgroup monitored instead of the host, if configured.
     - `group_lacks_psi`: `group` is not in the cgroup v2 hierarchy, so `place` is the host's file.
     - `trigger_seconds`: the shortest trigger window accepted; None if triggers are unavailable.
+    - `apparmor_profile`: the AppArmor profile that confines this process, if any.
     """
 
     place: str
@@ -274,6 +275,7 @@ class PsiFacts(Struct, frozen=True, kw_only=True):
     group: str | None = None
     group_lacks_psi: bool = False
     trigger_seconds: float | None = None
+    apparmor_profile: str | None = None
 
 
 def check_psi(facts: PsiFacts) -> Iterator[Finding]:
@@ -324,6 +326,14 @@ def _diagnose_missing_psi(facts: PsiFacts) -> Finding:
 
 def _check_psi_trigger(facts: PsiFacts) -> Finding:
     seconds = facts.trigger_seconds
+    if seconds is None and facts.apparmor_profile is not None:
+        return note(
+            "stall trigger",
+            f"cannot register a PSI trigger under the AppArmor profile {facts.apparmor_profile}",
+            means="memory stalls are detected only at the next sample",
+            remedy='give the collector\'s container `security_opt: ["apparmor=unconfined"]`, or '
+            "allow `/proc/pressure/memory rw,` in the profile",
+        )
     if seconds is None:
         return note(
             "stall trigger",

@@ -11,6 +11,7 @@ from typing import Any
 from evictd.collector.schedule import STALL_MICROSECONDS, SYSTEM_PRESSURE, WINDOWS_MICROSECONDS
 from evictd.collector.sources import disk, memory, psi
 from evictd.collector.sources.kernel_files import is_host_root
+from evictd.collector.sources.mounts import find_mount, parse_mounts
 from evictd.controller.state import TargetState
 from evictd.core.errors import HostError
 from evictd.core.signals.filesystems import CONTAINERFS, filesystem_paths
@@ -179,10 +180,12 @@ def probe_filesystems(
     """Yield the free space, free inodes and met thresholds of each monitored directory."""
     directories = filesystem_paths(sources.file_systems)
     devices = disk.mounted_devices(directories, Path(sources.proc_path))
+    mounts = parse_mounts(try_read_text(Path(sources.proc_path, "self/mountinfo")) or "")
     met = [row.text for row in thresholds if row.state == "met"]
     for directory in dict.fromkeys(directories.values()):
         names = tuple(name for name, path in directories.items() if path == directory)
         prefixes = tuple(f"{name}." for name in names)
+        mount = find_mount(mounts, os.path.realpath(directory))
         yield FileSystemFacts(
             names=names,
             place=directory,
@@ -190,6 +193,7 @@ def probe_filesystems(
             space=observation.signals.get(f"{names[0]}.available"),
             inodes=observation.signals.get(f"{names[0]}.inodesFree"),
             met=tuple(text for text in met if text.startswith(prefixes)),
+            read_only=mount is not None and mount.read_only,
         )
 
 
@@ -300,7 +304,17 @@ def probe_psi(sources: Sources) -> PsiFacts:
         group=group,
         group_lacks_psi=group is not None and path.is_relative_to(proc),
         trigger_seconds=probe_trigger_window(path),
+        apparmor_profile=read_apparmor_profile(proc),
     )
+
+
+def read_apparmor_profile(proc: Path) -> str | None:
+    """Return the AppArmor profile that is enforced on this process, if any."""
+    attributes = proc / "self/attr"
+    # Before Linux 5.8, all security modules share one file.
+    label = try_read_text(attributes / "apparmor/current") or try_read_text(attributes / "current")
+    profile, is_enforced, _ = (label or "").partition(" (enforce)")
+    return profile if is_enforced else None
 
 
 def _find_psi_file(proc: Path, root: Path, group: str | None) -> Path:
