@@ -6,7 +6,7 @@ from typing import Any
 from tests.integration.deployment import until
 from tests.integration.fake_cgroups import Workload
 from tests.rigs.faults.checks import HELD, PROTECTED, Violation
-from tests.rigs.faults.scenario import Scenario
+from tests.rigs.faults.scenario import HOG_MIB, USAGE_MIB, Scenario
 from tests.rigs.faults.schedule import Fault, Round
 
 
@@ -56,14 +56,19 @@ class DeletedJournals(Scenario):
 
 
 class DeletedHolds(Scenario):
-    """Deletes the stored holds and the broker's data before the pressure begins."""
+    """Deletes the stored holds and the broker's data before the held workload causes pressure.
+
+    It is then the victim whether or not the restarted evictor has seen it grow.
+    """
 
     recovery_seconds = 10.0
 
     def disrupt(self, plan: Round, requested: tuple[str, ...], hog: Workload) -> None:
         erase_state(self, "accepted-holds.json")
+        held = self.cgroups.workloads[HELD]
+        held.set_usage(USAGE_MIB[HELD] + HOG_MIB)
+        until("the held workload is stopped", lambda: not held.is_running)
         super().disrupt(plan, requested, hog)
-        until("the held workload is stopped", lambda: not self.cgroups.workloads[HELD].is_running)
         hog.kill()
 
 
