@@ -106,6 +106,7 @@ def run_rig(roles: Iterable[str], workloads: int, threshold: str = "1Mi") -> Ite
     runtimes = {"docker": {"enabled": False}, "cgroup": {"parent": f"/{cgroup.name}"}}
     settings = {
         "mode": "act",
+        "lastResort": "none",
         "candidates": "all",
         "evictionHard": {"memory.available": threshold},
         "evictionSoft": {},

@@ -616,6 +616,13 @@ components:
           items:
             $ref: '#/components/schemas/HostProcess'
           default: []
+        trackedProcesses:
+          anyOf:
+          - type: array
+            items:
+              $ref: '#/components/schemas/TrackedProcess'
+          - type: 'null'
+          default: null
       required:
       - node
       - time
@@ -1240,6 +1247,44 @@ components:
       required:
       - name
       - pid
+    TrackedProcess:
+      title: TrackedProcess
+      description: 'One process outside all workloads, whose growth is measured like
+        a workload''s.
+
+
+        `uid` differs for a later process with the same PID. `memoryBytes` is anonymous
+        and swapped
+
+        memory. `unit` is its systemd service, if it has one.'
+      type: object
+      properties:
+        name:
+          type: string
+        pid:
+          type: integer
+        uid:
+          pattern: ^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$
+          type: string
+        startTime:
+          anyOf:
+          - type: string
+            format: date-time
+          - type: 'null'
+          default: null
+        memoryBytes:
+          type: integer
+          default: 0
+        unit:
+          type: string
+          default: ''
+        oomScoreAdj:
+          type: integer
+          default: 0
+      required:
+      - name
+      - pid
+      - uid
     Pressure:
       title: Pressure
       description: The latest evaluation of a node's eviction thresholds and pressure
@@ -1478,12 +1523,13 @@ components:
         latest 100 of each.\n- `losses`: how fast each file system is filling, if
         that affects the decision.\n- `shortfall`, `reliefs`: what memory or PID evictions
         must free, and what recent ones freed.\n- `leaks`: the workloads that are
-        expected to exhaust the host or their limit within a day.\n- `restorePlans`:
-        the evicted workloads that need not wait for the transition period.\n- `reclaims`:
-        what was or would be reclaimed for each signal under pressure.\n- `relieved`:
-        for each disk signal, the latest workload stopped during the current threshold\n
-        \ breach.\n- `candidates`: the node's setting of that name, for clients without
-        its configuration."
+        expected to exhaust the host or their limit within a day.\n- `steered`: the
+        causes whose OOM score is raised. Empty unless `mode` is set to `act`.\n-
+        `restorePlans`: the evicted workloads that need not wait for the transition
+        period.\n- `reclaims`: what was or would be reclaimed for each signal under
+        pressure.\n- `relieved`: for each disk signal, the latest workload stopped
+        during the current threshold\n  breach.\n- `candidates`: the node's setting
+        of that name, for clients without its configuration."
       type: object
       properties:
         node:
@@ -1597,6 +1643,11 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/RestorePlan'
+          default: []
+        steered:
+          type: array
+          items:
+            $ref: '#/components/schemas/Cause'
           default: []
         epoch:
           type: integer
@@ -2092,7 +2143,10 @@ components:
         to `usage` in `seconds`.
 
 
-        `pod` is None if the growth is outside all workloads, as with a host process.'
+        `pod` names a workload, or a host process as `host/NAME-PID`. It is None if
+        the growth is
+
+        outside all workloads, and no single process explains it.'
       type: object
       properties:
         pod:

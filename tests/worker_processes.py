@@ -130,6 +130,8 @@ class WorkerProcesses:
         }
         if "gateway" not in self.settings:
             variables["EVICTD_GATEWAY"] = "{enabled: false}"
+        if "lastResort" not in self.settings:  # it must not reach the test host's own processes
+            variables["EVICTD_LASTRESORT"] = "none"
         return variables if self.broker is None else {**variables, "EVICTD_BROKER": self.broker}
 
     @property

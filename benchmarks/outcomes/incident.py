@@ -114,8 +114,9 @@ class Incident:
             "workloads": {
                 name: {"protect": True} if name == SERVICE else {"priority": workload.priority}
                 for name, workload in scenario.workloads.items()
-                if not workload.is_host_process
+                if workload.is_listed and not workload.is_host_process
             },
+            "lastResort": scenario.last_resort,
             "responders": [drain] if scenario.has_responder else [],
             "sources": {
                 "memory": {"cgroup": root},

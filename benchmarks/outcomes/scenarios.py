@@ -1,7 +1,7 @@
 """The incidents, on a host of 2Gi whose soft and hard levels are 205Mi and 102Mi."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 
 SERVICE = "service"
@@ -23,7 +23,7 @@ class Workload:
     """A program, given as the arguments of `programs/run.sh`.
 
     With `start_seconds`, it starts that far into the incident. A host process is not in any of the
-    cgroups that evictd manages.
+    cgroups that evictd manages. A workload that is not listed in its configuration is no candidate.
     """
 
     command: str
@@ -31,6 +31,7 @@ class Workload:
     priority: int = 0
     start_seconds: float | None = None
     is_host_process: bool = False
+    is_listed: bool = True
 
 
 COMMON = {
@@ -45,7 +46,7 @@ class Scenario:
     """An incident among the `COMMON` workloads and those in `added`.
 
     It begins with `available_mib`, and lasts for `seconds` or until `aftermath_seconds` after the
-    last culprit has exited. `client` runs during it. `held` and `has_responder` apply to evictd.
+    last culprit has exited. `client` runs during it. The last three fields apply to evictd.
     """
 
     added: Mapping[str, Workload] = field(default_factory=dict)
@@ -57,6 +58,7 @@ class Scenario:
     oom_kills_allowed: int = 0
     held: str | None = None
     has_responder: bool = False
+    last_resort: str | None = None
 
     @property
     def workloads(self) -> dict[str, Workload]:
@@ -69,6 +71,16 @@ class Scenario:
 def culprit(command: str) -> Workload:
     return Workload(command, Part.CULPRIT)
 
+
+SMALL_LEAK = culprit("python 10 --keep 4")
+SMALL_HOST_LEAK = {
+    SERVICE: Workload("redis 800"),
+    "script": replace(SMALL_LEAK, is_host_process=True),
+}
+SMALL_UNLISTED_LEAK = {
+    SERVICE: Workload("redis 800"),
+    "script": replace(SMALL_LEAK, is_listed=False),
+}
 
 SCENARIOS = {
     # Nothing may stop.
@@ -120,16 +132,14 @@ SCENARIOS = {
     "checkpoint-on-exit": Scenario({"train": culprit("python 300 --keep 4 --checkpoint")}),
     "slow-drain": Scenario({"api": culprit("node 300 13")}, has_responder=True),
     "leak-under-hold": Scenario({"api": culprit("node 300 13")}, held="api"),
-    # evictd may not stop a host process, so the kernel has to.
+    # By default evictd does not stop these culprits, but makes the kernel choose them.
     "host-leak": Scenario(
         {"script": Workload("python 300 --keep 4", Part.CULPRIT, is_host_process=True)},
         oom_kills_allowed=1,
     ),
-    "small-host-leak": Scenario(
-        {
-            SERVICE: Workload("redis 800"),
-            "script": Workload("python 10 --keep 4", Part.CULPRIT, is_host_process=True),
-        },
-        oom_kills_allowed=1,
-    ),
+    "small-host-leak": Scenario(SMALL_HOST_LEAK, oom_kills_allowed=1),
+    "small-unlisted-leak": Scenario(SMALL_UNLISTED_LEAK, oom_kills_allowed=1),
+    # With `lastResort: evict`, the kernel must kill nothing.
+    "evict-host-leak": Scenario(SMALL_HOST_LEAK, last_resort="evict"),
+    "evict-unlisted-leak": Scenario(SMALL_UNLISTED_LEAK, last_resort="evict"),
 }

@@ -63,6 +63,7 @@ from evictd_schemas.observation import (
     Resources,
     SignalReading,
     Toleration,
+    TrackedProcess,
     Volume,
     VolumeStatistics,
 )
@@ -148,6 +149,7 @@ __all__ = [
     "ThresholdStatus",
     "Timestamp",
     "Toleration",
+    "TrackedProcess",
     "Uid",
     "Volume",
     "VolumeStatistics",

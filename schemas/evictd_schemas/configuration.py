@@ -18,6 +18,7 @@ from evictd_schemas.sources import Sources
 ModeName = Literal["observe", "dry-run", "act"]
 ProfileName = Literal["host", "kubelet"]
 CandidatesName = Literal["labelled", "all"]
+LastResortName = Literal["steer", "evict", "none"]
 
 
 class Signals(Section, frozen=True, kw_only=True):
@@ -353,3 +354,12 @@ class Configuration(NodeSettings, frozen=True, kw_only=True):
     """Notifications about evictions, restores and problems. Default: none."""
     home_assistant: HomeAssistant = HomeAssistant()
     """Home Assistant MQTT discovery. Default: disabled."""
+    last_resort: LastResortName | None = None
+    """What profile host does about a cause of memory pressure beyond evicting candidates. `steer`
+    raises its `oom_score_adj`, so that the kernel kills it first. `evict` also stops an unlisted
+    workload or a host process at a hard threshold. `none` does neither. Default `steer`.
+    """
+    last_resort_exclude: tuple[str, ...] = ()
+    """Name patterns of the processes, systemd services and workloads that `lastResort` leaves
+    alone, such as `qemu-*` or `backup.service`. Default: none.
+    """

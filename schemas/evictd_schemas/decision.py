@@ -4,7 +4,7 @@ from msgspec import Struct
 
 from evictd_schemas.common import Number, PodReference, Timestamp
 from evictd_schemas.disk import Loss, ReclaimOutcome
-from evictd_schemas.relief import Relief, Shortfall, SuspectedLeak
+from evictd_schemas.relief import Cause, Relief, Shortfall, SuspectedLeak
 
 
 class RankedPod(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -120,6 +120,7 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     - `losses`: how fast each file system is filling, if that affects the decision.
     - `shortfall`, `reliefs`: what memory or PID evictions must free, and what recent ones freed.
     - `leaks`: the workloads that are expected to exhaust the host or their limit within a day.
+    - `steered`: the causes whose OOM score is raised. Empty unless `mode` is set to `act`.
     - `restore_plans`: the evicted workloads that need not wait for the transition period.
     - `reclaims`: what was or would be reclaimed for each signal under pressure.
     - `relieved`: for each disk signal, the latest workload stopped during the current threshold
@@ -153,5 +154,6 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     candidates: str | None = None
     leaks: tuple[SuspectedLeak, ...] = ()
     restore_plans: tuple[RestorePlan, ...] = ()
+    steered: tuple[Cause, ...] = ()
     epoch: int = 0
     rev: int = 0

@@ -236,6 +236,22 @@ class HostProcess(Struct, frozen=True, kw_only=True, rename="camel", omit_defaul
     threads: int = 1
 
 
+class TrackedProcess(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
+    """One process outside all workloads, whose growth is measured like a workload's.
+
+    `uid` differs for a later process with the same PID. `memory_bytes` is anonymous and swapped
+    memory. `unit` is its systemd service, if it has one.
+    """
+
+    name: str
+    pid: int
+    uid: Uid
+    start_time: Timestamp | None = None
+    memory_bytes: int = 0
+    unit: str = ""
+    oom_score_adj: int = 0
+
+
 class Observation(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """A sample of one node's signals and workloads. Without `pods`, it updates only the signals.
 
@@ -255,3 +271,5 @@ class Observation(Struct, frozen=True, kw_only=True, rename="camel", omit_defaul
     pods_complete: bool = True
     processes: tuple[HostProcess, ...] = ()
     """The largest host processes. Reported only near memory or PID pressure."""
+    tracked_processes: tuple[TrackedProcess, ...] | None = None
+    """The host processes that have grown most lately. If omitted, the last list still applies."""

@@ -8,7 +8,8 @@ from evictd_schemas.common import Moment, PodReference, Timestamp
 class Cause(Struct, frozen=True, kw_only=True, rename="camel"):
     """Growth that explains pressure: from an earlier peak (`before`) to `usage` in `seconds`.
 
-    `pod` is None if the growth is outside all workloads, as with a host process.
+    `pod` names a workload, or a host process as `host/NAME-PID`. It is None if the growth is
+    outside all workloads, and no single process explains it.
     """
 
     pod: PodReference | None

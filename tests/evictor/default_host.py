@@ -3,11 +3,12 @@
 from datetime import timedelta
 
 from msgspec import structs
-from tests.evictor.stage import NODE, START, Stage, pod_of
+from tests.evictor.stage import NODE, START, Stage, pod_of, uid_of
 
 from evictd.config import load_text, rules_of
 from evictd.evictor.inputs import SavedUsage
 from evictd.evictor.relief import usage_history
+from evictd_schemas import TrackedProcess
 
 MIB = 1 << 20
 MINUTE, HOUR, DAY = 60, 3_600, 86_400
@@ -45,13 +46,21 @@ def started(start, curve):
 
 
 class DefaultHost:
-    """A node on which `free` Mi are available at first. Curves are in Mi, by workload name."""
+    """A node on which `free` Mi are available at first. Curves are in Mi, by name."""
 
-    def __init__(self, free, curves, fields=None, settings="", outside=lambda _seconds: 0):
-        loaded = load_text(f"mode: act\ncandidates: all\n{settings}", "test")
+    def __init__(
+        self, free, curves, fields=None, settings="", outside=lambda _seconds: 0, *, processes=None
+    ):
+        candidates = "" if "candidates:" in settings else "candidates: all\n"
+        loaded = load_text(f"mode: act\n{candidates}{settings}", "test")
         self.stage = Stage(rules_of(loaded.configuration, NODE))
         self.curves, self.fields, self._outside = dict(curves), fields or {}, outside
-        self._total = free + outside(0) + sum(curve(0) or 0 for curve in curves.values())
+        self._processes = {
+            f"{name}-{pid}": curve
+            for pid, (name, curve) in enumerate((processes or {}).items(), 100)
+        }
+        everything = (outside, *curves.values(), *self._processes.values())
+        self._total = free + sum(curve(0) or 0 for curve in everything)
         self._starts = {name: -DAY for name, curve in curves.items() if curve(0) is not None}
         self.free = free
         self.requests, self.events = [], []
@@ -68,7 +77,9 @@ class DefaultHost:
             self.events += [(stage.seconds, data) for data in result.event_data]
             if result.victims:
                 self.requests += result.requests
-                del self.curves[result.victims[0]]
+                del (self.curves if result.victims[0] in self.curves else self._processes)[
+                    result.victims[0]
+                ]
                 stage.answer(result.victims[0])
                 break
         return self.victims
@@ -87,9 +98,26 @@ class DefaultHost:
         usage = {name: curve(seconds) for name, curve in self.curves.items()}
         usage = {name: amount for name, amount in usage.items() if amount is not None}
         self.free = self._total - self._outside(seconds) - sum(usage.values())
+        processes = tuple(self._build_processes(seconds))
+        self.free -= sum(process.memory_bytes for process in processes) / MIB
         assert self.free > 0, "the host ran out of memory"
         self.stage.pods = [self._build_pod(name, usage[name], seconds) for name in usage]
-        return self.stage.observe(str(int(self.free * MIB)), after=after)
+        return self.stage.observe(
+            str(int(self.free * MIB)), after=after, tracked_processes=processes
+        )
+
+    def _build_processes(self, seconds):
+        for key, curve in self._processes.items():
+            if (usage := curve(seconds)) is not None:
+                name, _, pid = key.rpartition("-")
+                start = self._starts.setdefault(key, seconds or -DAY)
+                yield TrackedProcess(
+                    name=name,
+                    pid=int(pid),
+                    uid=uid_of(key),
+                    start_time=START + timedelta(seconds=start),
+                    memory_bytes=int(usage * MIB),
+                )
 
     def _build_pod(self, name, usage, seconds):
         start = self._starts.setdefault(name, seconds)

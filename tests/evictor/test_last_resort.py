@@ -1,160 +1,164 @@
-"""Tests that hard pressure retries a failed victim when no other candidate exists."""
+"""Which cause `lastResort` steers the kernel toward, and which one it evicts."""
 
 import pytest
-from msgspec import structs
-from tests.evictor.restore_stage import HARD
-from tests.evictor.stage import Stage, StepResult, rules_of, uid_of
+from tests.evictor.default_host import HARD, HOUR, DefaultHost, flat, leak, ramp, started
 
-from evictd.core.pods import pod_reference
-from evictd.core.time import BACK_OFF_SECONDS
+from evictd.core.host_processes import explain_exemption
 from evictd.evictor.inputs import CommandUpdate
-from evictd.evictor.requests.failures import SKIP_SECONDS, record_failure
-from evictd.evictor.requests.progress import HARD_WAIT_SECONDS
-from evictd_schemas import Wish
+from evictd_schemas import TrackedProcess, Wish
 
-SOFT = "memory.available<2Gi/10"
-
-
-def why(result: StepResult, name: str) -> str:
-    """Return the explanation in a pod's ranking row."""
-    assert result.decision is not None
-    return next(row.why for row in result.decision.ranking if row.pod.name == name)
+PROTECTED = {"protected": True}
+FIELDS = {"db": PROTECTED, "web": {"labelled": True}}
+HEALTHY = {"db": flat(6_000), "web": flat(900)}
+FREE = 3_000
+LEAK = leak(50, 100, 60, 10)
+"""Meets the hard threshold after 280 s, and exhausts the host after 360 s."""
 
 
-def single_candidate(*thresholds: str, **fields: object) -> Stage:
-    """Create a node with one candidate and one protected pod."""
-    stage = Stage(rules_of(*(thresholds or (HARD,))))
-    stage.pod("web", uses="2Gi", **fields)
-    stage.pod("vault", uses="1Gi", protected=True)
-    return stage
+def host_with(curves=None, settings="", fields=None, **options):
+    settings = f"candidates: labelled\n{settings}"
+    return DefaultHost(FREE, HEALTHY | (curves or {}), FIELDS | (fields or {}), settings, **options)
 
 
-def evict_and_restart(stage: Stage, instance: int, *, seconds: float = 1) -> StepResult:
-    """Complete the eviction of `web`, restart it externally and observe the same pressure."""
-    stage.gone("web")
-    stage.answer("web")
-    stage.pod("web", uses="2Gi", uid=uid_of(f"web {instance}"))
-    return stage.observe("900Mi", after=seconds)
+def steered(host):
+    return [cause.pod.name for cause in host.stage.state.decision.steered]
 
 
-def test_restarted_victim_is_retried_with_doubling_delay() -> None:
-    stage = single_candidate()
-    assert stage.observe("900Mi").victims == ["web"]
-    result = evict_and_restart(stage, 2)
-    assert (result.victims, result.verdicts()["web"]) == ([], "Failed")
-    assert stage.observe("900Mi", after=BACK_OFF_SECONDS - 1).victims == []
-    result = stage.observe("900Mi", after=1)
-    assert result.victims == ["web"]
-    assert why(result, "web").startswith(
-        "eligible as a last resort, although it was restarted externally within 1 s of its"
-    )
-    assert evict_and_restart(stage, 3).victims == []
-    assert stage.observe("900Mi", after=2 * BACK_OFF_SECONDS - 1).victims == []
-    assert stage.observe("900Mi", after=1).victims == ["web"]
+def test_host_process_is_chosen_by_growth_and_only_near_the_threshold():
+    host = host_with(processes={"java": flat(4_000), "script": LEAK})
+    host.run(150, 1)
+    assert steered(host) == []
+    assert host.run(350, 1) == []
+    assert steered(host) == ["script-101"]
+    assert "host/script-101 grew from 50Mi" in host.stage.state.decision.reason
 
 
-def test_restarted_victim_is_skipped_while_other_candidates_exist() -> None:
-    stage = single_candidate()
-    stage.observe("900Mi")
-    stage.pod("other", uses="200Mi")
-    assert evict_and_restart(stage, 2).victims == ["other"]
+@pytest.mark.parametrize(
+    ("fields", "expected"), [({}, ["app"]), (PROTECTED, []), ({"critical": True}, [])]
+)
+def test_workload_is_steered_unless_it_is_protected(fields, expected):
+    host = host_with({"app": LEAK}, fields={"app": fields})
+    host.run(270, 1)
+    assert steered(host) == expected
 
 
-def test_soft_pressure_does_not_retry_restarted_victim() -> None:
-    stage = single_candidate(SOFT)
-    stage.observe("1536Mi")
-    assert stage.observe("1536Mi").victims == ["web"]
-    stage.gone("web")
-    stage.answer("web")
-    stage.pod("web", uses="2Gi", uid=uid_of("web 2"))
-    assert stage.observe("1536Mi").verdicts()["web"] == "Failed"
-    assert stage.observe("1536Mi", after=SKIP_SECONDS - 1).victims == []
+def test_candidate_is_steered_before_its_eviction():
+    host = host_with({"app": LEAK}, fields={"app": {"labelled": True}})
+    assert (host.run(270, 1), steered(host)) == ([], ["app"])
+    assert host.run(350, 1) == ["app"]
 
 
-def test_failed_soft_eviction_is_retried_as_hard() -> None:
-    stage = single_candidate(HARD, SOFT)
-    stage.observe("1536Mi")
-    stage.observe("1536Mi")
-    stage.answer("web", kind="Failed", reason="NoFurtherResponder")
-    result = stage.observe("900Mi")
-    assert result.victims == ["web"]
-    assert result.requests[0].spec.type == "Hard"
+def test_fast_leak_is_steered_before_memory_is_low():
+    host = host_with(processes={"script": leak(50, 1_000, 5, 1)})
+    host.run(5.7, 0.1)
+    assert host.free > 2.5 * HARD
+    assert steered(host) == ["script-100"]
 
 
-def test_failed_hard_eviction_is_retried_after_delay() -> None:
-    stage = single_candidate()
-    stage.observe("900Mi")
-    stage.answer("web", kind="Failed", reason="NoFurtherResponder")
-    assert stage.observe("900Mi", after=HARD_WAIT_SECONDS - 1).verdicts()["web"] == "Failed"
-    assert stage.observe("900Mi", after=1).victims == ["web"]
+@pytest.mark.parametrize("setting", ["steer", "evict"])
+@pytest.mark.parametrize("target", [None, "shop/app"])
+def test_held_cause_is_left_alone(setting, target):
+    host = host_with({"app": LEAK}, f"lastResort: {setting}")
+    host.stage.deliver(CommandUpdate(topic="wishes/one", wish=Wish(verb="Hold", target=target)))
+    assert (host.run(350, 1), steered(host)) == ([], [])
 
 
-def test_stuck_eviction_is_not_requested_twice() -> None:
-    stage = single_candidate()
-    stage.observe("900Mi")
-    for _ in range(5):
-        result = stage.observe("900Mi", after=HARD_WAIT_SECONDS)
-        assert (result.victims, result.verdicts()["web"]) == ([], "Failed")
+@pytest.mark.parametrize(
+    "settings", ["lastResort: none", "lastResort: evict\nlastResortExclude: [app, 'scr*']"]
+)
+@pytest.mark.parametrize("cause", [{"curves": {"app": LEAK}}, {"processes": {"script": LEAK}}])
+def test_operator_can_turn_it_off_or_exclude_names(settings, cause):
+    host = host_with(settings=settings, **cause)
+    assert (host.run(350, 1), steered(host)) == ([], [])
 
 
-def test_invalid_request_is_not_retried_for_ten_minutes() -> None:
-    stage = single_candidate()
-    stage.observe("900Mi")
-    stage.answer("web", kind="Failed", reason="EvictionInvalid")
-    assert stage.observe("900Mi", after=SKIP_SECONDS - 1).victims == []
-    assert stage.observe("900Mi", after=1).victims == ["web"]
+@pytest.mark.parametrize(
+    ("cause", "victim"),
+    [({"curves": {"app": LEAK}}, "app"), ({"processes": {"script": LEAK}}, "script-100")],
+)
+def test_evict_stops_the_cause_at_the_hard_threshold_and_nothing_else(cause, victim):
+    host = host_with(settings="lastResort: evict", **cause)
+    assert host.run(350, 1) == [victim]
+    assert HARD - 20 < host.free < HARD
+    assert host.requests[0].spec.type == "Hard"
+    assert (host.run(400, 1), steered(host)) == ([victim], [])
+    assert [relief.state for relief in host.stage.state.reliefs] == ["Effective"]
 
 
-def test_failed_member_does_not_protect_group_as_last_resort() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("web", uses="2Gi", group="app", depends_on=("shop/db",))
-    stage.pod("db", uses="8Gi", group="app")
-    stage.pod("vault", uses="1Gi", protected=True)
-    assert stage.observe("900Mi").victims == ["web"]
-    assert stage.observe("900Mi", after=HARD_WAIT_SECONDS - 1).victims == []
-    result = stage.observe("900Mi", after=1)
-    assert result.victims == ["db"]
-    assert result.verdicts() == {"db": "Victim", "web": "Failed", "vault": "Protected"}
+@pytest.mark.parametrize(("setting", "victims"), [("steer", []), ("evict", ["app"])])
+def test_node_without_candidates_is_covered(setting, victims):
+    host = host_with({"app": LEAK}, f"lastResort: {setting}", {"web": {}})
+    host.run(270, 1)
+    assert (steered(host), host.run(350, 1)) == (["app"], victims)
 
 
-def test_failed_member_protects_group_while_other_candidates_exist() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("web", uses="2Gi", group="app")
-    stage.pod("db", uses="8Gi", group="app")
-    stage.pod("other", uses="200Mi")
-    first = stage.observe("900Mi").victims
-    assert first == ["db"]
-    assert stage.observe("900Mi", after=HARD_WAIT_SECONDS).victims == ["other"]
+def test_evict_spares_an_unlisted_workload_that_is_not_the_cause():
+    host = host_with({"app": flat(2_000), "db": leak(6_000, 100, 60, 10)}, "lastResort: evict")
+    assert host.run(350, 1) == ["web"]
 
 
-def test_held_group_is_not_a_last_resort() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("web", uses="2Gi", group="app")
-    stage.pod("db", uses="8Gi", group="app")
-    stage.deliver(CommandUpdate(topic="wishes/one", wish=Wish(verb="Hold", include_hard=True)))
-    assert stage.observe("900Mi").verdicts() == {"db": "Held", "web": "Held"}
+def test_process_that_happens_to_grow_is_not_blamed_for_the_kernel():
+    options = {"processes": {"cron": leak(50, 10, 60, 10)}, "outside": leak(500, 90, 60, 10)}
+    host = host_with(settings="lastResort: evict", **options)
+    assert (host.run(350, 1), steered(host)) == ([], [])
 
 
-def test_disk_pressure_does_not_retry_failed_victim() -> None:
-    rule = "nodefs.available<1Gi"
-    stage = Stage(rules_of(rule))
-    failed = record_failure(pod_reference(stage.pod("web", uses="2Gi")), stage.now)
-    stage.state = structs.replace(stage.state, failed=failed)
-    result = stage.observe("8Gi", signals={"nodefs.available": "512Mi"})
-    assert result.verdicts() == {"web": "Failed"}
+def test_several_leaking_processes_are_all_steered():
+    host = host_with(processes=dict.fromkeys("abc", leak(50, 33, 60, 10)))
+    host.run(350, 1)
+    assert sorted(steered(host)) == ["a-100", "b-101", "c-102"]
 
 
-@pytest.mark.parametrize("after", [0.5, HARD_WAIT_SECONDS - 1])
-def test_late_soft_failure_does_not_delay_hard_eviction(after: float) -> None:
-    """A webhook fails just as its request is escalated; the next pass selects the same pod."""
-    stage = single_candidate(HARD, SOFT, action="webhook")
-    stage.pod("other", uses="1Gi")
-    stage.observe("1536Mi")
-    assert stage.observe("1536Mi").victims == ["web"]
-    assert stage.observe("900Mi").victims == ["web"]
-    stage.seconds += after
-    stage.answer("web", kind="Failed", reason="NoFurtherResponder")
-    result = stage.observe("900Mi", after=0.25)
-    assert result.victims == ["web"]
-    stage.answer("web", kind="Failed", reason="NoFurtherResponder")
-    assert stage.observe("900Mi", after=0.25).victims == ["other"]
+@pytest.mark.parametrize(
+    ("drift", "cause", "name"),
+    [
+        ({"outside": leak(500, 1_000, 0, 100 * HOUR)}, "curves", "x"),
+        ({"outside": leak(500, 1_000, 0, 100 * HOUR)}, "processes", "x-100"),
+        ({"curves": {"db": leak(6_000, 1_000, 0, 100 * HOUR)}}, "processes", "x-100"),
+    ],
+)
+def test_long_drift_does_not_hide_a_new_leak(drift, cause, name):
+    start = 180 * HOUR
+    host = host_with(**drift, **{cause: {"x": leak(50, 100, start, 10)}})
+    host.run(start)
+    host.run(start + 50, 1)
+    assert name in steered(host)
+
+
+def test_leak_that_has_exhausted_the_host_costs_no_bystander():
+    host = host_with(processes={"script": ramp(50, FREE - 20, 60, 300)})
+    assert (host.run(900, 1), steered(host)) == ([], ["script-100"])
+
+
+def test_cause_stays_steered_until_memory_recovers():
+    curves = {"app": ramp(50, 1_800, 60, 100), "db": ramp(6_000, -3_000, 600, 1)}
+    host = host_with(curves)
+    assert (host.run(590, 1), steered(host)) == ([], ["app"])
+    assert (host.run(620, 1), steered(host)) == ([], [])
+
+
+def test_new_cause_replaces_the_earlier_one():
+    late = started(600, leak(0, 100, 600, 10))
+    host = host_with({"app": ramp(50, 1_500, 60, 100)}, processes={"script": late})
+    assert (host.run(590, 1), steered(host)) == ([], ["app"])
+    assert (host.run(660, 1), steered(host)) == ([], ["script-100"])
+
+
+@pytest.mark.parametrize(
+    ("fields", "reason"),
+    [
+        ({}, None),
+        ({"unit": "ssh.service"}, None),
+        ({"pid": 1}, "PID 1"),
+        ({"oom_score_adj": -1}, "negative"),
+        ({"name": "sshd-session"}, "login"),
+        ({"name": "beam.smp", "unit": "rabbitmq-server.service"}, "broker"),
+        ({"unit": "evictd.service"}, "evictd"),
+        ({"unit": "backup.service"}, "lastResortExclude"),
+        ({"name": "a-very-long-pro"}, "lastResortExclude"),
+    ],
+)
+def test_exemptions(fields, reason):
+    process = TrackedProcess(**{"name": "python3", "pid": 7, "uid": "u"} | fields)
+    exemption = explain_exemption(process, ["backup.service", "a-very-long-program"])
+    assert exemption is None if reason is None else reason in exemption

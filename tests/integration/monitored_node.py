@@ -36,6 +36,7 @@ def run_monitored_node(directory: Path, **sections: object) -> Iterator[Monitore
         workload, port = cgroups.start("job"), free_port()
         settings = {
             "mode": "act",
+            "lastResort": "none",
             "candidates": "all",
             "evictionHard": {"memory.available": "200Mi"},
             "sources": cgroups.sources,

@@ -27,7 +27,12 @@ from evictd.infra.broker import owned_address
 
 HOST, PORT = "192.0.2.1", 8883
 EVICTD = (sys.executable, "-m", "evictd")
-SETTINGS = {"mode": "act", "candidates": "all", "evictionHard": {"memory.available": "100Mi"}}
+SETTINGS = {
+    "mode": "act",
+    "lastResort": "none",
+    "candidates": "all",
+    "evictionHard": {"memory.available": "100Mi"},
+}
 
 
 @dataclass(frozen=True)

@@ -48,6 +48,7 @@ def act_mode_settings(engine: Any, threshold_mib: int, **extra: Any) -> dict[str
     """Return settings that enforce a hard memory threshold on the engine's cgroup."""
     return {
         "mode": "act",
+        "lastResort": "none",
         "evictionHard": {"memory.available": f"{threshold_mib}Mi"},
         "sources": {
             "memory": {"cgroup": f"/{engine.cgroup}"},

@@ -205,7 +205,7 @@ def _write_act_override(system: ComposeStack, folder: Path) -> str:
         "fileSystems": {"nodefs": "/host/nodefs", "imagefs": "/host/imagefs"},
     }
     settings = folder / "evictd.yaml"
-    settings.write_text("mode: act\nevictionHard: {memory.available: 800Mi}\n")
+    settings.write_text("mode: act\nlastResort: none\nevictionHard: {memory.available: 800Mi}\n")
     mount = {"volumes": [f"{settings}:/etc/evictd/evictd.yaml:ro"]}
     services: dict[str, Any] = {worker: dict(mount) for worker in WORKERS}
     services["collector"]["environment"] = {"EVICTD_SOURCES": json.dumps(sources)}

@@ -84,6 +84,7 @@ def remove_workloads(stack: ComposeStack) -> Iterator[None]:
 def write_configuration(stack: ComposeStack, **settings: Any) -> None:
     document = yaml.safe_load((ROOT / "deploy/evictd.yaml").read_text()) | {
         "mode": "act",
+        "lastResort": "none",
         "evictionHard": {"memory.available": "50Mi"},
         "sources": {"intervalSeconds": 2, "memory": {"cgroup": f"/{stack.engine.cgroup}"}},
         "responders": RESPONDERS,
@@ -115,7 +116,8 @@ def reconfigured(stack: ComposeStack, *, starter: bool = False, **settings: Any)
         if starter:
             run_cli(stack, "init", "deploy/evictd.yaml", "--force")
             file = stack.checkout / "deploy/evictd.yaml"
-            file.write_text(file.read_text().replace("\nmode: observe\n", "\nmode: act\n"))
+            acting = "\nmode: act\nlastResort: none\n"
+            file.write_text(file.read_text().replace("\nmode: observe\n", acting))
         stack.compose("restart")
         stack.wait_until_healthy()
         yield

@@ -14,13 +14,14 @@ from evictd.app.broker_address_and_credentials import state_directory_of
 from evictd.app.host_discovery import boot_id, engine_address, host_identity, local_node_name
 from evictd.app.liveness_files import runtime_directory
 from evictd.config import rules_for, served_patterns
-from evictd.core.compiled_config import Rules
+from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.effects import ControllerEffect
 from evictd.core.errors import HostError
 from evictd.core.signals.filesystems import filesystem_paths
 from evictd.infra import logs
 from evictd.infra.bus.address import Address
-from evictd.infra.process_protection import protect_process
+from evictd.infra.concurrency import in_thread
+from evictd.infra.process_protection import name_process, protect_process
 from evictd.infra.worker_loop import NODES_MAX, WorkerContext
 from evictd.infra.worker_supervisor import Process, Worker, WorkerSpec, run_workers
 from evictd.runtimes import Runtime
@@ -53,6 +54,7 @@ class Application:
 
     async def run(self, broker: Address) -> None:
         """Run the workers until a stop signal arrives, propagating errors from `run_workers`."""
+        await in_thread(name_process)
         runtimes = self._create_runtimes()
         async with AsyncExitStack() as stack:
             if self.worker != Role.GATEWAY:
@@ -91,6 +93,15 @@ class Application:
         from evictd.app.runtimes import runtimes
 
         return tuple(runtimes(self.configuration))
+
+    def _create_process_runtime(self) -> tuple[Runtime, ...]:
+        """Give the responder a way to stop host processes only if `lastResort` asks for it."""
+        rules = self._rules(self.node)
+        if rules is None or rules.last_resort is not LastResort.EVICT:
+            return ()
+        from evictd.runtimes.process_runtime import ProcessRuntime
+
+        return (ProcessRuntime(rules.last_resort_exclude),)
 
     def _build_process(self, broker: Address) -> Process:
         return Process(
@@ -149,6 +160,7 @@ class Application:
                 effects=ControllerEffect,
             )
         if Role.RESPONDER in self.roles:
+            from evictd.responder.builtin import steering
             from evictd.responder.builtin.disk_reclaim import Disks
             from evictd.responder.builtin.hold_file import HOLD_FILE_NAME
             from evictd.responder.builtin.policy.state import ResponderEffect, ResponderState
@@ -158,9 +170,10 @@ class Application:
                 role=Role.RESPONDER,
                 build=lambda context: DefaultResponder(
                     context,
-                    runtimes,
+                    (*runtimes, *self._create_process_runtime()),
                     hold_file=state_directory_of(self.configuration) / HOLD_FILE_NAME,
                     disks=Disks(filesystem_paths(sources.file_systems), context.run_blocking),
+                    scores_file=state_directory_of(self.configuration) / steering.FILE_NAME,
                 ),
                 state=ResponderState,
                 effects=ResponderEffect,

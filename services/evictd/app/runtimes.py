@@ -21,6 +21,7 @@ from evictd.collector.sampler import Sample, Sampler
 from evictd.config import is_owned
 from evictd.config.compile import is_loopback
 from evictd.core.errors import InputError
+from evictd.core.host_processes import BROKERS
 from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.redaction import redact
 from evictd.core.signals.names import MEMORY_AVAILABLE
@@ -95,8 +96,6 @@ def broker_units(configuration: Configuration) -> tuple[str, ...]:
 
     Only a local, external broker needs this: the managed broker runs inside evictd's unit.
     """
-    from evictd.runtimes.systemd.protected_units import BROKERS
-
     if is_owned(configuration.broker):
         return ()
     host = urlsplit(configuration.broker or "").hostname or ""

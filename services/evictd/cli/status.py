@@ -18,10 +18,12 @@ from evictd.cli.offline_status import describe_stalled_workers, read_offline_sta
 from evictd.cli.options import load_active_config
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.ranking_input import describe_unknown_node
-from evictd.core.causes import describe_leak
+from evictd.core.causes import describe_cause, describe_leak
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError, PeerError
+from evictd.core.name_and_threshold_formatting import sanitize_text
 from evictd.core.protocol.constants import CENTRAL_NODE, ConditionStatus
+from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.infra.concurrency import in_thread
 from evictd.views import workloads
 from evictd.views.formatting import STRUCTURED, Output, format_age, format_deadline, format_list
@@ -50,6 +52,9 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
     yield from _format_conditions(status, now)
     yield from format_relief(status.signal, status.shortfall, status.reliefs)
     yield from (f"leak:        {describe_leak(leak, now)}" for leak in status.leaks)
+    for cause in status.steered:
+        growth = sanitize_text(describe_cause(MEMORY_AVAILABLE, cause))
+        yield f"steered:     {growth}; the kernel kills it first if memory runs out"
     source = "" if status.source == "bus" else " (from the journal)"
     yield from (_format_running_eviction(entry, now) + source for entry in status.leaving)
     yield from _format_stopped(status, now)

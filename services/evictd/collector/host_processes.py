@@ -1,23 +1,29 @@
-"""Scan the host's processes in the background while memory or PIDs are close to a threshold."""
+"""Scan the host's processes in the background, and measure the growing ones with each sample."""
 
+import math
 from collections.abc import Sequence
 from pathlib import Path
 
 from anyio.abc import TaskGroup
+from msgspec import Struct
 
 from evictd.collector.background_reader import Probe
-from evictd.collector.sources import kernel_files, largest_host_processes
-from evictd.core.signals.names import STALL_SIGNALS, Resource, resource_of
+from evictd.collector.observation import Readings
+from evictd.collector.schedule import DROP_CAPACITY_FRACTION
+from evictd.collector.sources import host_processes, kernel_files
+from evictd.core.pods import reclaimable_bytes
+from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, Resource, resource_of
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes import Workload
 from evictd.runtimes.cgroup_mounts import locate
-from evictd_schemas import HostProcess, Pressure, ThresholdStatus
+from evictd_schemas import HostProcess, Pressure, ThresholdStatus, TrackedProcess
 from evictd_schemas.sources import Sources
 
 NEAR_RATIO = 1.5
-"""Scans begin below this multiple of a threshold, so that a result is ready at the breach."""
-INTERVAL_SECONDS = 5.0
+"""Below this multiple of a threshold, scans are frequent and the largest programs are reported."""
+NEAR_INTERVAL_SECONDS = 5.0
+INTERVAL_SECONDS = 60.0
 BUSY_FRACTION = 0.02
 """The largest share of time spent scanning. Slow scans lengthen the interval."""
 
@@ -30,49 +36,100 @@ def _is_near(threshold: ThresholdStatus) -> bool:
     return threshold.available < (threshold.quantity or 0) * NEAR_RATIO
 
 
+class _Scan(Struct, frozen=True):
+    largest: tuple[HostProcess, ...]
+    tracked: tuple[TrackedProcess, ...]
+    workloads: frozenset[str]
+    """The UIDs of the workloads whose processes were left out."""
+
+
 class ProcessScanner:
-    """Holds the latest list of large host processes. A sample never waits for a scan."""
+    """Holds the largest host programs and the tracked host processes. No sample waits for it."""
 
     def __init__(self, sources: Sources, clock: Clock, run_blocking: RunBlocking) -> None:
         self._sources = sources
+        self._proc = Path(sources.proc_path)
         self._clock = clock
-        self._probe = Probe("host processes", lambda: run_blocking(self._scan), clock)
+        self._tracker = host_processes.ProcessTracker(self._proc)
+        self._scans = Probe("host processes", lambda: run_blocking(self._scan), clock)
+        self._usage = Probe("host process usage", lambda: run_blocking(self._measure), clock)
         self._resources: set[Resource | None] = set()
         self._workloads: Sequence[Workload] = ()
-        self._started_seconds = float("-inf")
+        self._started_seconds = -math.inf
+        self._least_unexplained = math.inf
+
+    @property
+    def largest(self) -> tuple[HostProcess, ...]:
+        """The largest programs; empty unless memory or PIDs are near an eviction threshold."""
+        return self._scans.value.largest if self._resources and self._scans.value else ()
+
+    @property
+    def tracked(self) -> tuple[TrackedProcess, ...] | None:
+        """The tracked processes as last measured; None if that is unknown."""
+        return self._usage.value
 
     def on_pressure(self, pressure: Pressure) -> None:
-        """Enable process scans only while memory or PIDs are near or past an eviction threshold."""
+        """Note whether memory or PIDs are near or past an eviction threshold."""
         self._resources = {
             resource_of(threshold.signal) for threshold in filter(_is_near, pressure.thresholds)
         }
 
-    def take(
-        self, tasks: TaskGroup, workloads: Sequence[Workload], *, may_scan: bool = True
-    ) -> tuple[HostProcess, ...]:
-        """Return the largest host processes from the last scan, and start a new scan if one is due.
+    def start_measuring(self, tasks: TaskGroup, workloads: Sequence[Workload]) -> None:
+        """Measure the tracked processes while a full sample is being taken."""
+        self._workloads = workloads
+        self._usage.consume()
+        if self._scans.value is not None:
+            self._usage.start(tasks)
 
-        The result is empty unless memory or PIDs are near an eviction threshold.
-        """
-        self._probe.consume()
-        if not self._resources:
-            self._probe.value = None
-            return ()
+    def scan_if_due(
+        self, tasks: TaskGroup, workloads: Sequence[Workload], readings: Readings
+    ) -> None:
+        """Scan at an interval, or at once if untracked memory outside the workloads has risen."""
+        self._scans.consume()
+        interval_seconds = NEAR_INTERVAL_SECONDS if self._resources else INTERVAL_SECONDS
+        unexplained, tolerance = self._measure_unexplained(readings)
+        self._least_unexplained = min(self._least_unexplained, unexplained)
+        if unexplained - self._least_unexplained > tolerance:
+            interval_seconds = 0
         now_seconds = self._clock.now().boot_seconds
-        interval_seconds = max(INTERVAL_SECONDS, self._probe.duration_seconds / BUSY_FRACTION)
-        if may_scan and now_seconds - self._started_seconds >= interval_seconds:
+        pause_seconds = max(interval_seconds, self._scans.duration_seconds / BUSY_FRACTION)
+        if now_seconds - self._started_seconds >= pause_seconds:
             self._started_seconds, self._workloads = now_seconds, workloads
-            self._probe.start(tasks)
-        return self._probe.value or ()
+            self._least_unexplained = unexplained
+            self._scans.start(tasks)
 
-    def _scan(self) -> tuple[HostProcess, ...]:
-        sources = self._sources
+    def _measure_unexplained(self, readings: Readings) -> tuple[float, float]:
+        """Return the memory that no workload or tracked process uses, and its normal variation."""
+        memory = readings.signals.get(MEMORY_AVAILABLE)
+        if memory is None:
+            return 0, math.inf
+        used = memory.capacity - memory.views.get("mem_available", memory.available)
+        used -= sum(reclaimable_bytes(pod.stats) for pod in readings.pods if pod.stats)
+        used -= sum(process.memory_bytes for process in self.tracked or ())
+        return used, memory.capacity * DROP_CAPACITY_FRACTION
+
+    def _scan(self) -> _Scan:
+        sources, workloads = self._sources, self._workloads
         hierarchies = locate(Path(sources.cgroup_path))
-        root, scope = hierarchies.pids, sources.pids.cgroup
-        if Resource.MEMORY in self._resources:
-            root, scope = hierarchies.memory, sources.memory.cgroup
-        return largest_host_processes.find_largest(
-            Path(sources.proc_path),
-            [workload.whereabouts for workload in self._workloads],
-            None if scope is None else kernel_files.find_cgroup(root, scope),
+
+        def scan(root: Path | None, scope: str | None) -> list[HostProcess]:
+            cgroup = None if scope is None else kernel_files.find_cgroup(root, scope)
+            if scope is not None and cgroup is None:
+                return []
+            return host_processes.scan(self._proc, [item.whereabouts for item in workloads], cgroup)
+
+        processes = shown = scan(hierarchies.memory, sources.memory.cgroup)
+        if self._resources == {Resource.PIDS} and sources.pids.cgroup != sources.memory.cgroup:
+            shown = scan(hierarchies.pids, sources.pids.cgroup)
+        return _Scan(
+            host_processes.find_largest(shown),
+            self._tracker.choose(processes, self._clock.now()),
+            frozenset(workload.pod.uid for workload in workloads),
         )
+
+    def _measure(self) -> tuple[TrackedProcess, ...]:
+        """Leave out the processes of workloads that were not listed yet at the last scan."""
+        scan = self._scans.value or _Scan((), (), frozenset())
+        new = [item.whereabouts for item in self._workloads if item.pod.uid not in scan.workloads]
+        members = host_processes.list_members(self._proc, new)
+        return self._tracker.measure(item for item in scan.tracked if item.pid not in members)

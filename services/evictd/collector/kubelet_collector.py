@@ -87,6 +87,6 @@ class KubeletCollector(Collector):
                     continue
                 self._last_seconds = now_seconds
                 sample = await sample_node(self._runtime, clock)
-                self._publish_events(sample, self._publish(sample, ()))
+                self._publish_events(sample, self._publish(sample))
                 self._schedule_sample(now_seconds + interval)
             tasks.cancel_scope.cancel()

@@ -30,7 +30,7 @@ from evictd.infra.limits import TokenBucket
 from evictd.infra.publish_and_decode import MessageDecoder, Publisher
 from evictd.infra.worker_loop import WorkerContext
 from evictd.runtimes import Change, Runtime
-from evictd_schemas import HostProcess, Observation, OrderStatus, Pressure, topics
+from evictd_schemas import Observation, OrderStatus, Pressure, topics
 from evictd_schemas.sources import Sources
 from evictd_schemas.topics import Place, Role
 
@@ -203,12 +203,15 @@ class Collector:
             return
         self._last_seconds = now_seconds
         partial = await self.sight.sample_partially(tasks) if is_breach else None
+        if partial is None:
+            self._processes.start_measuring(tasks, self.sight.workloads)
         sample = partial or await self.sight.sample(tasks)
         self._watcher.on_sample(sample.readings.signals.get(memory.MEMORY), self._sequence)
-        processes = self._processes.take(tasks, self.sight.workloads, may_scan=not is_breach)
         if is_breach:
             self._context.prioritize_eviction()
-        self._publish_events(sample, self._publish(sample, processes))
+        else:
+            self._processes.scan_if_due(tasks, self.sight.workloads, sample.readings)
+        self._publish_events(sample, self._publish(sample))
         end_seconds = clock.now().boot_seconds
         if self._watcher.is_memory_low:
             pause_seconds = schedule.pause_under_pressure(end_seconds - now_seconds)
@@ -254,7 +257,7 @@ class Collector:
             )
         return earliest_seconds if now_seconds < earliest_seconds - TIMER_SLACK_SECONDS else None
 
-    def _publish(self, sample: Sample, processes: tuple[HostProcess, ...]) -> tuple[str, ...]:
+    def _publish(self, sample: Sample) -> tuple[str, ...]:
         """Publish a sample as an observation, and return warnings about any omitted pods."""
         full = observation.build_observation(
             sample.readings,
@@ -263,7 +266,10 @@ class Collector:
             boot_id=self._boot_id,
             interval_seconds=self._sources.interval_seconds,
         )
-        valid, warnings = observation.drop_invalid_pods(structs.replace(full, processes=processes))
+        full = structs.replace(
+            full, processes=self._processes.largest, tracked_processes=self._processes.tracked
+        )
+        valid, warnings = observation.drop_invalid_pods(full)
         truncated = observation.truncate(valid)
         pods = self._terminations.add_terminated(
             sample.readings.pods,

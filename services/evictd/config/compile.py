@@ -21,7 +21,7 @@ from evictd.config.profiles import (
     seconds_of,
     with_defaults,
 )
-from evictd.core.compiled_config import Candidates, Mode, Profile, Rules
+from evictd.core.compiled_config import Candidates, LastResort, Mode, Profile, Rules
 from evictd.core.demo_node_detection import DEMO_PATTERN, NodeKind, node_kind
 from evictd.core.reclaim_restore_and_pause_types import OPT_IN_RECLAIM_STEPS
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings
@@ -143,7 +143,17 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
         budgets=section_validation.compile_budgets(configuration),
         simulated=simulated,
         restores_causes_early=configured.eviction_pressure_transition_period is None,
+        last_resort=_compile_last_resort(configuration, settings),
+        last_resort_exclude=configuration.last_resort_exclude,
     )
+
+
+def _compile_last_resort(configuration: Configuration, settings: NodeSettings) -> LastResort:
+    """The kubelet sets the OOM scores of pods, and its profile does not look for a cause."""
+    is_kubernetes = configuration.sources.runtimes.kubernetes.enabled
+    if is_kubernetes or not profile_of(settings).switches.checks_relief:
+        return LastResort.NONE
+    return LastResort(configuration.last_resort or LastResort.STEER)
 
 
 def _simulates_stops(entry: NodeOverride) -> bool:

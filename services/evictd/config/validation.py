@@ -320,7 +320,7 @@ def warn_about_disabled_defaults(
 
 
 def warn_about_global_settings(configuration: Configuration) -> Iterator[Note]:
-    """Warn about shadowed patterns, a long sampling interval and a relative state directory."""
+    """Warn about settings that have no effect, or not the one intended."""
     names = list(configuration.workloads)
     for index, wider in find_shadowed_patterns(names):
         yield ("workloads", names[index]), SHADOWED_MESSAGE.format(wider)
@@ -335,6 +335,10 @@ def warn_about_global_settings(configuration: Configuration) -> Iterator[Note]:
                 "samples every 10 s"
             ),
         )
+    is_kubernetes = configuration.sources.runtimes.kubernetes.enabled
+    finds_causes = profile_of(configuration).switches.checks_relief and not is_kubernetes
+    if configuration.last_resort in ("steer", "evict") and not finds_causes:
+        yield ("lastResort",), "has no effect in profile kubelet or on Kubernetes; remove it"
     directory = configuration.state_folder
     if directory is not None and not directory.startswith(("/", "~")):
         yield (

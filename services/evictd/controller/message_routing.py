@@ -34,6 +34,7 @@ from evictd.controller.state import (
     TargetState,
 )
 from evictd.core.compiled_config import ControllerRules
+from evictd.core.host_processes import process_pods
 from evictd.core.observations import is_duplicate, merge_observation, observation_problems
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS, PresenceStatus
 from evictd.core.protocol.metadata import next_number
@@ -334,7 +335,7 @@ class ObservationCache:
         merged = merge_observation(previous, observation)
         self._observations[node] = merged
         if observation.pods is not None:
-            pods = merged.pods or ()
+            pods = (*process_pods(merged), *(merged.pods or ()))
             self._pods[node] = {(pod.namespace, pod.name): pod for pod in pods}
         return True
 

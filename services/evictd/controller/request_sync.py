@@ -29,6 +29,7 @@ from evictd.controller.state import (
 )
 from evictd.core import pods
 from evictd.core.compiled_config import ControllerRules
+from evictd.core.host_processes import is_host_process
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.protocol import targets
 from evictd.core.protocol.conditions import (
@@ -45,7 +46,13 @@ from evictd.core.protocol.conditions import (
     is_request_finished,
     transition_time,
 )
-from evictd.core.protocol.constants import ConditionReason, ConditionType, ParticipantRole, Policy
+from evictd.core.protocol.constants import (
+    NODE_PRESSURE,
+    ConditionReason,
+    ConditionType,
+    ParticipantRole,
+    Policy,
+)
 from evictd.core.protocol.metadata import eviction_name, next_number, owner_reference
 from evictd.core.protocol.responders import is_past_point_of_no_return
 from evictd.core.time import Now, format_time
@@ -148,6 +155,8 @@ def _check_protection(
     if not policy.targets_may_be_refused or pod is None:
         return None
     name = qualified_name(pod)
+    if is_host_process(pod) and spec.requester != NODE_PRESSURE:
+        return f"{name} is a host process, which only {NODE_PRESSURE} may evict."
     if pods.is_critical(pod):
         return f"{name} is critical and is never evicted."
     if pod.protected and pod.protected_reason:

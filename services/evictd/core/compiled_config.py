@@ -27,6 +27,14 @@ class Candidates(StrEnum):
     LABELLED = "labelled"
 
 
+class LastResort(StrEnum):
+    """What is done about a cause of pressure beyond evicting candidates."""
+
+    NONE = "none"
+    STEER = "steer"
+    EVICT = "evict"
+
+
 class Profile(Struct, frozen=True, kw_only=True):
     """Behaviour switches that distinguish the `host` profile from the `kubelet` profile.
 
@@ -220,6 +228,8 @@ class Rules(Struct, frozen=True, kw_only=True):
     workload runs again, under the same UID, as soon as another observation lists it."""
     restores_causes_early: bool = False
     """A stopped cause of pressure is restored without waiting for the transition period."""
+    last_resort: LastResort = LastResort.NONE
+    last_resort_exclude: tuple[str, ...] = ()
 
     @property
     def reclaims_like_kubelet(self) -> bool:

@@ -25,6 +25,7 @@ from evictd_schemas.topics import segment_problem
 
 PODS_MAX = 10_000
 """Maximum pods per observation. The payload size limit would not allow many more."""
+TRACKED_PROCESSES_MAX = 10
 SIGNALS_MAX = 100
 """Maximum signals per observation. Unknown signals are passed through and displayed."""
 ENTRIES_MAX = 1_000
@@ -40,7 +41,7 @@ NODE_EXPIRY_SECONDS = 86_400.0
 GAP_INTERVALS = 3
 """After this many sampling intervals without an observation, the last one is stale."""
 
-_SIGNED_FIELDS = frozenset({"available", "views", "priority"})
+_SIGNED_FIELDS = frozenset({"available", "views", "priority", "oom_score_adj"})
 """Fields that may be negative, as when the process count or working set exceeds its limit."""
 
 
@@ -91,7 +92,12 @@ def merge_observation(previous: Observation | None, observation: Observation) ->
     layout = observation.layout
     if layout is None and previous is not None:
         layout = previous.layout
-    return msgspec.structs.replace(observation, pods=pods, pods_complete=complete, layout=layout)
+    processes = observation.tracked_processes
+    if processes is None and previous is not None:
+        processes = previous.tracked_processes
+    return msgspec.structs.replace(
+        observation, pods=pods, pods_complete=complete, layout=layout, tracked_processes=processes
+    )
 
 
 def is_duplicate(previous: Observation | None, observation: Observation) -> bool:

@@ -22,6 +22,7 @@ from evictd.doctor.checks.engine import EngineFacts, EvictdInstance, OnlineWorke
 from evictd.doctor.checks.findings import Finding
 from evictd.doctor.checks.host import CgroupFacts, ClockFacts, EnvironmentFacts, PsiFacts, Sysctls
 from evictd.doctor.checks.kubernetes import KubernetesFacts, check_kubernetes
+from evictd.doctor.checks.last_resort import LastResortFacts, check_last_resort
 from evictd.doctor.checks.oom import OomKiller, ProtectionFacts
 from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import broker_and_engine, config, host, processes
@@ -57,6 +58,7 @@ class InstallationFacts:
     images: ImageFacts
     clock: ClockFacts
     protection: ProtectionFacts
+    last_resort: LastResortFacts
     killers: tuple[OomKiller, ...]
     instances: tuple[EvictdInstance, ...]
     stack: StackFacts | None = None
@@ -116,6 +118,11 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
             acts=engine_settings.acts,
             on_bus=bool(stack and stack.running),
         ),
+        last_resort=LastResortFacts(
+            setting=rules_of(configuration, node).last_resort,
+            acts=engine_settings.acts,
+            responder=processes.read_responder_rights(running, proc),
+        ),
         killers=processes.find_oom_killers(running),
         instances=tuple(processes.find_evictd_instances(running)),
         stack=stack,
@@ -172,6 +179,7 @@ def _check_host(facts: InstallationFacts) -> Iterator[Finding]:
     yield from engine.check_duplicate_instances(probe, facts.instances)
     yield from oom.check_oom_killers(facts.killers, facts.config.thresholds)
     yield from oom.check_oom_protection(facts.protection)
+    yield from check_last_resort(facts.last_resort)
 
 
 def _check_node_name(facts: InstallationFacts) -> Iterator[Finding]:

@@ -247,7 +247,7 @@ def evict(
             reason = f"{describe_breach(threshold)}: waiting for the list of workloads"
             return _wait(context, state, threshold, reason)
         return _report_nothing_left(context, state, threshold, choice)
-    pod = next(pod for pod in context.active_pods if pod.uid == row.pod.uid)
+    pod = choice.unit[0]
     skipped = _describe_skipped_pods(context, threshold, ranking)
     reason = f"{describe_breach(threshold)}: {qualified_name(pod)} {row.why}{skipped}"
     if cause := _describe_cause(threshold, choice):
@@ -260,7 +260,7 @@ def evict(
             state,
             threshold,
             choice.unit,
-            running=context.active_pods,
+            running=(*context.active_pods, *context.host_processes),
             cause=cause,
             now=context.now,
         )

@@ -11,6 +11,7 @@ from typing import TypeAlias
 from msgspec import Struct
 
 from evictd.core.compiled_config import Rules, is_layout_unsupported
+from evictd.core.host_processes import process_pods
 from evictd.core.observations import sequence_of
 from evictd.core.pods import is_active
 from evictd.core.signals.names import resource_of, urgency
@@ -222,6 +223,11 @@ class PassContext(Struct, frozen=True, kw_only=True, dict=True):
         present = {pod.uid for pod in self.newest.observation.pods or ()}
         pods = self.update.observation.pods or ()
         return tuple(pod for pod in pods if is_active(pod) and pod.uid in present)
+
+    @cached_property
+    def host_processes(self) -> tuple[Pod, ...]:
+        """The tracked processes outside all workloads, as pods."""
+        return process_pods(self.update.observation, self.rules.last_resort_exclude)
 
     @property
     def rankable(self) -> bool:

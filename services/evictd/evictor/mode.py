@@ -6,14 +6,14 @@ must be restored.
 
 from msgspec import structs
 
-from evictd.core.compiled_config import Candidates, Mode, Rules
+from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.candidates import is_evictable
 from evictd.evictor.state import EvictorState
 
 NO_CANDIDATES_HINT = (
-    "mode is act, but no workload is an eviction candidate, so this node is only "
-    "observed: label workloads or list them under `workloads:` (`evictd rank -o config` "
+    "mode is act, but no workload is an eviction candidate, so none is "
+    "evicted: label workloads or list them under `workloads:` (`evictd rank -o config` "
     "prints a template)"
 )
 
@@ -21,9 +21,12 @@ NO_CANDIDATES_HINT = (
 def effective_rules(rules: Rules, state: EvictorState, update: PressureUpdate) -> Rules:
     """Return the node's configuration, switched to observe-only until a workload is evictable.
 
-    This applies only to `candidates: labelled`, since `candidates: all` opts every workload in.
+    This applies only to `candidates: labelled`, since `candidates: all` opts every workload in. So
+    does `lastResort: evict`, for a workload that causes pressure.
     """
     if rules.mode is not Mode.ACT or rules.candidates is not Candidates.LABELLED:
+        return rules
+    if rules.last_resort is LastResort.EVICT:
         return rules
     if _has_acted(state) or any(is_evictable(rules, pod) for pod in update.observation.pods or ()):
         return rules

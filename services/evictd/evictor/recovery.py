@@ -109,6 +109,7 @@ def _with_persistent_state(state: EvictorState, decision: Decision, now: Now) ->
         evictions=export_evictions(state.history, now)[-ROWS_MAX:],
         passed_over=export_failures(state.failed, now)[-ROWS_MAX:],
         relieved=state.relieved,
+        steered=tuple(grower.to_cause() for grower in state.steering.steered if state.told_to_act),
         wishes=tuple(
             state.answers[topic]
             for topic in list(state.wishes)[-ROWS_MAX:]

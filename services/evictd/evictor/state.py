@@ -19,6 +19,7 @@ from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import Now
 from evictd.evictor.disk.growth import GrowthTracker
 from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.relief.causes import SteeringState
 from evictd.evictor.relief.samples import UsageSample
 from evictd.evictor.relief.usage_history import UsageHistories
 from evictd.evictor.requests.failures import Failure, Victim
@@ -196,6 +197,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     - `reclaiming`: the reclaim order in progress.
     - `writing`, `losses`: disk usage samples and the growth computed from them (host profile).
     - `leaks`: the suspected leaks, which are next updated at `leak_check_boot_seconds`.
+    - `steering`: the causes that `lastResort` follows while memory is near a threshold.
     - `returns`: stopped workloads and restore progress.
     - `wishes`, `answers`: operator commands and their statuses, by topic.
     """
@@ -229,6 +231,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     usage: dict[str, UsageSample] = {}
     leaks: tuple[SuspectedLeak, ...] = ()
     leak_check_boot_seconds: float = 0.0
+    steering: SteeringState = SteeringState()
     responders: dict[str, Registration] = {}
     reliefs: tuple[Relief, ...] = ()
     warned: dict[str, float] = {}

@@ -11,6 +11,7 @@ from msgspec import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Retract, Tick
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now
 from evictd.evictor import eviction_pass, operator_commands, recovery
 from evictd.evictor import mode as mode_fallback
@@ -31,7 +32,7 @@ from evictd.evictor.inputs import (
     is_superseded,
     observation_times,
 )
-from evictd.evictor.relief import leaks, verification
+from evictd.evictor.relief import last_resort, leaks, verification
 from evictd.evictor.requests import evicted_instances, progress
 from evictd.evictor.requests.progress import reconcile_requests
 from evictd.evictor.restore import orders as restore_orders
@@ -69,6 +70,7 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     handled = pressure_sort_key(update.pressure)
     state = structs.replace(state, handled=handled, layout=layout, told_to_act=configured_to_act)
     state, request_effects = reconcile_requests(rules, state, update, layout, now)
+    previous_memory = state.usage.get(MEMORY_AVAILABLE)
     state = verification.observe(rules, state, update.observation)
     state, warnings = leaks.check_for_leaks(rules, state, update, now)
     state, group_effects = groups.evict_followers(rules, state, update, now)
@@ -82,6 +84,7 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
         state = structs.replace(state, judged=observation_times(update.pressure))
         evicting, effects = eviction_pass.synchronize(context, state)
         state = plan_restores(rules, state, evicting, update)
+        state = last_resort.update_steering(context, state, previous_memory)
     else:
         state, effects = recheck.handle_pressure(rules, state, reclaiming, update, now)
     state, restore_effects = apply_restore_step(

@@ -15,6 +15,7 @@ import structlog
 from evictd.infra.concurrency import in_thread
 from evictd.infra.kernel_values import read_kernel_integer
 
+NAME_FILE = Path("/proc/self/comm")
 OOM_SCORE_FILE = Path("/proc/self/oom_score_adj")
 OOM_SCORE_ADJ = -900
 """Lower than Docker's -500, but not -1000, which would make a leaking evictd unkillable."""
@@ -35,6 +36,12 @@ def protect_process() -> Iterator[None]:
         yield
     finally:
         task.cancel()
+
+
+def name_process() -> None:
+    """Take the name by which `lastResort` exempts evictd, even if started as `python -m evictd`."""
+    with suppress(OSError):
+        NAME_FILE.write_text("evictd")
 
 
 def lower_oom_score() -> bool:

@@ -58,6 +58,7 @@ EVENT_LOG_LEVELS = {
     "NodeHasInsufficientMemory": logging.WARNING,
     "NodeHasInsufficientPID": logging.WARNING,
     "ObservationStale": logging.WARNING,
+    "OOMScoreRaised": logging.WARNING,
     "ProtectionDegraded": logging.WARNING,
     "ResponderInterrupted": logging.WARNING,
     "ResponderStale": logging.WARNING,

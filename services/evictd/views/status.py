@@ -33,6 +33,7 @@ from evictd.views.node_health import (
 )
 from evictd.views.nodes import list_node_names, summarize_conditions
 from evictd_schemas import (
+    Cause,
     Eviction,
     Pressure,
     RankedPod,
@@ -120,6 +121,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `served_by`: the nodes whose workers manage this one, if it has none of its own.
     - `shortfall`, `reliefs`: what evictions must free for `signal`, and what recent ones freed.
     - `leaks`: the suspected leaks.
+    - `steered`: the causes whose OOM score is raised.
     - `bridge`: the state of the bridge to the central broker, or None without one.
     - `journal`: why the journal could not be read, or empty.
     """
@@ -148,6 +150,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     unreachable: str = ""
     bridge: BridgeState | None = None
     leaks: tuple[SuspectedLeak, ...] = ()
+    steered: tuple[Cause, ...] = ()
 
 
 def build_status(mirror: Mirror, rules: Rules, node: str, now: datetime) -> NodeStatus:
@@ -184,6 +187,7 @@ def build_status(mirror: Mirror, rules: Rules, node: str, now: datetime) -> Node
         shortfall=None if decision is None else decision.shortfall,
         reliefs=() if decision is None else decision.reliefs,
         leaks=() if decision is None else decision.leaks,
+        steered=() if decision is None else decision.steered,
     )
 
 

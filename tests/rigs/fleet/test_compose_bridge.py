@@ -35,7 +35,7 @@ def test_center_controls_a_compose_stack(engine: DockerEngine, tmp_path: Path) -
     with run_center(tmp_path, network) as fleet:
         added = fleet.evictd("fleet", "add-node", str(fleet.directory.path), "edge")
         file = tmp_path / "deploy/evictd.yaml"
-        settings = "mode: act\nevictionHard: {memory.available: 1Mi}\n"
+        settings = "mode: act\nlastResort: none\nevictionHard: {memory.available: 1Mi}\n"
         file.write_text(file.read_text() + Path(added.stdout.strip()).read_text() + settings)
         file.chmod(0o600)
         operator, outdated = fleet.login(), "evictd/v1/edge/stopped/shop/old"

@@ -7,6 +7,7 @@ import pytest
 from tests.runtimes.systemd.systemd_double import SystemdDouble, make_runtime, select_units
 
 from evictd.core.effects import StopResult
+from evictd.core.host_processes import BROKERS
 from evictd.runtimes.systemd import protected_units
 
 
@@ -45,7 +46,7 @@ async def test_essential_units_are_protected_even_if_selected(
     host: SystemdDouble, name: str, reason: str
 ) -> None:
     await host.unit(name)
-    systemd = make_runtime(host, own_units=protected_units.BROKERS)
+    systemd = make_runtime(host, own_units=BROKERS)
     listing = await systemd.list()
     (found,) = listing.workloads
     assert found.pod.protected

@@ -1,33 +1,42 @@
-"""Find the largest processes outside all workloads, so that events can name them.
+"""Find the processes outside all workloads that are largest, and those that are growing.
 
-Only `/proc/PID/status` is read. Command lines may contain secrets, and reading one can block on a
-process that is stalled on memory.
+Command lines are never read. They may contain secrets, and reading one can block on a process that
+is stalled on memory.
 """
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from datetime import timedelta
+from itertools import islice
 from pathlib import Path
 
 from msgspec import structs
 
 from evictd.collector.sources import kernel_files
-from evictd.collector.sources.workloads import list_pids, parse_status_bytes
+from evictd.collector.sources.workloads import list_pids
 from evictd.core.errors import HostError
 from evictd.core.name_and_threshold_formatting import sanitize_text
-from evictd.infra.files import parse_number, split_lines
+from evictd.core.observations import TRACKED_PROCESSES_MAX
+from evictd.core.time import Now
+from evictd.infra.files import parse_number
 from evictd.runtimes import WorkloadPaths
-from evictd_schemas import HostProcess
+from evictd.runtimes.processes import PROCESS_ERRORS, is_in_container, open_process, read_boot_id
+from evictd_schemas import HostProcess, TrackedProcess
 
 READS_MAX = 4_000
 """The most processes read in one scan. Beyond it, the lowest and highest PIDs are read."""
 LARGEST_MAX = 5
 """The number of programs reported for memory, and again for threads."""
+HALF_LIFE_SECONDS = 3_600.0
+"""How fast a process's past rises stop counting when the tracked processes are chosen."""
+TRACKED_BYTES_MIN = 1 << 20
+KIBIBYTES_MAX = 1 << 50
 
 
-def find_largest(
+def scan(
     proc: Path, workloads: Iterable[WorkloadPaths], cgroup: Path | None = None
-) -> tuple[HostProcess, ...]:
-    """Return the programs with the most memory or threads on the host, or only in `cgroup`.
+) -> list[HostProcess]:
+    """Return each process outside the workloads on the host, or only those in `cgroup`.
 
     Processes that exit or cannot be read are left out. Blocking; raises `HostError`.
     """
@@ -35,33 +44,54 @@ def find_largest(
         pids = {int(name) for name in kernel_files.list_directory(proc) if name.isdecimal()}
     else:
         pids = set(list_pids(WorkloadPaths(unified_cgroup=str(cgroup)), proc))
-    for paths in workloads:
-        with suppress(HostError):
-            pids.difference_update(list_pids(paths, proc))
-    ordered = sorted(pids)
+    ordered = sorted(pids - list_members(proc, workloads))
     del ordered[READS_MAX // 2 : -READS_MAX // 2]
-    by_name: dict[str, list[HostProcess]] = {}
+    processes = []
     for pid in ordered:
         with suppress(HostError):
-            if (process := _read_process(proc, pid)) is not None:
-                by_name.setdefault(process.name, []).append(process)
-    programs = [_combine(processes) for processes in by_name.values()]
+            status = kernel_files.read_optional(f"{proc}/{pid}/status") or ""
+            if (process := _parse_status(pid, status)) is not None:
+                processes.append(process)
+    return processes
+
+
+def list_members(proc: Path, workloads: Iterable[WorkloadPaths]) -> set[int]:
+    """Return the PIDs of the workloads' processes. Blocking."""
+    pids: set[int] = set()
+    for paths in workloads:
+        with suppress(HostError):
+            pids.update(list_pids(paths, proc))
+    return pids
+
+
+def _parse_status(pid: int, status: str) -> HostProcess | None:
+    def find(key: str) -> str | None:
+        _, found, rest = f"\n{status}".partition(f"\n{key}:")
+        return rest.partition("\n")[0].strip() if found else None
+
+    def parse(key: str, default: str) -> int:
+        digits = (find(key) or default).removesuffix(" kB")
+        return parse_number(digits, f"status: {key}", KIBIBYTES_MAX)
+
+    if (name := find("Name")) is None:
+        return None
+    return HostProcess(
+        name=sanitize_text(name),
+        pid=pid,
+        memory_bytes=(parse("RssAnon", "0") + parse("VmSwap", "0")) * 1024,
+        threads=parse("Threads", "1"),
+    )
+
+
+def find_largest(processes: Iterable[HostProcess]) -> tuple[HostProcess, ...]:
+    """Return the programs with the most memory or threads."""
+    by_name: dict[str, list[HostProcess]] = {}
+    for process in processes:
+        by_name.setdefault(process.name, []).append(process)
+    programs = [_combine(namesakes) for namesakes in by_name.values()]
     by_memory = sorted(programs, key=lambda program: -program.memory_bytes)[:LARGEST_MAX]
     by_threads = sorted(programs, key=lambda program: -program.threads)[:LARGEST_MAX]
     return tuple(dict.fromkeys((*by_memory, *by_threads)))
-
-
-def _read_process(proc: Path, pid: int) -> HostProcess | None:
-    status = kernel_files.read_optional(proc / str(pid) / "status") or ""
-    fields = dict(line.partition(":")[::2] for line in split_lines(status))
-    if "Name" not in fields:
-        return None
-    return HostProcess(
-        name=sanitize_text(fields["Name"].strip()),
-        pid=pid,
-        memory_bytes=sum(parse_status_bytes(status, key) for key in ("RssAnon", "VmSwap")),
-        threads=parse_number(fields.get("Threads", "1").strip(), "status: Threads", 2**31),
-    )
 
 
 def _combine(processes: Sequence[HostProcess]) -> HostProcess:
@@ -72,3 +102,54 @@ def _combine(processes: Sequence[HostProcess]) -> HostProcess:
         memory_bytes=sum(process.memory_bytes for process in processes),
         threads=sum(process.threads for process in processes),
     )
+
+
+class ProcessTracker:
+    """Chooses the few processes whose memory is reported in every observation. Methods block.
+
+    They are those that have risen most lately and, among equals, the largest. Whether one of them
+    causes pressure is for the evictor to decide.
+    """
+
+    def __init__(self, proc: Path) -> None:
+        self._proc = proc
+        self._boot_id = ""
+        self._scanned_seconds: float | None = None
+        self._known: dict[int, tuple[float, int]] = {}
+        """Each process's recent rises and its usage, by PID."""
+
+    def choose(self, processes: Sequence[HostProcess], now: Now) -> tuple[TrackedProcess, ...]:
+        """Add a scan, and return the processes to track until the next one."""
+        self._boot_id = self._boot_id or read_boot_id(self._proc)
+        earlier, self._scanned_seconds = self._scanned_seconds, now.boot_seconds
+        decay = 0.5 ** (max(0, now.boot_seconds - (earlier or 0)) / HALF_LIFE_SECONDS)
+        known = {}
+        for process in processes:
+            usage = process.memory_bytes
+            rises, before = self._known.get(process.pid, (0, usage if earlier is None else 0))
+            known[process.pid] = (rises * decay + max(0, usage - before), usage)
+        self._known = known
+        sizable = (pid for pid, amounts in known.items() if max(amounts) >= TRACKED_BYTES_MIN)
+        described = (
+            self._describe(pid, now) for pid in sorted(sizable, key=known.__getitem__, reverse=True)
+        )
+        return tuple(islice(filter(None, described), TRACKED_PROCESSES_MAX))
+
+    def _describe(self, pid: int, now: Now) -> TrackedProcess | None:
+        boot_time = (now.utc - timedelta(seconds=now.boot_seconds)).replace(microsecond=0)
+        with suppress(*PROCESS_ERRORS), open_process(self._proc, pid) as handle:
+            if not is_in_container(self._proc, handle):
+                return handle.describe(self._boot_id, boot_time)
+        return None
+
+    def measure(self, processes: Iterable[TrackedProcess]) -> tuple[TrackedProcess, ...]:
+        """Return those of the processes that still run, with their current name and usage."""
+        measured = []
+        for process in processes:
+            with suppress(HostError, *PROCESS_ERRORS), open_process(self._proc, process.pid) as it:
+                uid, name = it.identify(self._boot_id)
+                status = _parse_status(process.pid, it.read("status"))
+                if uid == process.uid and status is not None:
+                    usage = status.memory_bytes
+                    measured.append(structs.replace(process, name=name, memory_bytes=usage))
+        return tuple(measured)

@@ -14,10 +14,12 @@ from msgspec import Struct
 from evictd.collector.sources import kernel_files
 from evictd.core.errors import HostError
 from evictd.doctor.checks.engine import EvictdInstance
+from evictd.doctor.checks.last_resort import ResponderRights
 from evictd.doctor.checks.oom import KILLER_CHECKS, EssentialProcess, OomKiller
 from evictd.infra.files import PROCESS_ID_MAX, split_lines, try_parse_number
 from evictd.infra.kernel_values import read_kernel_value
 from evictd.runtimes.cgroup_mounts import exists, locate, try_read_text
+from evictd.runtimes.processes import CONTAINER_ID
 
 FILE_BYTES_MAX = 1 << 20
 """Read limit for other programs' configuration files; real ones are smaller."""
@@ -40,9 +42,9 @@ KILLER_CONFIG_PATHS: dict[str, tuple[str, ...]] = {
     "k3s-agent": ("etc/rancher/k3s/config.yaml",),
 }
 """Configuration files of each OOM killer. Later files override earlier ones."""
-CONTAINER_ID = re.compile(r"[0-9a-f]{64}")
 UNKNOWN_CONTAINER = "a container"
 """Placeholder for a container ID that is not in the cgroup path, as in a cgroup namespace."""
+CAPABILITIES = re.compile(r"^CapEff:\s*([0-9a-f]{1,16})$", re.MULTILINE)
 CONFIG_FLAGS = ("--config", "-c")
 
 
@@ -173,6 +175,22 @@ def find_essential_processes(
             locked_kib=status.get("VmLck"),
             reserved_bytes=_reserved_bytes(path, cgroup),
         )
+
+
+def read_responder_rights(running: Iterable[Process], proc: Path) -> ResponderRights | None:
+    """Return the rights of the process that runs the responder; None if none is visible."""
+    for process in running:
+        command, path = process.evictd_command, proc / str(process.pid)
+        if command[:1] != ("up",) and command[:2] != ("run", "responder"):
+            continue
+        if capabilities := CAPABILITIES.search(try_read_text(path / "status") or ""):
+            profile, _, mode = (try_read_text(path / "attr/current") or "").strip().partition(" ")
+            return ResponderRights(
+                capabilities=int(capabilities[1], 16),
+                sees_host_processes=not _is_nested(path),
+                apparmor_profile=profile if mode == "(enforce)" else "",
+            )
+    return None
 
 
 def _component_name(process: Process) -> str | None:

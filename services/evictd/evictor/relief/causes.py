@@ -1,9 +1,11 @@
 """Find the consumers whose growth explains memory or PID pressure, and put it into words."""
 
+import math
 from collections.abc import Iterable, Iterator
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
+from evictd.core.host_processes import is_host_process
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import pod_reference
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE
@@ -14,7 +16,12 @@ from evictd.evictor.relief.growth import (
     estimate_growth_limit,
     measure_growth,
 )
-from evictd.evictor.relief.usage_history import OUTSIDE, UsageHistories, UsageHistory
+from evictd.evictor.relief.usage_history import (
+    HOST_PROCESSES,
+    OUTSIDE,
+    UsageHistories,
+    UsageHistory,
+)
 from evictd_schemas import Pod
 from evictd_schemas.relief import Cause
 
@@ -23,9 +30,9 @@ RIVAL_FRACTION = 0.5
 
 
 class Grower(Struct, frozen=True, kw_only=True):
-    """A workload, a group or (if `pod` is None) all usage outside the workloads, with its growth.
+    """A workload, group, host process or (without `pod`) all usage outside the workloads.
 
-    `pod` and `growth` are those of the member that grew most. The other fields are totals.
+    For a group, `pod` and `growth` are those of the member that grew most, and the rest are totals.
     """
 
     pod: Pod | None
@@ -33,6 +40,10 @@ class Grower(Struct, frozen=True, kw_only=True):
     amount: float
     weight: float
     per_second: float
+
+    @property
+    def uid(self) -> str:
+        return OUTSIDE if self.pod is None else self.pod.uid
 
     @property
     def is_steady(self) -> bool:
@@ -49,6 +60,23 @@ class Grower(Struct, frozen=True, kw_only=True):
             usage=round(self.growth.usage),
             seconds=round(self.growth.seconds, 1),
         )
+
+
+class SteeringState(Struct, frozen=True, kw_only=True):
+    """The causes found while memory has been near a threshold.
+
+    - `steered`: the latest causes that `lastResort` may touch.
+    - `steady`: the latest causes that grew steadily, as last seen at `steady_boot_seconds`.
+    - `near_boot_seconds`: when memory was last near a threshold.
+    - `checked_free`: the most memory that has been free since the causes were last looked for.
+    """
+
+    steered: tuple[Grower, ...] = ()
+    steady: tuple[Grower, ...] = ()
+    steady_boot_seconds: float = -math.inf
+    near_boot_seconds: float = -math.inf
+    checked_boot_seconds: float = -math.inf
+    checked_free: int = 0
 
 
 def find_growers(
@@ -87,6 +115,39 @@ def find_growers(
             least = max(least, grower.weight * RIVAL_FRACTION)
     rivals = (grower for grower in growers if grower.weight >= least)
     return tuple(sorted(rivals, key=lambda grower: -grower.weight))
+
+
+def attribute_to_processes(
+    outside: Grower, growers: Iterable[Grower], significant: float
+) -> tuple[Grower, ...]:
+    """Replace growth outside all workloads with the growing host processes, if they explain it.
+
+    They need a `significant` amount, and half of its amount or steady rate. Otherwise the kernel or
+    a tmpfs is behind it, and a process that happens to grow must not take the blame.
+    """
+    active = [grower for grower in growers if not grower.has_ended]
+    weight = sum(grower.weight for grower in active)
+    per_second = sum(grower.per_second for grower in active if grower.is_steady)
+    is_large = weight >= outside.weight * RIVAL_FRACTION
+    is_fast = per_second >= outside.per_second * RIVAL_FRACTION
+    if not active or weight < significant or not (is_large or is_fast):
+        return (outside,)
+    if not outside.is_steady:
+        return tuple(active)
+    # A process that was tracked late has too few samples to show a shape of its own.
+    return tuple(
+        structs.replace(grower, growth=structs.replace(grower.growth, shape=Shape.STEADY))
+        for grower in active
+    )
+
+
+def holds_growth(histories: UsageHistories, grower: Grower) -> bool:
+    """Return whether a consumer of memory still runs, and has kept half of its growth."""
+    is_process = grower.pod is not None and is_host_process(grower.pod)
+    history = histories.get(HOST_PROCESSES if is_process else MEMORY_AVAILABLE, UsageHistory())
+    series = history.series.get(OUTSIDE if grower.pod is None else qualified_name(grower.pod))
+    halfway = (grower.growth.before + grower.growth.usage) / 2
+    return series is not None and series.uid == grower.uid and series.usage[-1] >= halfway
 
 
 def _group_consumers(history: UsageHistory, pods: Iterable[Pod]) -> Iterator[dict[str, Pod | None]]:

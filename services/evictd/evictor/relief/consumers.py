@@ -3,6 +3,7 @@
 from collections.abc import Collection, Sequence
 
 from evictd.core.causes import format_amount
+from evictd.core.host_processes import is_host_process
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.core.pods import is_critical
 from evictd.core.signals.names import PID_AVAILABLE
@@ -27,7 +28,7 @@ def describe_consumer(
     """Name the unevictable workload or host processes behind the pressure, and suggest a fix."""
     if pod is None:
         return _describe_host(signal, max(0, latest.outside), processes)
-    usage = format_amount(signal, latest.usage.get(pod.uid))
+    usage = format_amount(signal, latest.usage_by(pod.uid))
     return (
         f"{qualified_name(pod)} uses {usage} and cannot be evicted: "
         f"limit or restart it{_suggest_setting(pod)}"
@@ -37,6 +38,8 @@ def describe_consumer(
 def _suggest_setting(pod: Pod) -> str:
     if is_critical(pod) or pod.protected_reason:
         return ""
+    if is_host_process(pod):
+        return ", or set `lastResort: evict`"
     if pod.protected:
         return ", or remove its protection"
     if not pod.labelled:

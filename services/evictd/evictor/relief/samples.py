@@ -27,6 +27,7 @@ class UsageSample(Struct, frozen=True, kw_only=True):
 
     `free` and `used` include swap, as workload usage does, so that paging is not taken for growth.
     `unattributed_swap` is the swap in use if a workload's share of it is unknown, and otherwise 0.
+    `processes` has the memory of the tracked host processes by UID, which is part of `outside`.
     """
 
     moment: Moment
@@ -35,6 +36,15 @@ class UsageSample(Struct, frozen=True, kw_only=True):
     used: int
     usage: dict[str, int | None]
     unattributed_swap: int = 0
+    processes: dict[str, int] = {}
+
+    def has(self, uid: str) -> bool:
+        """Return whether this workload or host process was running."""
+        return uid in self.usage or uid in self.processes
+
+    def usage_by(self, uid: str) -> int | None:
+        """Return the usage of a workload or host process; None if it is unknown."""
+        return self.usage.get(uid, self.processes.get(uid))
 
     @property
     def outside(self) -> int:
@@ -91,6 +101,7 @@ def take_sample(
         statistics = (pod.stats.memory for pod in active if pod.stats is not None)
         if any(memory is not None and memory.swap_bytes is None for memory in statistics):
             unattributed_swap = int(swap.capacity - swap.available)
+    tracked = () if gauge == PID_AVAILABLE else observation.tracked_processes or ()
     return UsageSample(
         moment=moment,
         capacity=int(reading.capacity),
@@ -98,4 +109,5 @@ def take_sample(
         used=int(total - free),
         usage={pod.uid: usage_of(pod, gauge) for pod in active},
         unattributed_swap=unattributed_swap,
+        processes={process.uid: process.memory_bytes for process in tracked},
     )

@@ -4,7 +4,7 @@
 `rules` needs, so that `evictd rank` reaches the evictor's result from a single observation.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
 from functools import cached_property, partial
 from itertools import takewhile
@@ -12,18 +12,27 @@ from itertools import takewhile
 from msgspec import structs
 
 from evictd.core.causes import describe_cause, format_amount
+from evictd.core.compiled_config import LastResort
+from evictd.core.host_processes import is_host_process
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import is_critical, priority
-from evictd.core.signals.names import STALL_SIGNALS
+from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_MEMORY_FULL, STALL_SIGNALS
+from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.relief import consumers, verification
-from evictd.evictor.relief.causes import Grower, find_growers
+from evictd.evictor.relief.causes import Grower, attribute_to_processes, find_growers, holds_growth
 from evictd.evictor.relief.samples import UsageSample, expected_relief, gauge_of, take_sample
+from evictd.evictor.relief.usage_history import HOST_PROCESSES
 from evictd.evictor.relief.verification import ReliefState
-from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict, is_evictable
+from evictd.evictor.selection.candidates import (
+    ELIGIBLE_VERDICTS,
+    Verdict,
+    is_evictable,
+    is_unlisted,
+)
 from evictd.evictor.state import EvictorState
-from evictd_schemas import Relief, Shortfall, ThresholdStatus
+from evictd_schemas import Pod, Relief, Shortfall, ThresholdStatus
 
 HORIZON_SECONDS = 60.0
 """A workload yields to a growing candidate only if it also covers this much further growth."""
@@ -36,6 +45,8 @@ LARGE_FRACTION = 0.1
 STALL_DEFICIT_FRACTION = 0.02
 STALL_DEFICIT_BYTES_MAX = 1 << 30
 """Stalls have no amount, so a stalling host is assumed to lack this much memory."""
+EXHAUSTED_UNSTALLED_PERCENT = 90
+"""Memory is exhausted below half its threshold, or if less of the time is free of stalls."""
 YIELDING_MAX = 2
 """The most workloads that are stopped for a cause that cannot be evicted."""
 INEFFECTIVE_MAX = 2
@@ -96,37 +107,70 @@ class Breach:
         key = (self.signal, is_hard_threshold(self.threshold))
         return decision.shortfall if (decision.signal, decision.hard) == key else None
 
+    def _find_growers(
+        self, history: str, pods: Iterable[Pod], *, with_outside: bool
+    ) -> tuple[Grower, ...]:
+        return find_growers(
+            self.state.usage_history,
+            history,
+            pods,
+            breach_seconds=elapsed_seconds(self.began, self.sample.moment),
+            significant=self.reserve * CAUSE_FRACTION,
+            with_outside=with_outside,
+        )
+
     @cached_property
     def growers(self) -> tuple[Grower, ...]:
         """The consumers with the largest growth, including growth too slight to be a cause.
 
-        If the largest is exempt, candidates that are growing faster follow, so that weeks of drift
-        in a protected workload or on the host cannot hide a new leak.
+        If the largest is exempt, those that evictd can act on follow if they are growing faster, so
+        that weeks of drift in a protected workload or on the host cannot hide a new leak.
         """
-        find = partial(
-            find_growers,
-            self.state.usage_history,
-            gauge_of(self.signal),
-            breach_seconds=elapsed_seconds(self.began, self.sample.moment),
-            significant=self.reserve * CAUSE_FRACTION,
-        )
+        find = partial(self._find_growers, gauge_of(self.signal))
         rules, pods = self.context.rules, self.context.active_pods
-        growers = find(pods)
+        growers = find(pods, with_outside=True)
         largest = next((grower for grower in growers if grower.is_steady), None)
         if largest is None or (largest.pod is not None and is_evictable(rules, largest.pod)):
             return growers
-        candidates = find((pod for pod in pods if is_evictable(rules, pod)), with_outside=False)
-        faster = (item for item in candidates if item.per_second > largest.per_second)
+        others = find((pod for pod in pods if is_evictable(rules, pod)), with_outside=False)
+        if rules.last_resort is not LastResort.NONE:
+            unlisted = (pod for pod in pods if is_unlisted(rules, pod) and pod is not largest.pod)
+            others += find(unlisted, with_outside=largest.pod is not None)
+        faster = (item for item in others if item.per_second > largest.per_second)
         return (*growers, *(item for item in faster if item.is_steady and item not in growers))
 
     @cached_property
     def causes(self) -> tuple[Grower, ...]:
-        """The growers whose growth is large enough, and has not ended before the breach."""
-        return tuple(
-            grower
+        """The growers whose growth is large enough, and has not ended before the breach.
+
+        Nothing can grow once memory is exhausted, so the last steady causes then still count.
+        """
+        causes = tuple(
+            cause
             for grower in self.growers
             if not grower.has_ended and grower.weight >= self.reserve * CAUSE_FRACTION
+            for cause in self._attribute(grower)
         )
+        if any(cause.is_steady for cause in causes) or not self._is_memory_exhausted:
+            return causes
+        histories, earlier = self.state.usage_history, self.state.steering.steady
+        blocked = {grower.uid: grower for grower in earlier if holds_growth(histories, grower)}
+        return (*blocked.values(), *(cause for cause in causes if cause.uid not in blocked))
+
+    def _attribute(self, grower: Grower) -> tuple[Grower, ...]:
+        """Return the host processes behind memory growth outside all workloads, or the grower."""
+        if grower.pod is not None or gauge_of(self.signal) != MEMORY_AVAILABLE:
+            return (grower,)
+        found = self._find_growers(HOST_PROCESSES, self.context.host_processes, with_outside=False)
+        return attribute_to_processes(grower, found, self.reserve * CAUSE_FRACTION)
+
+    @property
+    def _is_memory_exhausted(self) -> bool:
+        if gauge_of(self.signal) != MEMORY_AVAILABLE:
+            return False
+        stalls = self.context.update.observation.signals.get(PSI_MEMORY_FULL)
+        is_stalled = stalls is not None and stalls.available < EXHAUSTED_UNSTALLED_PERCENT
+        return is_stalled or self.deficit > self.amount * CUTOFF_THRESHOLD_FRACTION
 
     @property
     def cause_uids(self) -> frozenset[str]:
@@ -177,7 +221,9 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
     shortfall = Shortfall(
         deficit=breach.deficit,
         evictable=sum(
-            expected_relief((pod,), breach.signal) or 0 for pod in pods if pod.uid in eligible
+            expected_relief((pod,), breach.signal) or 0
+            for pod in (*pods, *breach.context.host_processes)
+            if pod.uid in eligible
         ),
         growth_per_second=sum(grower.per_second for grower in breach.causes if grower.is_steady),
         exempt_growth_per_second=sum(grower.per_second for grower in growing_exempt),
@@ -190,7 +236,7 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
     )
     if candidates := list(filter(is_candidate, breach.causes)):
         return _evict_cause(shortfall, candidates)
-    held = [item for item in exempt if item.pod and verdicts[item.pod.uid] == Verdict.HELD]
+    held = [item for item in exempt if verdicts.get(item.uid) == Verdict.HELD]
     if held and not is_hard_threshold(breach.threshold):
         return _wait_for_hold(breach, shortfall, held[0])
     if growing_exempt:
@@ -241,7 +287,7 @@ def _yield_to_exempt_cause(breach: Breach, shortfall: Shortfall, cause: Grower) 
 
 def _priority_of(grower: Grower) -> int:
     """Protected workloads outrank all others. Host processes have the default priority."""
-    if grower.pod is None:
+    if grower.pod is None or is_host_process(grower.pod):
         return 0
     return PRIORITY_MAX if grower.pod.protected or is_critical(grower.pod) else priority(grower.pod)
 

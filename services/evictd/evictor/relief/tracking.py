@@ -5,12 +5,14 @@ from collections.abc import Mapping
 
 from msgspec import structs
 
+from evictd.core.host_processes import process_pods
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.time import elapsed_seconds
 from evictd.evictor.relief.growth import Peaks, Shape
 from evictd.evictor.relief.samples import UsageSample
 from evictd.evictor.relief.usage_history import (
+    HOST_PROCESSES,
     OUTSIDE,
     Series,
     UsageHistories,
@@ -42,7 +44,25 @@ def record_samples(
         for signal in TRACKED_SIGNALS
         if signal in samples
     }
+    if observation.tracked_processes is not None and MEMORY_AVAILABLE in samples:
+        history = histories.get(HOST_PROCESSES, UsageHistory())
+        sample = samples[MEMORY_AVAILABLE]
+        recorded[HOST_PROCESSES] = _record_processes(history, sample, observation)
     return {**histories, **recorded}
+
+
+def _record_processes(
+    history: UsageHistory, sample: UsageSample, observation: Observation
+) -> UsageHistory:
+    """Record the tracked host processes. Unlike a workload, one that has ended does not return."""
+    running = {qualified_name(pod): pod for pod in process_pods(observation)}
+    series = {
+        name: item
+        for name, item in history.series.items()
+        if name in running and item.uid == running[name].uid
+    }
+    sample = structs.replace(sample, usage={**sample.processes})
+    return _record(structs.replace(history, series=series), sample, running)
 
 
 def _record(history: UsageHistory, sample: UsageSample, pods: Mapping[str, Pod]) -> UsageHistory:

@@ -19,6 +19,8 @@ from evictd_schemas import Moment
 
 OUTSIDE = ""
 """The name of the consumer that stands for all usage outside the measured workloads."""
+HOST_PROCESSES = "processes"
+"""The key of the history that divides memory outside the workloads among host processes."""
 DAY_SECONDS = 86_400.0
 RETENTION_SECONDS = 15 * DAY_SECONDS
 INTERVALS_MAX = 320
@@ -57,7 +59,7 @@ class UsageHistory(Struct, frozen=True, kw_only=True):
 
 
 UsageHistories: TypeAlias = Mapping[str, UsageHistory]
-"""The histories of memory and PIDs, by signal."""
+"""The histories of memory and PIDs by signal, and that of `HOST_PROCESSES`."""
 
 
 def append(

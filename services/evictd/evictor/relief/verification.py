@@ -65,9 +65,10 @@ def observe(rules: Rules, state: EvictorState, observation: Observation) -> Evic
         sample = usage.get(gauge)
         if sample is None or relief.state not in (ReliefState.STOPPING, ReliefState.RELEASING):
             reliefs.append(relief)
-        elif relief.pod.uid not in sample.usage:
-            measured = _note_outside_growth(relief, earlier.get(gauge))
-            reliefs.append(_measure(measured, previous.get(gauge, sample), sample))
+        elif not sample.has(relief.pod.uid):
+            last = previous.get(gauge, sample)
+            history = None if relief.pod.uid in last.processes else earlier.get(gauge)
+            reliefs.append(_measure(_note_outside_growth(relief, history), last, sample))
         elif relief.pod.uid in requested:
             reliefs.append(_refresh_baseline(state, relief))
     return structs.replace(state, reliefs=tuple(reliefs))
@@ -91,7 +92,7 @@ def track_requests(state: EvictorState, rule: str = "") -> EvictorState:
         request.pod.uid: _take_baseline(state, request.pod, request.signal, rule)
         for request in state.own
         if request.pod.uid not in known and not request.dry_run
-        if (sample := state.usage.get(gauge_of(request.signal))) and request.pod.uid in sample.usage
+        if (sample := state.usage.get(gauge_of(request.signal))) and sample.has(request.pod.uid)
     }
     return structs.replace(state, reliefs=(*state.reliefs, *new.values())[-RELIEFS_MAX:])
 
@@ -103,9 +104,9 @@ def _take_baseline(state: EvictorState, pod: PodReference, signal: str, rule: st
         signal=signal,
         state=ReliefState.STOPPING,
         observed=sample.moment,
-        expected=sample.usage[pod.uid],
+        expected=sample.usage_by(pod.uid),
         free_before=sample.free,
-        outside_before=sample.outside,
+        outside_before=sample.outside - sample.processes.get(pod.uid, 0),
         rule=rule,
     )
 
@@ -123,7 +124,8 @@ def _refresh_baseline(state: EvictorState, relief: Relief) -> Relief:
 def _note_outside_growth(relief: Relief, history: UsageHistory | None) -> Relief:
     """Complete the baseline of a victim that has just exited, from the history before its exit.
 
-    Doing this at the request would delay the eviction.
+    Doing this at the request would delay the eviction. A host process gets no `history`, because
+    the growth outside all workloads was its own.
     """
     if relief.state != ReliefState.STOPPING or history is None or OUTSIDE not in history.series:
         return relief

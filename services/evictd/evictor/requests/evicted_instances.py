@@ -7,10 +7,12 @@ the merged view with its last statistics. It would then outrank every running ca
 from msgspec import structs
 
 from evictd.core.compiled_config import Rules
+from evictd.core.host_processes import process_uids
 from evictd.core.pods import is_active
 from evictd.core.time import Now
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state import ENTRIES_MAX, EvictorState
+from evictd_schemas import Observation
 
 IN_FLIGHT_SECONDS_MAX = 5.0
 """How long after an eviction older samples are ignored. A remote node's uptime may always lag."""
@@ -34,10 +36,12 @@ def is_outdated(rules: Rules, state: EvictorState, update: PressureUpdate, now: 
     return (
         sampled_seconds < gone.boot_seconds
         and now.boot_seconds - gone.boot_seconds < IN_FLIGHT_SECONDS_MAX
-        and any(
-            pod.uid in state.evicted and is_active(pod) for pod in update.observation.pods or ()
-        )
+        and not _list_running(update.observation).isdisjoint(state.evicted)
     )
+
+
+def _list_running(observation: Observation) -> set[str]:
+    return {pod.uid for pod in observation.pods or () if is_active(pod)} | process_uids(observation)
 
 
 def exclude(
@@ -54,8 +58,11 @@ def exclude(
         return state, update
     if rules.simulated or (view.pods_complete and not rules.profile.failed_victim_moves_on):
         return structs.replace(state, evicted=()), update
-    stale = {pod.uid for pod in view.pods}.intersection(state.evicted)
+    stale = ({pod.uid for pod in view.pods} | process_uids(view)).intersection(state.evicted)
     running = structs.replace(view, pods=tuple(pod for pod in view.pods if pod.uid not in stale))
+    if view.tracked_processes:
+        processes = tuple(item for item in view.tracked_processes if item.uid not in stale)
+        running = structs.replace(running, tracked_processes=processes)
     return (
         structs.replace(state, evicted=tuple(uid for uid in state.evicted if uid in stale)),
         structs.replace(update, observation=running),

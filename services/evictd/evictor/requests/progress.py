@@ -12,6 +12,7 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
+from evictd.core.host_processes import process_uids
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.protocol.conditions import is_condition_true, is_eviction_finished
 from evictd.core.protocol.constants import (
@@ -129,7 +130,7 @@ def _mark_gone_targets(
     """Stop waiting for eviction targets that are missing from a complete pod list."""
     if update.observation.pods is None or not update.observation.pods_complete:
         return state
-    listed = {pod.uid for pod in update.observation.pods}
+    listed = {pod.uid for pod in update.observation.pods} | process_uids(update.observation)
     for request in state.own:
         if not request.gone and request.pod.uid not in listed:
             state = state.with_request(structs.replace(request, gone=True))

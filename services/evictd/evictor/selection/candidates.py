@@ -37,6 +37,11 @@ def is_evictable(rules: Rules, pod: Pod) -> bool:
     return find_exemption(rules, pod) is None
 
 
+def is_unlisted(rules: Rules, pod: Pod) -> bool:
+    """Return whether the pod is exempt only because it has not been opted in."""
+    return not (is_evictable(rules, pod) or pod.protected or is_critical(pod))
+
+
 def assign_verdicts(
     rules: Rules,
     state: EvictorState,
@@ -45,12 +50,12 @@ def assign_verdicts(
     *,
     hard: bool,
     now: Now,
-    last_resort: bool = False,
+    retry_failed: bool = False,
     described_max: int | None = None,
 ) -> tuple[RankedPod, ...]:
     """Build the ranking rows with an eligibility verdict for each pod; no victim is marked yet.
 
-    With `last_resort`, pods whose eviction failed recently may be selected again, because the host
+    With `retry_failed`, pods whose eviction failed recently may be selected again, because the host
     would otherwise run out of the resource. Rows after the first `described_max` get no description
     of their usage.
     """
@@ -60,7 +65,7 @@ def assign_verdicts(
             signal,
             entry,
             _assess_eligibility(
-                rules, state, entry.pod, hard=hard, last_resort=last_resort, now=now
+                rules, state, entry.pod, hard=hard, retry_failed=retry_failed, now=now
             ),
             is_described=described_max is None or index < described_max,
         )
@@ -122,7 +127,7 @@ def _build_row(
 
 
 def _assess_eligibility(
-    rules: Rules, state: EvictorState, pod: Pod, *, hard: bool, last_resort: bool, now: Now
+    rules: Rules, state: EvictorState, pod: Pod, *, hard: bool, retry_failed: bool, now: Now
 ) -> tuple[Verdict, str]:
     """Return the first eligibility verdict that applies to the pod, with its reason."""
     exemption = find_exemption(rules, pod)
@@ -133,7 +138,7 @@ def _assess_eligibility(
         return Verdict.HELD, f"held {format_hold_expiry(hold)}"
     failure = find_failure(state.failed, pod, now, hard=hard) if state.failed else None
     if failure is not None:
-        if last_resort and _can_retry(state, pod, failure, now):
+        if retry_failed and _can_retry(state, pod, failure, now):
             why = failure.told.why
             return Verdict.CANDIDATE, f"eligible as a last resort, although {why}"
         return Verdict.FAILED, describe_failure(failure, now)

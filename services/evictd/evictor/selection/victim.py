@@ -18,6 +18,7 @@ from evictd.evictor.disk.selection import (
     stops_only_writer,
 )
 from evictd.evictor.inputs import PassContext, is_hard_threshold
+from evictd.evictor.relief.last_resort import admit_causes
 from evictd.evictor.relief.rules import choose_victim
 from evictd.evictor.relief.samples import expected_relief
 from evictd.evictor.relief.shortfall import Breach, assess, find_breach
@@ -58,10 +59,10 @@ def select_victim(
     breach = None
     if _checks_relief(context, threshold):
         breach = find_breach(context, state, _find_highest(context, threshold))
-    choice = _rank_and_select(context, state, threshold, breach, described_max, last_resort=False)
+    choice = _rank_and_select(context, state, threshold, breach, described_max, retry_failed=False)
     may_retry = is_hard_threshold(threshold) and context.rules.profile.failed_victim_moves_on
     if not choice.unit and may_retry and not stops_only_writer(context.rules, threshold.signal):
-        last = _rank_and_select(context, state, threshold, breach, described_max, last_resort=True)
+        last = _rank_and_select(context, state, threshold, breach, described_max, retry_failed=True)
         choice = last if last.unit else choice
     if choice.unit and described_max and next_victim(choice.ranking[:described_max]) is None:
         return select_victim(context, state, threshold, described_max=None)
@@ -80,10 +81,11 @@ def _rank_and_select(
     breach: Breach | None,
     described_max: int | None,
     *,
-    last_resort: bool,
+    retry_failed: bool,
 ) -> Selection:
     rules, signal = context.rules, threshold.rank_by or threshold.signal
-    entries = rank(rules.profile, signal, context.layout, context.active_pods)
+    running = context.active_pods if breach is None else admit_causes(breach)
+    entries = rank(rules.profile, signal, context.layout, running)
     order = assign_verdicts(
         rules,
         state,
@@ -91,7 +93,7 @@ def _rank_and_select(
         entries,
         hard=is_hard_threshold(threshold),
         now=context.now,
-        last_resort=last_resort,
+        retry_failed=retry_failed,
         described_max=described_max,
     )
     ranked = [entry.pod for entry in entries]
@@ -103,7 +105,7 @@ def _rank_and_select(
     relations = (
         groups.find_relations(tuple(pods.values())) if rules.profile.goes_together else Relations()
     )
-    non_blocking = frozenset({Verdict.FAILED} if last_resort else ())
+    non_blocking = frozenset({Verdict.FAILED} if retry_failed else ())
     order = groups.apply_relations(relations, pods, order, non_blocking=non_blocking)
     if stops_only_writer(rules, signal):
         order = annotate_write_rates(find_loss(context.layout, state, signal), signal, order)

@@ -42,6 +42,7 @@ from evictd.responder.builtin.runtime_executor import (
     RuntimeExecutor,
     is_reattach_key,
 )
+from evictd.responder.builtin.steering import Steering
 from evictd.runtimes import Runtime
 from evictd_schemas import Eviction, Observation, Order, Pod, Stopped, Wish, topics
 from evictd_schemas.topics import Place, Role
@@ -152,6 +153,7 @@ class DefaultResponder:
         runtimes: Sequence[Runtime],
         hold_file: Path | None = None,
         disks: Disks | None = None,
+        scores_file: Path | None = None,
     ) -> None:
         self._context = context
         self.publisher = Publisher(
@@ -171,6 +173,7 @@ class DefaultResponder:
         self.order_tasks = OrderTasks(
             context, self.publisher, self.reattacher, self.reclaimer, self._hold_file
         )
+        self._steering = Steering(context, self.publisher, self._hold_file, scores_file)
         self.refused = 0
         """Number of Evictions ignored because `EVICTIONS_MAX` was reached."""
         self._assigned: set[str] = set()
@@ -180,7 +183,7 @@ class DefaultResponder:
 
     @property
     def filters(self) -> Sequence[str]:
-        """Topic filters for Evictions, Orders, Observations and the worker's own messages.
+        """Topic filters for the worker's inputs and for its own messages.
 
         Reading its own retained messages avoids republishing them after a restart.
         """
@@ -189,6 +192,7 @@ class DefaultResponder:
             topics.EVICTION.everywhere(node),
             topics.ORDER.everywhere(node),
             topics.OBSERVATION.everywhere(node),
+            topics.DECISION.at(node),
             topics.REPORT.everywhere(node, **topics.levels(DEFAULT_RESPONDER)),
             topics.ORDER_STATUS.everywhere(node),
             topics.STOPPED.everywhere(node),
@@ -214,6 +218,7 @@ class DefaultResponder:
             self._tasks = tasks
             tasks.start_soon(self.reclaimer.track_usage)
             tasks.start_soon(self._hold_file.watch)
+            tasks.start_soon(self._steering.run)
             self._context.bus.attach(self)
             self._republish_records(records)
             try:
@@ -255,6 +260,9 @@ class DefaultResponder:
             self._observe(decoded)
         elif kind is topics.ORDER:
             self._receive_order(decoded)
+        elif kind is topics.DECISION:
+            if not decoded.listed:  # a retained one may be from before a crash
+                self._steering.follow(decoded.message)
         else:
             self._adopt_retained(delivery.topic, decoded)
 
@@ -300,6 +308,7 @@ class DefaultResponder:
             self.runtime_tasks.statistics = {
                 pod.uid: pod.stats for pod in observation.pods if pod.stats is not None
             }
+            self._steering.observation = observation
             self.order_tasks.boot_id = observation.boot_id
             if self._tasks is not None:
                 self.runtime_tasks.observe(observation.pods, self._tasks)

@@ -139,9 +139,6 @@ PROTECTED_UNITS: tuple[tuple[str, tuple[str, ...]], ...] = (
 )
 """Protection reasons with their unit name patterns. The first match applies."""
 
-BROKERS = ("mosquitto*", "emqx*", "nanomq*", "vernemq*", "rabbitmq*", "hivemq*", "bifromq*")
-"""Unit patterns of MQTT brokers, which are protected when evictd's broker is on this host."""
-
 
 def check_names(names: Iterable[str]) -> str | None:
     """Return the reason a unit with these names is protected, or None."""

@@ -10,6 +10,7 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Publish, Retract, StopOutcome, StopResult
+from evictd.core.host_processes import is_host_process
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import restore_memory_bytes, restore_process_count
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, HEARTBEAT_SECONDS, RetryCause
@@ -206,7 +207,7 @@ def record_stopped(
     rules: Rules, state: ResponderState, now: Now, *, attempts: int = 0
 ) -> tuple[ResponderEffect, ...]:
     """Publish the workload's `Stopped` record. `attempts` counts starts that already failed."""
-    if state.eviction is None or state.pod is None:
+    if state.eviction is None or state.pod is None or is_host_process(state.pod):
         return ()
     pod = state.pod
     stopped = Stopped(

@@ -23,6 +23,7 @@ from evictd.core.effects import (
     Tick,
     WakeAt,
 )
+from evictd.core.host_processes import is_host_process
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import is_critical
 from evictd.core.protocol.constants import RetryCause
@@ -201,7 +202,11 @@ def _try_stop(
 ) -> Step:
     """Begin the stop unless a dry run, expiry, protection, budget, webhook or hold prevents it."""
     assert state.eviction is not None  # noqa: S101 - the responder is Active
-    name, refusal, gone = qualified_name(pod), _protection_reason(pod), lookup.pod is None
+    name, refusal, gone = (
+        qualified_name(pod),
+        _protection_reason(state.eviction, pod),
+        lookup.pod is None,
+    )
     budget_reason = disruption_budgets.blocking_reason(
         rules, state.eviction, pod, lookup.neighbours, gone=gone
     )
@@ -491,12 +496,16 @@ def _dry_run_reason(rules: Rules, eviction: Eviction) -> str | None:
     return check_mode(rules) or dry
 
 
-def _protection_reason(pod: Pod) -> str | None:
+def _protection_reason(eviction: Eviction, pod: Pod) -> str | None:
     """Return why the workload must never be stopped, or None.
 
     This repeats the other workers' checks for critical and protected workloads as a safeguard.
     """
     name = qualified_name(pod)
+    if is_host_process(pod) and not disruption_budgets.is_for_node_pressure(eviction):
+        return f"{name}: a host process is stopped only for node pressure"
+    if is_host_process(pod) and pod.protected:
+        return f"{name}: {pod.protected_reason}"
     if is_critical(pod):
         return f"{name}: the workload is critical"
     if pod.protected:

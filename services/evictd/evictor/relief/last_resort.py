@@ -1,0 +1,131 @@
+"""Decide what `lastResort` does about a cause of pressure, whether or not it is a candidate.
+
+`update_steering` lists the causes whose OOM score the responder raises. `admit_causes` lets a hard
+threshold evict an unlisted workload or a host process.
+"""
+
+from fnmatch import fnmatchcase
+
+from msgspec import structs
+
+from evictd.core.compiled_config import LastResort
+from evictd.core.host_processes import is_host_process
+from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.pods import is_critical
+from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
+from evictd.core.time import elapsed_seconds
+from evictd.evictor.decision import Action
+from evictd.evictor.inputs import PassContext, is_hard_threshold, sort_by_urgency
+from evictd.evictor.relief.causes import SteeringState
+from evictd.evictor.relief.samples import UsageSample
+from evictd.evictor.relief.shortfall import Breach
+from evictd.evictor.state import EvictorState
+from evictd_schemas import Pod, ThresholdStatus
+
+NEAR_RATIO = 2
+"""Memory is near its hard threshold below this multiple of it."""
+LOOKAHEAD_SECONDS = 2.0
+"""Memory is also near if its latest decline would take it there within this time."""
+RELEASE_SECONDS = 10.0
+"""Scores stay raised until memory has not been near for this long."""
+RECHECK_SECONDS = 10.0
+RECHECK_FRACTION = 0.1
+"""The cause is looked for again once memory has fallen by this fraction of the reserve."""
+STEADY_SECONDS = 30.0
+"""How long a steady cause is remembered. Stalls take some time to show in their average."""
+STEERED_MAX = 10
+
+
+def admit_causes(breach: Breach) -> tuple[Pod, ...]:
+    """Return the pods to rank, with the causes that `lastResort: evict` makes candidates."""
+    context = breach.context
+    if context.rules.last_resort is not LastResort.EVICT or not is_hard_threshold(breach.threshold):
+        return context.active_pods
+    admitted = {
+        pod.uid: structs.replace(pod, labelled=True)
+        for pod in (*context.active_pods, *context.host_processes)
+        if pod.uid in breach.cause_uids and _is_in_reach(context, breach.state, pod)
+    }
+    processes = filter(is_host_process, admitted.values())
+    return (*(admitted.get(pod.uid, pod) for pod in context.active_pods), *processes)
+
+
+def _is_in_reach(context: PassContext, state: EvictorState, pod: Pod) -> bool:
+    """Any hold applies here, including one that a hard eviction of a candidate would ignore."""
+    names = (qualified_name(pod), pod.name)
+    patterns = context.rules.last_resort_exclude
+    return not (
+        pod.protected
+        or is_critical(pod)
+        or state.hold(pod, hard=False, now=context.now) is not None
+        or any(fnmatchcase(name, pattern) for name in names for pattern in patterns)
+    )
+
+
+def update_steering(
+    context: PassContext, state: EvictorState, previous: UsageSample | None
+) -> EvictorState:
+    """Steer toward the latest causes while memory is near a threshold.
+
+    A cause stays steered when its growth pauses, until another cause replaces it.
+    """
+    steering, sample = state.steering, state.usage.get(MEMORY_AVAILABLE)
+    if context.rules.last_resort is LastResort.NONE or sample is None:
+        return state
+    now_seconds = context.now.boot_seconds
+    if (threshold := _find_near_threshold(context, previous, sample)) is not None:
+        steering = _follow_causes(Breach(context, state, threshold, sample))
+    elif now_seconds - steering.near_boot_seconds >= RELEASE_SECONDS:
+        steering = SteeringState()
+    if steering.steered:
+        pods = (*context.active_pods, *context.host_processes)
+        uids = {grower.uid for grower in steering.steered}
+        allowed = {pod.uid for pod in pods if pod.uid in uids and _is_in_reach(context, state, pod)}
+        steered = tuple(grower for grower in steering.steered if grower.uid in allowed)
+        steering = structs.replace(steering, steered=steered[:STEERED_MAX])
+    return structs.replace(state, steering=steering)
+
+
+def _find_near_threshold(
+    context: PassContext, previous: UsageSample | None, sample: UsageSample
+) -> ThresholdStatus | None:
+    """Return the most urgent memory threshold that is met, or else a hard one that is near."""
+    thresholds = [
+        item
+        for item in context.update.pressure.thresholds
+        if resource_of(item.signal) is Resource.MEMORY and item.quantity is not None
+    ]
+    if met := sort_by_urgency(item for item in thresholds if item.met):
+        return met[0]
+    expected_decline = 0.0
+    if previous is not None and (seconds := elapsed_seconds(previous.moment, sample.moment)) > 0:
+        expected_decline = max(0, previous.free - sample.free) / seconds * LOOKAHEAD_SECONDS
+    near = (
+        item
+        for item in thresholds
+        if item.signal == MEMORY_AVAILABLE and is_hard_threshold(item)
+        if (item.available or 0) - expected_decline < (item.quantity or 0) * NEAR_RATIO
+    )
+    return max(near, key=lambda item: item.quantity or 0, default=None)
+
+
+def _follow_causes(breach: Breach) -> SteeringState:
+    """Look for the causes again, unless little has changed or that would delay an eviction."""
+    now_seconds, free = breach.context.now.boot_seconds, breach.sample.free
+    steering, decision = breach.state.steering, breach.state.decision
+    steering = structs.replace(
+        steering, near_boot_seconds=now_seconds, checked_free=max(steering.checked_free, free)
+    )
+    is_due = (
+        now_seconds - steering.checked_boot_seconds >= RECHECK_SECONDS
+        or steering.checked_free - free >= breach.reserve * RECHECK_FRACTION
+        or (breach.threshold.met and not steering.steered)
+    )
+    if not is_due or (steering.steered and decision and decision.action == Action.EVICT):
+        return steering
+    steering = structs.replace(steering, checked_boot_seconds=now_seconds, checked_free=free)
+    if steady := tuple(grower for grower in breach.causes if grower.is_steady):
+        steering = structs.replace(steering, steady=steady, steady_boot_seconds=now_seconds)
+    elif now_seconds - steering.steady_boot_seconds >= STEADY_SECONDS:
+        steering = structs.replace(steering, steady=())
+    return structs.replace(steering, steered=breach.causes or steering.steered)

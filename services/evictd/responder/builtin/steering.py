@@ -1,0 +1,193 @@
+"""Keep the `oom_score_adj` raised for the causes that the evictor's latest Decision lists.
+
+Each raise is recorded in a file first, so that the next start can undo it after a crash.
+"""
+
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import anyio
+import msgspec
+from msgspec import Struct
+
+from evictd.core.causes import describe_cause
+from evictd.core.compiled_config import LastResort, Mode, Rules
+from evictd.core.effects import emit
+from evictd.core.errors import HostError
+from evictd.core.host_processes import process_pods
+from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.pods import is_critical
+from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.infra.publish_and_decode import Publisher
+from evictd.infra.worker_loop import WorkerContext
+from evictd.responder.builtin.hold_file import HoldFile
+from evictd.runtimes.oom_scores import RaisedScore, plan_scores, raise_scores, restore_scores
+from evictd.runtimes.processes import OWN_PROC, read_boot_id
+from evictd.runtimes.state_file import StateFile
+from evictd_schemas import Cause, Decision, Observation, Pod, PodReference
+from evictd_schemas.topics import Role
+
+FILE_NAME = "raised-oom-scores.json"
+RECHECK_SECONDS = 5.0
+"""How often raised scores are checked against new processes and the hold file."""
+DECISION_SECONDS_MAX = 600.0
+"""Scores are restored if the evictor is silent for longer than a thrashing host would stall it."""
+WRITE_SECONDS = 0.1
+"""The longest that a slow disk may delay a raise."""
+READ_SECONDS = 5.0
+SHUTDOWN_SECONDS = 5.0
+REMEDY = "the responder needs to run as root with CAP_DAC_OVERRIDE; run `evictd doctor`"
+
+
+class _StoredScores(Struct, kw_only=True, rename="camel"):
+    boot_id: str
+    raised: list[RaisedScore]
+
+
+class Steering:
+    """Raises and restores scores in the background. A `path` of None disables it."""
+
+    def __init__(
+        self,
+        context: WorkerContext[Any, Any, Any],
+        publisher: Publisher,
+        hold_file: HoldFile,
+        path: Path | None,
+        proc: Path = OWN_PROC,
+    ) -> None:
+        self._context = context
+        self._publisher = publisher
+        self._hold_file = hold_file
+        self._is_enabled = path is not None
+        self._file = StateFile(path, context.run_blocking, "failed to record raised OOM scores")
+        self._proc = proc
+        self._boot_id = ""
+        self._raised: list[RaisedScore] = []
+        self._reported: set[tuple[str, str]] = set()
+        self._causes: dict[PodReference, Cause] = {}
+        self._decided_seconds = 0.0
+        self._changed = anyio.Event()
+        self.observation: Observation | None = None
+        """The latest observation that lists workloads."""
+
+    def follow(self, decision: Decision | None) -> None:
+        """Take the causes from a new Decision."""
+        causes = {cause.pod: cause for cause in decision.steered if cause.pod} if decision else {}
+        if causes.keys() != self._causes.keys():
+            self._changed.set()
+        self._causes = causes
+        self._decided_seconds = self._context.clock.now().boot_seconds
+
+    async def run(self) -> None:
+        """Serve until cancelled, and then restore all scores."""
+        if not self._is_enabled:
+            return
+        self._boot_id = await self._context.run_blocking(partial(read_boot_id, self._proc))
+        decode = partial(msgspec.json.decode, type=_StoredScores)
+        stored = await self._file.read(decode, READ_SECONDS)
+        if stored is not None and stored.boot_id == self._boot_id:
+            self._raised = stored.raised
+        try:
+            while True:
+                self._changed = anyio.Event()
+                await self._reconcile(await self._select_targets())
+                with anyio.move_on_after(RECHECK_SECONDS if self._causes or self._raised else None):
+                    await self._changed.wait()
+        finally:
+            with anyio.move_on_after(SHUTDOWN_SECONDS, shield=True):
+                await self._reconcile(())
+
+    async def _select_targets(self) -> list[tuple[Pod, Cause]]:
+        """Return the causes that the node's own settings, protections and hold file allow."""
+        rules, observation = self._rules, self.observation
+        age_seconds = self._context.clock.now().boot_seconds - self._decided_seconds
+        is_allowed = rules.mode is Mode.ACT and rules.last_resort is not LastResort.NONE
+        if not (self._causes and is_allowed and observation) or age_seconds > DECISION_SECONDS_MAX:
+            return []
+        pods = {pod.uid: pod for pod in (*process_pods(observation), *(observation.pods or ()))}
+        return [
+            (pod, cause)
+            for target, cause in tuple(self._causes.items())
+            if (pod := pods.get(target.uid)) is not None and not (pod.protected or is_critical(pod))
+            if await self._hold_file.hold_reason(qualified_name(pod), hard=False) is None
+        ]
+
+    @property
+    def _rules(self) -> Rules:
+        return self._context.rules(self._context.node) or Rules(node=self._context.node)
+
+    async def _reconcile(self, targets: Sequence[tuple[Pod, Cause]]) -> None:
+        """Restore first, so that a new cause does not keep a score that it has inherited."""
+        wanted = {pod.uid for pod, _ in targets}
+        for target in {item.target for item in self._raised if item.target.uid not in wanted}:
+            try:
+                await self._restore(target)
+            except (OSError, HostError) as error:
+                self._report_failure("restore", target, error)
+        for pod, cause in targets:
+            try:
+                await self._raise(pod, cause)
+            except (OSError, HostError) as error:
+                self._report_failure("raise", pod, error)
+        wanted |= {item.target.uid for item in self._raised}
+        self._reported = {(action, uid) for action, uid in self._reported if uid in wanted}
+
+    async def _raise(self, pod: Pod, cause: Cause) -> None:
+        run, arguments = (
+            self._context.run_blocking,
+            (self._proc, pod, self._rules.last_resort_exclude),
+        )
+        if planned := await run(partial(plan_scores, *arguments, self._raised)):
+            self._raised = [*self._raised, *planned]
+            await self._save()
+        # A cancelled thread would go on, and could raise a score after the last restore.
+        with anyio.CancelScope(shield=True):
+            count = await run(partial(raise_scores, *arguments, self._raised))
+        if count:
+            message = (
+                f"raised the OOM score of {qualified_name(pod)}, so that the kernel kills it "
+                f"first if memory runs out: {describe_cause(MEMORY_AVAILABLE, cause)}"
+            )
+            figures = {"processes": count, "cause": msgspec.to_builtins(cause)}
+            self._emit("OOMScoreRaised", pod, message, figures)
+
+    async def _restore(self, target: PodReference) -> None:
+        raised = [item for item in self._raised if item.target == target]
+        count = await self._context.run_blocking(partial(restore_scores, self._proc, raised))
+        self._raised = [item for item in self._raised if item.target != target]
+        await self._save()
+        if count:
+            message = f"restored the OOM score of {qualified_name(target)}"
+            self._emit("OOMScoreRestored", target, message, {"processes": count})
+
+    async def _save(self) -> None:
+        content = msgspec.json.encode(_StoredScores(boot_id=self._boot_id, raised=self._raised))
+        await self._file.write(lambda: content, WRITE_SECONDS)
+
+    def _report_failure(self, action: str, target: Pod | PodReference, error: Exception) -> None:
+        """Report a failure once, although the action is retried."""
+        if (action, target.uid) not in self._reported:
+            self._reported.add((action, target.uid))
+            why = f"{error.strerror}; {REMEDY}" if isinstance(error, PermissionError) else error
+            message = f"cannot {action} the OOM score of {qualified_name(target)}: {why}"
+            self._emit("ProtectionDegraded", target, message, {})
+
+    def _emit(
+        self, reason: str, target: Pod | PodReference, message: str, figures: dict[str, Any]
+    ) -> None:
+        time = self._context.clock.now().utc
+        pod = {"namespace": target.namespace, "name": target.name, "uid": target.uid}
+        effect = emit(
+            node=self._context.node,
+            worker=Role.RESPONDER,
+            reason=reason,
+            message=message,
+            time=time,
+            about=target.uid,
+            transition=time.isoformat(),
+            subject=qualified_name(target),
+            figures={"pod": pod, **figures},
+        )
+        self._publisher.emit(effect.topic, effect.event)

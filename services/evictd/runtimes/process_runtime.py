@@ -1,0 +1,150 @@
+"""Stop a host process, for `lastResort: evict`."""
+
+import signal
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+import anyio
+from msgspec import structs
+
+from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
+from evictd.core.errors import HostError
+from evictd.core.host_processes import PROCESS_NAMESPACE, PROCESS_RUNTIME, process_pod
+from evictd.infra.concurrency import RunBlocking, in_thread
+from evictd.runtimes.interface import KILL_SECONDS, Change, Listing, StopOperation
+from evictd.runtimes.processes import (
+    OWN_PROC,
+    PROCESS_ERRORS,
+    ProcessHandle,
+    is_in_container,
+    open_process,
+    read_boot_id,
+)
+from evictd_schemas import Pod, PodReference
+
+POLL_SECONDS = 0.02
+DEFAULT_GRACE_SECONDS = 10
+SIGNAL_REMEDY = "the responder needs CAP_KILL and no AppArmor profile; run `evictd doctor`"
+
+
+@contextmanager
+def open_target(
+    proc: Path, target: PodReference, excluded: Sequence[str]
+) -> Iterator[tuple[ProcessHandle, Pod]]:
+    """Open the host process that `target` names, and describe it as it is now.
+
+    Raises one of `PROCESS_ERRORS` if that process has ended, even if another has its PID.
+    """
+    if target.namespace != PROCESS_NAMESPACE:
+        raise ProcessLookupError(f"{target.namespace} is not the namespace of host processes")
+    with open_process(proc, int(target.name.rpartition("-")[2])) as handle:
+        process = handle.describe(read_boot_id(proc))
+        if process.uid != target.uid:
+            raise ProcessLookupError(f"another process has PID {handle.pid}")
+        pod = structs.replace(process_pod(process, excluded), name=target.name, stats=None)
+        if is_in_container(proc, handle):
+            pod = structs.replace(pod, protected=True, protected_reason="it is in a container")
+        yield handle, pod
+
+
+class ProcessRuntime:
+    """Finds and stops host processes by reference. It lists none, because they are not workloads.
+
+    `excluded` is the `lastResortExclude` setting.
+    """
+
+    name = PROCESS_RUNTIME
+
+    def __init__(
+        self, excluded: Sequence[str], proc: Path = OWN_PROC, run_blocking: RunBlocking = in_thread
+    ) -> None:
+        self._excluded = excluded
+        self._proc = proc
+        self._run_blocking = run_blocking
+        self._stops: dict[str, StopOperation] = {}
+
+    async def list(self) -> Listing:
+        return Listing()
+
+    async def watch(self) -> AsyncIterator[Change]:
+        changes: tuple[Change, ...] = ()
+        for change in changes:
+            yield change
+
+    async def find(self, pod: PodReference) -> Pod | None:
+        """Return the process if it is still running."""
+        return await self._run_blocking(partial(self._find, pod))
+
+    def _find(self, target: PodReference) -> Pod | None:
+        with suppress(*PROCESS_ERRORS), open_target(self._proc, target, self._excluded) as (_, pod):
+            return pod
+        return None
+
+    async def stop(self, pod: PodReference, grace_seconds: int | None) -> StopOutcome:
+        """Send SIGTERM, then SIGKILL after the grace period. Children are not signalled."""
+        if (running := self._stops.get(pod.uid)) is not None:
+            return await running.join(grace_seconds)
+        self._stops[pod.uid] = operation = _ProcessStop(self, pod)
+        try:
+            return await operation.run(grace_seconds)
+        except HostError as error:
+            return StopOutcome(result=StopResult.FAILED, why=str(error))
+        finally:
+            del self._stops[pod.uid]
+
+    async def send_signal(self, pod: PodReference, number: int) -> StopOutcome | None:
+        """Verify the process and signal it. Return the reason if no signal was sent."""
+        return await self._run_blocking(partial(self._send_signal, pod, number))
+
+    def _send_signal(self, target: PodReference, number: int) -> StopOutcome | None:
+        try:
+            with open_target(self._proc, target, self._excluded) as (handle, pod):
+                if pod.protected:
+                    return StopOutcome(result=StopResult.REFUSED, why=pod.protected_reason or "")
+                handle.send_signal(number)
+        except (FileNotFoundError, ProcessLookupError, ValueError):
+            return StopOutcome(result=StopResult.NOT_FOUND)
+        except OSError as error:
+            why = f"cannot signal the process: {error.strerror}; {SIGNAL_REMEDY}"
+            return StopOutcome(result=StopResult.REFUSED, why=why)
+        return None
+
+    async def start(self, namespace: str, name: str, runtime_id: str) -> StartOutcome:
+        del namespace, name, runtime_id
+        return StartOutcome(result=StartResult.NOT_FOUND, why="workload not found in any runtime")
+
+    async def close(self) -> None:
+        """Do nothing, because no process stays open between calls."""
+
+
+class _ProcessStop(StopOperation):
+    def __init__(self, runtime: ProcessRuntime, pod: PodReference) -> None:
+        super().__init__()
+        self._runtime = runtime
+        self._pod = pod
+
+    def _wait_seconds(self, grace_seconds: int | None) -> float:
+        return DEFAULT_GRACE_SECONDS if grace_seconds is None else grace_seconds
+
+    async def _stop(self) -> StopOutcome:
+        if (unsent := await self._runtime.send_signal(self._pod, signal.SIGTERM)) is not None:
+            return unsent
+        if await self._wait_for_exit(lambda: self._deadline_seconds):
+            return StopOutcome(result=StopResult.GONE, why="SIGTERM")
+        unsent = await self._runtime.send_signal(self._pod, signal.SIGKILL)
+        if unsent is not None and not unsent.ended:
+            return StopOutcome(result=StopResult.FAILED, why=unsent.why)
+        kill_deadline_seconds = anyio.current_time() + KILL_SECONDS
+        if await self._wait_for_exit(lambda: kill_deadline_seconds):
+            return StopOutcome(result=StopResult.GONE, why="SIGKILL")
+        why = f"still running {KILL_SECONDS:g} s after SIGKILL"
+        return StopOutcome(result=StopResult.FAILED, why=why)
+
+    async def _wait_for_exit(self, deadline_seconds: Callable[[], float]) -> bool:
+        while anyio.current_time() < deadline_seconds():
+            await self._pause(POLL_SECONDS)
+            if await self._runtime.find(self._pod) is None:
+                return True
+        return False

@@ -1,0 +1,123 @@
+"""Read, score and signal single processes without ever reaching another one with the same PID."""
+
+import os
+import re
+import signal
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from datetime import datetime, timedelta
+from pathlib import Path
+
+from evictd.core.name_and_threshold_formatting import sanitize_text
+from evictd.infra.kernel_values import read_kernel_value
+from evictd.runtimes.interface import instance_uid
+from evictd_schemas import TrackedProcess
+
+OWN_PROC = Path("/proc")
+"""The procfs of evictd's own PID namespace, through which it acts on processes."""
+CONTAINER_ID = re.compile(r"[0-9a-f]{64}")
+READ_BYTES = 16 * 1024
+TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
+STATE_FIELD, THREADS_FIELD, START_FIELD = 0, 17, 19
+"""Positions in `/proc/PID/stat`, counted from the end of the process's name."""
+PROCESS_ERRORS = (OSError, ValueError, IndexError)
+"""A process has exited, cannot be accessed, or has a malformed file."""
+
+
+class ProcessHandle:
+    """An open `/proc/PID` directory, which refers to the same process even if its PID is reused.
+
+    All methods block, and raise one of `PROCESS_ERRORS`.
+    """
+
+    def __init__(self, pid: int, descriptor: int) -> None:
+        self.pid = pid
+        self._descriptor = descriptor
+
+    def read(self, name: str) -> str:
+        """Read one of the process's files with a single call, so that its content is not torn."""
+        descriptor = os.open(name, os.O_RDONLY, dir_fd=self._descriptor)
+        try:
+            return os.read(descriptor, READ_BYTES).decode(errors="replace")
+        finally:
+            os.close(descriptor)
+
+    def read_score(self) -> int:
+        return int(self.read("oom_score_adj"))
+
+    def write_score(self, score: int) -> None:
+        descriptor = os.open("oom_score_adj", os.O_WRONLY, dir_fd=self._descriptor)
+        try:
+            os.write(descriptor, str(score).encode())
+        finally:
+            os.close(descriptor)
+
+    def send_signal(self, number: int) -> None:
+        signal.pidfd_send_signal(self._descriptor, number)
+
+    def read_cgroups(self) -> list[str]:
+        """Return the process's cgroup in each hierarchy."""
+        return [line.split(":", 2)[-1] for line in self.read("cgroup").splitlines()]
+
+    def identify(self, boot_id: str) -> tuple[str, str]:
+        """Return the process's UID and current name. A zombie counts as exited."""
+        name, fields = self._read_stat()
+        return instance_uid(f"{boot_id}/{self.pid}", fields[START_FIELD]), sanitize_text(name)
+
+    def describe(self, boot_id: str, boot_time: datetime | None = None) -> TrackedProcess:
+        """Return all that is needed to identify or exempt the process, but not its usage."""
+        uid, name = self.identify(boot_id)
+        start_time = None
+        if boot_time is not None:
+            ticks = int(self._read_stat()[1][START_FIELD])
+            start_time = boot_time + timedelta(seconds=ticks // TICKS_PER_SECOND)
+        parts = (part for path in self.read_cgroups() for part in reversed(path.split("/")))
+        return TrackedProcess(
+            name=name,
+            pid=self.pid,
+            uid=uid,
+            start_time=start_time,
+            unit=sanitize_text(next((part for part in parts if part.endswith(".service")), "")),
+            oom_score_adj=self.read_score(),
+        )
+
+    def _read_stat(self) -> tuple[str, list[str]]:
+        start, _, rest = self.read("stat").rpartition(")")
+        fields = rest.split()
+        if fields[STATE_FIELD] in "ZX" and int(fields[THREADS_FIELD]) <= 1:
+            raise ProcessLookupError(f"process {self.pid} has exited")
+        return start.partition("(")[2], fields
+
+
+@contextmanager
+def open_process(proc: Path, pid: int) -> Iterator[ProcessHandle]:
+    """Open the process that currently has this PID. Raises `OSError` if there is none."""
+    descriptor = os.open(f"{proc}/{pid}", os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        yield ProcessHandle(pid, descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def list_processes(proc: Path) -> list[int]:
+    """Return the PIDs of all visible processes. Raises `OSError`."""
+    return [int(name) for name in os.listdir(proc) if name.isdecimal()]  # noqa: PTH208 - faster
+
+
+def read_boot_id(proc: Path) -> str:
+    """Return the kernel's boot ID, or an empty string if it cannot be read."""
+    with suppress(OSError):
+        return read_kernel_value(proc / "sys/kernel/random/boot_id")
+    return ""
+
+
+def is_in_container(proc: Path, process: ProcessHandle) -> bool:
+    """Return whether a process belongs to a container, other than one that holds the whole host.
+
+    This does not depend on the engine, whose list of containers may be late or unavailable.
+    """
+    containers = set(CONTAINER_ID.findall(process.read("cgroup")))
+    if containers:
+        with suppress(OSError), open_process(proc, 1) as init:
+            containers.difference_update(CONTAINER_ID.findall(init.read("cgroup")))
+    return bool(containers)
