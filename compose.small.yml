@@ -158,7 +158,7 @@ services:
     mem_limit: 384m
     pid: host # on recent kernels, each PID namespace has its own pid_max
     cap_add:
-      - DAC_OVERRIDE # writable layers contain directories of any user
+      - DAC_OVERRIDE # writable layers and OOM scores belong to any user
       - IPC_LOCK # stays in memory while the host thrashes
       - KILL # lets a hard eviction signal a container while the engine hangs
     init: true # reaps the children of `command` responders

@@ -240,8 +240,11 @@ services:
     depends_on: *initialized
     command: ["run", "responder"]
     group_add: ["18805"]
-    pid: host # with KILL, lets a hard eviction signal a container while the engine hangs
-    cap_add: [IPC_LOCK, KILL]
+    pid: host # to reach the processes of containers and of the host
+    cap_add:
+      - DAC_OVERRIDE # lastResort sets the OOM score of any user's process
+      - IPC_LOCK # stays in memory while the host thrashes
+      - KILL # lets a hard eviction signal a container while the engine hangs
     init: true # reaps the children of `command` responders
     pids_limit: 256
     stop_grace_period: 30s # lets a stop in progress finish

@@ -29,7 +29,16 @@ x-no-socket: &no-socket
   security_opt: ["apparmor=docker-default"]
   volumes: ["/dev/null:/var/run/docker.sock"]
 
+# The responder cannot reach other processes here.
+x-no-last-resort: &no-last-resort {EVICTD_LASTRESORT: none}
+
 services:
+  evictor:
+    environment: *no-last-resort
+
+  cli:
+    environment: *no-last-resort
+
   bus-init:
     environment: {STATE_OWNER: "10001:0"}
 
@@ -71,6 +80,6 @@ services:
   responder:
     <<: *no-socket
     pid: "" # its own PID namespace, so that it can stop containers only through the proxy
-    environment: {DOCKER_HOST: "tcp://engine-to-stop:2375"}
+    environment: {<<: *no-last-resort, DOCKER_HOST: "tcp://engine-to-stop:2375"}
     depends_on:
       engine-to-stop: {condition: service_started}

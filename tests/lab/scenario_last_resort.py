@@ -71,6 +71,7 @@ def test_kernel_kills_the_steered_cause_instead_of_the_largest(host, tmp_path, w
         assert raised["subject"] == name
         assert f"{name} grew from" in raised["data"]["message"]
         assert not node.subscriber.events("EvictionRequested")
+        assert any(name in kill["data"]["message"] for kill in node.subscriber.events("SystemOOM"))
 
 
 @pytest.mark.parametrize(("where", "separate"), [("host", True), ("unlisted", False)])
@@ -110,9 +111,14 @@ def test_score_does_not_outlast_the_responder(host, tmp_path, number):
         node.processes["responder"].send_signal(number)
         node.processes["responder"].wait()
         assert (score_of(pid) > 0) is (number == signal.SIGKILL)
+        epoch = responder_status(node)["epoch"]
         node.start("responder", EVICTD_LASTRESORT="none")
+        node.until("it has restarted", lambda: responder_status(node)["epoch"] > epoch)
         node.until("the score is restored", lambda: score_of(pid) == 0)
-        node.until("it is ready", lambda: node.subscriber.newest("workers/responder")["epoch"] > 1)
+
+
+def responder_status(node):
+    return node.subscriber.newest("workers/responder")
 
 
 def test_outside_requester_cannot_target_a_host_process(host, tmp_path):

@@ -52,7 +52,7 @@ class OomKill(Struct, frozen=True, kw_only=True):
     """The kernel OOM kills detected between two samples.
 
     `victims` are the workloads whose own counter rose. If there are none, `gone` lists the
-    workloads that exited in the meantime and may have been killed.
+    workloads and tracked host processes that exited in the meantime and may have been killed.
     """
 
     count: int

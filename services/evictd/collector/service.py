@@ -20,9 +20,11 @@ from evictd.collector.memory_watcher import MemoryWatcher
 from evictd.collector.sampler import Sample, Sampler, TerminationTracker
 from evictd.collector.schedule import KernelPsiTrigger, PsiTrigger, SamplingIntervals
 from evictd.collector.sources import kernel_files, memory
+from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core import observations
 from evictd.core.effects import BusEffect
 from evictd.core.errors import EvictdError, HostError
+from evictd.core.host_processes import process_pod
 from evictd.core.reclaim_restore_and_pause_types import OrderState
 from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
@@ -290,8 +292,11 @@ class Collector:
     def _publish_events(self, sample: Sample, problems: tuple[str, ...]) -> None:
         """Publish events for the failures, warnings and OOM kills that are new in this sample."""
         node, time = self._context.node, sample.readings.now.utc
+        processes = (
+            MeasuredWorkload(pod=process_pod(process)) for process in self._processes.tracked or ()
+        )
         self._oom_counters, kill = failure_and_oom_events.detect_oom_kills(
-            self._oom_counters, sample.kill_count, sample.measured
+            self._oom_counters, sample.kill_count, (*sample.measured, *processes)
         )
         problems = (*problems, *sample.problems)[: failure_and_oom_events.PROBLEMS_MAX]
         effects = [
