@@ -14,9 +14,17 @@ from tests.integration.conftest import Mosquitto
 from tests.worker_processes import ROLES, TIMEOUT_SECONDS, WorkerProcesses, until
 
 from benchmarks.sandbox import enter_sandbox
-from benchmarks.workloads import CgroupLauncher, DockerLauncher, Launcher
+from benchmarks.workloads import BUSY, CgroupLauncher, DockerLauncher, Launcher
 
 THRESHOLD_MIB = 200
+NODE = "bench"
+SETTINGS = {
+    "mode": "act",
+    "evictionHard": {"memory.available": f"{THRESHOLD_MIB}Mi"},
+    # Otherwise each run would benefit from the faster sampling that the previous one caused.
+    "evictionPressureTransitionPeriod": "1s",
+    "workloads": {"hog-*": {"priority": -10, "restore": "never"}},
+}
 
 
 def build_parser(description: str | None) -> argparse.ArgumentParser:
@@ -26,6 +34,7 @@ def build_parser(description: str | None) -> argparse.ArgumentParser:
     add("--memory", type=int, default=1024, metavar="MIB", help="host memory (default 1024)")
     add("--runtime", choices=("cgroup", "docker"), default="cgroup")
     add("--workloads", type=int, default=50, help="idle workloads (default 50)")
+    add("--busy", type=int, default=0, metavar="N", help="add N workloads that each use a core")
     add("--separate", action="store_true", help="one process per worker instead of `evictd up`")
     add("--dashboards", type=int, metavar="N", help="enable the gateway and open N dashboards")
     add("--settings", type=yaml.safe_load, default={}, metavar="YAML", help="override settings")
@@ -34,11 +43,13 @@ def build_parser(description: str | None) -> argparse.ArgumentParser:
 
 
 def prepare_host(options: argparse.Namespace) -> Launcher:
-    """Enter the sandbox and start the idle workloads."""
+    """Enter the sandbox and start the idle and busy workloads."""
     parent = enter_sandbox(options.memory)
     launcher = DockerLauncher(parent) if options.runtime == "docker" else CgroupLauncher(parent)
     for number in range(options.workloads):
-        launcher.start_idle(f"idle-{number}")
+        launcher.start(f"idle-{number}")
+    for number in range(options.busy):
+        launcher.start(f"busy-{number}", BUSY)
     return launcher
 
 
@@ -60,16 +71,12 @@ def run_evictd(launcher: Launcher, options: argparse.Namespace) -> Iterator[Work
     """Start evictd, wait for its first Decision and open the dashboards."""
     has_gateway = options.dashboards is not None
     settings = {
-        "mode": "act",
-        "evictionHard": {"memory.available": f"{THRESHOLD_MIB}Mi"},
-        # Otherwise each run would benefit from the faster sampling that the previous one caused.
-        "evictionPressureTransitionPeriod": "1s",
+        **SETTINGS,
         "sources": {"runtimes": launcher.settings},
-        "workloads": {"hog-*": {"priority": -10, "restore": "never"}},
         "gateway": {"enabled": has_gateway},
         **options.settings,
     }
-    evictd = WorkerProcesses(folder=Path(tempfile.mkdtemp()), settings=settings, node="bench")
+    evictd = WorkerProcesses(folder=Path(tempfile.mkdtemp()), settings=settings, node=NODE)
     workers = ["up"]
     with ExitStack() as stack:
         if options.separate:

@@ -5,6 +5,7 @@ import subprocess
 import sys
 import tempfile
 from abc import ABC, abstractmethod
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ from tests.worker_processes import until
 from benchmarks.sandbox import MEMORY_CGROUPS
 
 IDLE = ("sleep", "infinity")
+BUSY = ("/usr/bin/sh", "-c", "while :; do :; done")
 EMPTY_TAR = bytes(1024)
 
 
@@ -27,8 +29,8 @@ class Launcher(ABC):
         """Return a command prefix that runs a workload attached to standard input and output."""
 
     @abstractmethod
-    def start_idle(self, name: str) -> None:
-        """Start a workload that only sleeps."""
+    def start(self, name: str, command: Sequence[str] = IDLE) -> None:
+        """Start a workload in the background. By default it only sleeps."""
 
 
 class CgroupLauncher(Launcher):
@@ -40,8 +42,8 @@ class CgroupLauncher(Launcher):
         (self._parent / name).mkdir()
         return ["sh", "-ec", 'echo 0 >"$0/cgroup.procs"; exec "$@"', str(self._parent / name)]
 
-    def start_idle(self, name: str) -> None:
-        os.posix_spawnp("sh", [*self.prefix(name), *IDLE], os.environ)
+    def start(self, name: str, command: Sequence[str] = IDLE) -> None:
+        os.posix_spawnp("sh", [*self.prefix(name), *command], os.environ)
 
 
 class DockerLauncher(Launcher):
@@ -54,7 +56,6 @@ class DockerLauncher(Launcher):
         command = (
             *("dockerd", f"--host=unix://{socket}", f"--config-file={directory}/daemon.json"),
             *(f"--data-root={directory}/data", f"--cgroup-parent=/{parent}"),
-            *("--bridge=none", "--iptables=false"),
         )
         subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         until("dockerd listens", socket.exists)
@@ -68,8 +69,8 @@ class DockerLauncher(Launcher):
     def prefix(self, name: str) -> list[str]:
         return [*self._run, f"--name={name}", "--interactive", "empty"]
 
-    def start_idle(self, name: str) -> None:
-        subprocess.check_output([*self._run, f"--name={name}", "--detach", "empty", *IDLE])
+    def start(self, name: str, command: Sequence[str] = IDLE) -> None:
+        subprocess.check_output([*self._run, f"--name={name}", "--detach", "empty", *command])
 
 
 class SystemdLauncher(Launcher):
@@ -81,5 +82,5 @@ class SystemdLauncher(Launcher):
     def prefix(self, name: str) -> list[str]:
         return ["systemd-run", "--quiet", f"--unit={name}", "--pipe"]
 
-    def start_idle(self, name: str) -> None:
-        subprocess.run(["systemd-run", "--quiet", f"--unit={name}", *IDLE], check=True)
+    def start(self, name: str, command: Sequence[str] = IDLE) -> None:
+        subprocess.run(["systemd-run", "--quiet", f"--unit={name}", *command], check=True)

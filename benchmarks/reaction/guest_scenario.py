@@ -61,7 +61,7 @@ def prepare_guest() -> None:
 
 def start_workloads(launcher: Launcher) -> Launcher:
     for number in range(WORKLOADS):
-        launcher.start_idle(f"idle-{number}")
+        launcher.start(f"idle-{number}")
     return launcher
 
 

@@ -12,13 +12,16 @@ from statistics import median
 from tests.worker_processes import WorkerProcesses
 
 from benchmarks.deployment import run_in_background
+from benchmarks.reaction.compose import ComposeDeployment
 from benchmarks.reaction.measurement import Run
 
 WINDOW_SECONDS = 1.0
 
 
 @contextmanager
-def report_stages(evictd: WorkerProcesses, runs: Sequence[Run]) -> Iterator[None]:
+def report_stages(
+    evictd: WorkerProcesses | ComposeDeployment, runs: Sequence[Run]
+) -> Iterator[None]:
     """Record messages while the caller appends to `runs`, then print the median delays."""
     command = (*evictd.subscribe_command, "-t", f"{evictd.root}/#", "-F", "%U %t")
     with tempfile.TemporaryFile("w+") as log:

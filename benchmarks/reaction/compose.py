@@ -1,0 +1,88 @@
+"""Run a shipped Compose file, unchanged, on the virtual host's engine.
+
+`pid: host` then means the virtual host's PID namespace. That host has no network, so the images are
+built beforehand by the lab's engine and handed over in an archive.
+"""
+
+import argparse
+import atexit
+import json
+import os
+import shutil
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.lab.compose_stack import ROOT, TOPICS, ComposeStack, build_stack
+from tests.lab.conftest import (
+    ENGINE_CACHE,
+    ENGINE_SCRIPT,
+    PREPARATION_SECONDS,
+    DockerEngine,
+    make_engine,
+)
+
+from benchmarks.deployment import NODE, SETTINGS
+from benchmarks.workloads import Launcher
+
+MEMORY_MIB = 1536
+"""The stack runs on the virtual host too, and takes about the additional 512 MiB."""
+IMAGES = ("evictd:local", "eclipse-mosquitto:2.1.2-alpine")
+ARCHIVE_VARIABLE = "BENCHMARK_IMAGES"
+
+
+@dataclass(frozen=True, kw_only=True)
+class ComposeDeployment:
+    """How to subscribe to the running stack's messages."""
+
+    subscribe_command: tuple[str, ...]
+    environment: dict[str, str]
+    root: str = f"{TOPICS}/{NODE}"
+
+
+def build_images(archive: Path | None) -> None:
+    """Save the images to `archive` unless it exists. None stands for a temporary file.
+
+    Call this before entering the sandbox, which finds the archive through the environment.
+    """
+    if ARCHIVE_VARIABLE in os.environ:
+        return
+    if archive is None:
+        archive = Path(tempfile.mkdtemp(), "images.tar")
+        atexit.register(shutil.rmtree, archive.parent)
+    if not archive.exists():
+        with make_engine() as engine:
+            engine.run(str(ENGINE_SCRIPT), "images", seconds=PREPARATION_SECONDS)
+            build_stack(engine)
+            engine.docker("save", f"--output={archive}", *IMAGES, seconds=PREPARATION_SECONDS)
+    os.environ[ARCHIVE_VARIABLE] = str(archive.resolve())
+
+
+@contextmanager
+def run_stack(launcher: Launcher, options: argparse.Namespace) -> Iterator[ComposeDeployment]:
+    """Start the stack from a copy of the checkout's files, and wait for its first Decision."""
+    socket = launcher.settings["docker"]["socket"]
+    client = {"DOCKER_HOST": f"unix://{socket}", "DOCKER_CONFIG": str(ENGINE_CACHE / "client")}
+    engine = DockerEngine(socket=Path(socket), cgroup="", environment={**os.environ, **client})
+    engine.docker("load", f"--input={os.environ[ARCHIVE_VARIABLE]}", seconds=PREPARATION_SECONDS)
+    os.sync()  # writing the images back would disturb the first runs
+    checkout = Path(tempfile.mkdtemp())
+    shutil.copytree(ROOT / "deploy", checkout / "deploy")
+    shutil.copy(ROOT / options.compose, checkout)
+    (checkout / "deploy/evictd.yaml").write_text(json.dumps({**SETTINGS, **options.settings}))
+    stack = ComposeStack(
+        engine=engine,
+        variables={"DOCKER_SOCKET": socket, "EVICTD_NODE": NODE},
+        files=(options.compose,),
+        checkout=checkout,
+    )
+    with stack.up():
+        stack.until("a Decision is published", lambda: stack.retained(f"{TOPICS}/{NODE}/decision"))
+        yield ComposeDeployment(
+            subscribe_command=("docker", "exec", stack.inspect("bus")["Id"], "mosquitto_sub"),
+            environment=engine.environment,
+        )
+        if options.logs:
+            print(stack.compose("logs", "--no-color"))
