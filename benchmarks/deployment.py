@@ -20,6 +20,7 @@ THRESHOLD_MIB = 200
 NODE = "bench"
 SETTINGS = {
     "mode": "act",
+    "lastResort": "steer",  # the default, which the test harness would otherwise turn off
     "evictionHard": {"memory.available": f"{THRESHOLD_MIB}Mi"},
     # Otherwise each run would benefit from the faster sampling that the previous one caused.
     "evictionPressureTransitionPeriod": "1s",
