@@ -20,6 +20,7 @@ from evictd.collector.disk_usage import DiskScanner, LayerSizes
 from evictd.collector.observation import Readings
 from evictd.collector.runtime_memory_fallback import RuntimeUsage
 from evictd.collector.sources import disk, memory, pids, psi, workloads
+from evictd.collector.sources.allocatable import AllocatableMeter
 from evictd.collector.sources.disk import DiskUsage, FileSystem
 from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core.errors import PeerError
@@ -524,11 +525,9 @@ class Sampler:
         return Probe(name, lambda: self._run_blocking(read), self._clock, self._on_late_result)
 
     def _gauge_probes(self) -> list[Probe[Signals]]:
-        settings, proc = self._sources, self._proc
+        meter = AllocatableMeter(self._proc, self._sources.memory.cgroup)
         return [
-            self._make_probe(
-                "memory", lambda: memory.read(proc, self.hierarchies(), settings.memory.cgroup)
-            ),
+            self._make_probe("memory", lambda: meter.read(self.hierarchies(), self.workloads)),
             self._psi,
             self._make_probe("process ids", self._read_pids),
         ]
