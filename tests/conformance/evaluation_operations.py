@@ -11,10 +11,9 @@ from tests.conformance.signals_operations import (
     to_optional_time,
 )
 
-from evictd.core.pods import is_critical, qos_class
+from evictd.core.admission import is_admitted
 from evictd.core.signals.names import ConditionType
 from evictd.evaluator import soft_grace_periods, thresholds
-from evictd.simulation.runner import admits
 from evictd_schemas import Moment
 
 Given = Mapping[str, Any]
@@ -82,7 +81,7 @@ def find_recent_conditions(given: Given) -> dict[str, Any]:
 def admit_pod(given: Given) -> dict[str, Any]:
     pod = parse_pod(given["pod"])
     conditions = [ConditionType(name) for name in given["node_conditions"]]
-    admitted = admits(conditions, pod, critical=is_critical(pod), qos_class=qos_class(pod))
+    admitted = is_admitted(conditions, pod)
     return {"admit": True} if admitted else {"admit": False, "reason": "Evicted"}
 
 

@@ -19,9 +19,9 @@ from tests.conformance.signals_operations import (
     parse_thresholds,
 )
 
+from evictd.core.admission import is_admitted
 from evictd.core.compiled_config import KUBELET, Candidates, Mode, Rules
 from evictd.core.effects import BusEffect, Emit, Publish, Tick
-from evictd.core.pods import is_critical, qos_class
 from evictd.core.protocol.constants import NODE_PRESSURE
 from evictd.core.signals.kubelet_summary import readings
 from evictd.core.signals.names import ConditionType
@@ -29,7 +29,6 @@ from evictd.core.time import Now
 from evictd.evictor.disk.reclaim import RECHECK_SECONDS
 from evictd.evictor.inputs import OrderStatusUpdate, RequestStatusUpdate
 from evictd.simulation.pipeline_and_virtual_clock import DecisionPipeline, round_trip
-from evictd.simulation.runner import admits
 from evictd_schemas import (
     Condition,
     EvictionRequest,
@@ -198,7 +197,7 @@ class FakeNode:
 
     def _is_admitted(self, pod: Any) -> bool:
         current = [ConditionType(name) for name in self.conditions]
-        return admits(current, pod, critical=is_critical(pod), qos_class=qos_class(pod))
+        return is_admitted(current, pod)
 
 
 class PassRecorder:

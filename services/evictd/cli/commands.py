@@ -58,6 +58,7 @@ GROUPS = {
         "watch": Subcommand(module="watch", summary="Stream changes to resources."),
         "history": Subcommand(module="history", summary="List finished evictions."),
         "report": Subcommand(module="report", summary="List past pressure episodes and OOM kills."),
+        "admit": Subcommand(module="admit", summary="Exit 0 if a new job may start."),
     },
     "Preview evictions": {
         "rank": Subcommand(module="rank", summary="List workloads in eviction order."),

@@ -1,4 +1,4 @@
-"""Click parameter types shared by all commands: choices and durations."""
+"""Click parameter types shared by all commands: choices, durations and sizes."""
 
 import math
 from collections.abc import Callable, Iterable, Mapping
@@ -8,12 +8,16 @@ import click
 from click.shell_completion import CompletionItem
 
 from evictd.core.signals.quantities import (
+    AMOUNT_MAX,
     DURATION_OUT_OF_RANGE,
     NANOS,
     NANOSECONDS_MAX,
     DurationError,
     DurationRangeError,
+    QuantityError,
+    fractional_bytes_problem,
     parse_duration,
+    parse_quantity,
 )
 from evictd.views.spelling_suggestions import normalize_spelling, suggest
 
@@ -97,3 +101,21 @@ class Duration(click.ParamType):  # type: ignore[type-arg]  # not generic in cli
         if self._whole and not seconds.is_integer():
             self.fail(f"{value!r} must be a whole number of seconds.", param, ctx)
         return int(seconds) if self._whole else seconds
+
+
+class Size(click.ParamType):  # type: ignore[type-arg]  # not generic in click 8.2
+    """A Kubernetes quantity, converted to bytes."""
+
+    name = "size"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        text = str(value).strip()
+        try:
+            amount = parse_quantity(text).exact
+        except QuantityError:
+            amount = -1
+        if not 0 <= amount <= AMOUNT_MAX or not any(map(str.isdigit, text)):
+            self.fail(f"{value!r} is not a size such as 512Mi, 2Gi or 1.5G.", param, ctx)
+        if problem := fractional_bytes_problem(text):
+            self.fail(problem, param, ctx)
+        return math.ceil(amount)

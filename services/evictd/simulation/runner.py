@@ -1,12 +1,12 @@
 """Run a scenario on virtual time through the production threshold and eviction logic.
 
 `SimulatedExecutor` stands in for the controller and responder: it simulates stops, restores and
-disk cleanups, and makes no decisions. The kubelet's admission and cleanup wait rules are
-implemented here because only the simulation output uses them.
+disk cleanups, and makes no decisions. The kubelet's cleanup wait is
+implemented here because only the simulation output uses it.
 """
 
 from collections import deque
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 from datetime import timedelta
 from functools import partial
 from math import ceil
@@ -15,12 +15,11 @@ from uuid import NAMESPACE_OID, uuid5
 from msgspec import Struct
 
 from evictd.config import ConfigurationError, Problem
+from evictd.core.admission import is_admitted
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
 from evictd.core.observations import observation_problems
 from evictd.core.pods import (
     DEFAULT_GRACE_SECONDS,
-    is_critical,
-    qos_class,
     restore_memory_bytes,
     restore_process_count,
 )
@@ -68,12 +67,10 @@ from evictd_schemas import (
     Observation,
     Order,
     OrderStatus,
-    Pod,
     PodReference,
     RequestStatus,
     StepOutcome,
     Stopped,
-    Toleration,
     topics,
 )
 from evictd_schemas.topics import Role
@@ -83,9 +80,6 @@ CLEANUP_POLL_SECONDS = 1
 CLEANUP_TIMEOUT_SECONDS = 30
 """The kubelet stops waiting after this time, and may then select the same pod again."""
 
-BEST_EFFORT = "BestEffort"
-MEMORY_TAINT = "node.kubernetes.io/memory-pressure"
-NO_SCHEDULE = "NoSchedule"
 REPLIES_MAX = 100
 """Limit on simulated replies per step. A reclaim and its follow-up sample count as one."""
 ApplyReclaim = Callable[[str], int]
@@ -104,32 +98,6 @@ def cleanup_wait_seconds(cleaned_up_at_seconds: Iterable[float | None]) -> int:
         last_seconds = max(last_seconds, seconds)
     polls = max(1, ceil(last_seconds / CLEANUP_POLL_SECONDS))
     return min(polls * CLEANUP_POLL_SECONDS, CLEANUP_TIMEOUT_SECONDS)
-
-
-def admits(
-    conditions: Collection[ConditionType], pod: Pod, *, critical: bool, qos_class: str
-) -> bool:
-    """Return whether the kubelet's eviction manager would `Admit` a pod under these conditions."""
-    if not conditions or critical:
-        return True
-    if set(conditions) != {ConditionType.MEMORY}:
-        return False
-    return qos_class != BEST_EFFORT or any(
-        tolerates(toleration, MEMORY_TAINT, "", NO_SCHEDULE) for toleration in pod.tolerations
-    )
-
-
-def tolerates(toleration: Toleration, key: str, value: str, effect: str) -> bool:
-    """Return whether a toleration matches a taint. The alpha numeric operators never match."""
-    if toleration.effect not in ("", effect) or toleration.key not in ("", key):
-        return False
-    match toleration.operator:
-        case "" | "Equal":
-            return toleration.value == value
-        case "Exists":
-            return True
-        case _:
-            return False
 
 
 class PendingStop(Struct, frozen=True, kw_only=True):
@@ -527,12 +495,7 @@ class ScenarioRunner:
         """Return whether the kubelet would currently admit each of the `admissionPods`."""
         conditions = [ConditionType(name) for name in self.timeline.entries[-1].conditions]
         pods = [build_pod(entry) for entry in self._scenario.admission_pods]
-        return {
-            display_name(pod): admits(
-                conditions, pod, critical=is_critical(pod), qos_class=qos_class(pod)
-            )
-            for pod in pods
-        }
+        return {display_name(pod): is_admitted(conditions, pod) for pod in pods}
 
 
 def _step_error(step: Step, field: str, reason: str) -> ConfigurationError:

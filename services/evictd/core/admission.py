@@ -1,0 +1,29 @@
+"""The kubelet's rule for admitting a pod to a node that is under pressure."""
+
+from collections.abc import Collection
+
+from evictd.core.pods import is_critical, qos_class
+from evictd.core.signals.names import ConditionType
+from evictd_schemas import Pod, Toleration
+
+BEST_EFFORT = "BestEffort"
+MEMORY_TAINT = "node.kubernetes.io/memory-pressure"
+NO_SCHEDULE = "NoSchedule"
+
+
+def is_admitted(conditions: Collection[ConditionType], pod: Pod) -> bool:
+    """Return whether the kubelet's eviction manager would `Admit` a pod under these conditions."""
+    if not conditions or is_critical(pod):
+        return True
+    if set(conditions) != {ConditionType.MEMORY}:
+        return False
+    return qos_class(pod) != BEST_EFFORT or any(map(_tolerates_memory_taint, pod.tolerations))
+
+
+def _tolerates_memory_taint(toleration: Toleration) -> bool:
+    """Match the taint, which has no value. The alpha numeric operators never match."""
+    if toleration.effect not in ("", NO_SCHEDULE) or toleration.key not in ("", MEMORY_TAINT):
+        return False
+    if toleration.operator in ("", "Equal"):
+        return not toleration.value
+    return toleration.operator == "Exists"
