@@ -1,7 +1,7 @@
 """Decide which vector cases count as product conformance.
 
-A case counts if its result comes from code that a running evictd node calls. The others still run,
-with the `reference_only` marker.
+A case counts if its result comes from code that a running node or `evictd admit` calls. The others
+still run, with the `reference_only` marker.
 """
 
 from tests.conformance.cases import Case
@@ -14,13 +14,8 @@ REFERENCE_FILES = {
     "14-eviction-status",
     "16-first-status-write-hardening",
     # Called only by the simulator.
-    "admission",
     "cleanup_wait",
     "memcg_threshold",
-    "qos_class",
-    "signal_observations",
-    # No runtime calls the Kubernetes Eviction API.
-    "18-imperative-sync",
 }
 
 UPSTREAM_POLICY_CASES = {
@@ -49,7 +44,7 @@ def is_reference_only(case: Case) -> bool:
             excluded = is_split_on_one_device(given)
         case "node_conditions":
             excluded = case.operation == "has_condition"
-        case "pod_requests":
+        case "pod_requests" | "qos_class":
             # evictd never disables pod-level resources.
             excluded = not given.get("pod_level_resources_enabled", True)
         case "13-object-admission":
@@ -59,7 +54,10 @@ def is_reference_only(case: Case) -> bool:
             has_group = (given.get("new") or {}).get("schedulingGroup") is not None
             excluded = has_group or not (given["verb"] == "create" or is_request_update)
         case "17-imperative-utils":
-            excluded = case.operation != "backoff"
+            excluded = case.operation in ("labelChanged", "copyStatus", "lastAttempts")
+        case "18-imperative-sync":
+            # The built-in responder times its retries itself and passes no last attempt.
+            excluded = given.get("lastAttempt") is not None
         case _:
             excluded = case.file in REFERENCE_FILES
     return excluded or case.id in UPSTREAM_POLICY_CASES
