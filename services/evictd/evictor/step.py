@@ -79,14 +79,14 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     reclaiming = state.reclaiming
     if is_first_act:
         state = _delay_existing_breaches(rules, state, update, now)
+    context = build_context(rules, update, layout, state.judged, now)
     if reclaiming is None:
-        context = build_context(rules, update, layout, state.judged, now)
         state = structs.replace(state, judged=observation_times(update.pressure))
         evicting, effects = eviction_pass.synchronize(context, state)
         state = plan_restores(rules, state, evicting, update)
-        state = last_resort.update_steering(context, state, previous_memory)
     else:
         state, effects = recheck.handle_pressure(rules, state, reclaiming, update, now)
+    state = last_resort.update_steering(context, state, previous_memory)
     state, restore_effects = apply_restore_step(
         state,
         restore_orders.reconcile_restores(rules, _build_restore_context(rules, state, update, now)),
