@@ -2000,6 +2000,11 @@ components:
           - type: integer
           - type: number
           default: 0
+        untilPeak:
+          anyOf:
+          - type: integer
+          - type: 'null'
+          default: null
       required:
       - pod
       - grown

@@ -24,13 +24,17 @@ class Growth(Struct, frozen=True, kw_only=True, rename="camel"):
     volumes: int = 0
     """The part of `grown` that is in volumes and bind mounts."""
     sustained: int = 0
-    """The growth since the pod began to write steadily. Zero for a burst of up to a minute."""
+    """The pod's steady growth beyond its earlier peak. Zero for a burst of up to a minute."""
     latest_seconds: Number = 0
     """The length of the most recent scan interval. If zero, the whole period stands in for it."""
     latest_per_second: Number = 0
     """The pod's growth rate in that interval."""
     latest_lost_per_second: Number = 0
     """The signal's rate of decline in that interval."""
+    until_peak: int | None = None
+    """How much more the pod can write within an earlier peak that fits, as a cache or a rotated
+    log does. Null if it has no such peak.
+    """
 
 
 class Loss(Struct, frozen=True, kw_only=True, rename="camel"):

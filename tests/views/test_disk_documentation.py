@@ -114,6 +114,13 @@ def burst() -> str:
     return grown(("1300Mi", writer("web", "0")), ("1000Mi", writer("web", "300Mi")))
 
 
+def cache() -> str:
+    stage = host()
+    for left, size in (("800Mi", "500Mi"), *[("1300Mi", "0")] * 2):
+        reason(stage, left, writer("web", size))
+    return reason(stage, "1000Mi", writer("web", "300Mi"))
+
+
 def finished() -> str:
     stage = host()
     reason(stage, "1300Mi", writer("web", "0"))
@@ -125,7 +132,7 @@ def no_candidate() -> str:
     return reason(host(candidates=Candidates.LABELLED), "1Gi", writer("web", "0"))
 
 
-SCENARIOS = (unseen, outside, protected, ended, slow, burst, finished, no_candidate)
+SCENARIOS = (unseen, outside, protected, ended, slow, burst, cache, finished, no_candidate)
 
 
 @pytest.mark.parametrize("sentence", SENTENCES)

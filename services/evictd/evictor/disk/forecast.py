@@ -42,6 +42,8 @@ class Forecast(Enum):
 
     ENDED = auto()
     """The workloads no longer write, or free disk space no longer drops."""
+    BOUNDED = auto()
+    """The workloads are within their earlier peaks, and those fit."""
     MINOR = auto()
     """These workloads cause too little of the disk growth for stopping them to help."""
     SLOW = auto()
@@ -67,6 +69,8 @@ def forecast(
     decline = fastest.latest_lost_per_second - stopped_per_second
     if min(rate, decline) <= 0:
         return Forecast.ENDED
+    if all(growth.until_peak is not None for growth in writers):
+        return Forecast.BOUNDED
     if round(rate / decline, 2) < DECLINE_SHARE_MIN:
         return Forecast.MINOR
     seconds_left = fastest.left / decline
@@ -101,10 +105,24 @@ def with_latest_interval(growth: Growth) -> Growth:
 
 
 def significant_writers(loss: Loss) -> list[Growth]:
-    """Return workloads writing at least a tenth as fast as the top disk writer, fastest first."""
-    writers = sorted(
-        map(with_latest_interval, loss.growing), key=lambda growth: -growth.latest_per_second
-    )
+    """Return workloads writing at least a tenth as fast as the top disk writer, fastest first.
+
+    Workloads within an earlier peak are left out. Their writes are deducted from the drop in free
+    space, and what they may still write from the space that is left.
+    """
+    growing = [with_latest_interval(growth) for growth in loss.growing]
+    bounded = [growth for growth in growing if growth.until_peak is not None]
+    bounded_rate = sum(growth.latest_per_second for growth in bounded)
+    needed = sum(growth.until_peak or 0 for growth in bounded)
+    writers = [
+        structs.replace(
+            growth,
+            left=max(0, growth.left - needed),
+            latest_lost_per_second=growth.latest_lost_per_second - bounded_rate,
+        )
+        for growth in sorted(growing, key=lambda growth: -growth.latest_per_second)
+        if growth.until_peak is None
+    ]
     return [
         growth
         for growth in writers

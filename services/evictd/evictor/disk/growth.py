@@ -2,7 +2,7 @@
 
 Scans are slow and infrequent. Each result therefore carries its own timestamp, and the drop in free
 space (the "loss") is measured between the same two samples as the workload's growth.
-`disk_forecast` decides from these measurements which workloads to stop.
+`peaks` relates that growth to earlier usage, and `forecast` decides which workloads to stop.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -23,6 +23,8 @@ from evictd.core.signals.filesystems import (
 )
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import elapsed_seconds, has_rebooted
+from evictd.evictor.disk.peaks import STEADY_RATIO, Trend, measure_trend, record_usage
+from evictd.evictor.relief.usage_history import UsageHistory
 from evictd_schemas import (
     FileSystemStatistics,
     Growth,
@@ -43,8 +45,6 @@ INTERVAL_SECONDS_MIN = 5.0
 """Minimum spacing of retained samples. It bounds their number and keeps rates from being noisy."""
 CHECKPOINT_SECONDS = 45.0
 """Free space is also noted this long after a scan, to see whether writes last until the next."""
-STEADY_RATIO = 10
-"""Growth is steady if its rate in two consecutive windows differs by at most this factor."""
 BYTES_PER_INODE = 4096
 """In a shared volume, one new inode is attributed to a pod for each block that it wrote."""
 EXITED_RETENTION_SECONDS = 2 * WINDOW_SECONDS
@@ -93,19 +93,19 @@ class DiskSample(Struct, frozen=True, kw_only=True):
 
 
 class GrowthWindow(Struct, frozen=True, kw_only=True):
-    """One pod's disk usage samples of about the last two minutes, oldest first.
+    """One pod's disk usage samples of about the last minute, oldest first.
 
-    `sustained` maps each signal with steady growth to the total since that growth began.
+    The maps hold its net growth since the first scan, by signal: `private` in its own locations,
+    and `shared` its part of shared volumes. Measuring a further location does not change them.
     `checkpoint` is the last sample, with the free space of `CHECKPOINT_SECONDS` later.
-    `paused` holds the signals whose growth may be one burst that a scan split in two. It counts as
-    sustained only if the next scan still finds it steady.
     """
 
     pod: PodReference
     samples: tuple[DiskSample, ...]
-    sustained: dict[str, int] = {}
+    private: dict[str, int] = {}
+    shared: dict[str, int] = {}
+    trends: dict[str, Trend] = {}
     checkpoint: DiskSample | None = None
-    paused: frozenset[str] = frozenset()
 
     @property
     def last(self) -> DiskSample:
@@ -117,12 +117,14 @@ class GrowthTracker(Struct, frozen=True, kw_only=True):
     """Disk usage samples of every measured pod, by UID.
 
     `tracks` holds the listed pods, `ended` the pods that disappeared recently enough for their
-    writes to count, and `freed` the total reclaimed so far.
+    writes to count, and `freed` the total reclaimed so far. `histories` has the long-term usage
+    of the listed pods, by signal.
     """
 
     tracks: dict[str, GrowthWindow] = {}
     ended: dict[str, GrowthWindow] = {}
     freed: Freed = Freed()
+    histories: dict[str, UsageHistory] = {}
 
 
 def record_observation(
@@ -172,7 +174,43 @@ def record_observation(
     ended = _recently_exited(before, {pod.uid for pod in observation.pods}, moment)
     if tracker is not None and (tracks, ended) == (before.tracks, before.ended):
         return tracker
-    return structs.replace(before, tracks=tracks, ended=ended)
+    return _update_trends(before, structs.replace(before, tracks=tracks, ended=ended), moment)
+
+
+def _update_trends(before: GrowthTracker, after: GrowthTracker, moment: Moment) -> GrowthTracker:
+    """Extend the usage histories, and assess the pods that a new scan found to be growing."""
+    scanned = {
+        uid: track
+        for uid, track in after.tracks.items()
+        if uid not in before.tracks or track.last is not before.tracks[uid].last
+    }
+    if not scanned:
+        return after
+    histories = {
+        signal: record_usage(
+            before.histories.get(signal),
+            moment,
+            {
+                uid: track.private.get(signal, 0) + track.shared.get(signal, 0)
+                for uid, track in after.tracks.items()
+            },
+        )
+        for signal in {*before.histories, *next(iter(scanned.values())).last.held}
+    }
+    for uid, track in scanned.items():
+        trends = {
+            signal: measure_trend(
+                histories[signal],
+                uid,
+                left,
+                rate,
+                has_paused=_has_paused(before.tracks[uid], track.last, signal),
+            )
+            for signal, left in track.last.available.items()
+            if (rate := _growth_rate(track.samples[0], track.last, signal)) > 0
+        }
+        scanned[uid] = structs.replace(track, trends=trends)
+    return structs.replace(after, tracks=after.tracks | scanned, histories=histories)
 
 
 def record_reclaim(tracker: GrowthTracker, outcomes: Iterable[StepOutcome]) -> GrowthTracker:
@@ -227,27 +265,23 @@ def total_usage(tracker: GrowthTracker, layout: Layout, signal: str) -> int:
 
 
 def _add_sample(track: GrowthWindow | None, pod: PodReference, sample: DiskSample) -> GrowthWindow:
-    """Add a disk sample, drop those no longer needed, and update the sustained growth."""
+    """Add a disk sample, drop those no longer needed, and update the net growth."""
     if track is None:
         return GrowthWindow(pod=pod, samples=(sample,))
     kept = track.samples
     if len(kept) > 1 and _seconds_between(kept[-2], kept[-1]) < INTERVAL_SECONDS_MIN:
         kept = kept[:-1]
-    middle = _find_sample_before(kept, sample, WINDOW_SECONDS)
-    start = _find_sample_before(kept, middle, WINDOW_SECONDS)
-    sustained = {
-        signal: track.sustained.get(signal, 0)
-        + _total_growth(track.last if signal in track.sustained else start, sample, signal)
-        for signal in sample.held
-        if _is_steady(_growth_rate(start, middle, signal), _growth_rate(middle, sample, signal))
-    }
-    newly_steady = sustained.keys() - track.sustained.keys()
-    return GrowthWindow(
-        pod=pod,
-        samples=(*kept[kept.index(start) :], sample),
-        sustained=sustained,
-        paused=frozenset(signal for signal in newly_steady if _has_paused(track, sample, signal)),
-    )
+    start = _find_sample_before(kept, sample, WINDOW_SECONDS)
+    private, shared = dict(track.private), dict(track.shared)
+    for signal in sample.held:
+        changes = _changes(track.last, sample, signal)
+        own = sum(change for location, change in changes.items() if not location.shared)
+        deleted = max(0, own - sum(changes.values()))
+        written = _total_growth(track.last, sample, signal) - own
+        private[signal] = private.get(signal, 0) + own
+        shared[signal] = max(0, shared.get(signal, 0) + written - deleted)
+    samples = (*kept[kept.index(start) :], sample)
+    return GrowthWindow(pod=pod, samples=samples, private=private, shared=shared)
 
 
 def _has_paused(track: GrowthWindow, sample: DiskSample, signal: str) -> bool:
@@ -271,8 +305,10 @@ def _seconds_between(start: DiskSample, end: DiskSample) -> float:
     return elapsed_seconds(start.moment, end.moment)
 
 
-def _is_steady(*rates: float) -> bool:
-    return 0 < max(rates) <= STEADY_RATIO * min(rates)
+def _changes(start: DiskSample, end: DiskSample, signal: str) -> dict[Location, int]:
+    """Return the change in usage of each location that both scans measured."""
+    before, after = start.held.get(signal, {}), end.held.get(signal, {})
+    return {place: used - before[place] for place, used in after.items() if place in before}
 
 
 def _growth_by_part(start: DiskSample, end: DiskSample, signal: str) -> dict[DiskPart, int]:
@@ -281,10 +317,8 @@ def _growth_by_part(start: DiskSample, end: DiskSample, signal: str) -> dict[Dis
     Shared volumes count only as far as the pod's own writes exceed its growth elsewhere, so that a
     reader is not blamed for the writes of another workload or a host process.
     """
-    before = start.held.get(signal, {})
     grown, shared = dict.fromkeys(DiskPart, 0), 0
-    for location, used in end.held.get(signal, {}).items():
-        change = used - before.get(location, used)
+    for location, change in _changes(start, end, signal).items():
         if location.shared:
             shared += change
         else:
@@ -342,7 +376,7 @@ def _compute_loss(tracker: GrowthTracker, signal: str) -> Iterator[Loss]:
     longest = max(present or ended, key=lambda growth: growth.seconds)
     fastest = max(present, key=lambda growth: growth.per_second, default=longest)
     basis = fastest if fastest.lost > 0 and is_main_cause(fastest) else longest
-    growing = [growth for growth in (*present, *ended) if growth.grown > 0]
+    growing = list(_fit_peaks(growth for growth in (*present, *ended) if growth.grown > 0))
     known = sum(min(one.grown, round(one.per_second * basis.seconds)) for one in growing)
     yield Loss(
         signal=signal,
@@ -351,6 +385,14 @@ def _compute_loss(tracker: GrowthTracker, signal: str) -> Iterator[Loss]:
         unattributed=max(0, basis.lost - known),
         growing=tuple(sorted(growing, key=lambda growth: -growth.per_second)),
     )
+
+
+def _fit_peaks(growing: Iterable[Growth]) -> Iterator[Growth]:
+    """Clear `until_peak` of the pods with the farthest peaks, until the others fit together."""
+    needed = 0
+    for growth in sorted(growing, key=lambda growth: growth.until_peak or 0):
+        needed += growth.until_peak or 0
+        yield growth if needed < growth.left else structs.replace(growth, until_peak=None)
 
 
 def _compute_growth(track: GrowthWindow, signal: str) -> Growth | None:
@@ -365,7 +407,8 @@ def _compute_growth(track: GrowthWindow, signal: str) -> Growth | None:
         return None
     parts = _growth_by_part(since, last, signal)
     grown, latest_rate = sum(parts.values()), _growth_rate(previous, last, signal)
-    is_still_writing = latest_rate * STEADY_RATIO >= grown / seconds and signal not in track.paused
+    is_still_writing = latest_rate * STEADY_RATIO >= grown / seconds
+    trend = track.trends.get(signal, Trend())
     return Growth(
         pod=track.pod,
         grown=grown,
@@ -375,7 +418,8 @@ def _compute_growth(track: GrowthWindow, signal: str) -> Growth | None:
         per_second=grown / seconds,
         lost=_amount_lost(since, last, signal),
         left=last.available[signal],
-        sustained=max(0, track.sustained.get(signal, 0)) if is_still_writing else 0,
+        sustained=trend.sustained if is_still_writing else 0,
+        until_peak=trend.until_peak,
         latest_seconds=latest_seconds,
         latest_per_second=latest_rate,
         latest_lost_per_second=_amount_lost(previous, last, signal) / latest_seconds,

@@ -175,7 +175,8 @@ def describe_growth(loss: Loss, growth: Growth) -> str:
     """Describe a pod's share of the drop in free space, and any reason to let it keep writing."""
     growth = with_latest_interval(growth)
     share, writers = _describe_share(loss.signal, growth), significant_writers(loss)
-    outlook = forecast(writers if growth in writers else [growth])
+    is_significant = any(writer.pod == growth.pod for writer in writers)
+    outlook = forecast(writers if is_significant else [growth])
     reason = _describe_forecast(loss.signal, growth, outlook)
     return share if reason is None or growth.lost <= 0 else f"{share}, but {reason}"
 
@@ -223,6 +224,8 @@ def _explain_no_writer(lost: Loss, signal: str, ranking: Sequence[RankedPod]) ->
     """Explain why the disk writers are not stopped, or that no pod accounts for the growth."""
     writers = significant_writers(lost) or lost.growing
     outlook = forecast(writers)
+    if outlook is not Forecast.FILLING and forecast(lost.growing[:1]) is Forecast.BOUNDED:
+        writers, outlook = lost.growing[:1], Forecast.BOUNDED
     if (
         not writers
         or outlook is Forecast.MINOR
@@ -251,6 +254,7 @@ def _describe_forecast(signal: str, growth: Growth, outlook: Forecast) -> str | 
     left = format_with_unit(signal, growth.left)
     return {
         Forecast.ENDED: "the growth has ended",
+        Forecast.BOUNDED: f"it is within its earlier peak, which fits in the remaining {left}",
         Forecast.SLOW: f"the remaining {left} will last more than a day",
         Forecast.UNCONFIRMED: f"this may be a burst that fits in the remaining {left}",
     }.get(outlook)
