@@ -34,6 +34,7 @@ def build_parser(description: str | None) -> argparse.ArgumentParser:
     add = parser.add_argument
     add("--memory", type=int, default=1024, metavar="MIB", help="host memory (default 1024)")
     add("--runtime", choices=("cgroup", "docker"), default="cgroup")
+    add("--restart", choices=("no", "on-failure"), default="no", help="policy of the containers")
     add("--workloads", type=int, default=50, help="idle workloads (default 50)")
     add("--busy", type=int, default=0, metavar="N", help="add N workloads that each use a core")
     add("--separate", action="store_true", help="one process per worker instead of `evictd up`")
@@ -46,7 +47,8 @@ def build_parser(description: str | None) -> argparse.ArgumentParser:
 def prepare_host(options: argparse.Namespace) -> Launcher:
     """Enter the sandbox and start the idle and busy workloads."""
     parent = enter_sandbox(options.memory)
-    launcher = DockerLauncher(parent) if options.runtime == "docker" else CgroupLauncher(parent)
+    is_docker = options.runtime == "docker"
+    launcher = DockerLauncher(parent, options.restart) if is_docker else CgroupLauncher(parent)
     for number in range(options.workloads):
         launcher.start(f"idle-{number}")
     for number in range(options.busy):

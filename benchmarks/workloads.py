@@ -49,7 +49,7 @@ class CgroupLauncher(Launcher):
 class DockerLauncher(Launcher):
     """Starts a private engine. Its containers mount the host's programs into an empty image."""
 
-    def __init__(self, parent: str) -> None:
+    def __init__(self, parent: str, restart_policy: str = "no") -> None:
         directory = tempfile.mkdtemp()
         socket = Path(directory, "docker.sock")
         Path(directory, "daemon.json").write_text("{}")
@@ -63,7 +63,7 @@ class DockerLauncher(Launcher):
         subprocess.check_output([*docker, "import", "-", "empty"], input=EMPTY_TAR)
         paths = {"/usr", "/lib", "/lib64", "/etc/ld.so.cache", sys.base_prefix}
         volumes = (f"--volume={path}:{path}:ro" for path in paths if Path(path).exists())
-        self._run = (*docker, "run", "--network=host", *volumes)
+        self._run = (*docker, "run", "--network=host", f"--restart={restart_policy}", *volumes)
         self.settings = {"docker": {"socket": str(socket)}}
 
     def prefix(self, name: str) -> list[str]:
