@@ -1,7 +1,8 @@
-"""Stops of real containers while the engine hangs, or after the kernel has acted."""
+"""Stops of real containers by direct signals, and after the kernel has acted."""
 
 from collections.abc import AsyncIterator
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from tests.lab.test_docker_runtime import DockerBench, is_sigterm_trapped
@@ -9,7 +10,7 @@ from tests.lab.test_eviction_order import engine_process, suspended
 from tests.runtimes.runtime_contract import listed, running
 from tests.waiting import until
 
-from evictd.core.effects import StopResult
+from evictd.core.effects import StopOutcome, StopResult
 from evictd.infra.concurrency import in_thread
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.responder.builtin.runtime_executor import RuntimeExecutor
@@ -18,6 +19,7 @@ from evictd.runtimes.docker.direct_stop import STOPPED_DIRECTLY
 
 HOG = "python3 -c 'b\"x\" * (200 << 20)'"
 IDLE = "while :; do sleep 0.1; done"
+COUNT_DOWN = "left=-1; until [ $((left -= 1)) = 0 ]; do sleep 0.1; done"
 
 
 @pytest.fixture
@@ -51,6 +53,43 @@ async def test_hard_eviction_bypasses_a_hung_engine(
         return state.strip() == f"exited {code}"
 
     await until(stays_stopped)
+
+
+@pytest.mark.parametrize(
+    ("policy", "is_paused", "urgency", "engine_grace"),
+    [
+        ("no", False, Urgency.HARD_THRESHOLD, 0),
+        ("no", False, Urgency.SOFT, 30),
+        ("no", True, Urgency.HARD_THRESHOLD, 30),
+        ("always", False, Urgency.HARD_THRESHOLD, 30),
+    ],
+)
+async def test_hard_eviction_signals_once_and_ahead_of_the_engine_where_that_is_safe(
+    bench: DockerBench, policy: str, is_paused: bool, urgency: Urgency, engine_grace: int
+) -> None:
+    script = f"trap 'echo signalled; left=5' TERM; {COUNT_DOWN}; exit 7"
+    container = await bench.run("web", f"--restart={policy}", script=script)
+    web = await listed(bench.runtime, "web")
+    assert web is not None
+    await until(lambda: is_sigterm_trapped(web.whereabouts.main_process_id or 0))
+    if is_paused:
+        await bench.docker("pause", container)
+    URGENCY.set(urgency)
+    with patch.object(client.Engine, "stop", autospec=True, side_effect=client.Engine.stop) as stop:
+        outcome = await bench.runtime.stop(web.reference, 30)
+    assert outcome == StopOutcome(result=StopResult.GONE, why="exit code 7")
+    assert [call.args[2] for call in stop.call_args_list] == [engine_grace]
+    assert (await bench.docker("logs", container)).split() == ["signalled"]
+
+
+async def test_container_that_ignores_a_direct_signal_is_killed_after_the_grace_period(
+    bench: DockerBench,
+) -> None:
+    await bench.run("web", script=f"trap : TERM; {IDLE}")
+    web = await listed(bench.runtime, "web")
+    assert web is not None
+    URGENCY.set(Urgency.HARD_THRESHOLD)
+    assert (await bench.runtime.stop(web.reference, 1)).why == "exit code 137"
 
 
 async def test_soft_and_protected_stops_wait_for_the_engine(

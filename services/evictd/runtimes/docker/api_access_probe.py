@@ -16,6 +16,7 @@ from msgspec import Struct, structs
 
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker.client import CONNECT_SECONDS, create_client
+from evictd.runtimes.docker.models import RestartPolicy
 
 CALL_SECONDS = 3.0
 """Timeout per endpoint. A healthy engine responds in milliseconds."""
@@ -79,12 +80,6 @@ class ProbedConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     env: tuple[str, ...] | None = None
     cmd: tuple[str, ...] | None = None
     entrypoint: tuple[str, ...] | None = None
-
-
-class RestartPolicy(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """A container's restart policy, such as `always`."""
-
-    name: str = ""
 
 
 class ProbedHostConfig(Struct, frozen=True, kw_only=True, rename="pascal"):

@@ -21,12 +21,15 @@ from evictd.runtimes.cgroup_mounts import try_read_text
 from evictd.runtimes.cgroup_runtime import Cgroup, kill_cgroup
 from evictd.runtimes.docker.container_listing import ListedContainer
 from evictd.runtimes.docker.late_stops import LateStops
+from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.interface import KILL_SECONDS
 
 ENGINE_RESPONSE_SECONDS = 0.25
 """How long the engine may take to verify the container. It normally needs milliseconds."""
 ENGINE_STOP_SECONDS = 2.0
 """How long after the grace period an engine that did respond may take to finish the stop."""
+NO_RESTART = ("", "no")
+"""The names of the restart policy that leaves a container stopped."""
 
 STOPPED_DIRECTLY = StopOutcome(
     result=StopResult.GONE, why="signalled directly because the engine did not respond"
@@ -93,6 +96,23 @@ class DirectStop:
         finally:
             self._finished.set()
         return self._outcome
+
+    async def signal_ahead(self, container: ContainerDetails, grace_seconds: int) -> bool:
+        """Send the stop signal to a verified container, and wait for its exit or the grace period.
+
+        This saves the engine's path to the same signal, which starts a process. Returns False,
+        without a signal, if the engine must know of the stop first: to suspend a restart policy,
+        or to resume a paused container.
+        """
+        policy = container.host_config.restart_policy
+        if policy is None or policy.name not in NO_RESTART or container.state.paused:
+            return False
+        try:
+            signal.pidfd_send_signal(self._pidfd, parse_stop_signal(container.config.stop_signal))
+        except OSError:
+            return False
+        await self._wait_for_exit(grace_seconds)
+        return True
 
     async def _take_over_when_due(self, grace_seconds: int) -> bool:
         """Send the signals that the engine is late with. Return whether the container exited."""

@@ -86,6 +86,12 @@ class LogConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     type: str = ""
 
 
+class RestartPolicy(Struct, frozen=True, kw_only=True, rename="pascal"):
+    """A container's restart policy, such as `always`."""
+
+    name: str = ""
+
+
 class HostConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     """The `HostConfig` section of an inspected container.
 
@@ -101,6 +107,7 @@ class HostConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     ipc_mode: str | None = None
     log_config: LogConfig | None = None
     auto_remove: bool | None = None
+    restart_policy: RestartPolicy | None = None
 
 
 class StorageDriver(Struct, frozen=True, kw_only=True, rename="pascal"):

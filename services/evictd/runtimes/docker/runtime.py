@@ -477,7 +477,7 @@ class DockerRuntime:
     async def stop(self, pod: PodReference, grace_seconds: int | None) -> StopOutcome:
         """Stop a container through the engine or its systemd unit, which merge concurrent stops.
 
-        A hard eviction signals the container directly if the engine hangs and evictd is allowed to.
+        A hard eviction signals the container directly if evictd is allowed to; see `DirectStop`.
         """
         listed = self._discovery.listed.get(pod)
         engine_stop = partial(self._stop_through_engine, pod, grace_seconds)
@@ -490,7 +490,7 @@ class DockerRuntime:
                 own_seconds = container_to_pod.grace_seconds(listed.container, self.name)
                 seconds = own_seconds if grace_seconds is None else grace_seconds
                 direct_stop = DirectStop(listed, pidfd, self._late_stops, self._run_blocking)
-                outcome = await direct_stop.run(engine_stop, seconds)
+                outcome = await direct_stop.run(partial(engine_stop, direct=direct_stop), seconds)
         self._discovery.invalidate(listed.container.id)
         return outcome
 
@@ -499,7 +499,11 @@ class DockerRuntime:
         return self._late_stops.covers(pod.runtime_id, pod.uid)
 
     async def _stop_through_engine(
-        self, pod: PodReference, grace_seconds: int | None, verified: anyio.Event
+        self,
+        pod: PodReference,
+        grace_seconds: int | None,
+        verified: anyio.Event,
+        direct: DirectStop | None = None,
     ) -> StopOutcome:
         try:
             async with self._inspections.slot():
@@ -521,6 +525,8 @@ class DockerRuntime:
                 return await self._confirm_exit(pod, container.id) if outcome.ended else outcome
             own_seconds = container_to_pod.grace_seconds(container, await self._cache.product())
             seconds = own_seconds if grace_seconds is None else grace_seconds
+            if direct is not None and await direct.signal_ahead(container, seconds):
+                seconds = 0  # the engine kills what is left, and records the exit
             await self._engine.stop(container.id, seconds, own_seconds)
             return await self._confirm_exit(pod, container.id)
         except EvictdError as error:
