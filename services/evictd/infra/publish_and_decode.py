@@ -36,7 +36,7 @@ from evictd.infra.clock import Clock
 from evictd.infra.journal.interface import is_recorded
 from evictd.infra.limits import TokenBucket
 from evictd.infra.revision_counter import Epoch
-from evictd_schemas import Event, Observation, topics
+from evictd_schemas import Decision, Event, Observation, topics
 from evictd_schemas.topics import PAYLOAD_BYTES_MAX, Place, Role, segment_problem
 
 LOGGER = logging.getLogger("evictd.events")
@@ -144,7 +144,7 @@ class Publisher:
         stamped = self._add_revision(message)
         self._record(topic, stamped)
         payload = msgspec.json.encode(stamped)
-        if isinstance(stamped, Observation):
+        if isinstance(stamped, Observation | Decision):
             _SHARED_DECODER.published = (payload, Decoded(message=stamped))
         self._send(topic, payload, retain=True)
 
@@ -267,11 +267,11 @@ class _SharedDecoder:
     def __init__(self) -> None:
         self._last: tuple[Delivery | None, Decoded] = (None, Decoded())
         self.published: tuple[bytes | None, Decoded] = (None, Decoded())
-        """The last observation that this process encoded. It is validated but not decoded."""
+        """The last large message that this process encoded. It is validated but not decoded."""
 
     def decode(self, parsed_topic: Place[Any], delivery: Delivery, now: datetime) -> Decoded:
         payload, decoded = self.published
-        if delivery.payload is payload and parsed_topic.kind is topics.OBSERVATION:
+        if delivery.payload is payload and parsed_topic.kind.message is type(decoded.message):
             return decoded
         last_delivery, decoded = self._last
         if delivery is last_delivery and not decoded.has_default_time:

@@ -43,6 +43,7 @@ _NOT_AN_AMOUNT = re.compile(r"(Seconds|\.priority|\.sequence)$")
 _DIGITS_TO_ZERO = bytes.maketrans(b"123456789", b"0" * 9)
 _LONG_NUMBER = b"0" * len(str(quantities.AMOUNT_MAX))
 _EXPONENT = re.compile(rb"[:,\[]-?[0-9.]+e\+?[0-9]")
+_ZERO_FRACTION = re.compile(rb"\.0(?=[,\]}])")
 _WITH_ESTIMATES = (Pressure, Decision)
 """Messages with computed floats, such as a forecast for a nearly flat trend, of any finite size."""
 _MAP_KEY = re.compile(r"\[(?![0-9]+\])([^\]]*)\]")
@@ -73,7 +74,7 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
     strict_problems: tuple[Problem, ...] = ()
     try:
         message: Any = msgspec.json.decode(payload, type=message_type)
-        if msgspec.json.encode(message) == payload and not _may_be_out_of_range(message, payload):
+        if _is_encoding_of(message, payload) and not _may_be_out_of_range(message, payload):
             return Decoded(message=message)
     except _ERRORS as error:
         strict_problems = (_describe_error(error, payload),)
@@ -93,6 +94,17 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
         has_default_time=walker.has_default_time,
         default_uids=frozenset(walker.default_uids),
         invalid_paths=tuple(walker.invalid_paths),
+    )
+
+
+def _is_encoding_of(message: object, payload: bytes) -> bool:
+    """Return whether a worker would encode the message this way, so that it needs no walk.
+
+    A float field can hold an integer, which is encoded as `0` but decoded as `0.0`.
+    """
+    encoded = msgspec.json.encode(message)
+    return encoded == payload or _ZERO_FRACTION.sub(b"", encoded) == _ZERO_FRACTION.sub(
+        b"", payload
     )
 
 
