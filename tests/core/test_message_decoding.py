@@ -4,19 +4,31 @@ import json
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from evictd.core.validation import decoding
 from evictd.core.validation.decoding import PROBLEMS_MAX, Decoded, decode
 from evictd.core.validation.hand_published_samples import (
     check_time,
     complete,
     describe_unknown_signals,
 )
-from evictd_schemas import EvictionRequest, Observation, Order, Registration, Report, Wish, topics
+from evictd_schemas import (
+    Cause,
+    Decision,
+    EvictionRequest,
+    Observation,
+    Order,
+    Registration,
+    Report,
+    Wish,
+    topics,
+)
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 ROOT = Path(__file__).parents[2]
@@ -193,3 +205,17 @@ def test_only_suspicious_signals_are_reported(names: list[str], count: int) -> N
     signals = {name: {"available": 1, "capacity": 2} for name in names}
     observation = read(Observation, {"signals": signals}).message
     assert len(list(describe_unknown_signals(observation))) == count
+
+
+def test_integer_in_a_float_field_does_not_make_a_decision_slow_to_decode() -> None:
+    decision = Decision(
+        node="edge",
+        time=NOW,
+        sequence=1,
+        mode="act",
+        action="None",
+        reason="1.0, and more",
+        steered=(Cause(pod=None, before=1, usage=2, seconds=3),),
+    )
+    with patch.object(decoding, "_Walker", side_effect=AssertionError("the slow path ran")):
+        assert decode(Decision, msgspec.json.encode(decision), "edge") == Decoded(message=decision)
