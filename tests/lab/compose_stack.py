@@ -74,9 +74,10 @@ class ComposeStack:
     def compose(self, *arguments: str, seconds: float = 120) -> str:
         """Run the Compose tool on these files."""
         command = (*self.command, *arguments)
-        return self.engine.run(
+        output: str = self.engine.run(
             *command, folder=self.checkout, seconds=seconds, variables=self.variables
         )
+        return output
 
     def until(self, what: str, condition: Callable[[], object], seconds: float = 60.0) -> None:
         """Wait for the condition, or fail with the container logs attached."""
