@@ -18,9 +18,6 @@ from evictd.core.redaction import redact
 QUEUE_BYTES_MAX = 1 << 20
 """Log output that may wait for a blocked reader. Further lines are dropped and counted."""
 FLUSH_MILLISECONDS = 500
-BATCH_SECONDS = 0.1
-"""How long the first line of a burst waits. Each write wakes the log's reader, such as a container
-engine, which would compete for the CPU with the eviction that the line reports."""
 
 SHARED_PROCESSORS: tuple[Processor, ...] = (
     structlog.contextvars.merge_contextvars,
@@ -91,7 +88,6 @@ class _BackgroundHandler(logging.Handler):
         self._descriptor = descriptor
         self._lines: queue.SimpleQueue[bytes] = queue.SimpleQueue()
         self._queued_bytes = self._written_bytes = self._dropped = 0
-        self._is_stopping = threading.Event()
         self._thread = threading.Thread(target=self._write_lines, name="log", daemon=True)
         self._thread.start()
 
@@ -112,21 +108,16 @@ class _BackgroundHandler(logging.Handler):
 
     async def stop(self) -> None:
         self._lines.put(b"")
-        self._is_stopping.set()
         for _ in range(FLUSH_MILLISECONDS):
             if self._thread.is_alive():
                 await asyncio.sleep(0.001)
 
     def _write_lines(self) -> None:
-        is_idle = True
         while line := self._lines.get():
-            if is_idle:
-                self._is_stopping.wait(BATCH_SECONDS)
             self._written_bytes += len(line)
             with suppress(OSError):
                 while line:
                     line = line[os.write(self._descriptor, line) :]
-            is_idle = self._lines.empty()
 
 
 def _renderer(stream: TextIO) -> Processor:
