@@ -12,9 +12,11 @@ from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
 
+from evictd.config.entry_merging import find_value, override, patch, without
 from evictd.config.errors import ConfigurationError, Problem, SourceLocation
 from evictd.config.kubelet_flags import Entry
 from evictd.config.kubelet_sections import Sections, is_flag_mapping, is_yaml
+from evictd.config.managed_clusters import is_user_data, merge_node_configs
 from evictd.config.parser import (
     Mapping,
     Node,
@@ -34,6 +36,7 @@ INSTALLER_KEYS = (
     "spec",
     "machine",
     "kubeletconfig",
+    "kubeletConfig",
     "kubelet-arg",
     "kubelet-arg+",
     "kubeletArguments",
@@ -56,7 +59,7 @@ class NormalizedTree:
 def normalize_text(text: str, source: str, *, kubelet: bool = False) -> NormalizedTree:
     """Parse a file in any supported format. `kubelet` forces it to be read as a kubelet's."""
     check_size(text, source)
-    if kubelet or _is_flag_file(text):
+    if kubelet or is_user_data(text) or _is_flag_file(text):
         resolver = _Resolver()
         return resolver.normalize(resolver.parse(text, source), source)
     documents = parse_documents(text, source)
@@ -107,9 +110,13 @@ class _Resolver:
 
     def parse(self, text: str, source: str) -> Sections:
         check_size(text, source)
+        sections = Sections(self._read_environment)
+        if is_user_data(text):
+            sections.is_format_unknown = True
+            sections.add_user_data(text, source)
+            return sections
         if is_yaml(text):
             return self.search(parse_documents(text, source), bare=True)
-        sections = Sections(self._read_environment)
         place = SourceLocation(source=source, line=1, column=1)
         sections.add_commands(Text.at(text, place))
         if not any(COMMAND_LINE.search(line) for line in text.splitlines()):
@@ -119,6 +126,7 @@ class _Resolver:
 
     def search(self, documents: Sequence[Node], *, bare: bool) -> Sections:
         sections = Sections(self._read_environment)
+        documents = merge_node_configs(documents)
         # Among several documents, the others configure different components, such as kube-proxy.
         is_alone = sum(isinstance(root, Mapping) for root in documents) == 1
         for root in documents:
@@ -143,25 +151,25 @@ class _Resolver:
         flags: list[Entry] = next(filter(None, sections.flags), [])
         file, directory = (self._find_reference(flags, name) for name in ("config", "configDir"))
         if file is not None:
-            entries = _override(entries, self._load(_resolve_path(file), file))
+            entries = override(entries, self._load(_resolve_path(file), file))
         if directory is not None:
             # Drop-ins patch a configuration file that has already received the default thresholds.
-            has_defaults = file is not None and _find(entries, HARD) is None
+            has_defaults = file is not None and find_value(entries, HARD) is None
             for path in self._list_drop_ins(directory):
-                entries = _patch(entries, _without(self._load(path, directory), MERGE_DEFAULTS))
+                entries = patch(entries, without(self._load(path, directory), MERGE_DEFAULTS))
             if has_defaults:
                 key, value = (
                     Scalar(place=directory.place, text=text, plain=True)
                     for text in (MERGE_DEFAULTS, "true")
                 )
-                entries = _override(entries, [(key, value)])
-        if _find(flags, HARD) is not None:
+                entries = override(entries, [(key, value)])
+        if find_value(flags, HARD) is not None:
             # The flag replaces the whole map, including defaults that were merged into it.
-            entries = _without(entries, MERGE_DEFAULTS)
-        return _override(entries, _without(flags, "config", "configDir"))
+            entries = without(entries, MERGE_DEFAULTS)
+        return override(entries, without(flags, "config", "configDir"))
 
     def _find_reference(self, flags: Sequence[Entry], name: str) -> Scalar | None:
-        node = _find(flags, name)
+        node = find_value(flags, name)
         if isinstance(node, Scalar) and node.error is None:
             return node if node.text else None
         if node is not None:
@@ -208,27 +216,3 @@ def _describe_unreadable(reference: Scalar, reason: str) -> Problem:
 def _resolve_path(reference: Scalar) -> Path:
     """Resolve a path against the directory of the file that names it."""
     return Path(reference.place.source).parent / reference.text
-
-
-def _find(entries: Sequence[Entry], name: str) -> Node | None:
-    return next((value for key, value in entries if key.text == name), None)
-
-
-def _without(entries: Sequence[Entry], *names: str) -> list[Entry]:
-    return [entry for entry in entries if entry[0].text not in names]
-
-
-def _override(lower: Sequence[Entry], upper: Sequence[Entry]) -> list[Entry]:
-    return [*_without(lower, *(key.text for key, _ in upper)), *upper]
-
-
-def _patch(lower: Sequence[Entry], upper: Sequence[Entry]) -> list[Entry]:
-    """Apply a JSON merge patch (RFC 7386): mappings merge by key, and null removes a key."""
-    entries = _without(lower, *(key.text for key, _ in upper))
-    for key, value in upper:
-        if isinstance(value, Mapping) and isinstance(old := _find(lower, key.text), Mapping):
-            merged = tuple(_patch(old.entries, value.entries))
-            entries.append((key, Mapping(place=value.place, entries=merged)))
-        elif not (isinstance(value, Scalar) and value.is_null):
-            entries.append((key, value))
-    return entries

@@ -20,6 +20,15 @@ from evictd.config.kubelet_flags import (
     is_relevant_flag,
     parse_command,
 )
+from evictd.config.managed_clusters import (
+    FIELDS_PATH,
+    FLAGS_PATH,
+    NODEADM_MEDIA_TYPE,
+    convert_gke_fields,
+    is_user_data,
+    merge_node_configs,
+    split_user_data,
+)
 from evictd.config.parser import (
     DEPTH_MAX,
     EXTENSION_PREFIX,
@@ -35,11 +44,12 @@ from evictd_schemas.configuration import Configuration
 
 FIELD_SECTIONS = (
     ("kubeletconfig",),  # The kubelet's /configz endpoint
-    ("kubeletConfig",),  # OpenShift
+    ("kubeletConfig",),  # OpenShift and GKE
     ("kubelet",),  # kops
     ("masterKubelet",),
     ("controlPlaneKubelet",),
     ("kubelet", "extraConfig"),  # Talos
+    FIELDS_PATH,  # nodeadm
 )
 FLAG_SECTIONS = (
     ("kubelet-arg",),  # K3s and RKE2
@@ -47,6 +57,7 @@ FLAG_SECTIONS = (
     ("kubeletArguments",),  # OpenShift 3
     ("kubeletExtraArgs",),  # kubeadm
     ("kubelet", "extraArgs"),  # Talos
+    FLAGS_PATH,  # nodeadm
 )
 CONFIGURATION_KEYS = frozenset(item.encode_name for item in structs.fields(Configuration))
 SETTING = re.compile(
@@ -57,6 +68,7 @@ SETTING = re.compile(
 """Matches the name of an eviction setting or signal in any naming convention."""
 YAML_START = re.compile(r"""\s*(---|-\s|[{%]|\[(?![\w.-]+\])|[^\s=]+[ \t]*:(\s|$))""")
 SINGLE_FLAG = re.compile(r"(--)?eviction-[a-z-]+=")
+SCRIPT_MEDIA_TYPE = "text/x-shellscript"
 UNREAD = (
     "looks like an eviction setting but is not in a supported location; check the spelling, "
     "indentation and quoting, or move it to a KubeletConfiguration"
@@ -111,6 +123,21 @@ class Sections:
             self.is_format_unknown = True
             self._add_fields(root)
 
+    def add_user_data(self, text: str, source: str, path: tuple[str, ...] = ()) -> None:
+        """Collect the kubelet settings from the NodeConfigs and scripts in a MIME document."""
+        documents: list[Node] = []
+        for media_type, content in split_user_data(text, source):
+            if media_type == NODEADM_MEDIA_TYPE:
+                documents += parse_documents(content, source)
+            elif SETTING.search(content):
+                script = Text.at(content, SourceLocation(source=source, line=1, column=1))
+                if media_type == SCRIPT_MEDIA_TYPE:
+                    self.add_commands(script)
+                else:
+                    self._note_unread([script])
+        for document in merge_node_configs(documents):
+            self._search(document, (*path, ""))
+
     def problems(self) -> Iterator[Problem]:
         """Yield errors for eviction settings in unsupported locations and for conflicting
         sections.
@@ -143,6 +170,8 @@ class Sections:
                 self._search_string(node, path)
 
     def _search_mapping(self, node: Mapping, path: tuple[str, ...]) -> None:
+        if path[-1:] == ("kubeletConfig",) and path[-2:-1] != ("spec",):  # OpenShift's is in spec
+            node = convert_gke_fields(node)
         kind = node.get("kind")
         entries: Sequence[Entry] = node.entries
         if _ends_with(path, FIELD_SECTIONS) or (
@@ -166,13 +195,15 @@ class Sections:
         ConfigMap.
         """
         embedded = SourceLocation(source=f"{node.place}: embedded text")
-        if is_yaml(node.text) and len(path) < DEPTH_MAX:
+        if is_user_data(node.text) and len(path) < DEPTH_MAX:
+            self.add_user_data(node.text, embedded.source, path)
+        elif is_yaml(node.text) and len(path) < DEPTH_MAX:
             try:
                 documents = parse_documents(node.text, embedded.source)
             except ConfigurationError:
                 self._note_unread([_locate(node)])
                 return
-            for document in documents:
+            for document in merge_node_configs(documents):
                 self._search(document, (*path, ""))
         elif "--" in node.text:
             self.add_commands(Text.at(node.text, embedded) if "\n" in node.text else _locate(node))
