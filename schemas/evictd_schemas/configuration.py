@@ -153,7 +153,7 @@ class NodeSettings(Section, frozen=True, kw_only=True):
     """
     enforce_node_allocatable: tuple[str, ...] | None = None
     """If this contains `pods`, hard memory thresholds also apply to the parent cgroup of all
-    workloads. Default `[pods]` in profile kubelet; empty in profile host, which has no such cgroup.
+    workloads. Default `[pods]` in profile kubelet; empty in profile host.
     """
     local_storage_capacity_isolation: bool | None = None
     """If true, a workload that exceeds its storage limit is evicted even without node pressure.
