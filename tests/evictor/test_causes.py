@@ -223,6 +223,14 @@ def test_large_workload_that_started_recently_does_not_outweigh_a_small_leak():
     assert DefaultHost(HARD + 9300, curves).run(HOUR, step=10) == ["app"]
 
 
+def test_warm_up_of_a_protected_workload_is_not_named_as_the_cause_of_a_full_host():
+    curves = {"db": started(100, flat(9000)), "app": started(400, flat(500))}
+    outside = ramp(0, 60, 800, 1)
+    host = DefaultHost(HARD + 9550, curves, {"db": {"protected": True}}, outside=outside)
+    assert host.run(900, step=10) == ["app"]
+    assert host.requests[0].spec.reason.annotations["cause"] == "shop/app"
+
+
 def test_leak_that_slows_down_is_still_the_cause():
     def app(seconds):
         return 100 + 30 * min(seconds, 100) + 2 * max(0, seconds - 100)

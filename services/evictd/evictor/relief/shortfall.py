@@ -313,12 +313,16 @@ def reserves_amount(threshold: ThresholdStatus) -> bool:
 
 
 def _follow_ranking(breach: Breach, shortfall: Shortfall, growers: Sequence[Grower]) -> Shortfall:
-    """Leave the choice to the ranking, but demand more of a victim after stops had no effect."""
+    """Leave the choice to the ranking, but demand more of a victim after stops had no effect.
+
+    An exempt consumer's rise that has ended is not named as the cause, however large it was.
+    """
+    named = breach.causes or growers
     shortfall = structs.replace(
         shortfall,
         rule=Rule.FULL,
         growing=tuple(grower.pod.uid for grower in growers if grower.pod is not None),
-        cause=breach.growers[0].to_cause() if growers or breach.causes else None,
+        cause=named[0].to_cause() if named else None,
     )
     is_stall = breach.signal in STALL_SIGNALS
 
