@@ -9,6 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
+PROJECT = Path(__file__).parents[2]
+
 
 @dataclass(frozen=True, kw_only=True)
 class Boot:
@@ -25,6 +27,10 @@ class Boot:
     script: str | None = None
     """Shell commands to run instead of the scenarios."""
     qemu_options: tuple[str, ...] = ()
+    has_images: bool = False
+    """Whether a third disk holds the images of the Compose stack."""
+    is_exclusive: bool = False
+    """Whether it runs after the other boots instead of beside them."""
 
 
 PLAIN = Boot(
@@ -54,4 +60,14 @@ SYSTEMD = Boot(
     ),
     seconds_max=1500,
 )
-BOOTS = {boot.name: boot for boot in (PLAIN, SYSTEMD)}
+COMPOSE = Boot(
+    name="compose",
+    init="/sbin/init",
+    memory_mib=1920,
+    scenarios=("tests/guest/scenario_compose.py",),
+    seconds_max=1800,
+    extra_paths=tuple(PROJECT / name for name in ("README.md", "docker-compose.yml", "examples")),
+    has_images=True,
+    is_exclusive=True,  # evictd races against leaks
+)
+BOOTS = {boot.name: boot for boot in (PLAIN, SYSTEMD, COMPOSE)}

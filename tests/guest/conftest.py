@@ -39,39 +39,36 @@ def scaled_engine_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture(scope="session")
-def guests(
+def guest_result(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[dict[str, Guest]]:
-    """Boot the guests that the selected tests need, in parallel since scenarios mostly wait."""
+) -> Iterator[Callable[[str], GuestResult]]:
+    """Provide a function that runs a boot's selected scenarios once and returns the result.
+
+    Boots that are not exclusive run in parallel, since their scenarios mostly wait.
+    """
+    results = request.config.stash.setdefault(RESULTS, {})
     wanted: dict[str, list[str]] = {}
     for item in request.session.items:
         if isinstance(item, pytest.Function) and "guest_result" in item.fixturenames:
             wanted.setdefault(item.callspec.params["boot"], []).append(
                 item.callspec.params["scenario"]
             )
+    parallel = [name for name in wanted if not BOOTS[name].is_exclusive]
     started: dict[str, Guest] = {}
-    try:
-        for name, scenarios in wanted.items():
-            started[name] = Guest(BOOTS[name], scenarios, tmp_path_factory.mktemp(name))
-        yield started
-    finally:
-        for guest in started.values():
-            guest.end()
-
-
-@pytest.fixture(scope="session")
-def guest_result(
-    guests: dict[str, Guest], request: pytest.FixtureRequest
-) -> Callable[[str], GuestResult]:
-    """Return a function that waits for a guest to finish and caches its result."""
-    results = request.config.stash.setdefault(RESULTS, {})
 
     def wait_for_result(name: str) -> GuestResult:
         if name not in results:
-            results[name] = guests[name].wait()
+            group = parallel if name in parallel else [name]
+            for member in group:
+                if member not in started:
+                    directory = tmp_path_factory.mktemp(member)
+                    started[member] = Guest(BOOTS[member], wanted[member], directory)
+            results.update({member: started[member].wait() for member in group})
         return results[name]
 
-    return wait_for_result
+    yield wait_for_result
+    for guest in started.values():
+        guest.end()
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

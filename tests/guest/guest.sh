@@ -20,7 +20,7 @@ TRUSTED=/etc/ssl/certs/ca-certificates.crt
 RELEASE=trixie
 KERNEL=linux-image-cloud-amd64
 INCLUDED=python3,python3-pip,ca-certificates,mosquitto,mosquitto-clients,docker.io,docker-cli
-INCLUDED+=,podman,crun
+INCLUDED+=,docker-compose,apparmor,iptables,podman,crun
 INCLUDED+=,systemd-sysv,dbus,iproute2,procps,kmod,e2fsprogs
 # Modules needed to mount the virtio root disk.
 DISK_MODULES=(virtio/virtio_ring virtio/virtio virtio/virtio_pci_legacy_dev virtio/virtio_pci_modern_dev
@@ -130,7 +130,7 @@ depmod "\$(ls /lib/modules)"
 export PIP_CERT=$TRUSTED ${index:+PIP_INDEX_URL=$index}
 python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore --break-system-packages \
   --no-cache-dir --ignore-installed --constraint constraints.txt --requirement python.txt
-systemctl disable --quiet docker.service docker.socket containerd.service mosquitto.service \\
+systemctl disable --quiet apparmor.service docker.service docker.socket containerd.service mosquitto.service \\
   podman.service podman.socket podman-auto-update.timer podman-restart.service podman-clean-transient.service
 systemctl mask --quiet serial-getty@ttyS0.service getty@tty1.service
 PROGRAM

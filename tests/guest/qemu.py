@@ -18,9 +18,9 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-from tests.guest.boots import Boot
+from tests.guest.boots import PROJECT, Boot
+from tests.guest.images import ensure_image_disk
 
-PROJECT = Path(__file__).parents[2]
 SCRIPT = Path(__file__).with_name("guest.sh")
 COPIED_PATHS = (
     "pyproject.toml",
@@ -38,6 +38,8 @@ KERNEL_ARGUMENTS = (
     " no_timer_check"  # on a busy host the emulated timer is late, causing a panic
     " norandmaps"  # lets QEMU reuse translated code across processes
 )
+IMAGE_DISK_OPTIONS = "snapshot=on,cache=unsafe,throttling.iops-total=3000"
+"""Limited like a small cloud volume, so that swapping and reading files cause real stalls."""
 CONSOLE_LINES = 60
 BOOT_MARKER = "guest: up"
 """Printed to the console by inside/job.sh once the guest has booted."""
@@ -49,13 +51,14 @@ packages=$(python3 -c 'import sysconfig; print(sysconfig.get_path("purelib"))')
 printf '/job/services\n/job/schemas\n' >"$packages/evictd.pth"
 printf '#!/bin/sh\nexec python3 -m evictd "$@"\n' >/usr/local/bin/evictd
 chmod +x /usr/local/bin/evictd
-nice python3 -m compileall -q services schemas &
+{compile}
 export PYTHONPATH=/job PYTHONUNBUFFERED=1
 export GUEST_RESULTS_DEVICE=/dev/ttyS1 LAB_TIMEOUT_FACTOR={factor}
 exec python3 -m pytest -p tests.guest.reporting -p no:cacheprovider --basetemp=/var/tmp/scenarios \
   -o timeout={seconds} --durations=0 --durations-min=1 --color=no --tb=short -q {arguments}
 """
-"""Installs evictd in editable mode and runs the scenarios, compiling in the background."""
+"""Installs evictd in editable mode and runs the scenarios."""
+COMPILE = "nice python3 -m compileall -q services schemas &"
 
 
 @dataclass
@@ -146,6 +149,11 @@ class Guest:
             *("-kernel", str(parts / "kernel"), "-initrd", str(parts / "initrd")),
             *("-drive", _disk(parts / "root.ext4", "snapshot=on,cache=unsafe")),
             *("-drive", _disk(job, "readonly=on")),
+            *(
+                ("-drive", _disk(ensure_image_disk(), IMAGE_DISK_OPTIONS))
+                if boot.has_images
+                else ()
+            ),
             *("-append", f"{KERNEL_ARGUMENTS} guest.init={boot.init}"),
             *boot.qemu_options,
         ]
@@ -194,7 +202,12 @@ def _parse_results(text: str) -> dict[str, ScenarioResult]:
 
 def _write_job(scenarios: Sequence[str], boot: Boot, archive: Path) -> None:
     seconds = TEST_TIMEOUT_SECONDS * TIMEOUT_FACTOR
-    run = RUN.format(factor=TIMEOUT_FACTOR, seconds=seconds, arguments=shlex.join(scenarios))
+    run = RUN.format(
+        compile="" if boot.has_images else COMPILE,  # evictd's image is already compiled
+        factor=TIMEOUT_FACTOR,
+        seconds=seconds,
+        arguments=shlex.join(scenarios),
+    )
     about = f"Metadata-Version: 2.1\nName: evictd\nVersion: {version('evictd')}\n"
     with tarfile.open(archive, "w") as job:
         for name in COPIED_PATHS:

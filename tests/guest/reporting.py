@@ -19,6 +19,11 @@ def _write_record(**record: object) -> None:
         device.write(json.dumps(record) + "\n")
 
 
+def _printed(report: pytest.TestReport) -> str:
+    """Return what the scenario printed in this phase."""
+    return "".join(text for _, text in report.get_sections(f"Captured stdout {report.when}"))
+
+
 def pytest_runtest_logstart(nodeid: str) -> None:
     _write_record(scenario=nodeid, phase="begun")
 
@@ -29,5 +34,5 @@ def pytest_runtest_logreport(report: pytest.TestReport) -> None:
         phase=report.when,
         outcome=report.outcome,
         seconds=round(report.duration, 2),
-        output=report.longreprtext,
+        output=report.longreprtext + _printed(report),
     )

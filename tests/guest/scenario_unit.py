@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -11,6 +13,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+from tests.guest.machine import available_mib, host_process, oom_score_adj, raised_scores
 from tests.guest.units import systemctl, unit_property
 
 UNITS = Path("/run/systemd/system")
@@ -39,13 +42,7 @@ WAIT_SECONDS = 120.0
 POLL_SECONDS = 0.5
 
 
-def available_mib() -> int:
-    """Return the host's MemAvailable in MiB."""
-    (line,) = re.findall(r"MemAvailable:\s+(\d+)", Path("/proc/meminfo").read_text())
-    return int(line) >> 10
-
-
-def wait_for(condition: Callable[[], bool], message: str) -> None:
+def wait_for(condition: Callable[[], object], message: str) -> None:
     """Wait for the condition, or fail with the message and evictd's journal."""
     end_seconds = time.monotonic() + WAIT_SECONDS
     pause = ["sleep", str(POLL_SECONDS)]
@@ -113,3 +110,15 @@ def test_lowest_priority_unit_is_evicted_and_restored(installed_units: None) -> 
     assert unit_property("dbus.service", "MainPID") == bus
     status = Path("/proc", unit_property("evictd", "MainPID"), "status").read_text()
     assert re.search(r"VmLck:\s+[1-9]", status)
+
+
+def test_score_of_a_leaking_host_process_is_raised_and_restored(installed_units: None) -> None:
+    """The process belongs to another user, and the unit's sandbox must allow both writes."""
+    threshold_mib = available_mib() // 4  # scores stay raised below twice the threshold
+    SETTINGS.write_text(CONFIGURATION.replace(f"{THRESHOLD_MIB}Mi", f"{threshold_mib}Mi"))
+    systemctl("start", "evictd")
+    with host_process("leak", "leak", available_mib() - threshold_mib) as pid:
+        wait_for(lambda: oom_score_adj(pid), "the score was not raised")
+        assert set(raised_scores()) == {pid}
+        os.kill(pid, signal.SIGUSR1)
+        wait_for(lambda: oom_score_adj(pid) == 0, "the score was not restored")

@@ -1,0 +1,85 @@
+"""Programs that use memory, for containers and units in the guest: `memory_user.py NAME MIB`.
+
+    serve        hold MIB and read all of it every few seconds
+    leak         allocate steadily up to MIB; SIGUSR1 frees everything
+    thrash       allocate up to MIB, then write to random pages
+    thrash-file  allocate up to MIB, then read random pages of /data
+
+Each exits on SIGTERM. Only the standard library is imported.
+"""
+
+import mmap
+import os
+import random
+import signal
+import sys
+import time
+from pathlib import Path
+
+MIB = 1 << 20
+LEAK_MIB_PER_SECOND = 10
+"""Leaves about ten seconds between the hard threshold and the kernel's OOM killer."""
+THRASH_MIB_PER_SECOND = 40
+THRASH_PROCESSES = 16
+SERVE_INTERVAL_SECONDS = 5
+CONTENT = (os.urandom(mmap.PAGESIZE // 4).ljust(mmap.PAGESIZE, b"x")) * (MIB // mmap.PAGESIZE)
+"""One MiB whose pages compress to about a quarter in zram."""
+
+
+def allocate(mebibytes: int, mib_per_second: float) -> list[mmap.mmap]:
+    """Allocate in blocks of one MiB. A stall is not made up for with a burst."""
+    blocks = []
+    for _ in range(mebibytes):
+        due = time.monotonic() + 1 / mib_per_second
+        blocks.append(mmap.mmap(-1, MIB, flags=mmap.MAP_PRIVATE))
+        blocks[-1].write(CONTENT)
+        time.sleep(max(0.0, due - time.monotonic()))
+    return blocks
+
+
+def serve(mebibytes: int) -> None:
+    blocks = allocate(mebibytes, float("inf"))
+    while True:
+        time.sleep(SERVE_INTERVAL_SECONDS)
+        for block in blocks:
+            _ = block[:: mmap.PAGESIZE]
+
+
+def leak(mebibytes: int) -> None:
+    signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    try:
+        _blocks = allocate(mebibytes, LEAK_MIB_PER_SECOND)
+        signal.pause()
+    except KeyboardInterrupt:
+        _blocks = []
+    signal.pause()
+
+
+def fork_thrashers() -> random.Random:
+    """Continue in several processes, so that every CPU has a stalled one."""
+    for _ in range(THRASH_PROCESSES - 1):
+        if os.fork() == 0:
+            break
+    return random.Random(os.getpid())  # noqa: S311 - not for security
+
+
+def thrash(mebibytes: int) -> None:
+    choices = fork_thrashers()
+    blocks = allocate(mebibytes // THRASH_PROCESSES, THRASH_MIB_PER_SECOND / THRASH_PROCESSES)
+    while True:
+        choices.choice(blocks)[choices.randrange(0, MIB, mmap.PAGESIZE)] = 0
+
+
+def thrash_file(mebibytes: int) -> None:
+    _blocks = allocate(mebibytes, THRASH_MIB_PER_SECOND)
+    choices = fork_thrashers()
+    with Path("/data").open("rb") as file:
+        data = mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)
+    while True:
+        _ = data[choices.randrange(len(data))]
+
+
+if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+    programs = {"serve": serve, "leak": leak, "thrash": thrash, "thrash-file": thrash_file}
+    programs[sys.argv[1]](int(sys.argv[2]))

@@ -1,0 +1,192 @@
+"""The shipped Compose file with default thresholds, while the whole machine runs out of memory.
+
+The tests share one stack and run in order. A protected database is always the largest process, so
+the kernel would kill it first. Only the process that causes an incident may end.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+import subprocess
+from collections.abc import Iterator
+from contextlib import AbstractContextManager
+from pathlib import Path
+
+import pytest
+from tests.guest import machine
+from tests.guest.machine import PROC, run, swap_enabled
+from tests.guest.stock_host import (
+    CANDIDATE,
+    CONNECT,
+    DATA_ROOT,
+    IMAGE_DISK,
+    StockHost,
+    container,
+    run_stock_host,
+)
+from tests.lab.compose_stack import ROOT
+
+pytestmark = pytest.mark.timeout(400, func_only=True)
+
+SWAP_KINDS = ("none", "disk", "zram")
+LEAK_SWAP_MIB = 128
+LEAK_MIB = 1000
+"""More than the available memory and swap together."""
+THRASH_SWAP_MIB = 768
+THRASH_EXCESS_MIB = 250
+"""How far a thrashing working set exceeds the available memory. Swap never runs out."""
+THRASH_AVAILABLE_MIB = 220
+"""What a process that thrashes the page cache leaves available: more than the hard level."""
+THRASH_READS_PER_SECOND = 150
+"""As on a hard disk. With a faster one, the emulated CPUs are the bottleneck and rarely stall."""
+ENGINE_CLIENTS = ("collector", "responder", "oom-guard")
+"""The services that the Compose file exempts from AppArmor."""
+
+
+@pytest.fixture(scope="module")
+def stock_host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StockHost]:
+    with run_stock_host(tmp_path_factory.mktemp("evictd", numbered=False)) as started:
+        yield started
+
+
+@pytest.fixture
+def host(stock_host: StockHost) -> Iterator[StockHost]:
+    """Provide the stack without the events and kernel messages of earlier tests."""
+    stock_host.forget_messages()
+    yield stock_host
+    print(*sorted(set(machine.apparmor_denials())), sep="\n")  # noqa: T201 - shown on failure
+    run("dmesg", "--clear")
+
+
+def start_leak(kind: str, name: str) -> AbstractContextManager[int]:
+    if kind == "host":
+        return machine.host_process(name, "leak", LEAK_MIB)
+    return container(name, "leak", LEAK_MIB, *([CANDIDATE] if kind == "candidate" else []))
+
+
+def wait_for_end(host: StockHost, pid: int) -> None:
+    """Wait until the process ends, and check that it never outgrew the database."""
+    sizes = []
+
+    def has_ended() -> bool:
+        sizes.append(machine.size_mib(pid))
+        return sizes[-1] == 0
+
+    host.until(f"process {pid} has ended", has_ended)
+    assert 0 < max(sizes) < machine.size_mib(host.neighbors["db"])
+
+
+def assert_others_are_unharmed(host: StockHost) -> None:
+    host.wait_for_observations(1)
+    others = host.neighbors | host.services
+    assert [name for name, pid in others.items() if not machine.is_running(pid)] == []
+    host.until("no score is left raised", lambda: not machine.raised_scores())
+
+
+def assert_evicted_before_oom(host: StockHost, pid: int) -> str:
+    """Assert that evictd ends the process and nothing else. Return the event's subject."""
+    wait_for_end(host, pid)
+    assert machine.oom_victims() == []
+    host.until("the eviction is reported", lambda: host.events("Evicted"))
+    assert_others_are_unharmed(host)
+    (evicted,) = host.events("Evicted")
+    assert len(host.events("EvictionRequested")) == 1
+    return str(evicted["subject"])
+
+
+def test_host_has_cgroup_v2_systemd_and_apparmor(host: StockHost) -> None:
+    assert (PROC / "1/comm").read_text() == "systemd\n"
+    assert run("docker", "info", "--format={{.CgroupVersion}} {{.CgroupDriver}}") == "2 systemd\n"
+    containers = host.services | {name: host.neighbors[name] for name in ("db", "web", "unlisted")}
+    for name, pid in containers.items():
+        process = PROC / str(pid)
+        profile = "unconfined" if name in ENGINE_CLIENTS else "docker-default (enforce)"
+        assert (process / "attr/current").read_text().strip() == profile, name
+        assert (process / "cgroup").read_text().startswith("0::/system.slice/docker-"), name
+
+
+def test_collector_has_a_psi_trigger(host: StockHost) -> None:
+    """The collector keeps the file open only if the kernel accepts its trigger."""
+    assert "/proc/pressure/memory\n" in run("ls", "-l", f"/proc/{host.services['collector']}/fd")
+
+
+def test_readme_example(host: StockHost, tmp_path: Path) -> None:
+    readme = (ROOT / "README.md").read_text()
+    assert CONNECT in readme
+    subscribe, publish = (
+        re.findall(rf"^{client} .*$", readme, re.MULTILINE)[0]
+        for client in ("mosquitto_sub", "mosquitto_pub")
+    )
+    expected = re.findall(r"^evictd/v1/demo-7/events/.*$", readme, re.MULTILINE)
+    received = tmp_path / "received"
+
+    def topics() -> list[str]:
+        return re.findall(r"^evictd/.*$", received.read_text(), re.MULTILINE)
+
+    command = ("sh", "-c", f"exec stdbuf -oL {subscribe} --debug")
+    with received.open("wb") as output, subprocess.Popen(command, stdout=output) as subscriber:
+        try:
+            host.until("the client has subscribed", lambda: "SUBACK" in received.read_text())
+            host.shell(publish)
+            host.until("the demo workload is evicted", lambda: expected[-1] in topics())
+        finally:
+            subscriber.kill()
+    assert sorted(topics()) == sorted(expected)
+
+
+@pytest.mark.parametrize("swap", SWAP_KINDS)
+def test_leaking_candidate_is_evicted(host: StockHost, swap: str) -> None:
+    name = f"leak-{swap}"
+    with swap_enabled(swap, LEAK_SWAP_MIB), start_leak("candidate", name) as pid:
+        assert assert_evicted_before_oom(host, pid) == f"_/{name}"
+
+
+@pytest.mark.parametrize("swap", SWAP_KINDS)
+def test_thrashing_candidate_is_evicted(host: StockHost, swap: str) -> None:
+    """Swap is absent or has room to spare, so that only the stalls make a threshold due."""
+    name, data = f"thrash-{swap}", DATA_ROOT / "data"
+    options = [CANDIDATE, f"--device-read-iops={IMAGE_DISK}:{THRASH_READS_PER_SECOND}"]
+    program, size = "thrash", machine.available_mib() + THRASH_EXCESS_MIB
+    if swap == "none":
+        count = THRASH_AVAILABLE_MIB + THRASH_EXCESS_MIB
+        run("dd", "if=/dev/zero", f"of={data}", "bs=1M", f"count={count}", "oflag=direct")
+        options.append(f"--volume={data}:/data:ro")
+        program, size = "thrash-file", machine.available_mib() - THRASH_AVAILABLE_MIB
+    with swap_enabled(swap, THRASH_SWAP_MIB), container(name, program, size, *options) as pid:
+        assert assert_evicted_before_oom(host, pid) == f"_/{name}"
+
+
+@pytest.mark.parametrize(
+    ("kind", "swap"), [("host", "none"), ("unlisted", "disk"), ("host", "zram")]
+)
+def test_kernel_is_steered_to_an_exempt_leak(host: StockHost, kind: str, swap: str) -> None:
+    with swap_enabled(swap, LEAK_SWAP_MIB), start_leak(kind, f"{kind}-{swap}") as pid:
+        wait_for_end(host, pid)
+        assert machine.oom_victims() == [pid]
+        assert_others_are_unharmed(host)
+        assert host.events("OOMScoreRaised")
+        assert not host.events("EvictionRequested")
+
+
+def test_score_is_restored_when_a_host_leak_ends(host: StockHost) -> None:
+    with start_leak("host", "transient") as pid:
+        host.until("the score is raised", lambda: machine.oom_score_adj(pid) != 0)
+        os.kill(pid, signal.SIGUSR1)
+        host.until("the score is restored", lambda: host.events("OOMScoreRestored"))
+        assert machine.oom_score_adj(pid) == 0
+        assert machine.oom_victims() == []
+        assert_others_are_unharmed(host)
+
+
+class TestLastResortEvict:
+    @pytest.fixture(scope="class", autouse=True)
+    def _configure(self, stock_host: StockHost) -> None:
+        stock_host.configure("lastResort: evict")
+        stock_host.restart_workers()
+
+    @pytest.mark.parametrize(("kind", "swap"), [("host", "disk"), ("unlisted", "none")])
+    def test_exempt_leak_is_evicted(self, host: StockHost, kind: str, swap: str) -> None:
+        with swap_enabled(swap, LEAK_SWAP_MIB), start_leak(kind, f"evict-{kind}") as pid:
+            assert_evicted_before_oom(host, pid)

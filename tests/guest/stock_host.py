@@ -1,0 +1,203 @@
+"""The shipped Compose stack in the guest, beside a protected database and healthy bystanders."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from tests.guest import machine
+from tests.guest.machine import MEMORY_USER, PROC, run
+from tests.guest.units import systemctl
+from tests.lab.compose_stack import FULL, ROOT, TOPICS, WORKERS
+from tests.worker_processes import MosquittoSubscriber, ReceivedMessage, until
+
+NODE = "guest"
+IMAGE = "python:3.12-slim"
+IMAGE_DISK = "/dev/vdc"
+DATA_ROOT = Path("/var/lib/docker")
+PINNED = Path("/run/pinned")
+ENGINE_PROGRAMS = ("docker", "dockerd", "containerd", "containerd-shim-runc-v2", "runc")
+CONNECT = "docker compose run --rm -T cli client-config -o script | sh"
+CANDIDATE = "--label=evictd.enable=true"
+HEADROOM_MIB = 280
+"""What the database leaves available. The default soft level is 200 MiB, and the hard one 100."""
+BYSTANDER_MIB = 20
+WAIT_SECONDS = 120
+POLL_SECONDS = 0.5
+STATUS_SECONDS = 3
+
+
+@dataclass(kw_only=True)
+class StockHost:
+    """The running stack. It prints events and memory readings, which a failure then shows."""
+
+    checkout: Path
+    subscriber: MosquittoSubscriber = field(init=False)
+    neighbors: dict[str, int] = field(default_factory=dict)
+    """The PIDs of the database and the bystanders."""
+    services: dict[str, int] = field(default_factory=dict)
+    """The PIDs of the stack's containers."""
+    _first_message: int = 0
+    _printed_messages: int = 0
+    _printed_seconds: float = 0.0
+
+    def shell(self, script: str) -> str:
+        return run("sh", "-ec", script, directory=self.checkout)
+
+    def configure(self, *lines: str) -> None:
+        """Write the shipped configuration with `mode: act` and further lines."""
+        shipped = (ROOT / "deploy/evictd.yaml").read_text()
+        (self.checkout / "deploy/evictd.yaml").write_text("\n".join((shipped, "mode: act", *lines)))
+
+    def restart_workers(self) -> None:
+        self.forget_messages()
+        self.shell(f"docker compose restart {' '.join(WORKERS)}")
+        self.wait_until_ready()
+
+    def wait_until_ready(self) -> None:
+        """Wait for the workers, a decision and the OOM guard, and record the services' PIDs."""
+
+        def ready_workers() -> set[str]:
+            statuses = {m.topic: m.content for m in self.messages("workers/")}
+            ready = (
+                topic for topic, body in statuses.items() if body and body["status"] == "ready"
+            )
+            return {topic.rpartition("/")[2] for topic in ready}
+
+        self.until("the workers are ready", lambda: ready_workers() >= set(WORKERS))
+        template = '{{index .Config.Labels "com.docker.compose.service"}} {{.State.Pid}}'
+        listing = self.shell(f"docker inspect --format '{template}' $(docker compose ps --quiet)")
+        self.services = {name: int(pid) for name, pid in map(str.split, listing.splitlines())}
+        self.until(
+            "the services have OOM protection",
+            lambda: {machine.oom_score_adj(pid) for pid in self.services.values()} == {-900},
+        )
+        self.until("the evictor has decided", lambda: self.messages("decision"))
+
+    def forget_messages(self) -> None:
+        self._first_message = len(self.subscriber.messages)
+
+    def messages(self, prefix: str) -> list[ReceivedMessage]:
+        """Return this node's messages below a topic prefix since `forget_messages`."""
+        recent = self.subscriber.messages[self._first_message :]
+        return [m for m in recent if m.topic.startswith(f"{TOPICS}/{NODE}/{prefix}")]
+
+    def events(self, reason: str) -> list[dict[str, Any]]:
+        return [m.content for m in self.messages("events/") if m.topic.endswith(f"/{reason}")]
+
+    def until(self, description: str, condition: Callable[[], object]) -> None:
+        def poll() -> object:
+            self._print_progress()
+            return condition()
+
+        try:
+            until(description, poll, WAIT_SECONDS, POLL_SECONDS)
+        except AssertionError as failure:
+            failure.add_note(self.shell("docker compose logs --no-color --tail=8"))
+            raise
+        _report(f"reached: {description}")
+
+    def wait_for_observations(self, count: int) -> None:
+        seen = len(self.messages("observation"))
+        self.until("new observations", lambda: len(self.messages("observation")) >= seen + count)
+
+    def _print_progress(self) -> None:
+        for message in self.subscriber.messages[self._printed_messages :]:
+            self._printed_messages += 1
+            if f"/{NODE}/events/" in message.topic:
+                reason, event = message.topic.rpartition("/")[2], message.content
+                text = f"{reason} {event.get('subject', '')}: {event['data'].get('message')}"
+                _report(text, message.boot_seconds)
+        if time.monotonic() >= self._printed_seconds + STATUS_SECONDS:
+            self._printed_seconds = time.monotonic()
+            some, full = re.findall(r"avg10=(\S+)", (PROC / "pressure/memory").read_text())
+            _report(
+                f"available {machine.available_mib()} MiB,"
+                f" free swap {machine.read_mib(PROC / 'meminfo', 'SwapFree')} MiB,"
+                f" stalls {some}% some, {full}% full,"
+                f" {len(self.messages('observation'))} observations"
+            )
+
+
+def _report(text: str, boot_seconds: float | None = None) -> None:
+    print(f"{boot_seconds or time.clock_gettime(time.CLOCK_BOOTTIME):6.1f} {text}")  # noqa: T201
+
+
+def start_container(name: str, program: str, mebibytes: int, *options: str) -> int:
+    """Run a `memory_user` program in a container, and return its PID."""
+    run(
+        *("docker", "run", "--detach", "--network=none", f"--name={name}", *options),
+        *(f"--volume={MEMORY_USER}:/memory_user.py:ro", IMAGE),
+        *("python3", "-I", "-S", "/memory_user.py", program, str(mebibytes)),
+    )
+    return int(run("docker", "inspect", "--format={{.State.Pid}}", name))
+
+
+@contextmanager
+def container(name: str, program: str, mebibytes: int, *options: str) -> Iterator[int]:
+    """Like `start_container`, but remove it on exit, so that evictd cannot restore it."""
+    try:
+        yield start_container(name, program, mebibytes, *options)
+    finally:
+        run("docker", "rm", "--force", name)
+
+
+@contextmanager
+def run_stock_host(checkout: Path) -> Iterator[StockHost]:
+    """Start Docker, the stack and its neighbors. Containers run until the guest powers off."""
+    for directory in ("deploy", "examples"):
+        shutil.copytree(ROOT / directory, checkout / directory)
+    shutil.copy(ROOT / FULL[0], checkout)
+    host = StockHost(checkout=checkout)
+    host.configure()
+    _start_docker()
+    _report("Docker is running")
+    with ExitStack() as stack:
+        host.shell("docker compose up -d")
+        _report("the stack is up")
+        host.shell(CONNECT)
+        command = ("mosquitto_sub", "-t", f"{TOPICS}/{NODE}/#")
+        host.subscriber = stack.enter_context(
+            closing(MosquittoSubscriber(command, dict(os.environ)))
+        )
+        host.neighbors = {
+            "web": start_container("web", "serve", BYSTANDER_MIB, CANDIDATE),
+            "unlisted": start_container("unlisted", "serve", BYSTANDER_MIB),
+            "daemon": stack.enter_context(machine.host_process("daemon", "serve", BYSTANDER_MIB)),
+        }
+        host.wait_until_ready()
+        size = machine.available_mib() - HEADROOM_MIB
+        database = start_container("db", "serve", size, "--label=evictd.protect=true")
+        host.neighbors["db"] = database
+        host.until("the database is full", lambda: machine.size_mib(database) >= size)
+        yield host
+
+
+def _start_docker() -> None:
+    """Start AppArmor and Docker with Debian's settings, on the disk that holds the images."""
+    run("hostname", NODE)
+    DATA_ROOT.mkdir(exist_ok=True)
+    run("mount", IMAGE_DISK, DATA_ROOT)
+    _pin_engine_programs()
+    systemctl("start", "apparmor", "docker")
+
+
+def _pin_engine_programs() -> None:
+    """Keep the engine's code in memory.
+
+    QEMU translates code again whenever it is read back from disk, which would slow the engine down
+    far more than on a real host.
+    """
+    PINNED.mkdir()
+    run("mount", "-t", "ramfs", "pinned", PINNED)
+    for name in ENGINE_PROGRAMS:
+        program = shutil.which(name)
+        assert program is not None, name
+        run("mount", "--bind", shutil.copy(program, PINNED), program)
