@@ -1,5 +1,6 @@
 """The scan for large and growing processes outside all workloads."""
 
+import time
 from pathlib import Path
 
 import anyio
@@ -91,13 +92,17 @@ class Scans:
     """Takes samples with a scanner on a manual clock, and counts the scans."""
 
     def __init__(self, proc, monkeypatch):
-        self.count, self.seconds = 0, 0
+        self.count, self.seconds, self.cpu_seconds = 0, 0, 0
+        self.stall_seconds_per_scan = self.cpu_seconds_per_scan = 0
+        monkeypatch.setattr(time, "thread_time", lambda: self.cpu_seconds)
         self._stage = Stage(rules_of("memory.available<1Gi"))
         sources = Sources(proc_path=str(proc), cgroup_path=str(proc))
         self.scanner, scan = ProcessScanner(sources, self, in_thread), host_processes.scan
 
         def counted(*arguments):
             self.count += 1
+            self.cpu_seconds += self.cpu_seconds_per_scan
+            self.seconds += self.cpu_seconds_per_scan + self.stall_seconds_per_scan
             return scan(*arguments)
 
         monkeypatch.setattr(host_processes, "scan", counted)
@@ -125,6 +130,18 @@ async def test_scans_are_rare_unless_unexplained_usage_rises_or_pressure_is_near
     steps = [("8Gi", 0), ("8Gi", 50), ("8Gi", 10), ("7Gi", 1), ("1200Mi", 1), ("1200Mi", 4)]
     results = [await scans.sample(*step) for step in (*steps, ("1200Mi", 1), ("8Gi", 10))]
     assert results == [(1, 0), (1, 0), (2, 0), (3, 0), (4, 2), (4, 2), (5, 2), (5, 0)]
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize(("stall", "cpu", "count"), [(2, 0, 2), (0, 2, 1)])
+async def test_costly_scan_postpones_the_next_but_a_stalled_one_does_not(
+    proc, monkeypatch, stall, cpu, count
+):
+    scans = Scans(proc, monkeypatch)
+    scans.stall_seconds_per_scan, scans.cpu_seconds_per_scan = stall, cpu
+    await scans.sample("1200Mi", 0)
+    await scans.sample("1200Mi", 5)
+    assert scans.count == count
 
 
 @pytest.mark.anyio

@@ -1,6 +1,7 @@
 """Scan the host's processes in the background, and measure the growing ones with each sample."""
 
 import math
+import time
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -25,7 +26,10 @@ NEAR_RATIO = 1.5
 NEAR_INTERVAL_SECONDS = 5.0
 INTERVAL_SECONDS = 60.0
 BUSY_FRACTION = 0.02
-"""The largest share of time spent scanning. Slow scans lengthen the interval."""
+"""The largest share of a core spent scanning. Costly scans lengthen the interval.
+
+Only CPU time counts: a scan that stalled on memory must not postpone the next one by minutes.
+"""
 
 
 def _is_near(threshold: ThresholdStatus) -> bool:
@@ -51,12 +55,13 @@ class ProcessScanner:
         self._proc = Path(sources.proc_path)
         self._clock = clock
         self._tracker = host_processes.ProcessTracker(self._proc)
-        self._scans = Probe("host processes", lambda: run_blocking(self._scan), clock)
+        self._scans = Probe("host processes", lambda: run_blocking(self._timed_scan), clock)
         self._usage = Probe("host process usage", lambda: run_blocking(self._measure), clock)
         self._resources: set[Resource | None] = set()
         self._workloads: Sequence[Workload] = ()
         self._started_seconds = -math.inf
         self._least_unexplained = math.inf
+        self._scan_cpu_seconds = 0.0
 
     @property
     def largest(self) -> tuple[HostProcess, ...]:
@@ -92,7 +97,7 @@ class ProcessScanner:
         if unexplained - self._least_unexplained > tolerance:
             interval_seconds = 0
         now_seconds = self._clock.now().boot_seconds
-        pause_seconds = max(interval_seconds, self._scans.duration_seconds / BUSY_FRACTION)
+        pause_seconds = max(interval_seconds, self._scan_cpu_seconds / BUSY_FRACTION)
         if now_seconds - self._started_seconds >= pause_seconds:
             self._started_seconds, self._workloads = now_seconds, workloads
             self._least_unexplained = unexplained
@@ -107,6 +112,13 @@ class ProcessScanner:
         used -= sum(reclaimable_bytes(pod.stats) for pod in readings.pods if pod.stats)
         used -= sum(process.memory_bytes for process in self.tracked or ())
         return used, memory.capacity * DROP_CAPACITY_FRACTION
+
+    def _timed_scan(self) -> _Scan:
+        started_seconds = time.thread_time()
+        try:
+            return self._scan()
+        finally:
+            self._scan_cpu_seconds = time.thread_time() - started_seconds
 
     def _scan(self) -> _Scan:
         sources, workloads = self._sources, self._workloads
