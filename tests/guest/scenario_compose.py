@@ -39,7 +39,8 @@ THRASH_EXCESS_MIB = 250
 """How far a thrashing working set exceeds the available memory. Swap never runs out."""
 THRASH_AVAILABLE_MIB = 220
 """What a process that thrashes the page cache leaves available: more than the hard level."""
-THRASH_READS_PER_SECOND = 150
+THRASH_STALL_SECONDS = 20
+SLOW_READS = f"--device-read-iops={IMAGE_DISK}:150"
 """As on a hard disk. With a faster one, the emulated CPUs are the bottleneck and rarely stall."""
 ENGINE_CLIENTS = ("collector", "responder", "oom-guard")
 """The services that the Compose file exempts from AppArmor."""
@@ -143,19 +144,31 @@ def test_leaking_candidate_is_evicted(host: StockHost, swap: str) -> None:
         assert assert_evicted_before_oom(host, pid) == f"_/{name}"
 
 
-@pytest.mark.parametrize("swap", SWAP_KINDS)
-def test_thrashing_candidate_is_evicted(host: StockHost, swap: str) -> None:
-    """Swap is absent or has room to spare, so that only the stalls make a threshold due."""
-    name, data = f"thrash-{swap}", DATA_ROOT / "data"
-    options = [CANDIDATE, f"--device-read-iops={IMAGE_DISK}:{THRASH_READS_PER_SECOND}"]
-    program, size = "thrash", machine.available_mib() + THRASH_EXCESS_MIB
-    if swap == "none":
-        count = THRASH_AVAILABLE_MIB + THRASH_EXCESS_MIB
-        run("dd", "if=/dev/zero", f"of={data}", "bs=1M", f"count={count}", "oflag=direct")
-        options.append(f"--volume={data}:/data:ro")
-        program, size = "thrash-file", machine.available_mib() - THRASH_AVAILABLE_MIB
-    with swap_enabled(swap, THRASH_SWAP_MIB), container(name, program, size, *options) as pid:
-        assert assert_evicted_before_oom(host, pid) == f"_/{name}"
+def test_candidate_that_thrashes_the_page_cache_is_evicted(host: StockHost) -> None:
+    data, count = DATA_ROOT / "data", THRASH_AVAILABLE_MIB + THRASH_EXCESS_MIB
+    run("dd", "if=/dev/zero", f"of={data}", "bs=1M", f"count={count}", "oflag=direct")
+    options = (CANDIDATE, SLOW_READS, f"--volume={data}:/data:ro")
+    size = machine.available_mib() - THRASH_AVAILABLE_MIB
+    with container("thrash-none", "thrash-file", size, *options) as pid:
+        assert assert_evicted_before_oom(host, pid) == "_/thrash-none"
+
+
+@pytest.mark.parametrize("swap", ["disk", "zram"])
+def test_thrashing_swap_harms_no_other_process(host: StockHost, swap: str) -> None:
+    """No eviction is required, because busy CPUs can keep full stalls below every threshold."""
+    name, size = f"thrash-{swap}", machine.available_mib() + THRASH_EXCESS_MIB
+    with (
+        swap_enabled(swap, THRASH_SWAP_MIB),
+        container(name, "thrash", size, CANDIDATE, SLOW_READS),
+    ):
+        end_seconds = machine.stalled_seconds() + THRASH_STALL_SECONDS
+        host.until(
+            "the thrashing has lasted or is ended",
+            lambda: machine.stalled_seconds() >= end_seconds or host.events("Evicted"),
+        )
+    assert machine.oom_victims() == []
+    assert_others_are_unharmed(host)
+    assert {event["subject"] for event in host.events("EvictionRequested")} <= {f"_/{name}"}
 
 
 @pytest.mark.parametrize(
