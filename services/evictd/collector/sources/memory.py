@@ -18,9 +18,10 @@ from evictd.collector.sources import kernel_files
 from evictd.collector.sources.kernel_files import is_host_root
 from evictd.core.errors import HostError
 from evictd.core.observations import AMOUNT_MAX
+from evictd.core.signals.names import WITH_SWAP_CACHE
 from evictd.infra.files import parse_number, split_lines
 from evictd.runtimes.cgroup_mounts import Hierarchies
-from evictd_schemas import SignalReading
+from evictd_schemas import Number, SignalReading
 
 KIBIBYTE = 1024
 MEMORY_MAX_BYTES = 1 << 56
@@ -35,7 +36,7 @@ ARCSTATS = "spl/kstat/zfs/arcstats"
 V1_USAGE = "memory.usage_in_bytes"
 V2_USAGE = "memory.current"
 MEMINFO_LINE = re.compile(
-    r"\n(Mem\w+|Swap(?:Total|Free)|Buffers|Cached|Shmem|SReclaimable|AnonPages"
+    r"\n(Mem\w+|Swap(?:Total|Free|Cached)|Buffers|Cached|Shmem|SReclaimable|AnonPages"
     r"|(?:Active|Inactive)\(file\)|Hugetlb|HugePages_Total|Hugepagesize):[ \t]*(\S+)( kB)?"
 )
 
@@ -45,7 +46,8 @@ class CgroupMemory(Struct, frozen=True, kw_only=True):
 
     - `cache_bytes`: reclaimable memory, that is, file pages and reclaimable slab.
     - `limit_bytes`: the lowest limit of the cgroup and its ancestors, or None if unlimited.
-    - `swap_bytes`: None if swap accounting is disabled.
+    - `swap_bytes`: None if swap accounting is disabled. Pages that are back in memory but keep
+      their place in swap are in `swap_cached_bytes` instead, or else paging would look like growth.
     """
 
     usage_bytes: int
@@ -54,6 +56,7 @@ class CgroupMemory(Struct, frozen=True, kw_only=True):
     shared_bytes: int
     cache_bytes: int
     swap_bytes: int | None = None
+    swap_cached_bytes: int = 0
     limit_bytes: int | None = None
 
 
@@ -81,6 +84,7 @@ def read_cgroup_usage(cgroup: str) -> CgroupMemory | None:
     if (usage := kernel_files.read_amount(f"{cgroup}/{V1_USAGE}")) is None:
         usage = kernel_files.read_amount(f"{cgroup}/{V2_USAGE}")
         swap = kernel_files.read_amount(f"{cgroup}/memory.swap.current")
+        swap = swap and max(0, swap - counters.get("swapcached", 0))  # v1 already leaves it out
     limit = kernel_files.normalize_limit(counters.get("hierarchical_memory_limit"))
     memory = compute_cgroup_memory(counters, usage, swap_bytes=swap, limit_bytes=limit)
     return None if memory is None else _check_plausible(cgroup, memory)
@@ -110,6 +114,7 @@ def compute_cgroup_memory(
         shared_bytes=total("shmem"),
         cache_bytes=min(usage, cache),
         swap_bytes=swap_bytes,
+        swap_cached_bytes=total("swapcached"),
         limit_bytes=limit_bytes,
     )
 
@@ -153,6 +158,7 @@ class HostMemory(Struct, frozen=True, kw_only=True):
     huge_pages_bytes: int
     swap_total_bytes: int
     swap_free_bytes: int
+    swap_cached_bytes: int = 0
     used_bytes: int | None = None
     estimated: bool = False
 
@@ -218,6 +224,7 @@ def compute_host_memory(
         huge_pages_bytes=huge_pages,
         swap_total_bytes=swap_total,
         swap_free_bytes=swap_free,
+        swap_cached_bytes=counters.get("SwapCached", 0),
         used_bytes=estimate_working_set(counters),
         estimated=estimated,
     )
@@ -302,7 +309,7 @@ def build_host_signals(host: HostMemory, working_set: int | None) -> dict[str, S
         views["working_set"] = max(0, free)
     return {
         MEMORY: _reading(host.total_bytes, views),
-        **swap_signal(host.swap_free_bytes, host.swap_total_bytes),
+        **swap_signal(host.swap_free_bytes, host.swap_total_bytes, host.swap_cached_bytes),
     }
 
 
@@ -323,7 +330,7 @@ def build_cgroup_signals(
     free, total = swap or (host.swap_free_bytes, host.swap_total_bytes)
     return {
         MEMORY: _reading(limit, {name: min(limit, view) for name, view in views.items()}),
-        **swap_signal(free, total),
+        **swap_signal(free, total, memory.swap_cached_bytes),
     }
 
 
@@ -359,11 +366,12 @@ def read_cgroup_swap(cgroup: Path) -> tuple[int, int] | None:
     return max(0, total - used), total
 
 
-def swap_signal(free: int, total: int) -> dict[str, SignalReading]:
+def swap_signal(free: int, total: int, cached: int = 0) -> dict[str, SignalReading]:
     """Return the swap signal, omitting it if there is no swap so that it does not look
     exhausted.
     """
-    return {SWAP: SignalReading(available=free, capacity=total)} if total else {}
+    views: dict[str, Number] = {WITH_SWAP_CACHE: min(total, free + cached)} if cached else {}
+    return {SWAP: SignalReading(available=free, capacity=total, views=views)} if total else {}
 
 
 def _reading(capacity: int, views: dict[str, int]) -> SignalReading:

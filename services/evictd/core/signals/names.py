@@ -77,6 +77,8 @@ KUBELET_SIGNALS = frozenset(name for name, signal in SIGNALS.items() if signal.u
 BYTE_RESOURCES = frozenset({Resource.MEMORY, Resource.EPHEMERAL_STORAGE})
 """Resources measured in bytes. The others are counts."""
 DISK_RESOURCES = frozenset({Resource.EPHEMERAL_STORAGE, Resource.INODES})
+WITH_SWAP_CACHE = "with_cache"
+"""The view of `swap.available` in which space is free if its page is also in memory."""
 STALL_SIGNALS = frozenset({PSI_MEMORY_SOME, PSI_MEMORY_FULL, PSI_IO_FULL})
 """PSI signals. They are moving averages, so they are outdated right after a sampling gap."""
 

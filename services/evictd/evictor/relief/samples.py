@@ -12,6 +12,7 @@ from evictd.core.signals.names import (
     PID_AVAILABLE,
     STALL_SIGNALS,
     SWAP_AVAILABLE,
+    WITH_SWAP_CACHE,
     Resource,
     resource_of,
 )
@@ -97,10 +98,11 @@ def take_sample(
     free, total = effective_amount(rules, reading), reading.capacity
     active, unattributed_swap = tuple(filter(pods.is_active, observation.pods or ())), 0
     if gauge != PID_AVAILABLE and (swap := observation.signals.get(SWAP_AVAILABLE)):
-        free, total = free + swap.available, total + swap.capacity
+        free_swap = swap.views.get(WITH_SWAP_CACHE, swap.available)
+        free, total = free + free_swap, total + swap.capacity
         statistics = (pod.stats.memory for pod in active if pod.stats is not None)
         if any(memory is not None and memory.swap_bytes is None for memory in statistics):
-            unattributed_swap = int(swap.capacity - swap.available)
+            unattributed_swap = int(swap.capacity - free_swap)
     tracked = () if gauge == PID_AVAILABLE else observation.tracked_processes or ()
     return UsageSample(
         moment=moment,
