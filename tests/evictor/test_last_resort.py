@@ -162,3 +162,8 @@ def test_exemptions(fields, reason):
     process = TrackedProcess(**{"name": "python3", "pid": 7, "uid": "u"} | fields)
     exemption = explain_exemption(process, ["backup.service", "a-very-long-program"])
     assert exemption is None if reason is None else reason in exemption
+
+
+def test_growth_that_no_process_explains_does_not_end_the_steering():
+    host = host_with({"app": ramp(50, 1_500, 60, 100)}, outside=leak(500, 100, 600, 10))
+    assert (host.run(700, 1), steered(host)) == ([], ["app"])

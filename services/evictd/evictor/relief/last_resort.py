@@ -67,7 +67,7 @@ def update_steering(
 ) -> EvictorState:
     """Steer toward the latest causes while memory is near a threshold.
 
-    A cause stays steered when its growth pauses, until another cause replaces it.
+    A cause stays steered when its growth pauses, until another workload or process replaces it.
     """
     steering, sample = state.steering, state.usage.get(MEMORY_AVAILABLE)
     if context.rules.last_resort is LastResort.NONE or sample is None:
@@ -128,4 +128,5 @@ def _follow_causes(breach: Breach) -> SteeringState:
         steering = structs.replace(steering, steady=steady, steady_boot_seconds=now_seconds)
     elif now_seconds - steering.steady_boot_seconds >= STEADY_SECONDS:
         steering = structs.replace(steering, steady=())
-    return structs.replace(steering, steered=breach.causes or steering.steered)
+    named = tuple(grower for grower in breach.causes if grower.pod is not None)
+    return structs.replace(steering, steered=named or steering.steered)
