@@ -85,11 +85,14 @@ async def test_hard_eviction_signals_once_and_ahead_of_the_engine_where_that_is_
 async def test_container_that_ignores_a_direct_signal_is_killed_after_the_grace_period(
     bench: DockerBench,
 ) -> None:
-    await bench.run("web", script=f"trap : TERM; {IDLE}")
+    script = "trap 'echo signalled' TERM; while :; do sleep 60 & wait; done"
+    container = await bench.run("web", script=script)
     web = await listed(bench.runtime, "web")
     assert web is not None
+    await until(lambda: is_sigterm_trapped(web.whereabouts.main_process_id or 0))
     URGENCY.set(Urgency.HARD_THRESHOLD)
     assert (await bench.runtime.stop(web.reference, 1)).why == "exit code 137"
+    assert (await bench.docker("logs", container)).split() == ["signalled"]
 
 
 async def test_soft_and_protected_stops_wait_for_the_engine(

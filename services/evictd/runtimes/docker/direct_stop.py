@@ -98,7 +98,7 @@ class DirectStop:
         return self._outcome
 
     async def signal_ahead(self, container: ContainerDetails, grace_seconds: int) -> bool:
-        """Send the stop signal to a verified container, and wait for its exit or the grace period.
+        """Send the stop signal to a verified container, and SIGKILL after the grace period.
 
         This saves the engine's path to the same signal, which starts a process. Returns False,
         without a signal, if the engine must know of the stop first: to suspend a restart policy,
@@ -111,7 +111,8 @@ class DirectStop:
             signal.pidfd_send_signal(self._pidfd, parse_stop_signal(container.config.stop_signal))
         except OSError:
             return False
-        await self._wait_for_exit(grace_seconds)
+        if not await self._wait_for_exit(grace_seconds):
+            self._send(signal.SIGKILL)  # the engine would repeat the stop signal first
         return True
 
     async def _take_over_when_due(self, grace_seconds: int) -> bool:
