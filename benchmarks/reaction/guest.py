@@ -12,7 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from tests.guest.boots import PLAIN, SYSTEMD
-from tests.guest.qemu import PROJECT, Guest
+from tests.guest.qemu import Guest
 
 SCENARIO = "benchmarks/reaction/guest_scenario.py"
 PYTEST_ARGUMENTS = ("-s", "--timeout=0", "--disable-warnings", "-Wdefault")

@@ -15,9 +15,9 @@ LEAK = leak(50, 100, 60, 10)
 """Meets the hard threshold after 280 s, and exhausts the host after 360 s."""
 
 
-def host_with(curves=None, settings="", fields=None, **options):
+def host_with(curves=None, settings="", fields=None, free=FREE, **options):
     settings = f"candidates: labelled\n{settings}"
-    return DefaultHost(FREE, HEALTHY | (curves or {}), FIELDS | (fields or {}), settings, **options)
+    return DefaultHost(free, HEALTHY | (curves or {}), FIELDS | (fields or {}), settings, **options)
 
 
 def steered(host):
@@ -167,3 +167,29 @@ def test_exemptions(fields, reason):
 def test_growth_that_no_process_explains_does_not_end_the_steering():
     host = host_with({"app": ramp(50, 1_500, 60, 100)}, outside=leak(500, 100, 600, 10))
     assert (host.run(700, 1), steered(host)) == ([], ["app"])
+
+
+def test_steering_ends_when_the_cause_frees_its_growth():
+    def app(seconds):
+        return 50 + 300 * min(1, seconds / 100) * (seconds < 200)
+
+    host = host_with({"app": app}, free=2 * HARD - 100)
+    assert (host.run(190, 1), steered(host)) == ([], ["app"])
+    assert (host.run(205, 1), steered(host)) == ([], [])
+
+
+def test_drifting_process_is_not_blamed_for_an_untracked_leak():
+    options = {"processes": {"agent": leak(50, 300, 0, HOUR)}, "outside": leak(500, 100, HOUR, 10)}
+    host = host_with(settings="lastResort: evict", **options)
+    host.run(HOUR)
+    assert (host.run(HOUR + 230, 1), steered(host)) == ([], [])
+
+
+def test_leaking_service_is_found_again_after_each_restart():
+    def instance(start):
+        return lambda seconds: 10 * (seconds - start) if 0 < seconds - start <= 290 else None
+
+    host = host_with(processes={f"leaky{n}": instance(300 * n) for n in range(4)})
+    for number in range(4):
+        assert host.run(300 * number + 280, 2) == []
+        assert steered(host) == [f"leaky{number}-10{number}"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import signal
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -103,9 +104,9 @@ class DockerBench:
     async def clear(self) -> None:
         """Remove this project's containers."""
         selector = f"label=com.docker.compose.project={self.project}"
-        ids = (await self.docker("ps", "--all", "--quiet", f"--filter={selector}")).split()
-        if ids:
-            await self.docker("rm", "--force", *ids)
+        while ids := (await self.docker("ps", "--all", "--quiet", f"--filter={selector}")).split():
+            with suppress(AssertionError):  # the engine may be removing a `--rm` container itself
+                await self.docker("rm", "--force", *ids)
 
 
 class TestDockerRuntime(RuntimeContract):

@@ -26,7 +26,7 @@ NEAR_RATIO = 1.5
 NEAR_INTERVAL_SECONDS = 5.0
 INTERVAL_SECONDS = 60.0
 BUSY_FRACTION = 0.02
-"""The largest share of a core spent scanning. Costly scans lengthen the interval.
+"""The largest share of a core spent on scans that are closer than `NEAR_INTERVAL_SECONDS`.
 
 Only CPU time counts: a scan that stalled on memory must not postpone the next one by minutes.
 """
@@ -97,8 +97,8 @@ class ProcessScanner:
         if unexplained - self._least_unexplained > tolerance:
             interval_seconds = 0
         now_seconds = self._clock.now().boot_seconds
-        pause_seconds = max(interval_seconds, self._scan_cpu_seconds / BUSY_FRACTION)
-        if now_seconds - self._started_seconds >= pause_seconds:
+        rest_seconds = min(self._scan_cpu_seconds / BUSY_FRACTION, NEAR_INTERVAL_SECONDS)
+        if now_seconds - self._started_seconds >= max(interval_seconds, rest_seconds):
             self._started_seconds, self._workloads = now_seconds, workloads
             self._least_unexplained = unexplained
             self._scans.start(tasks)

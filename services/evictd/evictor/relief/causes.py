@@ -1,7 +1,8 @@
 """Find the consumers whose growth explains memory or PID pressure, and put it into words."""
 
 import math
-from collections.abc import Iterable, Iterator
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import Struct, structs
 
@@ -117,28 +118,53 @@ def find_growers(
     return tuple(sorted(rivals, key=lambda grower: -grower.weight))
 
 
-def attribute_to_processes(
-    outside: Grower, growers: Iterable[Grower], significant: float
-) -> tuple[Grower, ...]:
-    """Replace growth outside all workloads with the growing host processes, if they explain it.
+def include_processes(growers: Sequence[Grower], processes: Sequence[Grower]) -> tuple[Grower, ...]:
+    """Let the usage outside all workloads have grown by at least as much as its `processes`.
 
-    They need a `significant` amount, and half of its amount or steady rate. Otherwise the kernel or
-    a tmpfs is behind it, and a process that happens to grow must not take the blame.
+    Its own peaks would otherwise hide a leaking process that has been restarted.
     """
-    active = [grower for grower in growers if not grower.has_ended]
-    weight = sum(grower.weight for grower in active)
-    per_second = sum(grower.per_second for grower in active if grower.is_steady)
-    is_large = weight >= outside.weight * RIVAL_FRACTION
-    is_fast = per_second >= outside.per_second * RIVAL_FRACTION
-    if not active or weight < significant or not (is_large or is_fast):
+    weight = sum(process.weight for process in processes)
+    if not processes or any(item.pod is None and item.weight >= weight for item in growers):
+        return tuple(growers)
+    outside = Grower(
+        pod=None,
+        growth=processes[0].growth,
+        amount=sum(process.amount for process in processes),
+        weight=weight,
+        per_second=sum(process.per_second for process in processes),
+    )
+    merged = (outside, *(item for item in growers if item.pod is not None))
+    least = max(item.weight for item in merged if not item.has_ended) * RIVAL_FRACTION
+    return tuple(sorted((item for item in merged if item.weight >= least), key=lambda i: -i.weight))
+
+
+def attribute_to_processes(
+    history: UsageHistory, outside: Grower, processes: Sequence[Grower]
+) -> tuple[Grower, ...]:
+    """Replace growth outside all workloads with the growing host `processes`, if they explain it.
+
+    They must account for half of its rise during their own growth and, if they only jumped, for
+    half of all its growth. Otherwise something else is behind it, such as the kernel or a tmpfs.
+    """
+    explained = _measure_rise(history, OUTSIDE, processes[0].growth.seconds)
+    if not any(process.is_steady for process in processes):
+        explained = max(explained, outside.weight)
+    if sum(process.weight for process in processes) < explained * RIVAL_FRACTION:
         return (outside,)
     if not outside.is_steady:
-        return tuple(active)
+        return tuple(processes)
     # A process that was tracked late has too few samples to show a shape of its own.
     return tuple(
         structs.replace(grower, growth=structs.replace(grower.growth, shape=Shape.STEADY))
-        for grower in active
+        for grower in processes
     )
+
+
+def _measure_rise(history: UsageHistory, name: str, seconds: float) -> float:
+    """Return how much more a consumer uses than `seconds` ago, regardless of its peaks."""
+    usage = history.series[name].usage
+    intervals = len(history.times) - bisect_left(history.times, history.times[-1] - seconds)
+    return float(usage[-1] - usage[-min(intervals, len(usage))])
 
 
 def holds_growth(histories: UsageHistories, grower: Grower) -> bool:

@@ -16,7 +16,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.time import elapsed_seconds
 from evictd.evictor.decision import Action
 from evictd.evictor.inputs import PassContext, is_hard_threshold, sort_by_urgency
-from evictd.evictor.relief.causes import SteeringState
+from evictd.evictor.relief.causes import SteeringState, holds_growth
 from evictd.evictor.relief.samples import UsageSample
 from evictd.evictor.relief.shortfall import Breach
 from evictd.evictor.state import EvictorState
@@ -81,7 +81,11 @@ def update_steering(
         pods = (*context.active_pods, *context.host_processes)
         uids = {grower.uid for grower in steering.steered}
         allowed = {pod.uid for pod in pods if pod.uid in uids and _is_in_reach(context, state, pod)}
-        steered = tuple(grower for grower in steering.steered if grower.uid in allowed)
+        steered = tuple(
+            grower
+            for grower in steering.steered
+            if grower.uid in allowed and holds_growth(state.usage_history, grower)
+        )
         steering = structs.replace(steering, steered=steered[:STEERED_MAX])
     return structs.replace(state, steering=steering)
 

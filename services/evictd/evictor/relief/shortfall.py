@@ -6,7 +6,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
-from functools import cached_property, partial
+from functools import cached_property
 from itertools import takewhile
 
 from msgspec import structs
@@ -21,7 +21,13 @@ from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.relief import consumers, verification
-from evictd.evictor.relief.causes import Grower, attribute_to_processes, find_growers, holds_growth
+from evictd.evictor.relief.causes import (
+    Grower,
+    attribute_to_processes,
+    find_growers,
+    holds_growth,
+    include_processes,
+)
 from evictd.evictor.relief.samples import UsageSample, expected_relief, gauge_of, take_sample
 from evictd.evictor.relief.usage_history import HOST_PROCESSES
 from evictd.evictor.relief.verification import ReliefState
@@ -107,17 +113,29 @@ class Breach:
         key = (self.signal, is_hard_threshold(self.threshold))
         return decision.shortfall if (decision.signal, decision.hard) == key else None
 
-    def _find_growers(
-        self, history: str, pods: Iterable[Pod], *, with_outside: bool
-    ) -> tuple[Grower, ...]:
+    def _search(self, key: str, pods: Iterable[Pod], *, with_outside: bool) -> tuple[Grower, ...]:
         return find_growers(
             self.state.usage_history,
-            history,
+            key,
             pods,
             breach_seconds=elapsed_seconds(self.began, self.sample.moment),
             significant=self.reserve * CAUSE_FRACTION,
             with_outside=with_outside,
         )
+
+    @cached_property
+    def _processes(self) -> tuple[Grower, ...]:
+        """The host processes that grow most, if together they grow enough to be a cause."""
+        if gauge_of(self.signal) != MEMORY_AVAILABLE:
+            return ()
+        found = self._search(HOST_PROCESSES, self.context.host_processes, with_outside=False)
+        active = tuple(grower for grower in found if not grower.has_ended)
+        is_cause = sum(grower.weight for grower in active) >= self.reserve * CAUSE_FRACTION
+        return active if is_cause else ()
+
+    def _find(self, pods: Iterable[Pod], *, with_outside: bool) -> tuple[Grower, ...]:
+        growers = self._search(gauge_of(self.signal), pods, with_outside=with_outside)
+        return include_processes(growers, self._processes) if with_outside else growers
 
     @cached_property
     def growers(self) -> tuple[Grower, ...]:
@@ -126,8 +144,7 @@ class Breach:
         If the largest is exempt, those that evictd can act on follow if they are growing faster, so
         that weeks of drift in a protected workload or on the host cannot hide a new leak.
         """
-        find = partial(self._find_growers, gauge_of(self.signal))
-        rules, pods = self.context.rules, self.context.active_pods
+        find, rules, pods = self._find, self.context.rules, self.context.active_pods
         growers = find(pods, with_outside=True)
         largest = next((grower for grower in growers if grower.is_steady), None)
         if largest is None or (largest.pod is not None and is_evictable(rules, largest.pod)):
@@ -159,10 +176,10 @@ class Breach:
 
     def _attribute(self, grower: Grower) -> tuple[Grower, ...]:
         """Return the host processes behind memory growth outside all workloads, or the grower."""
-        if grower.pod is not None or gauge_of(self.signal) != MEMORY_AVAILABLE:
+        if grower.pod is not None or not self._processes:
             return (grower,)
-        found = self._find_growers(HOST_PROCESSES, self.context.host_processes, with_outside=False)
-        return attribute_to_processes(grower, found, self.reserve * CAUSE_FRACTION)
+        history = self.state.usage_history[MEMORY_AVAILABLE]
+        return attribute_to_processes(history, grower, self._processes)
 
     @property
     def _is_memory_exhausted(self) -> bool:
