@@ -11,7 +11,7 @@ import tempfile
 from dataclasses import replace
 from pathlib import Path
 
-from tests.guest.boots import PLAIN, SYSTEMD
+from tests.guest.boots import PLAIN, PROJECT, SYSTEMD
 from tests.guest.qemu import Guest
 
 SCENARIO = "benchmarks/reaction/guest_scenario.py"

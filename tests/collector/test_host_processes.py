@@ -139,9 +139,11 @@ async def test_costly_scan_postpones_the_next_but_a_stalled_one_does_not(
 ):
     scans = Scans(proc, monkeypatch)
     scans.stall_seconds_per_scan, scans.cpu_seconds_per_scan = stall, cpu
-    await scans.sample("1200Mi", 0)
-    await scans.sample("1200Mi", 5)
+    await scans.sample("8Gi", 0)
+    await scans.sample("7Gi", 1)
     assert scans.count == count
+    await scans.sample("6Gi", 5)
+    assert scans.count == count + 1
 
 
 @pytest.mark.anyio
