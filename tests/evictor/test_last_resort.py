@@ -193,3 +193,17 @@ def test_leaking_service_is_found_again_after_each_restart():
     for number in range(4):
         assert host.run(300 * number + 280, 2) == []
         assert steered(host) == [f"leaky{number}-10{number}"]
+
+
+def test_leaking_pool_is_evicted_one_process_at_a_time_and_costs_no_candidate():
+    processes = dict.fromkeys("abcd", leak(10, 25, 60, 10))
+    host = host_with(settings="lastResort: evict", processes=processes)
+    for _ in processes:
+        host.run(2_000, 2)
+    assert sorted(host.victims) == ["a-100", "b-101", "c-102", "d-103"]
+
+
+def test_remedy_does_not_suggest_the_setting_that_is_in_force():
+    host = host_with(settings="lastResort: evict", processes={"script": LEAK})
+    host.run(270, 1)
+    assert "is evicted only as the cause" in host.stage.state.decision.shortfall.consumer

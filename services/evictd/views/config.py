@@ -34,7 +34,7 @@ from evictd.config.validation import (
     setting_path,
 )
 from evictd.config.workload_pattern_warnings import match_warnings
-from evictd.core.compiled_config import Candidates, Mode, Rules
+from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
 from evictd.core.demo_node_detection import NodeKind
 from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, SWAP_AVAILABLE
 from evictd.core.signals.quantities import format_reading, format_threshold_value
@@ -213,7 +213,7 @@ def _check_candidates(rules: Rules, observation: Observation) -> Iterator[Note]:
     pods = observation.pods
     if rules.mode is not Mode.ACT or pods is None or not observation.pods_complete:
         return
-    if any(is_evictable(rules, pod) for pod in pods):
+    if rules.last_resort is LastResort.EVICT or any(is_evictable(rules, pod) for pod in pods):
         return
     if not pods:
         yield (

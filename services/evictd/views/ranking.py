@@ -8,10 +8,11 @@ from typing import Any
 import msgspec
 
 from evictd.core.causes import format_amount
+from evictd.core.compiled_config import LastResort
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
-from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict
+from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict, find_last_resort
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
 from evictd.evictor.selection.groups import ONLY_AS_CAUSE
 from evictd.evictor.selection.ranking import explain_order as ranking_explain_order
@@ -29,6 +30,11 @@ OWN_COMPONENTS = frozenset({"evictd", "evictd's broker", "the socket proxy"})
 UNKNOWN = "unknown"
 
 EXEMPT_NAMES_MAX = 3
+
+LAST_RESORTS = {
+    LastResort.STEER: "the kernel is steered toward it",
+    LastResort.EVICT: "it is still evicted at a hard threshold",
+}
 
 
 def list_candidates(explanation: Explanation) -> list[RankedPod]:
@@ -337,6 +343,10 @@ def format_explanation(
     yield ""
     yield summarize_position(explanation, index)
     yield "  " + row.why.removeprefix(f"{ONLY_AS_CAUSE}: ")
+    if row.why.startswith(NOT_OPTED_IN):
+        setting = find_last_resort(snapshot.rules, _index_pods(explanation)[row.pod.uid])
+        if setting is not LastResort.NONE:
+            yield f"  lastResort: if it causes memory pressure in act mode, {LAST_RESORTS[setting]}"
     if row.expected_relief is not None:
         yield f"  expected relief: {format_amount(explanation.signal, row.expected_relief)}"
     for line in disk_usage.describe_disk_growth(snapshot, explanation, row.pod.uid):

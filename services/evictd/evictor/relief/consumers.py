@@ -3,11 +3,13 @@
 from collections.abc import Collection, Sequence
 
 from evictd.core.causes import format_amount
+from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.host_processes import is_host_process
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.core.pods import is_critical
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.evictor.relief.samples import UsageSample
+from evictd.evictor.selection.candidates import find_last_resort
 from evictd_schemas import HostProcess, Pod
 
 PROCESS_NAMES_MAX = 3
@@ -23,12 +25,21 @@ def find_largest(sample: UsageSample, pods: Sequence[Pod], eligible: Collection[
 
 
 def describe_consumer(
-    signal: str, latest: UsageSample, pod: Pod | None, processes: Sequence[HostProcess]
+    rules: Rules,
+    signal: str,
+    latest: UsageSample,
+    pod: Pod | None,
+    processes: Sequence[HostProcess],
 ) -> str:
     """Name the unevictable workload or host processes behind the pressure, and suggest a fix."""
     if pod is None:
         return _describe_host(signal, max(0, latest.outside), processes)
     usage = format_amount(signal, latest.usage_by(pod.uid))
+    if find_last_resort(rules, pod) is LastResort.EVICT and not pod.labelled:
+        return (
+            f"{qualified_name(pod)} uses {usage}, and is evicted only as the cause at a hard "
+            "threshold, unless it is held"
+        )
     return (
         f"{qualified_name(pod)} uses {usage} and cannot be evicted: "
         f"limit or restart it{_suggest_setting(pod)}"

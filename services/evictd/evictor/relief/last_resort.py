@@ -4,14 +4,10 @@
 threshold evict an unlisted workload or a host process.
 """
 
-from fnmatch import fnmatchcase
-
 from msgspec import structs
 
 from evictd.core.compiled_config import LastResort
 from evictd.core.host_processes import is_host_process
-from evictd.core.name_and_threshold_formatting import qualified_name
-from evictd.core.pods import is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.time import elapsed_seconds
 from evictd.evictor.decision import Action
@@ -19,6 +15,7 @@ from evictd.evictor.inputs import PassContext, is_hard_threshold, sort_by_urgenc
 from evictd.evictor.relief.causes import SteeringState, holds_growth
 from evictd.evictor.relief.samples import UsageSample
 from evictd.evictor.relief.shortfall import Breach
+from evictd.evictor.selection.candidates import find_last_resort
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Pod, ThresholdStatus
 
@@ -52,14 +49,8 @@ def admit_causes(breach: Breach) -> tuple[Pod, ...]:
 
 def _is_in_reach(context: PassContext, state: EvictorState, pod: Pod) -> bool:
     """Any hold applies here, including one that a hard eviction of a candidate would ignore."""
-    names = (qualified_name(pod), pod.name)
-    patterns = context.rules.last_resort_exclude
-    return not (
-        pod.protected
-        or is_critical(pod)
-        or state.hold(pod, hard=False, now=context.now) is not None
-        or any(fnmatchcase(name, pattern) for name in names for pattern in patterns)
-    )
+    is_held = state.hold(pod, hard=False, now=context.now) is not None
+    return not is_held and find_last_resort(context.rules, pod) is not LastResort.NONE
 
 
 def update_steering(

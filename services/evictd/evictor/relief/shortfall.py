@@ -245,6 +245,7 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
         growth_per_second=sum(grower.per_second for grower in breach.causes if grower.is_steady),
         exempt_growth_per_second=sum(grower.per_second for grower in growing_exempt),
         consumer=consumers.describe_consumer(
+            breach.context.rules,
             breach.signal,
             breach.sample,
             exempt[0].pod if exempt else consumers.find_largest(breach.sample, pods, eligible),

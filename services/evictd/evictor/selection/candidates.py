@@ -2,10 +2,12 @@
 
 from collections.abc import Sequence
 from enum import StrEnum
+from fnmatch import fnmatchcase
 
 from msgspec import structs
 
-from evictd.core.compiled_config import Candidates, Rules
+from evictd.core.compiled_config import Candidates, LastResort, Rules
+from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import is_critical, pod_reference
 from evictd.core.reclaim_restore_and_pause_types import format_hold_expiry
 from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of
@@ -40,6 +42,15 @@ def is_evictable(rules: Rules, pod: Pod) -> bool:
 def is_unlisted(rules: Rules, pod: Pod) -> bool:
     """Return whether the pod is exempt only because it has not been opted in."""
     return not (is_evictable(rules, pod) or pod.protected or is_critical(pod))
+
+
+def find_last_resort(rules: Rules, pod: Pod) -> LastResort:
+    """Return what `lastResort` does if this pod causes pressure and is not held."""
+    names, patterns = (qualified_name(pod), pod.name), rules.last_resort_exclude
+    is_excluded = any(fnmatchcase(name, pattern) for name in names for pattern in patterns)
+    return (
+        LastResort.NONE if pod.protected or is_critical(pod) or is_excluded else rules.last_resort
+    )
 
 
 def assign_verdicts(
