@@ -23,6 +23,10 @@ ERRORS = {
     "evictionMaxPodGracePeriod: 10:30": (
         "f:1:28: evictionMaxPodGracePeriod: '10:30' is not a whole number"
     ),
+    "lastResortExclude: [/usr/bin/python3]": (
+        "f:1:21: lastResortExclude[0]: '/usr/bin/python3' matches no name; use a name as "
+        "`ps -o comm` shows it, a service or a workload, such as qemu-*"
+    ),
     "settleSeconds: soon": "f:1:16: settleSeconds: 'soon' is not a number",
     "cgroupPath: /a": "f:1:1: cgroupPath: belongs under sources; did you mean sources.cgroupPath?",
     "match: demo-*": 'f:1:1: match: belongs under nodes["*"]; did you mean nodes["*"].match?',

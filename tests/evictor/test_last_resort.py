@@ -207,3 +207,12 @@ def test_remedy_does_not_suggest_the_setting_that_is_in_force():
     host = host_with(settings="lastResort: evict", processes={"script": LEAK})
     host.run(270, 1)
     assert "is evicted only as the cause" in host.stage.state.decision.shortfall.consumer
+
+
+@pytest.mark.parametrize(("include_hard", "victims"), [(False, ["script-100"]), (True, [])])
+def test_only_a_hold_on_hard_evictions_covers_a_host_process(include_hard, victims):
+    host = host_with(settings="lastResort: evict", processes={"script": LEAK})
+    hold = Wish(verb="Hold", include_hard=include_hard)
+    host.stage.deliver(CommandUpdate(topic="wishes/one", wish=hold))
+    host.run(270, 1)
+    assert (steered(host), host.run(350, 1)) == (victims, victims)

@@ -514,6 +514,7 @@ def _collect_errors(configuration: Configuration, *, kubelet: bool) -> Iterator[
     yield from section_validation.validate_budgets(configuration)
     yield from section_validation.validate_responders(configuration)
     yield from section_validation.validate_reclaim(configuration)
+    yield from _validate_exclusions(configuration.last_resort_exclude)
     yield from validate_gateway(configuration.gateway)
     yield from validate_notifications(configuration.notifications)
     yield from validate_home_assistant(configuration.home_assistant)
@@ -552,6 +553,18 @@ def setting_path(configuration: Configuration, base: KeyPath, path: KeyPath) -> 
         return path
     entry = msgspec.to_builtins(configuration.nodes[int(base[1])])
     return (*base, *path) if path[0] in entry else path
+
+
+def _validate_exclusions(patterns: Sequence[str]) -> Iterator[Note]:
+    """Reject a pattern that can match nothing, since the operator relies on it as a protection."""
+    for index, pattern in enumerate(patterns):
+        if (
+            not pattern.strip()
+            or pattern.startswith("/")
+            or pattern.count("[") > pattern.count("]")
+        ):
+            text = "use a name as `ps -o comm` shows it, a service or a workload, such as qemu-*"
+            yield ("lastResortExclude", index), f"{pattern!r} matches no name; {text}"
 
 
 def _validate_node_names(configuration: Configuration) -> Iterator[Note]:

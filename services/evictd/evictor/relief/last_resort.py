@@ -48,8 +48,8 @@ def admit_causes(breach: Breach) -> tuple[Pod, ...]:
 
 
 def _is_in_reach(context: PassContext, state: EvictorState, pod: Pod) -> bool:
-    """Any hold applies here, including one that a hard eviction of a candidate would ignore."""
-    is_held = state.hold(pod, hard=False, now=context.now) is not None
+    """Any hold covers a workload here. A host process needs one that includes hard evictions."""
+    is_held = state.hold(pod, hard=is_host_process(pod), now=context.now) is not None
     return not is_held and find_last_resort(context.rules, pod) is not LastResort.NONE
 
 

@@ -16,7 +16,7 @@ from evictd.core.causes import describe_cause
 from evictd.core.compiled_config import LastResort, Mode, Rules
 from evictd.core.effects import emit
 from evictd.core.errors import HostError
-from evictd.core.host_processes import process_pods
+from evictd.core.host_processes import is_host_process, process_pods
 from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
@@ -111,7 +111,7 @@ class Steering:
             (pod, cause)
             for target, cause in tuple(self._causes.items())
             if (pod := pods.get(target.uid)) is not None and not (pod.protected or is_critical(pod))
-            if await self._hold_file.hold_reason(qualified_name(pod), hard=False) is None
+            if not await self._hold_file.hold_reason(qualified_name(pod), hard=is_host_process(pod))
         ]
 
     @property
@@ -188,6 +188,6 @@ class Steering:
             about=target.uid,
             transition=time.isoformat(),
             subject=qualified_name(target),
-            figures={"pod": pod, **figures},
+            figures={"pod": pod, "signal": MEMORY_AVAILABLE, **figures},
         )
         self._publisher.emit(effect.topic, effect.event)
