@@ -195,7 +195,8 @@ def test_score_is_restored_when_a_host_leak_ends(host: StockHost) -> None:
 
 class TestLastResortEvict:
     @pytest.fixture(scope="class", autouse=True)
-    def _configure(self, stock_host: StockHost) -> None:
+    @classmethod
+    def _configure(cls, stock_host: StockHost) -> None:
         stock_host.configure("lastResort: evict")
         stock_host.restart_workers()
 
