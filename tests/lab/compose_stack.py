@@ -21,6 +21,7 @@ WITH_PROXY = (*FULL, "deploy/compose.socket-proxy.yml")
 WORKERS = ("collector", "evaluator", "evictor", "controller", "responder", "gateway")
 ONE_SHOT = ("bus-acl", "bus-init", "node-name")
 COMPOSE = {"Compose v2": ("docker", "compose"), "docker-compose 1.29": ("docker-compose",)}
+HEALTH_SECONDS = 20
 ATTEMPT_SECONDS = 120  # starting everything on two busy cores
 ENGINE_FAULT = "failed to create shim task"
 # Under load, the engine occasionally loses a network namespace while starting a container. The
@@ -111,11 +112,15 @@ class ComposeStack:
         return dict(described[0])
 
     def is_healthy(self, service: str) -> bool:
-        """Run the service's health check now, without waiting for its one-minute interval."""
+        """Run the service's health check now, without waiting for its one-minute interval.
+
+        As in the engine, a check that times out has failed. An exec can hang just after a restart.
+        """
         described = self.inspect(service)
         kind, *command = described["Config"]["Healthcheck"]["Test"]
         arguments = command if kind == "CMD" else ["sh", "-c", *command]
-        return self.attempt("docker", "exec", described["Id"], *arguments).returncode == 0
+        check = ("timeout", str(HEALTH_SECONDS), "docker", "exec", described["Id"], *arguments)
+        return self.attempt(*check).returncode == 0
 
     def publish(self, topic: str, message: dict[str, Any]) -> None:
         """Publish a retained message with `mosquitto_pub` in the broker's container."""
