@@ -100,26 +100,6 @@ class _Client(Client):
         self._refused: dict[str, None] = {}
         self._context = copy_context()
         """The logging context (worker and node), which paho's callbacks would otherwise lack."""
-        self._write_packets = self._client.loop_write
-        self._client.loop_write = self._write_together  # type: ignore[method-assign]
-
-    def _write_together(self) -> Any:
-        """Send the queued packets at once.
-
-        Otherwise the first one wakes the broker and its subscribers, which can take the CPU before
-        this process has written the next.
-        """
-        self._set_cork(1)
-        try:
-            return self._write_packets()
-        finally:
-            self._set_cork(0)
-
-    def _set_cork(self, value: int) -> None:
-        connection = self._client.socket()
-        if isinstance(connection, socket.socket) and hasattr(socket, "TCP_CORK"):
-            with suppress(OSError):  # the write reports a broken connection
-                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, value)
 
     def _on_connect(
         self,
