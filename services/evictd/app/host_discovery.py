@@ -18,6 +18,7 @@ from msgspec import Struct
 
 from evictd.core.errors import HostError, InputError
 from evictd.infra.concurrency import DECODE_ERRORS
+from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes import cgroup_mounts
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.sources import DockerSource
@@ -45,7 +46,6 @@ SHARED_IDENTITY = Path("/run/node/machine-id")
 """The host ID that `evictd node-name --write` shares with the other evictd containers, which have
 no persistent machine ID.
 """
-BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 MACHINE_ID_PATHS = (Path("/etc/machine-id"), Path("/var/lib/dbus/machine-id"), SHARED_IDENTITY)
 
 
@@ -191,7 +191,7 @@ def host_identity() -> str:
 
 def boot_id() -> str | None:
     """Return the kernel's boot ID, or None if it cannot be read."""
-    return (cgroup_mounts.try_read_text(BOOT_ID) or "").strip() or None
+    return read_boot_id(Path("/proc")) or None
 
 
 def node_name_for_checks(configuration: Configuration) -> str:

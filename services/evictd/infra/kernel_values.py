@@ -7,6 +7,7 @@ such as `meminfo` do not have this problem.
 
 from pathlib import Path
 
+BOOT_ID = "sys/kernel/random/boot_id"
 VALUE_BYTES_MAX = 4096
 
 
@@ -19,3 +20,11 @@ def read_kernel_value(path: Path) -> str:
 def read_kernel_integer(path: Path) -> int:
     """Read a kernel file that holds one integer. Raises `OSError`."""
     return int(read_kernel_value(path))
+
+
+def read_boot_id(proc: Path) -> str:
+    """Return the kernel's boot ID, or an empty string if it cannot be read."""
+    try:
+        return read_kernel_value(proc / BOOT_ID)
+    except (OSError, ValueError):  # ValueError: the path is invalid
+        return ""

@@ -28,6 +28,7 @@ from evictd.core.errors import HostError
 from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.files import parse_number, parse_pid, parse_process_stat, split_lines
+from evictd.infra.kernel_values import read_boot_id
 from evictd.infra.limits import TokenBucket
 from evictd.infra.scheduling import URGENCY, Urgency, limit_threads
 from evictd.runtimes import cgroup_mounts
@@ -157,7 +158,7 @@ def compute_uid(group: Cgroup, oldest_process: Process, proc: Path) -> str | Non
         inode = group.directories[0].stat().st_ino
     except OSError:
         return None
-    boot = (try_read_text(proc / "sys/kernel/random/boot_id") or "").strip()
+    boot = read_boot_id(proc)
     return instance_uid(group.path, f"{boot}|{inode}|{oldest_process.start_ticks}")
 
 

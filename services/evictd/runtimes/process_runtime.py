@@ -13,6 +13,7 @@ from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResu
 from evictd.core.errors import HostError
 from evictd.core.host_processes import PROCESS_NAMESPACE, PROCESS_RUNTIME, process_pod
 from evictd.infra.concurrency import RunBlocking, in_thread
+from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes.interface import KILL_SECONDS, Change, Listing, StopOperation
 from evictd.runtimes.processes import (
     OWN_PROC,
@@ -20,7 +21,6 @@ from evictd.runtimes.processes import (
     ProcessHandle,
     is_in_container,
     open_process,
-    read_boot_id,
 )
 from evictd_schemas import Pod, PodReference
 

@@ -9,7 +9,6 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from evictd.core.name_and_threshold_formatting import sanitize_text
-from evictd.infra.kernel_values import read_kernel_value
 from evictd.runtimes.interface import instance_uid
 from evictd_schemas import TrackedProcess
 
@@ -102,13 +101,6 @@ def open_process(proc: Path, pid: int) -> Iterator[ProcessHandle]:
 def list_processes(proc: Path) -> list[int]:
     """Return the PIDs of all visible processes. Raises `OSError`."""
     return [int(name) for name in os.listdir(proc) if name.isdecimal()]  # noqa: PTH208 - faster
-
-
-def read_boot_id(proc: Path) -> str:
-    """Return the kernel's boot ID, or an empty string if it cannot be read."""
-    with suppress(OSError):
-        return read_kernel_value(proc / "sys/kernel/random/boot_id")
-    return ""
 
 
 def is_in_container(proc: Path, process: ProcessHandle) -> bool:

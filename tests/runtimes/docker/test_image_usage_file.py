@@ -9,8 +9,8 @@ from msgspec import structs
 from structlog.testing import capture_logs
 
 from evictd.infra.concurrency import in_thread
+from evictd.infra.kernel_values import BOOT_ID
 from evictd.runtimes.docker.image_usage import (
-    BOOT_ID,
     IMAGES_MAX,
     DirectoryStamp,
     ImageUsageStore,

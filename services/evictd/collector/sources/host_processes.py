@@ -19,8 +19,9 @@ from evictd.core.name_and_threshold_formatting import sanitize_text
 from evictd.core.observations import TRACKED_PROCESSES_MAX
 from evictd.core.time import Now
 from evictd.infra.files import parse_number
+from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes import WorkloadPaths
-from evictd.runtimes.processes import PROCESS_ERRORS, is_in_container, open_process, read_boot_id
+from evictd.runtimes.processes import PROCESS_ERRORS, is_in_container, open_process
 from evictd_schemas import HostProcess, TrackedProcess
 
 READS_MAX = 4_000

@@ -30,7 +30,7 @@ from msgspec import Raw, Struct
 from evictd.core.errors import EvictdError, PeerError
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import RunBlocking
-from evictd.runtimes import cgroup_mounts
+from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.models import EngineEvent, ImageSummary
 from evictd.runtimes.state_file import StateFile
@@ -52,7 +52,6 @@ READ_SECONDS = 10.0
 """Generous read timeout: disks are busy at startup, and a failed read resets all image ages."""
 WRITE_SECONDS = 0.5
 """Short write timeout, so that a hung disk cannot delay shutdown."""
-BOOT_ID = "sys/kernel/random/boot_id"
 
 INVENTORY_INTERVAL_SECONDS = 300.0
 """Interval between listings of images and containers, which take two short engine calls."""
@@ -271,7 +270,7 @@ class ImageUsageStore:
 
     def _elapsed_seconds(self, content: _Content) -> float:
         """Return a lower bound on the time since the file was saved; 0 without boot IDs."""
-        boot_id = self._read_boot_id()
+        boot_id = read_boot_id(self._proc)
         if not boot_id or not content.boot_id:
             return 0.0
         since = content.boot_seconds if content.boot_id == boot_id else 0.0
@@ -280,13 +279,12 @@ class ImageUsageStore:
     def _encode(self, snapshot: UsageSnapshot) -> bytes:
         """Encode the state file. Blocks to read the boot ID."""
         content = msgspec.json.encode(
-            _Content(boot_id=self._read_boot_id(), boot_seconds=self._clock(), remembered=snapshot)
+            _Content(
+                boot_id=read_boot_id(self._proc), boot_seconds=self._clock(), remembered=snapshot
+            )
         )
         file = _File(format=FORMAT_VERSION, check=crc32(content), content=Raw(content))
         return msgspec.json.encode(file)
-
-    def _read_boot_id(self) -> str:
-        return (cgroup_mounts.try_read_text(self._proc / BOOT_ID) or "").strip()
 
 
 class ImageInventory(Struct, frozen=True, kw_only=True):
