@@ -20,13 +20,13 @@ CANNOT_EVICT = "a leaking host process is left to the kernel"
 class ResponderRights(Struct, frozen=True, kw_only=True):
     """What the running responder process may do to others.
 
-    `capabilities` is its effective set as a bit mask. `apparmor_profile` is empty unless one is
+    `capabilities` is its effective set as a bit mask. `apparmor_profile` is None unless one is
     enforced.
     """
 
     capabilities: int
     sees_host_processes: bool = True
-    apparmor_profile: str = ""
+    apparmor_profile: str | None = None
 
     def has(self, capability: int) -> bool:
         return bool(self.capabilities >> capability & 1)

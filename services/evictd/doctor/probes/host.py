@@ -25,6 +25,7 @@ from evictd.doctor.checks.host import (
     PsiFacts,
     Sysctls,
 )
+from evictd.doctor.probes.processes import read_apparmor_profile
 from evictd.infra.broker.mosquitto import BrokerDirectory
 from evictd.infra.files import find_quarantined, modification_time, split_lines, try_parse_number
 from evictd.infra.journal import store
@@ -304,17 +305,8 @@ def probe_psi(sources: Sources) -> PsiFacts:
         group=group,
         group_lacks_psi=group is not None and path.is_relative_to(proc),
         trigger_seconds=probe_trigger_window(path),
-        apparmor_profile=read_apparmor_profile(proc),
+        apparmor_profile=read_apparmor_profile(proc / "self"),
     )
-
-
-def read_apparmor_profile(proc: Path) -> str | None:
-    """Return the AppArmor profile that is enforced on this process, if any."""
-    attributes = proc / "self/attr"
-    # Before Linux 5.8, all security modules share one file.
-    label = try_read_text(attributes / "apparmor/current") or try_read_text(attributes / "current")
-    profile, is_enforced, _ = (label or "").partition(" (enforce)")
-    return profile if is_enforced else None
 
 
 def _find_psi_file(proc: Path, root: Path, group: str | None) -> Path:

@@ -184,13 +184,21 @@ def read_responder_rights(running: Iterable[Process], proc: Path) -> ResponderRi
         if command[:1] != ("up",) and command[:2] != ("run", "responder"):
             continue
         if capabilities := CAPABILITIES.search(try_read_text(path / "status") or ""):
-            profile, _, mode = (try_read_text(path / "attr/current") or "").strip().partition(" ")
             return ResponderRights(
                 capabilities=int(capabilities[1], 16),
                 sees_host_processes=not _is_nested(path),
-                apparmor_profile=profile if mode == "(enforce)" else "",
+                apparmor_profile=read_apparmor_profile(path),
             )
     return None
+
+
+def read_apparmor_profile(process: Path) -> str | None:
+    """Return the AppArmor profile that is enforced on a process, given its `/proc` directory."""
+    attributes = process / "attr"
+    # Before Linux 5.8, all security modules share one file.
+    label = try_read_text(attributes / "apparmor/current") or try_read_text(attributes / "current")
+    profile, is_enforced, _ = (label or "").partition(" (enforce)")
+    return profile if is_enforced else None
 
 
 def _component_name(process: Process) -> str | None:
