@@ -129,6 +129,7 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
     simulated = kind is NodeKind.DEMO and entry is not None and _simulates_stops(entry)
     configured = merge_settings(entry, configuration)
     settings = with_defaults(configured)
+    last_resort = LastResort(configuration.last_resort or LastResort.STEER)
     return Rules(
         node=node,
         mode=Mode(settings.mode or Mode.OBSERVE),
@@ -143,17 +144,20 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
         budgets=section_validation.compile_budgets(configuration),
         simulated=simulated,
         restores_causes_early=configured.eviction_pressure_transition_period is None,
-        last_resort=_compile_last_resort(configuration, settings),
+        last_resort=last_resort
+        if supports_last_resort(configuration, settings)
+        else LastResort.NONE,
         last_resort_exclude=configuration.last_resort_exclude,
     )
 
 
-def _compile_last_resort(configuration: Configuration, settings: NodeSettings) -> LastResort:
-    """The kubelet sets the OOM scores of pods, and its profile does not look for a cause."""
+def supports_last_resort(configuration: Configuration, settings: NodeSettings) -> bool:
+    """Return whether `lastResort` applies to a node.
+
+    The kubelet profile does not look for a cause, and on Kubernetes the kubelet sets OOM scores.
+    """
     is_kubernetes = configuration.sources.runtimes.kubernetes.enabled
-    if is_kubernetes or not profile_of(settings).switches.checks_relief:
-        return LastResort.NONE
-    return LastResort(configuration.last_resort or LastResort.STEER)
+    return profile_of(settings).switches.checks_relief and not is_kubernetes
 
 
 def _simulates_stops(entry: NodeOverride) -> bool:

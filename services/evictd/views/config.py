@@ -24,15 +24,9 @@ from evictd.config.profiles import (
     uses_default_thresholds,
     with_defaults,
 )
-from evictd.config.validation import (
-    COUNT_SIGNALS,
-    DERIVED_SIGNALS,
-    NEVER_CLEARED,
-    PLAUSIBLE_COUNT_MAX,
-    PLAUSIBLE_COUNT_MIN,
-    locate_problem,
-    setting_path,
-)
+from evictd.config.setting_warnings import DERIVED_SIGNALS, NEVER_CLEARED
+from evictd.config.threshold_warnings import COUNT_SIGNALS, PLAUSIBLE_COUNT_MAX, PLAUSIBLE_COUNT_MIN
+from evictd.config.validation import locate_problem, setting_path
 from evictd.config.workload_pattern_warnings import match_warnings
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
 from evictd.core.demo_node_detection import NodeKind
