@@ -93,8 +93,8 @@ def merge_node_configs(documents: Sequence[Node]) -> list[Node]:
     for config in configs:
         entries = patch(entries, config.entries)
     merged: Node = Mapping(place=configs[0].place, entries=tuple(entries))
-    lists = filter(None, (_find_at(config, FLAGS_PATH) for config in configs))
-    flags = tuple(flag for node in lists for flag in as_sequence(node))  # type: ignore[arg-type]  # filter widens the union
+    lists = (_find_at(config, FLAGS_PATH) for config in configs)
+    flags = tuple(flag for node in lists if node is not None for flag in as_sequence(node))
     merged = _replace_at(merged, FLAGS_PATH, Items(place=merged.place, items=flags))
     return [merged, *(root for root in documents if root not in configs)]
 

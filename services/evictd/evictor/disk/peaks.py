@@ -11,9 +11,9 @@ from itertools import accumulate
 
 from msgspec import Struct
 
-from evictd.core.time import elapsed_seconds, has_rebooted
+from evictd.core.time import has_rebooted
 from evictd.evictor.relief.growth import Peaks
-from evictd.evictor.relief.usage_history import Series, UsageHistory, append
+from evictd.evictor.relief.usage_history import Series, UsageHistory, append, find_next_time
 from evictd_schemas import Moment
 
 FITTING_SHARE = 0.9
@@ -26,8 +26,6 @@ REPEAT_SECONDS = 5.0
 """A scan this soon after another, as after a reclaim, does not show that scans are frequent."""
 STEADY_RATIO = 10
 """Write rates are comparable if they differ by at most this factor."""
-SPACING_SECONDS_MIN = 0.001
-"""Keeps the history's times distinct."""
 RESOLUTION = 0.2
 """Steady growth is measured from samples that are at least this fraction of their age apart."""
 
@@ -44,10 +42,8 @@ def record_usage(
 ) -> UsageHistory:
     """Add each workload's disk usage, by UID, and forget the workloads that are not listed."""
     if history is None or history.moment is None or has_rebooted(history.moment, moment):
-        history, seconds = UsageHistory(), 0.0
-    else:
-        elapsed = elapsed_seconds(history.moment, moment)
-        seconds = history.times[-1] + max(elapsed, SPACING_SECONDS_MIN)
+        history = UsageHistory()
+    seconds = find_next_time(history, moment)
     series = {
         uid: history.series.get(uid) or Series(uid=uid, usage=array("d"), since_seconds=seconds)
         for uid in usage

@@ -19,12 +19,11 @@ from evictd.evictor.relief.usage_history import (
     UsageHistory,
     append,
     drop_stopped,
+    find_next_time,
 )
 from evictd_schemas import Observation, Pod
 
 TRACKED_SIGNALS = (MEMORY_AVAILABLE, PID_AVAILABLE)
-SPACING_SECONDS_MIN = 0.001
-"""Keeps the history's times distinct if samples repeat a time, or the clock was set back."""
 LISTING_DELAY_SECONDS = 60.0
 """How long after its start a workload may first be measured, and still count as new."""
 FINAL_SECONDS = 3_600.0
@@ -67,7 +66,7 @@ def _record_processes(
 
 def _record(history: UsageHistory, sample: UsageSample, pods: Mapping[str, Pod]) -> UsageHistory:
     elapsed = 0.0 if history.moment is None else elapsed_seconds(history.moment, sample.moment)
-    seconds = history.times[-1] + max(elapsed, SPACING_SECONDS_MIN) if history.times else 0.0
+    seconds = find_next_time(history, sample.moment)
     uids = {name: pod.uid for name, pod in pods.items() if pod.uid in sample.usage}
     series = {OUTSIDE: Series(uid=OUTSIDE, usage=array("f"), since_seconds=seconds)}
     series |= history.series

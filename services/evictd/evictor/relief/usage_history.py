@@ -15,6 +15,7 @@ from typing import TypeAlias
 import msgspec
 from msgspec import Struct, structs
 
+from evictd.core.time import elapsed_seconds
 from evictd_schemas import Moment
 
 OUTSIDE = ""
@@ -26,6 +27,8 @@ RETENTION_SECONDS = 15 * DAY_SECONDS
 INTERVALS_MAX = 320
 STOPPED_MAX = 100
 """How many workloads keep their history while they are not running."""
+SPACING_SECONDS_MIN = 0.001
+"""Keeps the times distinct if samples repeat a time, or the clock was set back."""
 FORMAT_VERSION = 1
 DECODED_BYTES_MAX = 32 << 20
 
@@ -60,6 +63,13 @@ class UsageHistory(Struct, frozen=True, kw_only=True):
 
 UsageHistories: TypeAlias = Mapping[str, UsageHistory]
 """The histories of memory and PIDs by signal, and that of `HOST_PROCESSES`."""
+
+
+def find_next_time(history: UsageHistory, moment: Moment) -> float:
+    """Return the history's time for a sample taken at `moment`; 0 for its first sample."""
+    if history.moment is None or not history.times:
+        return 0.0
+    return history.times[-1] + max(elapsed_seconds(history.moment, moment), SPACING_SECONDS_MIN)
 
 
 def append(
