@@ -78,7 +78,7 @@ def restore_scores(proc: Path, raised: Collection[RaisedScore]) -> int:
 
 
 class _ScoreChanges:
-    """Replaces scores as `replacements` says. A process that refuses does not stop the rest."""
+    """Replaces scores as `replacements` says. One failed write does not prevent the others."""
 
     def __init__(self, replacements: dict[int, int]) -> None:
         self._replacements = replacements
@@ -94,7 +94,7 @@ class _ScoreChanges:
         except (FileNotFoundError, ProcessLookupError):
             return
         except OSError as error:
-            # The files of an exiting process belong to root, whoever ran it.
+            # An exiting process has no memory map, and the kernel then gives its files to root.
             if "VmSize:" in process.read("status"):
                 self._error = error
 

@@ -119,9 +119,9 @@ def find_growers(
 
 
 def include_processes(growers: Sequence[Grower], processes: Sequence[Grower]) -> tuple[Grower, ...]:
-    """Let the usage outside all workloads have grown by at least as much as its `processes`.
+    """Raise the growth outside all workloads to that of the host `processes`, if it is less.
 
-    Its own peaks would otherwise hide a leaking process that has been restarted.
+    The earlier peaks of that usage would otherwise hide a leaking process that has been restarted.
     """
     weight = sum(process.weight for process in processes)
     if not processes or any(item.pod is None and item.weight >= weight for item in growers):
@@ -167,7 +167,7 @@ def _measure_rise(history: UsageHistory, name: str, seconds: float) -> float:
     return float(usage[-1] - usage[-min(intervals, len(usage))])
 
 
-def holds_growth(histories: UsageHistories, grower: Grower) -> bool:
+def has_kept_growth(histories: UsageHistories, grower: Grower) -> bool:
     """Return whether a consumer of memory still runs, and has kept half of its growth."""
     is_process = grower.pod is not None and is_host_process(grower.pod)
     history = histories.get(HOST_PROCESSES if is_process else MEMORY_AVAILABLE, UsageHistory())

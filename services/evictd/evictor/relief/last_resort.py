@@ -12,7 +12,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.time import elapsed_seconds
 from evictd.evictor.decision import Action
 from evictd.evictor.inputs import PassContext, is_hard_threshold, sort_by_urgency
-from evictd.evictor.relief.causes import SteeringState, holds_growth
+from evictd.evictor.relief.causes import SteeringState, has_kept_growth
 from evictd.evictor.relief.samples import UsageSample
 from evictd.evictor.relief.shortfall import Breach
 from evictd.evictor.selection.candidates import find_last_resort
@@ -41,14 +41,17 @@ def admit_causes(breach: Breach) -> tuple[Pod, ...]:
     admitted = {
         pod.uid: structs.replace(pod, labelled=True)
         for pod in (*context.active_pods, *context.host_processes)
-        if pod.uid in breach.cause_uids and _is_in_reach(context, breach.state, pod)
+        if pod.uid in breach.cause_uids and _may_act_on(context, breach.state, pod)
     }
     processes = filter(is_host_process, admitted.values())
     return (*(admitted.get(pod.uid, pod) for pod in context.active_pods), *processes)
 
 
-def _is_in_reach(context: PassContext, state: EvictorState, pod: Pod) -> bool:
-    """Any hold covers a workload here. A host process needs one that includes hard evictions."""
+def _may_act_on(context: PassContext, state: EvictorState, pod: Pod) -> bool:
+    """Return whether no protection, exclusion or hold keeps `lastResort` from a pod.
+
+    Any hold covers a workload. A host process needs one that includes hard evictions.
+    """
     is_held = state.hold(pod, hard=is_host_process(pod), now=context.now) is not None
     return not is_held and find_last_resort(context.rules, pod) is not LastResort.NONE
 
@@ -71,11 +74,11 @@ def update_steering(
     if steering.steered:
         pods = (*context.active_pods, *context.host_processes)
         uids = {grower.uid for grower in steering.steered}
-        allowed = {pod.uid for pod in pods if pod.uid in uids and _is_in_reach(context, state, pod)}
+        allowed = {pod.uid for pod in pods if pod.uid in uids and _may_act_on(context, state, pod)}
         steered = tuple(
             grower
             for grower in steering.steered
-            if grower.uid in allowed and holds_growth(state.usage_history, grower)
+            if grower.uid in allowed and has_kept_growth(state.usage_history, grower)
         )
         steering = structs.replace(steering, steered=steered[:STEERED_MAX])
     return structs.replace(state, steering=steering)

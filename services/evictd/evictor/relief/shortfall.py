@@ -25,7 +25,7 @@ from evictd.evictor.relief.causes import (
     Grower,
     attribute_to_processes,
     find_growers,
-    holds_growth,
+    has_kept_growth,
     include_processes,
 )
 from evictd.evictor.relief.samples import UsageSample, expected_relief, gauge_of, take_sample
@@ -171,7 +171,7 @@ class Breach:
         if any(cause.is_steady for cause in causes) or not self._is_memory_exhausted:
             return causes
         histories, earlier = self.state.usage_history, self.state.steering.steady
-        blocked = {grower.uid: grower for grower in earlier if holds_growth(histories, grower)}
+        blocked = {grower.uid: grower for grower in earlier if has_kept_growth(histories, grower)}
         return (*blocked.values(), *(cause for cause in causes if cause.uid not in blocked))
 
     def _attribute(self, grower: Grower) -> tuple[Grower, ...]:
