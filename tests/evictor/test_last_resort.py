@@ -5,6 +5,7 @@ from tests.evictor.default_host import HARD, HOUR, DefaultHost, flat, leak, ramp
 
 from evictd.core.host_processes import explain_exemption
 from evictd.evictor.inputs import CommandUpdate
+from evictd.evictor.mode import find_configured_mode
 from evictd_schemas import TrackedProcess, Wish
 
 PROTECTED = {"protected": True}
@@ -216,3 +217,10 @@ def test_only_a_hold_on_hard_evictions_covers_a_host_process(include_hard, victi
     host.stage.deliver(CommandUpdate(topic="wishes/one", wish=hold))
     host.run(270, 1)
     assert (steered(host), host.run(350, 1)) == (victims, victims)
+
+
+def test_node_without_candidates_is_known_to_be_configured_to_act():
+    host = host_with(fields={"web": {}})
+    host.run(10, 1)
+    decision = host.stage.state.decision
+    assert (decision.mode, find_configured_mode(decision)) == ("observe", "act")

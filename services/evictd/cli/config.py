@@ -22,7 +22,7 @@ from evictd.cli.output import output_option
 from evictd.cli.rank import print_opt_in_block
 from evictd.config import Loaded, rules_of
 from evictd.config.validation import locate_problem
-from evictd.core.compiled_config import Rules
+from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.errors import HostError
 from evictd.infra import files
@@ -169,6 +169,9 @@ def format_host_report(config: Loaded, sample: HostSample) -> Iterator[str]:
     yield f"on this host ({rules.node}): {_summarize_rules(config, rules)}"
     if rules.reclaim_steps:
         yield f"reclaimed before evicting for disk pressure: {', '.join(rules.reclaim_steps)}"
+    if rules.last_resort is not LastResort.NONE:
+        exempt = "".join(f", except {pattern}" for pattern in rules.last_resort_exclude)
+        yield f"last resort in act mode: {rules.last_resort}{exempt}"
     if config.configuration.responders:
         names = ", ".join(entry.name for entry in config.configuration.responders)
         yield f"responders that run before a workload is stopped: {names}"

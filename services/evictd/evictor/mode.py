@@ -10,6 +10,7 @@ from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.candidates import is_evictable
 from evictd.evictor.state import EvictorState
+from evictd_schemas import Decision
 
 NO_CANDIDATES_HINT = (
     "mode is act, but no workload is an eviction candidate, so none is "
@@ -36,6 +37,11 @@ def effective_rules(rules: Rules, state: EvictorState, update: PressureUpdate) -
 def describe_mode_fallback(rules: Rules, state: EvictorState) -> str:
     """Explain why a node configured to `act` is only observed; empty if it is not."""
     return f"; {NO_CANDIDATES_HINT}" if state.told_to_act and rules.mode is Mode.OBSERVE else ""
+
+
+def find_configured_mode(decision: Decision) -> str:
+    """Return the mode that the evictor was given, which differs while it has no candidates."""
+    return Mode.ACT if NO_CANDIDATES_HINT in decision.reason else decision.mode
 
 
 def _has_acted(state: EvictorState) -> bool:

@@ -27,6 +27,7 @@ from evictd.doctor.checks.engine import EngineFacts, SocketFacts
 from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import processes
 from evictd.doctor.probes.processes import BROKERS, Process, read_regular_file
+from evictd.evictor.mode import find_configured_mode
 from evictd.infra.broker import apparmor
 from evictd.infra.broker.acl import USERS
 from evictd.infra.broker.mosquitto import BrokerDirectory
@@ -151,7 +152,7 @@ async def read_stack(
                 node=node,
                 workers=tuple(item.message for item in mirror.objects(topics.WORKER, node)),
                 is_served_remotely=any(host != node for host in list_serving_nodes(mirror, node)),
-                running_mode=None if decision is None else decision.mode,
+                running_mode=None if decision is None else find_configured_mode(decision),
                 configured_mode=configured_mode,
                 responders=tuple(entry.name for entry in configuration.responders),
                 responder_warnings=responder_warnings(mirror, configuration, node),
