@@ -110,11 +110,11 @@ def test_check_shows_absolute_thresholds(run: Run, host_config: str, tmp_path: P
     assert result.exit_code == 0
     assert result.stdout.splitlines()[2:] == [
         (
-            "last resort in act mode: steer",
             "on this host (edge-7): profile host, mode observe, candidates labelled; "
-            "conditions clear 300 s after their signals recover",
+            "conditions clear 300 s after their signals recover"
         ),
         "reclaimed before evicting for disk pressure: danglingImages, buildCache",
+        "last resort in act mode: steer",
         "",
         "THRESHOLD             KIND  VALUE  CAPACITY  AVAILABLE  STATE",
         "memory.available<10%  hard  1.6Gi  16Gi      8Gi        clear",

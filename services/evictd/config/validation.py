@@ -1,8 +1,8 @@
 """Validate the values of a type-checked configuration.
 
-`validate_configuration` is the entry point. Errors reject the configuration. It adds the warnings of
-`setting_warnings`, which flag valid settings that are probably mistakes. Checks that need the
-host's actual capacity are in `evictd.views.config`.
+`validate_configuration` is the entry point. Errors reject the configuration, and the warnings of
+`setting_warnings` flag valid settings that are probably mistakes. Checks that need the host's
+actual capacity are in `evictd.views.config`.
 """
 
 import re
