@@ -217,7 +217,8 @@ def test_threshold_rows_use_each_signals_unit() -> None:
         ),
         (
             ("memory.available<min(max(2%,20Mi),4%,1Gi) "
-            "and psi.memory.full.avg10<80% (stalls above 20%) or not observed"),
+            "and one of psi.memory.full.avg10<80% (stalls above 20%) or not observed, "
+            "psi.memory.some.avg10<60% (stalls above 40%)"),
             "hard", "327.7Mi", "16Gi", "6Gi", "0 of 2 met",
         ),
         ("nodefs.available<min(10%,20Gi)", "hard", "10Gi", "100Gi", "40Gi", "clear"),

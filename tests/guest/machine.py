@@ -38,11 +38,6 @@ def available_mib() -> int:
     return read_mib(PROC / "meminfo", "MemAvailable")
 
 
-def stalled_seconds() -> float:
-    """Return how long at least one task has stalled on memory since the boot."""
-    return int(re.findall(r"total=(\d+)", (PROC / "pressure/memory").read_text())[0]) / 1e6
-
-
 def size_mib(pid: int) -> int:
     """Return the resident and swapped memory of a process, by which the OOM killer chooses."""
     return sum(read_mib(PROC / str(pid) / "status", key) for key in ("VmRSS", "VmSwap"))

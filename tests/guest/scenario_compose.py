@@ -39,7 +39,6 @@ THRASH_EXCESS_MIB = 250
 """How far a thrashing working set exceeds the available memory. Swap never runs out."""
 THRASH_AVAILABLE_MIB = 220
 """What a process that thrashes the page cache leaves available: more than the hard level."""
-THRASH_STALL_SECONDS = 20
 SLOW_READS = f"--device-read-iops={IMAGE_DISK}:150"
 """As on a hard disk. With a faster one, the emulated CPUs are the bottleneck and rarely stall."""
 ENGINE_CLIENTS = ("collector", "responder", "oom-guard")
@@ -154,21 +153,14 @@ def test_candidate_that_thrashes_the_page_cache_is_evicted(host: StockHost) -> N
 
 
 @pytest.mark.parametrize("swap", ["disk", "zram"])
-def test_thrashing_swap_harms_no_other_process(host: StockHost, swap: str) -> None:
-    """No eviction is required, because busy CPUs can keep full stalls below every threshold."""
+def test_candidate_that_thrashes_swap_is_evicted(host: StockHost, swap: str) -> None:
+    """Swap has room to spare, so that only the stalls make a threshold due."""
     name, size = f"thrash-{swap}", machine.available_mib() + THRASH_EXCESS_MIB
     with (
         swap_enabled(swap, THRASH_SWAP_MIB),
-        container(name, "thrash", size, CANDIDATE, SLOW_READS),
+        container(name, "thrash", size, CANDIDATE, SLOW_READS) as pid,
     ):
-        end_seconds = machine.stalled_seconds() + THRASH_STALL_SECONDS
-        host.until(
-            "the thrashing has lasted or is ended",
-            lambda: machine.stalled_seconds() >= end_seconds or host.events("Evicted"),
-        )
-    assert machine.oom_victims() == []
-    assert_others_are_unharmed(host)
-    assert {event["subject"] for event in host.events("EvictionRequested")} <= {f"_/{name}"}
+        assert assert_evicted_before_oom(host, pid) == f"_/{name}"
 
 
 @pytest.mark.parametrize(

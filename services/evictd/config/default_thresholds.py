@@ -35,11 +35,15 @@ HOST_THRESHOLDS = (
         sustained_for="10s",
     ),
     # Without PSI, nothing shows that free swap helps: zram, for one, needs memory itself.
+    # Running tasks hide full stalls, so on busy CPUs only partial stalls show the thrashing.
     NamedThreshold(
         name="memory-exhausted",
         signal=MEMORY_AVAILABLE,
         below=EXHAUSTED_MEMORY,
-        all_of=(ThresholdTerm(signal=PSI_MEMORY_FULL, below="80%", met_when_absent=True),),
+        any_of=(
+            ThresholdTerm(signal=PSI_MEMORY_FULL, below="80%", met_when_absent=True),
+            ThresholdTerm(signal=names.PSI_MEMORY_SOME, below="60%"),
+        ),
     ),
     NamedThreshold(name="nodefs-low", signal=names.NODEFS_AVAILABLE, below=LOW_DISK),
     NamedThreshold(name="nodefs-inodes-low", signal=names.NODEFS_INODES_FREE, below="5%"),
