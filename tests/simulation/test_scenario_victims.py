@@ -48,6 +48,7 @@ VICTIMS: dict[str, list[str]] = {
     "pid-threads-max": ["bomb"],
     "psi-after-suspend": [],
     "psi-average-lags": ["import"],
+    "psi-busy-cpus-hide-full-stalls": ["app"],
     "psi-container-at-limit": [],
     "psi-evicts-largest-workload": ["builder"],
     "psi-recorded-near-limit": [],
