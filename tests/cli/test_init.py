@@ -1,5 +1,6 @@
 """`evictd init` writes a valid configuration and loses no existing settings."""
 
+import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
@@ -93,18 +94,52 @@ def test_file_without_entries_is_valid(
     assert load(FILE).configuration.workloads == {}
 
 
-def test_replacing_needs_force_and_keeps_settings(offline_run: Run, pods: list[Pod]) -> None:
-    pods += [pod("web"), pod("api")]
-    text = SHIPPED.read_text() + 'mode: act\nworkloads: {"w*": {protect: true}, "*b": {}}\n'
-    FILE.write_text(text)
+@pytest.mark.parametrize("flag", ["--update", "--force"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        SHIPPED.read_text() + "mode: act # since May\n",
+        'mode: act\nworkloads: # mine\n    # the shop\n    "w*": {protect: true}\n\n# end\n',
+        "workloads:\r\n  web:\r\n    priority: 5\r\nmode: act",
+        'mode: act\nworkloads: {"w*": {protect: true}, "*b": {}} # short\n',
+        '{"mode": "act", "workloads": {}}\n',
+        '{"mode": "act"}\n',
+        "---\nmode: act\n...\n",
+        "# nothing yet",
+    ],
+)
+def test_update_only_adds_new_workloads(
+    offline_run: Run, pods: list[Pod], text: str, flag: str
+) -> None:
+    pods += [pod("web"), pod("api"), pod("agent", protected=True)]
+    FILE.write_bytes(text.encode())
     before = load(FILE).configuration
-    assert "--force" in str(offline_run("init").exception)
-    assert FILE.read_text() == text
-    assert offline_run("init", "--force", "--config", FILE).exit_code == 0
-    after = load(FILE).configuration
-    workloads = {**before.workloads, "shop/api": Workload(priority="normal")}
-    assert after == structs.replace(before, mode="observe", workloads=workloads)
-    assert [*after.workloads] == [*workloads]
+    assert "--update" in str(offline_run("init").exception)
+    assert offline_run("init", flag).exit_code == 0
+
+    edited, after = FILE.read_bytes().decode(), load(FILE).configuration
+    assert structs.replace(after, workloads=before.workloads) == before
+    assert after.workloads["shop/api"] == Workload(priority="normal")
+    assert after.workloads.items() >= before.workloads.items()
+    assert all(comment in edited for comment in re.findall("#.*", text))
+    assert "with 0 new entries" in offline_run("init", flag).output
+    assert FILE.read_bytes().decode() == edited
+
+
+def test_update_leaves_an_invalid_file_alone(offline_run: Run) -> None:
+    FILE.write_text("mdoe: act\n")
+    assert "mdoe" in str(offline_run("init", "--update").exception)
+    assert FILE.read_text() == "mdoe: act\n"
+
+
+def test_local_file_continues_the_one_that_it_replaces(offline_run: Run, pods: list[Pod]) -> None:
+    pods.append(pod("web"))
+    FILE.write_text("# mine\nmode: act\n")
+    local = Path("evictd.local.yaml")
+    assert "this host is in act mode" in offline_run("init", local).output
+    assert local.read_text().startswith("# mine\nmode: act\n")
+    assert [*load(local).configuration.workloads] == ["shop/web"]
+    assert FILE.read_text() == "# mine\nmode: act\n"
 
 
 def test_credentials_stay_private(offline_run: Run) -> None:
@@ -121,7 +156,7 @@ def test_credentials_stay_private(offline_run: Run) -> None:
 
 def test_warns_if_the_mode_is_overridden(offline_run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("EVICTD_MODE", "act")
-    assert "keeps this host in act mode" in offline_run("init").output
+    assert "this host is in act mode" in offline_run("init").output
 
 
 def test_unreachable_engine_writes_nothing(
@@ -136,7 +171,8 @@ def test_unreachable_engine_writes_nothing(
 def test_replaced_settings_are_saved(offline_run: Run) -> None:
     text = "workloads: {shop/db: {protect: true}}\n"
     FILE.write_text(text)
-    output = offline_run("init", "--force").output
+    Path("other.yaml").touch()
+    output = offline_run("init", "--force", "--config", "other.yaml").output
     (copy,) = Path().glob("evictd.yaml.*.old")
     assert copy.read_text() == text
     assert copy.name in output

@@ -1,4 +1,4 @@
-"""`evictd init`: write a starter configuration from the running workloads."""
+"""`evictd init`: list the running workloads in a new or existing configuration file."""
 
 import os
 import shlex
@@ -9,6 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory, mkstemp
 
 import click
+from click.core import ParameterSource
 
 from evictd.app.host_discovery import node_name_for_checks
 from evictd.app.runtimes import sample_host
@@ -18,14 +19,16 @@ from evictd.cli.ranking_input import apply_workload_settings
 from evictd.config import load, rules_of
 from evictd.config.credential_redaction import redact_for_display
 from evictd.config.loader import load_text
+from evictd.config.parser import read_file
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import HostError
-from evictd.views.starter_config import format_starter_config
+from evictd.views.starter_config import add_new_workloads, format_starter_config
 from evictd.views.ties import tie_warnings
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
 
 STDOUT = Path("-")
+LOCAL_SUFFIX = ".local.yaml"
 LIST_SECONDS = 15.0
 """Time allowed for a busy engine to inspect all of its containers."""
 
@@ -38,23 +41,68 @@ LIST_SECONDS = 15.0
     type=click.Path(dir_okay=False, allow_dash=True, path_type=Path),
 )
 @config_option
-@click.option("--force", is_flag=True, help="Replace FILE if it exists.")
+@click.option("--update", "--force", "force", is_flag=True, help="Change FILE if it exists.")
 def init_command(target: Path, file: Path | None, *, force: bool) -> None:
-    """Write a commented starter configuration for the running workloads to FILE.
+    """List the running workloads in the configuration file FILE. evictd need not be running.
 
-    FILE defaults to evictd.yaml; `-` means stdout. The new file sets `mode: observe` and keeps the
-    other settings of --config. evictd does not have to be running.
+    FILE defaults to evictd.yaml; `-` means stdout. A new file sets `mode: observe` and keeps the
+    other settings of --config. With --update, an existing file gains entries for new workloads and
+    keeps its mode, comments and everything else. A new evictd.local.yaml continues the evictd.yaml
+    that it replaces in the same way.
     """
     exists = target != STDOUT and os.path.lexists(target)
     if exists and not force:
-        raise HostError(f"{target} already exists; use --force to replace it, or `-` for stdout")
+        raise HostError(f"{target} already exists; use --update to add new workloads to it")
     if file is not None and not exists and file.absolute() == target.absolute():
         file = None  # EVICTD_CONFIG may already name the file that is about to be created.
+    continued = _find_continued_file(target, file)
+    file = continued or file
     configuration = load_config_quietly(file)
     node = node_name_for_checks(configuration)
     base, observation = load(file), _observe_workloads(configuration, node)
     pods = observation.pods or ()
-    text = format_starter_config(base, pods)
+    if continued is None:
+        text, summary = format_starter_config(base, pods), f"wrote {target}"
+    else:
+        text, count = add_new_workloads(read_file(continued), base, pods)
+        summary = f"wrote {target}, with {count} new {'entry' if count == 1 else 'entries'}"
+    is_acting = _print_warnings(text, target, node, observation)
+    if target == STDOUT:
+        redacted = replace(base, configuration=redact_for_display(base.configuration))
+        if redacted != base:
+            print_notice("warning: credentials are hidden on stdout; name a FILE to keep them")
+        click.echo(format_starter_config(redacted, pods), nl=False)
+        return
+    _write(target, text, file, is_replaced=exists and continued is None)
+    click.echo(summary)
+    print_notice(
+        "Review it, then run `evictd reload`, or start "
+        f"`evictd up --config {shlex.quote(str(target))}`."
+    )
+    if not is_acting:
+        print_notice(
+            "After a few days, `evictd report` shows what would have been evicted. Then set "
+            "`mode: act` and reload again."
+        )
+
+
+def _find_continued_file(target: Path, file: Path | None) -> Path | None:
+    """Return the file whose text is extended, or None to write a starter file."""
+    if target == STDOUT:
+        return None
+    if target.is_file():
+        source = click.get_current_context().get_parameter_source("file")
+        if file is not None and source is ParameterSource.COMMANDLINE:
+            return target if file.exists() and file.samefile(target) else None
+        return target
+    if not target.name.endswith(LOCAL_SUFFIX):
+        return None
+    shipped = target.with_name(target.name.removesuffix(LOCAL_SUFFIX) + ".yaml")
+    return file or (shipped if shipped.is_file() else None)
+
+
+def _print_warnings(text: str, target: Path, node: str, observation: Observation) -> bool:
+    """Warn about the effects of the new text. Return whether it puts the node in act mode."""
     result = load_text(text, str(target), variables=os.environ).configuration
     rules = rules_of(result, node)
     configured = apply_workload_settings(result, observation).pods or ()
@@ -62,21 +110,19 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
         print_notice(f"warning: {warning}")
     if rules.mode is Mode.ACT:
         print_notice(
-            "warning: EVICTD_MODE or an entry under `nodes:` keeps this host in act mode, so the "
-            "listed workloads can be evicted as soon as evictd uses this file"
+            "warning: this host is in act mode, so the listed workloads can be evicted as soon as "
+            "evictd uses this file"
         )
-    if target == STDOUT:
-        redacted = replace(base, configuration=redact_for_display(base.configuration))
-        if redacted != base:
-            print_notice("warning: credentials are hidden on stdout; name a FILE to keep them")
-        click.echo(format_starter_config(redacted, pods), nl=False)
-        return
+    return rules.mode is Mode.ACT
+
+
+def _write(target: Path, text: str, source: Path | None, *, is_replaced: bool) -> None:
     try:
         # Copied credentials must not become readable by more users.
-        allowed = 0o666 if file is None else file.stat().st_mode | 0o600
-        if exists:
-            if file is None or not target.exists() or not file.samefile(target):
-                _keep_copy(target)
+        allowed = 0o666 if source is None else source.stat().st_mode | 0o600
+        if is_replaced:
+            _keep_copy(target)
+        if os.path.lexists(target):
             _replace_file(Path(os.path.realpath(target)), text, allowed)
         else:
             _create_file(target, text, 0o644 & allowed)
@@ -84,13 +130,6 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
         raise HostError(
             f"cannot write {target}: {error.strerror}; choose another FILE, or `-` for stdout"
         ) from error
-    click.echo(f"wrote {target}")
-    print_notice(
-        f"1. Review it, then run `evictd up --config {shlex.quote(str(target))}`.\n"
-        "   With Compose, save it as deploy/evictd.yaml and run `docker compose restart`.\n"
-        "2. After a few days, run `evictd report` to see what would have been evicted.\n"
-        "3. Set `mode: act` and restart evictd."
-    )
 
 
 def _observe_workloads(configuration: Configuration, node: str) -> Observation:

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from textwrap import indent
 from typing import Any
 
@@ -9,7 +10,7 @@ import yaml
 
 from evictd.core.errors import InputError
 
-Settings = Mapping[tuple[str, ...], str]
+Settings = Mapping[tuple[str, ...], Any]
 """Values by key path, such as `("bridge", "password")`."""
 
 
@@ -35,6 +36,38 @@ def replace_settings(text: str, settings: Settings) -> str:
     return text
 
 
+def add_entries(text: str, section: str, lines: Sequence[str], comment: str = "") -> str:
+    """Return the text with `lines` of YAML at the start of a top-level mapping such as `workloads`.
+
+    `comment` precedes the section if it is new. JSON and flow style get the values without their
+    comments. Raises `InputError` like `replace_settings`.
+    """
+    added, document = _load("\n".join(lines)), _load(text) or {}
+    expected = {**document, section: {**added, **(document.get(section) or {})}}
+    edited = _insert_lines(text, section, lines, comment)
+    with suppress(InputError):
+        if _load(edited) == expected:
+            return edited
+    return replace_settings(text, {(section, key): value for key, value in added.items()})
+
+
+def _insert_lines(text: str, section: str, lines: Sequence[str], comment: str) -> str:
+    newline = "\r\n" if "\r\n" in text else "\n"
+    text = text if text.endswith("\n") or not text else text + newline
+    root = yaml.compose(text, yaml.SafeLoader)
+    entries = root.value if isinstance(root, yaml.MappingNode) else ()
+    for key, value in entries:
+        if key.value == section and isinstance(value, yaml.MappingNode) and value.value:
+            column = value.value[0][0].start_mark.column
+            position = text.index("\n", key.end_mark.index) + 1
+            inserted = "".join(f"{' ' * column}{line}{newline}" for line in lines)
+            return text[:position] + inserted + text[position:]
+        if key.value == section:
+            return text
+    block = ("", *comment.splitlines(), f"{section}:", *(f"  {line}" for line in lines))
+    return text + "".join(line + newline for line in block)
+
+
 def _load(text: str) -> Any:
     try:
         return yaml.safe_load(text)
@@ -45,14 +78,14 @@ def _load(text: str) -> Any:
         raise InputError(f"invalid YAML{place}") from error
 
 
-def _merge(document: Any, path: Sequence[str], value: str) -> Any:
+def _merge(document: Any, path: Sequence[str], value: Any) -> Any:
     if not path:
         return value
     mapping = document if isinstance(document, dict) else {}
     return {**mapping, path[0]: _merge(mapping.get(path[0]), path[1:], value)}
 
 
-def _splice(text: str, path: Sequence[str], value: str) -> str:
+def _splice(text: str, path: Sequence[str], value: Any) -> str:
     """Replace the text of one value, or insert its key at the start of the closest mapping."""
     node = yaml.compose(text, yaml.SafeLoader)
     if not isinstance(node, yaml.MappingNode):
@@ -68,6 +101,6 @@ def _splice(text: str, path: Sequence[str], value: str) -> str:
         node, path, column = child, path[1:], first.column
     start, end = node.start_mark.index, node.end_mark.index
     old, new = text[start:end].rstrip(), json.dumps(_merge(None, path, value))
-    if not path and value.endswith("\n") and old.startswith("|\n"):
+    if not path and isinstance(value, str) and value.endswith("\n") and old.startswith("|\n"):
         new = "|\n" + indent(value, " " * (column + 2)).rstrip()
     return text[:start] + (new if old else f" {new}") + text[start + len(old) :]

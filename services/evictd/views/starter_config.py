@@ -8,6 +8,7 @@ import msgspec
 
 from evictd.config import Loaded
 from evictd.config.errors import KeyPath
+from evictd.config.file_editing import add_entries
 from evictd.config.workload_pattern_warnings import has_entry
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.core.pods import is_active, is_critical
@@ -26,7 +27,8 @@ HEADER = """\
 # dry-run: also publish eviction requests and events, but stop nothing.
 # act:     evict workloads under pressure, and restore them afterwards.
 mode: observe
-
+"""
+WORKLOADS_COMMENT = """\
 # Listed workloads can be evicted unless protected. The first matching entry applies
 # and overrides labels. Names may contain wildcards, as in "shop/worker-*".
 #   priority: low      low, normal, high or a number; lower is evicted first
@@ -74,12 +76,25 @@ def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
         *_format_entries(base, pods),
     ]
     if all(line.startswith("#") for line in entries):
-        lines = [HEADER, "# workloads:", '#   "shop/batch": {priority: low}', *entries]
+        lines = [
+            HEADER,
+            WORKLOADS_COMMENT,
+            "# workloads:",
+            '#   "shop/batch": {priority: low}',
+            *entries,
+        ]
     else:
-        lines = [HEADER, "workloads:", *(f"  {line}" for line in entries)]
+        lines = [HEADER, WORKLOADS_COMMENT, "workloads:", *(f"  {line}" for line in entries)]
     if kept:
         lines += ["", "# Settings from the previous configuration.", format_yaml(kept)]
     return "\n".join(lines) + "\n"
+
+
+def add_new_workloads(text: str, base: Loaded, pods: Sequence[Pod]) -> tuple[str, int]:
+    """Return the text of `base` with entries for new workloads, and their number."""
+    entries = [line for line in _format_entries(base, pods) if not line.startswith("#")]
+    edited = add_entries(text, "workloads", entries, WORKLOADS_COMMENT) if entries else text
+    return edited, len(entries)
 
 
 def _keep_explicit(value: Any, base: Loaded, path: KeyPath) -> Any:
