@@ -28,6 +28,8 @@ class Term(Struct, frozen=True, kw_only=True, rename="camel"):
     met: bool = False
     within_seconds: float | None = None
     """If set, the signal must be declining fast enough to be below `value` within this time."""
+    quantity: int | None = None
+    """The absolute amount of `value`, if the signal was measured."""
 
 
 class ThresholdStatus(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -71,7 +71,7 @@ HOST_WARNINGS = {
     ],
     "evictionHard: {nodefs.available: 'max(5%,200Gi)'}": [
         (
-            "2:34: evictionHard.nodefs.available: max(5%,200Gi) (200Gi) is at least the "
+            "2:34: evictionHard.nodefs.available: 200Gi is at least the "
             "capacity of 100Gi, so the threshold is always met"
         )
     ],
@@ -131,7 +131,7 @@ HOST_WARNINGS = {
     "evictionSoft: {nodefs.available: 5Gi}\nevictionSoftGracePeriod: {nodefs.available: 30s}": [
         (
             "2:34: evictionSoft.nodefs.available: 5Gi is not above the hard threshold "
-            "min(10%,20Gi) (10Gi), which triggers first"
+            "10Gi, which triggers first"
         )
     ],
     "evictionSoft: {nodefs.available: 11Gi}\nevictionSoftGracePeriod: {nodefs.available: 30s}": [],

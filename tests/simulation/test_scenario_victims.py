@@ -3,6 +3,7 @@
 This table is not generated, so `--update-golden` cannot hide a change in eviction decisions.
 """
 
+import re
 from pathlib import Path
 
 import pytest
@@ -128,3 +129,8 @@ def test_thrashing_triggers_eviction_in_time(name: str) -> None:
 
 def test_every_scenario_is_in_the_table() -> None:
     assert set(VICTIMS) == {file.stem for file in DIRECTORY.glob("*.yaml")}
+
+
+def test_messages_show_amounts_instead_of_expressions() -> None:
+    transcripts = {file.name: file.read_text() for file in DIRECTORY.glob("*.txt")}
+    assert [name for name, text in transcripts.items() if re.search(r"m(in|ax)\(", text)] == []

@@ -5,9 +5,10 @@ from evictd.core.signals.quantities import (
     format_bytes,
     format_reading,
     format_threshold_value,
+    is_expression,
     parse_quantity,
 )
-from evictd_schemas import Pod, PodReference, ThresholdStatus
+from evictd_schemas import Pod, PodReference, Term, ThresholdStatus
 
 
 def qualified_name(pod: Pod | PodReference) -> str:
@@ -45,6 +46,13 @@ def describe_breach(threshold: ThresholdStatus) -> str:
 def threshold_kind(threshold: ThresholdStatus) -> str:
     """Return "hard" if the grace period is zero, otherwise "soft"."""
     return "hard" if threshold.grace_period_seconds == 0 else "soft"
+
+
+def format_limit(condition: ThresholdStatus | Term) -> str:
+    """Format a condition's configured value, or its result if it is an expression."""
+    if condition.quantity is None or not is_expression(condition.value):
+        return condition.value
+    return format_reading(condition.signal, condition.quantity)
 
 
 def format_threshold(threshold: ThresholdStatus) -> str:

@@ -301,7 +301,7 @@ def _build_threshold_status(
 
 
 def _resolve_quantity(
-    comparator: ThresholdComparator, threshold: Threshold, reading: SignalReading | None
+    comparator: ThresholdComparator, threshold: Threshold | Part, reading: SignalReading | None
 ) -> int | None:
     if reading is None:
         return None
@@ -322,6 +322,7 @@ def _build_terms(
             else reading.available,
             met=comparator.part_met(part, evaluation.readings),
             within_seconds=part.within_seconds,
+            quantity=_resolve_quantity(comparator, part, evaluation.readings.get(part.signal)),
         )
         for part in parts
     )

@@ -7,6 +7,7 @@ from typing import Any
 import msgspec
 
 from evictd.client import Found, Mirror
+from evictd.core.name_and_threshold_formatting import format_limit
 from evictd.core.observations import active_conditions, all_conditions_unknown
 from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
 from evictd.core.signals.names import SIGNALS as KNOWN_SIGNALS
@@ -101,7 +102,7 @@ def format_threshold(threshold: ThresholdStatus) -> str:
     """Format a single-signal threshold, with `!` if it is met."""
     grace = threshold.grace_period_seconds
     kind = f"soft {grace:g}s" if grace else "hard"
-    return f"{kind} <{threshold.value}{'!' if threshold.met else ''}"
+    return f"{kind} <{format_limit(threshold)}{'!' if threshold.met else ''}"
 
 
 def list_conditions(mirror: Mirror, now: datetime) -> Iterator[Item]:
@@ -169,7 +170,7 @@ def assess_node(mirror: Mirror, node: str, now: datetime) -> tuple[NodeHealth, s
     problems = [
         f"the {role} is not connected to the broker" for role in find_offline_roles(mirror, node)
     ]
-    problems += (
+    problems += dict.fromkeys(
         status.message
         for status in list_protecting_workers(mirror, node)
         if status.message and status.status in ONLINE_STATUSES

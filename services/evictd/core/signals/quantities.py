@@ -387,9 +387,19 @@ def format_reading(signal: str, amount: Number | Fraction) -> str:
     return f"{plain:g}" if signal in STALL_SIGNALS else format_rounded(signal, plain)
 
 
+def is_expression(configured: str) -> bool:
+    """Return whether a threshold's value is calculated, as in `min(10%,20Gi)`."""
+    return configured.endswith(")")
+
+
 def format_threshold_value(signal: str, configured: str, amount: Number | Fraction) -> str:
-    """Format a configured threshold, adding the absolute amount if it differs: `10% (2Gi)`."""
+    """Format a configured threshold, adding the absolute amount if it differs: `10% (2Gi)`.
+
+    An expression is replaced by its result.
+    """
     absolute = format_reading(signal, amount)
+    if is_expression(configured):
+        return absolute
     same = signal in STALL_SIGNALS or configured == absolute.replace(",", "")
     return configured if same else f"{configured} ({absolute})"
 
