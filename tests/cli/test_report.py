@@ -135,6 +135,12 @@ def test_other_messages_cannot_displace_an_episode(
     assert max(file.stat().st_size for file in (host_root / "state").iterdir()) < 2000
 
 
+def test_totals_point_out_demo_nodes(offline_run: Run, host_root: Path) -> None:
+    record(host_root, pressure(2, "True"), pressure(1, "True", "demo-7"))
+    assert "include the demo activity of demo-7" in offline_run("report").output
+    assert "demo" not in offline_run("report", "--node", NODE).output
+
+
 def test_healthy_host_is_distinguished_from_no_records(offline_run: Run, host_root: Path) -> None:
     assert isinstance(offline_run("report").exception, NotFoundError)
     record(host_root, pressure(1, "False"))

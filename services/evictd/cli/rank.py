@@ -9,6 +9,7 @@ from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option
 from evictd.cli.ranking_input import build_snapshot, load_snapshot, snapshot_options
 from evictd.config import rules_of
+from evictd.core.errors import NotFoundError
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.evictor.selection.candidates import is_evictable
 from evictd.evictor.selection.explanation import Explanation, explain_ranking
@@ -68,7 +69,14 @@ def explain_command(pod: str, signal: str | None, output: str, **source: Any) ->
     """
     snapshot = load_snapshot(**source)
     explanation = explain_ranking(snapshot, parse_signal(signal))
-    index = find_rank_index(explanation, pod, snapshot.rules.node)
+    try:
+        index = find_rank_index(explanation, pod, snapshot.rules.node)
+    except NotFoundError as error:
+        for name in snapshot.state.returns.absent:
+            if pod in (name, name.partition("/")[2]):
+                hint = "`evictd status` shows when it restarts, and `evictd history` why"
+                raise NotFoundError(f"{name} was stopped by evictd; {hint}") from error
+        raise
     if output in STRUCTURED:
         click.echo(
             format_document(build_explanation_document(snapshot, explanation, index), output)

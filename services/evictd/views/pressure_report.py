@@ -7,6 +7,7 @@ from datetime import datetime
 
 from msgspec import Struct
 
+from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.name_and_threshold_formatting import sanitize_text
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.infra.pressure_log import (
@@ -165,6 +166,10 @@ def format_report(report: PressureReport) -> Iterator[str]:
         f"Evicted: {summary.evicted}; would have evicted: {summary.would_evict}; "
         f"restored: {summary.restored}; processes killed by the kernel: {summary.oom_kills}"
     )
+    nodes = {episode.node for episode in report.episodes}
+    if demos := sorted(node for node in nodes if node_kind(node) is NodeKind.DEMO):
+        names = sanitize_text(format_list(demos))
+        yield f"The totals include the demo activity of {names}; --node selects one node."
     if report.recorded_since > report.since:
         yield f"Complete records begin at {format_timestamp(report.recorded_since)}."
     for episode in report.episodes:
