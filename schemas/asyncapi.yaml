@@ -203,6 +203,15 @@ channels:
         description: collector, evaluator, evictor, controller, responder, gateway,
           or all.
     description: 'Published by: any worker. Invalid messages are reported by: no worker.'
+  reload:
+    address: evictd/v1/{node}/reload
+    messages:
+      ReloadRequest:
+        $ref: '#/components/messages/ReloadRequest'
+    parameters:
+      node:
+        description: The name of the node in evictd.
+    description: 'Published by: operator. Invalid messages are reported by: no worker.'
 operations:
   sendObservation:
     action: send
@@ -459,6 +468,23 @@ operations:
       mqtt:
         qos: 1
         bindingVersion: 0.2.0
+  sendReload:
+    action: send
+    channel:
+      $ref: '#/channels/reload'
+    bindings:
+      mqtt:
+        qos: 1
+        retain: false
+        bindingVersion: 0.2.0
+  receiveReload:
+    action: receive
+    channel:
+      $ref: '#/channels/reload'
+    bindings:
+      mqtt:
+        qos: 1
+        bindingVersion: 0.2.0
 components:
   messages:
     Observation:
@@ -550,6 +576,12 @@ components:
       contentType: application/json
       payload:
         $ref: '#/components/schemas/WorkerStatus'
+      description: One UTF-8 JSON object of at most 1048576 bytes.
+    ReloadRequest:
+      name: ReloadRequest
+      contentType: application/json
+      payload:
+        $ref: '#/components/schemas/ReloadRequest'
       description: One UTF-8 JSON object of at most 1048576 bytes.
   schemas:
     Observation:
@@ -1509,6 +1541,11 @@ components:
         withinSeconds:
           anyOf:
           - type: number
+          - type: 'null'
+          default: null
+        quantity:
+          anyOf:
+          - type: integer
           - type: 'null'
           default: null
       required:
@@ -3228,7 +3265,9 @@ components:
         the holds in the
 
         node''s hold file, and is null unless the process runs the responder and has
-        read that file.'
+        read that file.
+
+        `configuration` is null if the process cannot reload it.'
       type: object
       properties:
         worker:
@@ -3278,6 +3317,70 @@ components:
               $ref: '#/components/schemas/Wish'
           - type: 'null'
           default: null
+        configuration:
+          anyOf:
+          - $ref: '#/components/schemas/ConfigurationStatus'
+          - type: 'null'
+          default: null
       required:
       - worker
       - status
+    ConfigurationStatus:
+      title: ConfigurationStatus
+      description: 'The configuration file that a worker runs with, and the result
+        of its last reload.
+
+
+        `file` is empty if there is none. `fileVersion` is its size and modification
+        time when it was
+
+        read. `error` says why its current content was rejected. `changes` describes
+        what the last
+
+        reload applied, and `needsRestart` lists the keys whose new values are not
+        in effect.'
+      type: object
+      properties:
+        file:
+          type: string
+          default: ''
+        fileVersion:
+          type: string
+          default: ''
+        reloadUid:
+          type: string
+          default: ''
+        error:
+          type: string
+          default: ''
+        changes:
+          type: array
+          items:
+            type: string
+          default: []
+        needsRestart:
+          type: array
+          items:
+            type: string
+          default: []
+      required: []
+    ReloadRequest:
+      title: ReloadRequest
+      description: 'Asks every worker of a node to read its configuration file again.
+        It carries no settings.
+
+
+        Each worker answers with `uid`, which is any new text, in its status. `fileVersion`
+        identifies
+
+        the file that the sender has validated, so that a worker that cannot read
+        it can use a copy.'
+      type: object
+      properties:
+        uid:
+          type: string
+        fileVersion:
+          type: string
+          default: ''
+      required:
+      - uid

@@ -70,6 +70,7 @@ from evictd_schemas.observation import (
 from evictd_schemas.orders import AcceptedHolds, Order, OrderStatus, StepOutcome, Stopped, Wish
 from evictd_schemas.pressure import NodeCondition, Pressure, Term, ThresholdStatus
 from evictd_schemas.relief import Cause, Relief, Shortfall, SuspectedLeak
+from evictd_schemas.reload import ConfigurationStatus, ReloadRequest
 
 # Descriptive aliases. The original names remain supported and appear in the JSON Schemas.
 DiskDecline = Loss
@@ -88,6 +89,7 @@ __all__ = [
     "AbsentPod",
     "AcceptedHolds",
     "Condition",
+    "ConfigurationStatus",
     "Container",
     "ContainerStatistics",
     "Decision",
@@ -132,6 +134,7 @@ __all__ = [
     "Cause",
     "Relief",
     "SuspectedLeak",
+    "ReloadRequest",
     "Report",
     "RequestStatus",
     "RequesterStatus",

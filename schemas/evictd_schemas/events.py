@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from evictd_schemas.common import Presence, Timestamp
 from evictd_schemas.orders import Wish
+from evictd_schemas.reload import ConfigurationStatus
 
 
 class Event(Struct, frozen=True, kw_only=True):
@@ -30,6 +31,7 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
 
     `epoch` and `connection` order the messages of one worker. `fileHolds` lists the holds in the
     node's hold file, and is null unless the process runs the responder and has read that file.
+    `configuration` is null if the process cannot reload it.
     """
 
     worker: str
@@ -43,3 +45,4 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     message: str = ""
     lag: dict[str, float] = {}
     file_holds: tuple[Wish, ...] | None = None
+    configuration: ConfigurationStatus | None = None

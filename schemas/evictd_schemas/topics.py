@@ -22,6 +22,7 @@ from evictd_schemas.eviction import (
 from evictd_schemas.observation import Observation
 from evictd_schemas.orders import AcceptedHolds, Order, OrderStatus, Stopped, Wish
 from evictd_schemas.pressure import Pressure
+from evictd_schemas.reload import ReloadRequest
 
 OWN = "evictd"
 """The first level of every evictd topic, in all protocol versions."""
@@ -170,6 +171,7 @@ WISH = Topic(
     path="wishes/{domain}/{key}/{name}", message=Wish, writer=Role.PERSON, judge=Role.EVICTOR
 )
 HOLDS = Topic(path="holds", message=AcceptedHolds, writer=Role.EVICTOR, judge=None)
+RELOAD = Topic(path="reload", message=ReloadRequest, writer=Role.PERSON, judge=None, retained=False)
 EVENT = Topic(
     path="events/{worker}/{reason}",
     message=Event,
@@ -195,6 +197,7 @@ TOPICS: tuple[Topic[Any], ...] = (
     HOLDS,
     EVENT,
     WORKER,
+    RELOAD,
 )
 
 

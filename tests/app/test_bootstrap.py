@@ -6,13 +6,14 @@ from socket import gethostname
 
 import pytest
 
-from evictd.app.bootstrap import RULES_CACHE_MAX, Application
+from evictd.app.live_configuration import RULES_CACHE_MAX, LiveConfiguration
 from evictd.app.runtimes import broker_units
 from evictd_schemas.configuration import Configuration
 
 SCRIPT = """
 import sys
 from evictd.app.bootstrap import Application
+from evictd.app.live_configuration import LiveConfiguration
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.sources import (
     CgroupSource, DockerSource, RuntimeSources, Sources, SystemdSource
@@ -24,7 +25,8 @@ runtimes = RuntimeSources(
     systemd=SystemdSource(units=("batch-*",)),
 )
 configuration = Configuration(sources=Sources(runtimes=runtimes))
-application = Application(configuration=configuration, node="attic", roles=(Role(sys.argv[1]),))
+live = LiveConfiguration(configuration, "attic")
+application = Application(live=live, roles=(Role(sys.argv[1]),))
 found = application._create_runtimes()
 print(*(runtime.name for runtime in found), "aiohttp" in sys.modules)
 """
@@ -64,7 +66,7 @@ def test_local_broker_unit_is_protected(broker: str | None, spared: bool) -> Non
 
 def test_rules_of_invented_node_names_are_not_kept() -> None:
     configuration = Configuration(serve=("node-*",))
-    rules = Application(configuration=configuration, node="attic", roles=())._rules
+    rules = LiveConfiguration(configuration, "attic").rules_for
     first = rules("node-first")
     assert first is not None
     assert rules("node-first") is first

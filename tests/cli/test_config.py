@@ -10,6 +10,7 @@ from click.testing import Result
 
 from evictd.app.bootstrap import ROLES, Application
 from evictd.app.host_discovery import save_config_path
+from evictd.app.live_configuration import LiveConfiguration
 from evictd.app.runtimes import sample_host
 from evictd.config import ConfigurationError, load_text
 from evictd.core.errors import InputError
@@ -145,8 +146,8 @@ def test_startup_prints_each_warning_once(
     async def exit_at_once(_application: Application) -> None:
         """Replace the workers, which would run until a signal arrives."""
 
-    def build(configuration: Configuration) -> Application:
-        return Application(configuration=configuration, node="edge-7", roles=())
+    def build(configuration: Configuration, _startup: object) -> Application:
+        return Application(live=LiveConfiguration(configuration, "edge-7"), roles=())
 
     monkeypatch.setattr("evictd.cli.run.run_with_broker", exit_at_once)
     monkeypatch.setattr("evictd.cli.run.build_application", build)

@@ -12,6 +12,7 @@ from aiohttp import ClientSession
 from tests.views.bus import MIB, NODE, FakeBus, pod
 from tests.waiting import until
 
+from evictd.app.live_configuration import LiveConfiguration
 from evictd.gateway.service import Gateway
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
@@ -61,7 +62,7 @@ async def start_gateway(tmp_path: Path) -> AsyncIterator[StartGateway]:
         )
         section = integrations.Gateway(**{"listen": "127.0.0.1:0", **settings})
         configuration = Configuration(state_folder=str(tmp_path), candidates="all", gateway=section)
-        worker = Gateway(context, configuration, standalone=False)
+        worker = Gateway(context, LiveConfiguration(configuration, NODE), standalone=False)
         bus.observe(pod("web"), memory_available=(900 * MIB, 4096 * MIB))
         bus.publish_pressure("False")
         stack.push_async_callback(asyncio.wait_for, asyncio.create_task(worker.run()), 20)

@@ -71,7 +71,7 @@ def installed_units() -> Iterator[None]:
     SETTINGS.parent.mkdir(exist_ok=True)
     SETTINGS.write_text(CONFIGURATION)
     program = shutil.which("evictd")
-    unit = re.sub(r"(?m)^ExecStart=\S+", f"ExecStart={program}", SHIPPED.read_text())
+    unit = SHIPPED.read_text().replace("=/opt/evictd/bin/evictd ", f"={program} ")
     unit = unit.replace("[Service]\n", "[Service]\nEnvironment=PYTHONPATH=/job\n")
     (UNITS / "evictd.service").write_text(unit)
     for name, amount_mib in UNIT_MIB.items():
@@ -122,3 +122,19 @@ def test_score_of_a_leaking_host_process_is_raised_and_restored(installed_units:
         assert set(raised_scores()) == {pid}
         os.kill(pid, signal.SIGUSR1)
         wait_for(lambda: oom_score_adj(pid) == 0, "the score was not restored")
+
+
+def test_systemctl_reload_applies_a_valid_file_only(installed_units: None) -> None:
+    def status() -> str:
+        command = ["evictd", "status", "--timeout", "30"]
+        return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+    systemctl("start", "evictd")
+    wait_for(lambda: "mode act" in status(), "evictd did not start")
+    pid = unit_property("evictd", "MainPID")
+    SETTINGS.write_text(CONFIGURATION.replace("mode: act", "mdoe: observe"))
+    assert subprocess.run(["systemctl", "reload", "evictd"], check=False).returncode != 0
+    SETTINGS.write_text(CONFIGURATION.replace("mode: act", "mode: dry-run"))
+    systemctl("reload", "evictd")
+    wait_for(lambda: "mode dry-run" in status(), "the mode did not change")
+    assert unit_property("evictd", "MainPID") == pid

@@ -69,7 +69,7 @@ def steer(pod, excluded=()):
 
 
 def stop(pod, excluded=(), grace_seconds=0):
-    return asyncio.run(ProcessRuntime(excluded).stop(pod_reference(pod), grace_seconds))
+    return asyncio.run(ProcessRuntime(lambda: excluded).stop(pod_reference(pod), grace_seconds))
 
 
 def set_score(process, score):

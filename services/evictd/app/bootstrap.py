@@ -2,19 +2,21 @@
 
 # ruff: noqa: PLC0415 - a process imports only the workers that it runs, to save memory
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack
-from dataclasses import dataclass
-from functools import lru_cache, partial
+from dataclasses import dataclass, replace
+from functools import partial
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
 from evictd.app.broker_address_and_credentials import state_directory_of
 from evictd.app.host_discovery import boot_id, engine_address, host_identity, local_node_name
+from evictd.app.live_configuration import LiveConfiguration
 from evictd.app.liveness_files import runtime_directory
-from evictd.config import rules_for, served_patterns
-from evictd.core.compiled_config import LastResort, Rules
+from evictd.app.reloader import ConfigReloader, StartupConfig
+from evictd.config import served_patterns
+from evictd.core.compiled_config import LastResort
 from evictd.core.effects import ControllerEffect
 from evictd.core.errors import HostError
 from evictd.core.signals.filesystems import filesystem_paths
@@ -22,9 +24,10 @@ from evictd.infra import logs
 from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import in_thread
 from evictd.infra.process_protection import name_process, protect_process
-from evictd.infra.worker_loop import NODES_MAX, WorkerContext
+from evictd.infra.worker_loop import WorkerContext
 from evictd.infra.worker_supervisor import Process, Worker, WorkerSpec, run_workers
 from evictd.runtimes import Runtime
+from evictd.runtimes.interface import SettingsCache
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.sources import Sources
 from evictd_schemas.topics import ALL, Role
@@ -33,19 +36,25 @@ ROLES = (Role.COLLECTOR, Role.EVALUATOR, Role.EVICTOR, Role.CONTROLLER, Role.RES
 """All worker roles, in data flow order."""
 RUNTIME_ROLES = frozenset((Role.COLLECTOR, Role.RESPONDER))
 """Roles that need a workload runtime, because they list or stop workloads."""
-RULES_CACHE_MAX = 4 * NODES_MAX
-"""Node names come from topics, so any client can invent more than a process serves."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Application:
     """The process started by `evictd up` or `evictd run`: its configuration, node and roles."""
 
-    configuration: Configuration
-    node: str
+    live: LiveConfiguration
     roles: Sequence[Role]
     extra_workers: Sequence[WorkerSpec] = ()
     """Workers from packages that this one may not import, such as the gateway."""
+    reloader: ConfigReloader | None = None
+
+    @property
+    def configuration(self) -> Configuration:
+        return self.live.current
+
+    @property
+    def node(self) -> str:
+        return self.live.home
 
     @property
     def worker(self) -> str:
@@ -61,6 +70,8 @@ class Application:
                 stack.enter_context(protect_process())
             for runtime in runtimes:
                 stack.push_async_callback(runtime.close)
+                if isinstance(runtime, SettingsCache):
+                    self.live.subscribe(runtime.drop_cached_settings)
             if Role.RESPONDER in self.roles and self.configuration.responders:
                 await stack.enter_async_context(self._run_responders(broker))
             kubernetes = self.configuration.sources.runtimes.kubernetes
@@ -70,10 +81,10 @@ class Application:
                 await stack.enter_async_context(
                     serve_custom_resources(self.configuration, runtimes)
                 )
-            await run_workers(
-                self._build_process(broker),
-                (*self._build_worker_specs(runtimes), *self.extra_workers),
-            )
+            process = self._build_process(broker)
+            if self.reloader is not None:
+                await self.reloader.save()
+            await run_workers(process, (*self._build_worker_specs(runtimes), *self.extra_workers))
 
     def _run_responders(self, broker: Address) -> AbstractAsyncContextManager[None]:
         from evictd.responder.from_config import build_responders
@@ -92,37 +103,26 @@ class Application:
             return ()
         from evictd.app.runtimes import runtimes
 
-        return tuple(runtimes(self.configuration))
+        return tuple(runtimes(self.configuration, self.live.settings_for))
 
-    def _create_process_runtime(self) -> tuple[Runtime, ...]:
-        """Give the responder a way to stop host processes only if `lastResort` asks for it."""
-        rules = self._rules(self.node)
-        if rules is None or rules.last_resort is not LastResort.EVICT:
-            return ()
-        from evictd.runtimes.process_runtime import ProcessRuntime
-
-        return (ProcessRuntime(rules.last_resort_exclude),)
+    def _get_excluded_processes(self) -> tuple[str, ...]:
+        """Exclude every host process from evictions unless `lastResort` asks for them."""
+        rules = self.live.rules_of(self.node)
+        return rules.last_resort_exclude if rules.last_resort is LastResort.EVICT else ("*",)
 
     def _build_process(self, broker: Address) -> Process:
         return Process(
             node=self.node,
             address=broker,
-            rules=self._rules,
-            rules_by_kind=self._rules,
+            rules=self.live.rules_for,
+            rules_by_kind=self.live.rules_for,
+            reloader=self.reloader,
             state_folder=ensure_state_directory(self.configuration),
             runtime_folder=ensure_directory(runtime_directory()),
             serves=tuple(served_patterns(self.configuration)),
             machine=host_identity(),
             version=version("evictd"),
         )
-
-    @property
-    def _rules(self) -> Callable[..., Rules | None]:
-        """A function that maps a node name to its compiled eviction settings, or None if unmanaged.
-
-        Results are cached, because the configuration does not change at run time.
-        """
-        return lru_cache(RULES_CACHE_MAX)(partial(rules_for, self.configuration, self.node))
 
     def _build_worker_specs(self, runtimes: Sequence[Runtime]) -> Iterator[WorkerSpec]:
         sources = self.configuration.sources
@@ -165,12 +165,13 @@ class Application:
             from evictd.responder.builtin.hold_file import HOLD_FILE_NAME
             from evictd.responder.builtin.policy.state import ResponderEffect, ResponderState
             from evictd.responder.builtin.service import DefaultResponder
+            from evictd.runtimes.process_runtime import ProcessRuntime
 
             yield WorkerSpec(
                 role=Role.RESPONDER,
                 build=lambda context: DefaultResponder(
                     context,
-                    (*runtimes, *self._create_process_runtime()),
+                    (*runtimes, ProcessRuntime(self._get_excluded_processes)),
                     hold_file=state_directory_of(self.configuration) / HOLD_FILE_NAME,
                     disks=Disks(filesystem_paths(sources.file_systems), context.run_blocking),
                     scores_file=state_directory_of(self.configuration) / steering.FILE_NAME,
@@ -193,16 +194,17 @@ def _create_collector(
     return Collector(context, sources, runtimes)
 
 
-def build_application(configuration: Configuration, roles: Sequence[Role] = ROLES) -> Application:
+def build_application(
+    configuration: Configuration, startup: StartupConfig, roles: Sequence[Role] = ROLES
+) -> Application:
     """Create the application for the local node and configure logging.
 
     Raises `InputError` if the host has no stable node name.
     """
-    application = Application(
-        configuration=configuration, node=local_node_name(configuration), roles=roles
-    )
+    live = LiveConfiguration(configuration, local_node_name(configuration))
+    application = Application(live=live, roles=roles)
     logs.configure(worker=application.worker, node=application.node)
-    return application
+    return replace(application, reloader=ConfigReloader(live, startup, application.worker))
 
 
 def ensure_state_directory(configuration: Configuration) -> Path:

@@ -17,17 +17,19 @@ from evictd.infra.worker_loop import WorkerContext
 from evictd.kubernetes_adapter.service import run_adapter
 from evictd.runtimes import Runtime
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
-from evictd.runtimes.settings import build_settings_lookup
+from evictd.runtimes.settings import SettingsFor, build_settings_lookup
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.sources import Sources
 
 
-def create_runtime(configuration: Configuration) -> KubernetesRuntime:
+def create_runtime(
+    configuration: Configuration, settings_for: SettingsFor | None = None
+) -> KubernetesRuntime:
     """Load the credentials for the local node's runtime. Raises `InputError`."""
     return KubernetesRuntime(
         configuration.sources.runtimes.kubernetes,
         local_node_name(configuration),
-        build_settings_lookup(configuration),
+        settings_for or build_settings_lookup(configuration),
     )
 
 

@@ -29,7 +29,7 @@ from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Runtime
 from evictd.runtimes.cgroup_runtime import CgroupPaths, CgroupRuntime
-from evictd.runtimes.settings import build_settings_lookup, compile_reclaim_settings
+from evictd.runtimes.settings import SettingsFor, build_settings_lookup, compile_reclaim_settings
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
 
@@ -39,27 +39,37 @@ RETRY_SECONDS = 0.05
 """Delay between samples while a source has not responded."""
 
 
-def runtimes(configuration: Configuration) -> Iterator[Runtime]:
-    """Create the configured backends that list and stop workloads."""
+def runtimes(
+    configuration: Configuration, settings_for: SettingsFor | None = None
+) -> Iterator[Runtime]:
+    """Create the configured backends that list and stop workloads.
+
+    `settings_for` replaces the lookup in `configuration`, for settings that can be reloaded.
+    """
+    settings_for = settings_for or build_settings_lookup(configuration)
     sources = configuration.sources
     if sources.runtimes.kubernetes.enabled:
         from evictd.app.kubernetes import create_runtime
 
-        yield create_runtime(configuration)
+        yield create_runtime(configuration, settings_for)
     if (address := engine_address(configuration)) is not None:
-        yield _create_docker_runtime(configuration, address)
+        yield _create_docker_runtime(configuration, address, settings_for)
     if (parent := sources.runtimes.cgroup.parent) is not None:
         yield CgroupRuntime(
             parent,
             own_process_id=os.getpid(),
             places=CgroupPaths(cgroup=Path(sources.cgroup_path), proc=Path(sources.proc_path)),
-            settings_for=build_settings_lookup(configuration),
+            settings_for=settings_for,
         )
     if sources.runtimes.systemd.units or sources.runtimes.systemd.slices:
-        yield _create_systemd_runtime(configuration, engine_listed=address is not None)
+        yield _create_systemd_runtime(
+            configuration, settings_for, engine_listed=address is not None
+        )
 
 
-def _create_docker_runtime(configuration: Configuration, address: str) -> Runtime:
+def _create_docker_runtime(
+    configuration: Configuration, address: str, settings_for: SettingsFor
+) -> Runtime:
     from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine, image_usage
     from evictd.runtimes.systemd import Manager, Systemctl
 
@@ -70,13 +80,15 @@ def _create_docker_runtime(configuration: Configuration, address: str) -> Runtim
         broker=None if is_owned(configuration.broker) else configuration.broker,
         systemd=Manager(Systemctl(of_user=os.geteuid() != 0)),
         places=DockerPaths(cgroup=Path(sources.cgroup_path), proc=Path(sources.proc_path)),
-        settings_for=build_settings_lookup(configuration),
+        settings_for=settings_for,
         reclaims=compile_reclaim_settings(configuration),
         image_memory=state_directory_of(configuration) / image_usage.FILE_NAME,
     )
 
 
-def _create_systemd_runtime(configuration: Configuration, *, engine_listed: bool) -> Runtime:
+def _create_systemd_runtime(
+    configuration: Configuration, settings_for: SettingsFor, *, engine_listed: bool
+) -> Runtime:
     from evictd.runtimes.systemd import Selection, SystemdPaths, SystemdRuntime, dependents
 
     return SystemdRuntime(
@@ -87,7 +99,7 @@ def _create_systemd_runtime(configuration: Configuration, *, engine_listed: bool
             cgroup=Path(configuration.sources.cgroup_path),
             memory=state_directory_of(configuration) / dependents.FILE_NAME,
         ),
-        settings_for=build_settings_lookup(configuration),
+        settings_for=settings_for,
     )
 
 

@@ -85,6 +85,7 @@ GROUPS = {
     "Run": {
         "up": Subcommand(module="run", summary="Run all workers and a broker."),
         "run": Subcommand(module="run", summary="Run one worker."),
+        "reload": Subcommand(module="reload", summary="Apply the edited configuration file."),
         "respond": Subcommand(
             module="respond", summary="Run a command or webhook before workloads are stopped."
         ),

@@ -9,15 +9,19 @@ from uuid import uuid4
 import click
 import msgspec
 
-from evictd.app.broker_address_and_credentials import state_directory_of, topic_responders
+from evictd.app.broker_address_and_credentials import topic_responders
 from evictd.app.host_discovery import (
     SHARED_IDENTITY,
-    last_config_path,
     local_node_name,
     node_name_for_checks,
 )
 from evictd.app.runtimes import HostSample, sample_host
-from evictd.cli.options import config_option, load_config, load_config_quietly, print_warnings
+from evictd.cli.options import (
+    config_option,
+    find_active_file,
+    load_config,
+    print_warnings,
+)
 from evictd.cli.output import output_option
 from evictd.cli.rank import print_opt_in_block
 from evictd.config import Loaded, rules_of
@@ -90,7 +94,7 @@ def check(
     settings, and shows each threshold's absolute value on this host. Also accepts a kubelet
     configuration. Exits with code 3 if the file is invalid.
     """
-    source = argument or file or _find_active_config()
+    source = find_active_file(argument or file)
     config = load_config(source, kubelet=kubelet)
     configuration = config.configuration
     name = node or node_name_for_checks(configuration)
@@ -130,7 +134,7 @@ def check(
 @output_option(Output.TABLE, *STRUCTURED)
 def show(file: Path | None, node: str | None, output: str, *, origin: bool) -> None:
     """Print the effective configuration, including defaults."""
-    config = load_config(file or _find_active_config())
+    config = load_config(find_active_file(file))
     kind = _classify_node(config.configuration, node)
     settings = [*list_settings(config, node or local_node_name(config.configuration), kind)]
     if output in STRUCTURED:
@@ -146,11 +150,6 @@ def schema() -> None:
     """Print the JSON Schema of the configuration file, for editors."""
     document = msgspec.json.encode(json_schema(Configuration), order="sorted")
     click.echo(msgspec.json.format(document, indent=2).decode())
-
-
-def _find_active_config() -> Path | None:
-    """Return the configuration file that evictd last started with on this host, if any."""
-    return last_config_path(state_directory_of(load_config_quietly(None)))
 
 
 def _classify_node(configuration: Configuration, node: str | None) -> NodeKind:

@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 import click
 
 from evictd.app.broker_address_and_credentials import broker_address, connect_client
-from evictd.cli.options import config_option, load_config_quietly
+from evictd.cli.options import config_option, load_running_config
 from evictd.cli.parameter_types import Command, Duration
 from evictd.client import Mirror
 from evictd.core.errors import InputError
@@ -52,7 +52,7 @@ class BusOptions:
 
     def configuration(self) -> Configuration:
         """Load the selected configuration. Raises `ConfigurationError`."""
-        return load_config_quietly(self.file, broker=self.broker)
+        return load_running_config(self.file, self.broker)
 
     @asynccontextmanager
     async def connect(
@@ -63,7 +63,7 @@ class BusOptions:
         Raises `PeerError` if the broker is unreachable, and `InputError` if `writable` is set but
         the broker user is read-only.
         """
-        configuration = await in_thread(self.configuration)
+        configuration = self.configuration()
         address = await in_thread(lambda: broker_address(configuration))
         if writable and address.username in READ_ONLY_USERS:
             raise InputError(

@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 
 from evictd.cli.connection import utc_now
-from evictd.cli.options import config_option, load_config_quietly, namespace_options, qualify
+from evictd.cli.options import config_option, load_running_config, namespace_options, qualify
 from evictd.cli.output import output_option, print_notice
 from evictd.cli.parameter_types import Duration
 from evictd.operations.name_lookup import resolve_container
@@ -54,7 +54,7 @@ def history_command(
 
     Works without a broker. The journal keeps the newest 2000 evictions for up to 90 days.
     """
-    journal = history.find_node_journal(load_config_quietly(file), node)
+    journal = history.find_node_journal(load_running_config(file, None), node)
     evictions = history.read_finished_evictions(journal)
     if (workload := workload or pod) is not None:
         targets = ((history.qualified_target(eviction), None) for eviction in evictions)

@@ -1,15 +1,19 @@
 """Options shared by several commands, and loading the configuration that they select."""
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import wraps
 from pathlib import Path
 from typing import Any
 
 import click
+from click.core import ParameterSource
 
+from evictd.app import config_files
 from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.app.config_files import ConfigText
 from evictd.app.host_discovery import last_config_path
+from evictd.app.reloader import StartupConfig
 from evictd.cli.parameter_types import Command
 from evictd.config import ConfigurationError, Loaded, Problem, load
 from evictd_schemas.configuration import Configuration
@@ -22,8 +26,14 @@ def config_option(command: Command, default: str = "built-in settings") -> Comma
         "file",
         type=click.Path(dir_okay=False, path_type=Path),
         envvar="EVICTD_CONFIG",
+        callback=_select_file,
         help=f"Configuration file. Default: {default}.",
     )(command)
+
+
+def _select_file(context: click.Context, option: click.Parameter, file: Path | None) -> Path | None:
+    is_default = context.get_parameter_source(option.name or "") is ParameterSource.ENVIRONMENT
+    return config_files.select_file(file) if file is not None and is_default else file
 
 
 def process_options(command: Command) -> Command:
@@ -85,18 +95,57 @@ def qualify_optional(name: str | None, namespace: str | None) -> str | None:
 
 def load_config(file: Path | None, *, kubelet: bool = False, **flags: str | None) -> Loaded:
     """Load the configuration from the file, environment and flags; print warnings to stderr."""
-    try:
-        config = load(file, variables=os.environ, flags=flags, kubelet=kubelet)
-    except ConfigurationError as error:
-        print_warnings(error.warnings)
-        raise
-    print_warnings(config.warnings)
-    return config
+    return _parse_and_warn(_read(file), flags, kubelet=kubelet)
 
 
 def load_config_quietly(file: Path | None, **flags: str | None) -> Configuration:
     """Load the configuration without printing warnings, for commands that start no worker."""
-    return load(file, variables=os.environ, flags=flags).configuration
+    return _parse(_read(file), flags).configuration
+
+
+def load_startup_config(file: Path | None, **flags: str | None) -> tuple[Loaded, StartupConfig]:
+    """Load the configuration of a worker process.
+
+    With `EVICTD_KEEP_LAST_VALID_CONFIG`, an invalid file is replaced by its last valid content.
+    """
+    text, problem = _read(file), ""
+    try:
+        loaded = _parse_and_warn(text, flags)
+    except ConfigurationError as error:
+        may_keep = file is not None and os.environ.get("EVICTD_KEEP_LAST_VALID_CONFIG") == "true"
+        if file is None or not may_keep or (text := config_files.find_last_valid(file)) is None:
+            raise
+        loaded, problem = _parse(text, flags), str(error)
+        _warn_once(f"{problem}\nwarning: using the last valid configuration instead")
+    return loaded, StartupConfig(text=text, flags=flags, error=problem)
+
+
+def load_running_config(file: Path | None, broker: str | None) -> Configuration:
+    """Load `file` for a command that operates the workers, which must work despite a typo.
+
+    An invalid file is replaced by its last valid content. If there is none, the defaults are used,
+    provided that the broker is named elsewhere: the command must not reach another one by mistake.
+    """
+    try:
+        return load_config_quietly(file, broker=broker)
+    except ConfigurationError as error:
+        text = None if file is None else config_files.find_last_valid(file)
+        if file is None or not (text or broker or os.environ.get("EVICTD_BROKER")):
+            raise
+        configuration = _parse(text, {"broker": broker}).configuration
+        substitute = "last valid" if text else "default"
+        _warn_once(f"{error}\nwarning: using the {substitute} configuration instead")
+        return configuration
+
+
+def find_active_file(file: Path | None) -> Path | None:
+    """Return `file`, or by default the file that evictd last started with on this host."""
+    return file or last_config_path(state_directory_of(load_config_quietly(None)))
+
+
+def load_active_config(file: Path | None, broker: str | None) -> Configuration:
+    """Load `file`, or by default the file that evictd last started with on this host."""
+    return load_config_quietly(find_active_file(file), broker=broker)
 
 
 def print_warnings(warnings: tuple[Problem, ...]) -> None:
@@ -105,12 +154,33 @@ def print_warnings(warnings: tuple[Problem, ...]) -> None:
         click.echo(f"warning: {warning}", err=True)
 
 
-def load_active_config(file: Path | None, broker: str | None) -> Configuration:
-    """Load `file`, or by default the file that evictd last started with on this host."""
-    configuration = load_config_quietly(file, broker=broker)
-    if (
-        file is None
-        and (running := last_config_path(state_directory_of(configuration))) is not None
-    ):
-        return load_config_quietly(running, broker=broker)
-    return configuration
+def _warn_once(message: str) -> None:
+    """Print a warning unless this command, which may load the file twice, already has."""
+    context = click.get_current_context(silent=True)
+    if context is not None and not context.meta.get(message):
+        context.meta[message] = True
+        click.echo(f"warning: {message}", err=True)
+
+
+def _read(file: Path | None) -> ConfigText | None:
+    return None if file is None else config_files.read_config(file)
+
+
+def _parse(
+    text: ConfigText | None, flags: Mapping[str, str | None], *, kubelet: bool = False
+) -> Loaded:
+    if text is None:
+        return load(None, variables=os.environ, flags=flags, kubelet=kubelet)
+    return text.parse(flags, kubelet=kubelet)
+
+
+def _parse_and_warn(
+    text: ConfigText | None, flags: Mapping[str, str | None], *, kubelet: bool = False
+) -> Loaded:
+    try:
+        config = _parse(text, flags, kubelet=kubelet)
+    except ConfigurationError as error:
+        print_warnings(error.warnings)
+        raise
+    print_warnings(config.warnings)
+    return config

@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 
 from evictd.cli.connection import utc_now
-from evictd.cli.options import config_option, load_config_quietly
+from evictd.cli.options import config_option, load_running_config
 from evictd.cli.output import output_option, print_result
 from evictd.cli.parameter_types import Duration
 from evictd.core.errors import NotFoundError
@@ -33,7 +33,7 @@ def report_command(file: Path | None, since: float, node: str | None, output: st
 
     Works in every mode, including observe, and needs neither a broker nor running workers.
     """
-    directory = find_node_journal(load_config_quietly(file), node).parent
+    directory = find_node_journal(load_running_config(file, None), node).parent
     records, recorded_since = read_pressure_log(directory, node)
     if recorded_since is None:
         raise NotFoundError(_describe_missing_records(directory, node))

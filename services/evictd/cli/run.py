@@ -14,7 +14,7 @@ from evictd.app.broker_address_and_credentials import (
     worker_address,
 )
 from evictd.app.host_discovery import save_config_path
-from evictd.cli.options import load_config, process_options
+from evictd.cli.options import load_startup_config, process_options
 from evictd.cli.parameter_types import Choice
 from evictd.config import Loaded, is_owned, owned_port
 from evictd.core.errors import InputError
@@ -33,14 +33,14 @@ def run_command(worker: str, file: Path | None, broker: str | None, node: str | 
 
     The gateway can also join the broker of an `evictd up` on this host.
     """
-    config = load_config(file, broker=broker, node=node)
+    config, startup = load_startup_config(file, broker=broker, node=node)
     configuration = config.configuration
     if is_owned(configuration.broker) and worker != Role.GATEWAY:
         raise InputError(
             "a single worker needs the address of a broker: "
             "--broker mqtt://127.0.0.1:1883, or EVICTD_BROKER"
         )
-    application = build_application(configuration, (Role(worker),))
+    application = build_application(configuration, startup, (Role(worker),))
     if worker == Role.COLLECTOR:
         # Only the collector has access to the host.
         _check_host(config, application.node)
@@ -54,10 +54,11 @@ def run_command(worker: str, file: Path | None, broker: str | None, node: str | 
 def up_command(file: Path | None, broker: str | None, node: str | None) -> None:
     """Run all workers in this process until SIGTERM or Ctrl-C.
 
-    Unless a broker is configured, evictd starts its own Mosquitto and stops it on exit.
+    Unless a broker is configured, evictd starts its own Mosquitto and stops it on exit. SIGHUP
+    reloads the configuration.
     """
-    config = load_config(file, broker=broker, node=node)
-    application = with_gateway(build_application(config.configuration))
+    config, startup = load_startup_config(file, broker=broker, node=node)
+    application = with_gateway(build_application(config.configuration, startup))
     _check_host(config, application.node)
     save_config_path(ensure_state_directory(config.configuration), file)
     asyncio.run(run_with_broker(application))

@@ -15,7 +15,7 @@ from evictd.app.liveness_files import runtime_directory
 from evictd.app.node_settings_lookup import rules_on_bus
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.offline_status import describe_stalled_workers, read_offline_status
-from evictd.cli.options import load_active_config
+from evictd.cli.options import find_active_file, load_running_config
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.ranking_input import describe_unknown_node
 from evictd.core.causes import describe_cause, describe_leak
@@ -32,6 +32,7 @@ from evictd.views.history import find_controller_journal
 from evictd.views.holds import BY_HOLD_FILE, merge_descriptions
 from evictd.views.node_health import BridgeState, rule_out_clock_skew
 from evictd.views.responders import responder_warnings
+from evictd.views.running_configuration import describe_unapplied_changes
 from evictd.views.status import NodeStatus, OtherNode, RecentEviction, RunningEviction, build_status
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
@@ -174,7 +175,7 @@ def status_command(bus: BusOptions, output: str) -> None:
     a fresh sample, and exits with code 5. A silent or disconnected node is Unknown, also with
     code 5.
     """
-    configuration = load_active_config(bus.file, bus.broker)
+    configuration = load_running_config(find_active_file(bus.file), bus.broker)
     node = bus.node or local_node_name(configuration)
     try:
         status = run_async(_fetch_status(bus, configuration, node))
@@ -215,7 +216,8 @@ async def _fetch_status(bus: BusOptions, configuration: Configuration, node: str
         await rule_out_clock_skew(mirror, node, seconds)
         status = build_status(mirror, rules_on_bus(mirror, configuration, node), node, utc_now())
         if bus.node is None or node == await in_thread(lambda: node_name_for_checks(configuration)):
-            warnings = responder_warnings(mirror, configuration, node)
+            unapplied = await in_thread(lambda: tuple(describe_unapplied_changes(mirror, node)))
+            warnings = (*unapplied, *responder_warnings(mirror, configuration, node))
             status = _with_file_holds(structs.replace(status, warnings=warnings), configuration)
         return status if bus.node is None else structs.replace(status, others=())
 

@@ -179,6 +179,11 @@ class Collector:
                 await self._sample_or_defer(tasks)
             tasks.cancel_scope.cancel()
 
+    def on_reload(self) -> None:
+        """Sample now, so that the other workers see the workloads' new settings."""
+        self.sight.invalidate()
+        self._request_sample("the configuration was reloaded")
+
     def figures(self) -> dict[str, float]:
         """Return source timings and sample counters for the worker status."""
         return {

@@ -40,16 +40,19 @@ class Loaded:
 def load(
     file: Path | None,
     *,
+    text: str | None = None,
     variables: abc.Mapping[str, str] = NO_OVERRIDES,
     flags: abc.Mapping[str, str | None] = NO_OVERRIDES,
     kubelet: bool = False,
 ) -> Loaded:
     """Load a configuration file, if any, and override it with environment variables and flags.
 
-    `kubelet` forces the file to be read as a kubelet configuration. Raises `ConfigurationError`
-    with all problems, or `InputError` if the file cannot be read.
+    `text` is the file's content, if it has already been read. `kubelet` forces it to be read as a
+    kubelet configuration. Raises `ConfigurationError` with all problems, or `InputError` if the
+    file cannot be read.
     """
-    text = "" if file is None else read_file(file)
+    if text is None:
+        text = "" if file is None else read_file(file)
     source = str(file or "defaults")
     loaded = load_text(text, source, variables=variables, flags=flags, kubelet=kubelet)
     directory = Path() if file is None else file.absolute().parent

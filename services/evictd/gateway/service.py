@@ -14,6 +14,7 @@ import anyio
 import structlog
 
 from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.app.live_configuration import LiveConfiguration
 from evictd.config.listen_address import parse_listen_address
 from evictd.core.errors import EvictdError, HostError
 from evictd.gateway import demo, read_api, write_api
@@ -33,7 +34,6 @@ from evictd.gateway.web_app import build_app
 from evictd.infra.concurrency import BackOff, in_thread
 from evictd.infra.files import write_atomically
 from evictd.infra.worker_loop import WorkerContext
-from evictd_schemas.configuration import Configuration
 
 SAVE_SECONDS = 600.0
 """How often the local node's signal history is saved; rarely, to spare SD cards."""
@@ -49,17 +49,16 @@ class Gateway:
     def __init__(
         self,
         context: WorkerContext[Any, Any, Any],
-        configuration: Configuration,
+        live: LiveConfiguration,
         *,
         standalone: bool,
     ) -> None:
+        configuration = live.current
         self._context = context
         self._standalone = standalone
         self._directory = state_directory_of(configuration)
         scope = "+" if standalone else context.scope
-        self.state = GatewayState(
-            configuration, context.node, context.bus, scope, context.is_connected
-        )
+        self.state = GatewayState(live, context.bus, scope, context.is_connected)
         self.state.subscribe(partial(clear_finished, self.state.mirror))
         self.url: str | None = None
         """The dashboard's address, or None until the gateway is listening."""

@@ -6,12 +6,11 @@ The work for a message does not depend on the number of nodes. Views are built o
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from functools import lru_cache, partial
 
 import structlog
 
+from evictd.app.live_configuration import LiveConfiguration
 from evictd.client import Bus, Change
-from evictd.config import rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.observations import active_conditions
@@ -35,25 +34,27 @@ class GatewayState:
 
     def __init__(
         self,
-        configuration: Configuration,
-        local_node: str,
+        live: LiveConfiguration,
         bus: Bus,
         scope: str = "+",
         is_connected: Callable[[], bool] = lambda: True,
     ) -> None:
-        self.configuration = configuration
-        self.local_node = local_node
+        self._live = live
+        self.local_node = live.home
         self.bus = bus
         self.mirror = DeferredCache(bus, scope, self._handle_change)
-        self.local_history = NodeHistory(local_node, LOCAL_ITEMS_MAX)
+        self.local_history = NodeHistory(live.home, LOCAL_ITEMS_MAX)
         self.nodes: dict[str, NodeHistory] = {}
         """The nodes on the bus."""
         self.revision = 0
         """Increases with every change."""
         self._is_connected = is_connected
         self._listeners: list[Callable[[Change], None]] = []
-        self._compile_rules = lru_cache(NODES_MAX)(partial(rules_of, configuration))
         bus.attach(self.mirror)
+
+    @property
+    def configuration(self) -> Configuration:
+        return self._live.current
 
     @property
     def is_ready(self) -> bool:
@@ -79,7 +80,7 @@ class GatewayState:
 
     def get_rules(self, node: str) -> Rules:
         """Return a node's settings according to the gateway's configuration."""
-        return self._compile_rules(node, self._get_kind(node))
+        return self._live.rules_of(node, self._get_kind(node))
 
     def list_signals(self, node: str) -> tuple[Signal, ...]:
         """Return a node's latest signals, with memory calculated as its profile does."""

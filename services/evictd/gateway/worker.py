@@ -32,7 +32,7 @@ def with_gateway(application: Application) -> Application:
     if configuration.gateway.enabled:
         from evictd.gateway.service import Gateway  # noqa: PLC0415
 
-        build = partial(Gateway, configuration=configuration, standalone=standalone)
+        build = partial(Gateway, live=application.live, standalone=standalone)
         spec = WorkerSpec(role=Role.GATEWAY, build=build, home_only=standalone)
     elif standalone:
         spec = WorkerSpec(role=Role.GATEWAY, build=DisabledGateway, home_only=True)

@@ -17,6 +17,7 @@ from typing import Any, BinaryIO, Protocol, runtime_checkable
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.clock import Clock
 from evictd.infra.journal.sqlite import SqliteJournal
+from evictd.infra.reload_requests import Reloader
 from evictd.infra.worker_loop import Inbox
 from evictd_schemas import Wish
 from evictd_schemas.topics import Role
@@ -192,6 +193,7 @@ class Health:
     inboxes: Mapping[str, Inbox[Any]]
     workers: Mapping[Role, object]
     link: MqttLink | None
+    reloader: Reloader | None = None
 
     def problems(self) -> str:
         """Describe all current problems in one line, which is empty if the process is healthy."""
@@ -205,6 +207,9 @@ class Health:
             for role, journal in self.journals.items()
             if journal.damage
         ]
+        if self.reloader is not None and self.reloader.status.file and self.reloader.status.error:
+            first_error = self.reloader.status.error.partition("\n")[0]
+            problems.append(f"still using the last valid configuration: {first_error}")
         if self.liveness.problem:
             problems.append(self.liveness.problem)
         if self.link is not None and not self.link.connected.is_set():

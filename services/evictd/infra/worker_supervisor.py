@@ -37,6 +37,7 @@ from evictd.infra.journal.sqlite import SqliteJournal
 from evictd.infra.logs import write_in_background
 from evictd.infra.pressure_log import PressureLog
 from evictd.infra.publish_and_decode import MessageDecoder
+from evictd.infra.reload_requests import Reloader, ReloadRequests
 from evictd.infra.revision_counter import Epoch, first_epoch
 from evictd.infra.worker_loop import Inbox, NodeOwnership, WorkerContext
 from evictd_schemas import topics
@@ -86,6 +87,15 @@ class NoticeSource(Protocol):
     notices: Notices
 
 
+@runtime_checkable
+class ReloadListener(Protocol):
+    """A worker that acts as soon as the configuration has been reloaded."""
+
+    def on_reload(self) -> None:
+        """React to the new configuration without blocking."""
+        ...
+
+
 @dataclass(frozen=True, kw_only=True)
 class WorkerSpec:
     """A worker's role, such as collector, and the factory function that creates it.
@@ -120,6 +130,7 @@ class Process:
     """Returns a node's compiled configuration given its type (real host or demo). Overrides
     `rules`.
     """
+    reloader: Reloader | None = None
 
     def scope(self, spec: WorkerSpec) -> str:
         """Return the node segment of a worker's topic filters: the local node's name or `+`."""
@@ -186,6 +197,7 @@ class _Supervisor:
             inboxes=self._inboxes,
             workers=self._workers,
             link=self._link,
+            reloader=process.reloader,
         )
         self._stop = asyncio.Event()
         self._epoch.on_raise(self._save_epoch)
@@ -204,6 +216,12 @@ class _Supervisor:
                         for recorder in self._build_recorders(spec):
                             self._router.attach(recorder)
                             background.start_soon(recorder.run)
+                if (reloader := self._process.reloader) is not None:
+                    requests = ReloadRequests(self._process.node)
+                    self._router.attach(requests)
+                    background.start_soon(self._serve_reloads, reloader, requests)
+                    if stopping is None:
+                        background.start_soon(requests.watch_signal)
                 if self._link is not None:
                     background.start_soon(self._link.run)
                     background.start_soon(self._monitor_topics)
@@ -219,6 +237,14 @@ class _Supervisor:
     def _build_recorders(self, spec: WorkerSpec) -> tuple[EventLog | PressureLog, ...]:
         directory, scope = self._process.state_folder, self._process.scope(spec)
         return EventLog(directory, scope), PressureLog(directory, self._process.node, scope)
+
+    async def _serve_reloads(self, reloader: Reloader, requests: ReloadRequests) -> None:
+        while True:
+            self._update_status()
+            await reloader.reload(await requests.take())
+            for worker in self._workers.values():
+                if isinstance(worker, ReloadListener):
+                    worker.on_reload()
 
     async def _monitor_topics(self) -> None:
         evaluator, address = self._workers.get(Role.EVALUATOR), self._process.address
@@ -273,10 +299,12 @@ class _Supervisor:
                 log.error("a worker is stuck", alive=alive)
 
     def _update_status(self) -> None:
-        message, file_holds = self._health.problems(), self._health.list_file_holds()
-        if (message, file_holds) == (self._presence.message, self._presence.file_holds):
+        presence, reloader = self._presence, self._process.reloader
+        message = self._health.problems()
+        status = message, self._health.list_file_holds(), reloader.status if reloader else None
+        if status == (presence.message, presence.file_holds, presence.configuration):
             return
-        self._presence.message, self._presence.file_holds = message, file_holds
+        presence.message, presence.file_holds, presence.configuration = status
         self._notifier.notify(STATUS=message or "healthy")
         if self._link is not None:
             self._link.republish_status()

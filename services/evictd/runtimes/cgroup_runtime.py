@@ -398,6 +398,7 @@ class CgroupRuntime:
         self._oom_kills = OomKillTracker(self._paths.proc)
         self._cache = CgroupCache()
         self._listing = Listing()
+        self._settings_generation = self._listed_generation = 0
         self._listing_lock = threading.Lock()
         self._wake_watcher = asyncio.Event()
         self._closed = anyio.Event()
@@ -418,7 +419,15 @@ class CgroupRuntime:
         return listing
 
     def _is_listing_current(self) -> bool:
-        return self._cache.is_current() and not self._listing_lock.locked()
+        return (
+            self._listed_generation == self._settings_generation
+            and self._cache.is_current()
+            and not self._listing_lock.locked()
+        )
+
+    def drop_cached_settings(self) -> None:
+        """Read every cgroup again in the next listing."""
+        self._settings_generation += 1
 
     async def preload(self, pods: Collection[PodReference]) -> None:
         """Read the OOM kill counters of new instances."""
@@ -528,7 +537,10 @@ class CgroupRuntime:
 
     def _refresh_listing(self, expire_share: float = 0.0) -> Listing:
         with self._listing_lock:
-            self._listing = self._read_listing(expire_share)
+            generation = self._settings_generation
+            is_reloaded = generation != self._listed_generation
+            self._listing = self._read_listing(1.0 if is_reloaded else expire_share)
+            self._listed_generation = generation
             return self._listing
 
     def _read_listing(self, expire_share: float = 0.0) -> Listing:

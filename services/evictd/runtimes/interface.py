@@ -223,6 +223,15 @@ class WorkloadFinder(Protocol):
 
 
 @runtime_checkable
+class SettingsCache(Protocol):
+    """A runtime that caches workloads together with their configured settings."""
+
+    def drop_cached_settings(self) -> None:
+        """Make every later listing, lookup and stop use the current settings. Does not block."""
+        ...
+
+
+@runtime_checkable
 class Preloader(Protocol):
     """A runtime that stops a workload faster, or reports it better, if it has read it before."""
 

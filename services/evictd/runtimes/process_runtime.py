@@ -52,15 +52,18 @@ def open_target(
 class ProcessRuntime:
     """Finds and stops host processes by reference. It lists none, because they are not workloads.
 
-    `excluded` is the `lastResortExclude` setting.
+    `get_excluded` returns the name patterns of the processes that must not be stopped.
     """
 
     name = PROCESS_RUNTIME
 
     def __init__(
-        self, excluded: Sequence[str], proc: Path = OWN_PROC, run_blocking: RunBlocking = in_thread
+        self,
+        get_excluded: Callable[[], Sequence[str]],
+        proc: Path = OWN_PROC,
+        run_blocking: RunBlocking = in_thread,
     ) -> None:
-        self._excluded = excluded
+        self._get_excluded = get_excluded
         self._proc = proc
         self._run_blocking = run_blocking
         self._stops: dict[str, StopOperation] = {}
@@ -75,15 +78,22 @@ class ProcessRuntime:
 
     async def find(self, pod: PodReference) -> Pod | None:
         """Return the process if it is still running."""
+        if pod.namespace != PROCESS_NAMESPACE:
+            return None
         return await self._run_blocking(partial(self._find, pod))
 
     def _find(self, target: PodReference) -> Pod | None:
-        with suppress(*PROCESS_ERRORS), open_target(self._proc, target, self._excluded) as (_, pod):
+        with (
+            suppress(*PROCESS_ERRORS),
+            open_target(self._proc, target, self._get_excluded()) as (_, pod),
+        ):
             return pod
         return None
 
     async def stop(self, pod: PodReference, grace_seconds: int | None) -> StopOutcome:
         """Send SIGTERM, then SIGKILL after the grace period. Children are not signalled."""
+        if pod.namespace != PROCESS_NAMESPACE:
+            return StopOutcome(result=StopResult.NOT_FOUND)
         if (running := self._stops.get(pod.uid)) is not None:
             return await running.join(grace_seconds)
         self._stops[pod.uid] = operation = _ProcessStop(self, pod)
@@ -100,7 +110,7 @@ class ProcessRuntime:
 
     def _send_signal(self, target: PodReference, number: int) -> StopOutcome | None:
         try:
-            with open_target(self._proc, target, self._excluded) as (handle, pod):
+            with open_target(self._proc, target, self._get_excluded()) as (handle, pod):
                 if pod.protected:
                     return StopOutcome(result=StopResult.REFUSED, why=pod.protected_reason or "")
                 handle.send_signal(number)

@@ -3,7 +3,7 @@
 The field names of these structs are the keys of `evictd status -o json` and must not change.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from datetime import datetime
 from fnmatch import fnmatchcase
 
@@ -288,14 +288,19 @@ def filter_eligible(order: tuple[RankedPod, ...], *, spared: bool) -> tuple[Rank
     return tuple(row for row in order if row.verdict == Verdict.VICTIM or not spared)
 
 
-def describe_worker_problems(statuses: Iterable[WorkerStatus]) -> Iterator[str]:
-    """Yield a message for each worker that is not ready, reports an error or is delayed."""
+def describe_worker_problems(statuses: Collection[WorkerStatus]) -> Iterator[str]:
+    """Yield a message for each worker that is not ready or is delayed, and for each error."""
     for status in statuses:
         if status.status != PresenceStatus.READY:
             yield f"{status.worker} is {status.status} {status.message}".rstrip()
             continue
-        if status.message:
-            yield f"{status.worker}: {status.message}"
+        affected = [
+            other.worker
+            for other in statuses
+            if (other.status, other.message) == (status.status, status.message)
+        ]
+        if status.message and status.worker == affected[0]:
+            yield f"{', '.join(affected)}: {status.message}"
         for name, seconds in sorted(status.lag.items()):
             text = _describe_lag(name, seconds)
             if (

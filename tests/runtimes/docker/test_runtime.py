@@ -9,7 +9,7 @@ import pytest
 from tests.runtimes.docker.engine_double import RUNNING, EngineDouble
 
 from evictd.core.effects import StartResult, StopResult
-from evictd.core.errors import PeerError
+from evictd.core.errors import NotFoundError, PeerError
 from evictd.runtimes import ChangeKind, Reclaimer
 from evictd.runtimes.docker import DockerRuntime, Engine, client, runtime
 from evictd.runtimes.settings import WorkloadSettings
@@ -131,6 +131,20 @@ async def test_protect_label_inherited_from_image_is_ignored(
     (own,) = (await fresh.list()).workloads
     await fresh.close()
     assert own.pod.protected
+
+
+async def test_reloaded_protection_overrides_the_last_listing(double: EngineDouble) -> None:
+    double.add("1", "web")
+    settings: dict[str, WorkloadSettings] = {}
+    docker = DockerRuntime(Engine(double.address), settings_for=lambda _, name: settings.get(name))
+    (web,) = (await docker.list()).workloads
+    settings["web"] = WorkloadSettings(protect=True)
+    docker.drop_cached_settings()
+    with pytest.raises(NotFoundError):
+        await docker.find(web.reference)
+    assert (await docker.stop(web.reference, 0)).result == StopResult.REFUSED
+    assert (await docker.list()).workloads[0].pod.protected
+    await docker.close()
 
 
 async def test_configuration_overrides_labels_but_not_orchestrator_protection(

@@ -192,3 +192,14 @@ def test_invalid_kubeconfig_is_named_but_not_quoted(tmp_path: Path, text: str) -
     with pytest.raises(InputError, match=str(path)) as raised:
         client.connect(KubernetesSource(kubeconfig=str(path)))
     assert "secret" not in str(raised.value)
+
+
+async def test_reload_lists_the_pods_again(
+    server: ScriptedServer, runtime: KubernetesRuntime
+) -> None:
+    server.reply(make_page("a"))
+    assert await list_after(runtime, server, 1) == (["a"], True)
+    runtime.drop_cached_settings()
+    server.reply(make_page("b"))  # The cancelled watch may take one of the two replies.
+    server.reply(make_page("b"))
+    assert [item.pod.name for item in (await runtime.list()).workloads] == ["b"]

@@ -247,3 +247,13 @@ async def test_stopped_unit_exists_until_it_is_removed(host: SystemdDouble) -> N
     assert await systemd.keeps("shop", "web", "web.service") is None
     await host.set_fault("refuse", "Failed to connect to bus\n")
     assert await systemd.keeps("systemd", "web.service", "web.service") is None
+
+
+async def test_reloaded_protection_overrides_the_cached_listing(host: SystemdDouble) -> None:
+    protected: set[str] = set()
+    runtime = make_runtime(host, protected=protected)
+    await host.unit("web.service")
+    assert not (await runtime.list()).workloads[0].pod.protected
+    protected.add("web.service")
+    runtime.drop_cached_settings()
+    assert (await runtime.list()).workloads[0].pod.protected

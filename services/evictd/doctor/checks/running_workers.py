@@ -55,7 +55,7 @@ def check_stack(facts: StackFacts) -> Iterator[Finding]:
             "running mode",
             f"the workers run in mode {facts.running_mode}, not {facts.configured_mode}",
             means="the configuration checked here is not the one in effect",
-            remedy="restart evictd (`docker compose restart`), or pass its file with --config",
+            remedy="run `evictd reload`, or pass the workers' file with --config",
         )
     for warning in facts.responder_warnings:
         text, _, remedy = warning.partition("; ")

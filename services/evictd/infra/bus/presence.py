@@ -16,7 +16,7 @@ from evictd.core.errors import EvictdError, InputError
 from evictd.core.protocol.constants import ONLINE_STATUSES, PresenceStatus
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.revision_counter import EPOCH_MAX, Epoch
-from evictd_schemas import Wish, WorkerStatus, topics
+from evictd_schemas import ConfigurationStatus, Wish, WorkerStatus, topics
 from evictd_schemas.topics import ALL, WORKER, Role
 
 ECHOES_MAX = 100
@@ -98,6 +98,7 @@ class Presence:
         """A description of the process's current problems; empty if it is healthy."""
         self.file_holds: tuple[Wish, ...] | None = None
         """The holds in the hold file. The will omits them, since it cannot be updated."""
+        self.configuration: ConfigurationStatus | None = None
         self._snapshot_count = 0
         self._echoes: deque[bytes] = deque(maxlen=ECHOES_MAX)
 
@@ -178,6 +179,7 @@ class Presence:
                 message=self.message,
                 lag={**self.read_statistics(), "lists": self._snapshot_count},
                 file_holds=None if status == PresenceStatus.LOST else self.file_holds,
+                configuration=None if status == PresenceStatus.LOST else self.configuration,
             )
         )
 

@@ -314,6 +314,7 @@ class ContainerDiscovery:
         self.ended: dict[PodReference, ListedContainer] = {}
         self._following_since = inf
         self._changes = 0
+        self._settings_generation = self._listed_generation = 0
         self._cached: tuple[float, Listing] | None = None
         self._summaries: dict[str, object] = {}
         self._inspections: dict[str, tuple[float, ContainerDetails | None]] = {}
@@ -328,6 +329,17 @@ class ContainerDiscovery:
         self._changes += 1
         self._cached = None
         self._inspections.pop(container_id, None)
+
+    def drop_cached_settings(self) -> None:
+        """Make the next listing apply the configuration again."""
+        self._settings_generation += 1
+        self._changes += 1
+        self._cached = None
+
+    def get_listed(self, pod: PodReference) -> ListedContainer | None:
+        """Return a listed instance, unless the configuration has changed since it was listed."""
+        is_current = self._listed_generation == self._settings_generation
+        return self.listed.get(pod) if is_current else None
 
     async def list(self) -> Listing:
         """List all running containers as workloads."""
@@ -387,7 +399,11 @@ class ContainerDiscovery:
             not_ready=frozenset(item.id for item in summaries if item.is_troubled),
         )
         read = partial(self._build_workloads, containers, context)
-        workloads, label_problems = await self._run_blocking(read)
+        while True:  # A reload may happen meanwhile.
+            generation = self._settings_generation
+            workloads, label_problems = await self._run_blocking(read)
+            if generation == self._settings_generation:
+                break
         self._record_container_ids(workloads, names)
         self._forget_removed(summaries)
         self._record_instances(workloads, containers, errors)
@@ -514,7 +530,12 @@ class ContainerDiscovery:
         errors: Mapping[str, str],
     ) -> None:
         by_name = {item.name.key: item.container for item in containers}
-        listed = {pod: item for pod, item in self.listed.items() if item.container.id in errors}
+        listed = {
+            pod: item
+            for pod, item in self.listed.items()
+            if item.container.id in errors and self.get_listed(pod) is not None
+        }
+        self._listed_generation = self._settings_generation
         for workload in workloads:
             container = by_name[workload.pod.namespace, workload.pod.name]
             listed[workload.reference] = ListedContainer(workload=workload, container=container)

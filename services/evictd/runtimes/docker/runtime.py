@@ -393,14 +393,18 @@ class DockerRuntime:
         """List all running containers as workloads."""
         return await self._discovery.list()
 
+    def drop_cached_settings(self) -> None:
+        """Apply the configuration again before the next listing, lookup or direct stop."""
+        self._discovery.drop_cached_settings()
+
     async def preload(self, pods: Collection[PodReference]) -> None:
         """List the containers if one is new, so that it can be stopped even if the engine hangs."""
-        if any(pod not in self._discovery.listed for pod in pods):
+        if any(self._discovery.get_listed(pod) is None for pod in pods):
             await self.list()
 
     async def find(self, pod: PodReference) -> Pod | None:
         """Check that a listed container still runs. A hard eviction asks the kernel if it can."""
-        listed = self._discovery.listed.get(pod)
+        listed = self._discovery.get_listed(pod)
         if listed is None or listed.workload.pod.protected:
             raise NotFoundError("the container's name and protection depend on a listing")
         async with open_main_process(listed, self._run_blocking) as pidfd:
@@ -479,7 +483,7 @@ class DockerRuntime:
 
         A hard eviction signals the container directly if evictd is allowed to; see `DirectStop`.
         """
-        listed = self._discovery.listed.get(pod)
+        listed = self._discovery.get_listed(pod)
         engine_stop = partial(self._stop_through_engine, pod, grace_seconds)
         if listed is None:
             return await engine_stop(anyio.Event())

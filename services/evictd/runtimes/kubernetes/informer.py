@@ -98,6 +98,10 @@ class Informer(Generic[T]):
             await anyio.sleep(random.uniform(delay / 2, delay))  # noqa: S311
             delay = min(delay * 2, RETRY_SECONDS_MAX)
 
+    def reset(self) -> None:
+        """Make the next `run` list and parse every object again. `run` must have been cancelled."""
+        self._version, self.has_synced = None, False
+
     async def wait_until(self, condition: Callable[[], object]) -> None:
         """Wait until a condition on this cache is true."""
         while not condition():

@@ -58,6 +58,12 @@ class KubernetesRuntime:
             self._task.result()  # a crashed watch must not pass for a current cache
         return self._pods
 
+    def drop_cached_settings(self) -> None:
+        """Restart the watch, which applies the configuration to each pod as it arrives."""
+        if self._task is not None and self._task.cancel():
+            self._pods.reset()
+            self._task = asyncio.create_task(self._pods.run())
+
     async def list(self) -> Listing:
         """Return the cached pods, including terminal ones. Incomplete while the watch fails."""
         pods = self.pods

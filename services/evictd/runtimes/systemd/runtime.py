@@ -243,6 +243,12 @@ class SystemdRuntime:
         store = DependentsStore(self._paths.memory, run_blocking)
         self._dependents = DependentsTracker(self._manager, store)
         self._closed = anyio.Event()
+        self._settings_generation = 0
+
+    def drop_cached_settings(self) -> None:
+        """Apply the configuration again in the next listing."""
+        self._settings_generation += 1
+        self._cached, self._listed = None, {}
 
     async def list(self) -> Listing:
         """List the selected units that have running processes.
@@ -270,7 +276,11 @@ class SystemdRuntime:
             units = await self._manager.show(self._selection.patterns)
             cached_seconds = anyio.current_time()
         stop_sets = await resolve_stop_sets(self._manager.show, units)
-        listing = await self._run_blocking(partial(self._build_listing, stop_sets))
+        while True:  # A reload may happen meanwhile.
+            generation = self._settings_generation
+            listing = await self._run_blocking(partial(self._build_listing, stop_sets))
+            if generation == self._settings_generation:
+                break
         self._units = units
         self._cached = None if invocations is None else (cached_seconds, invocations, listing)
         self._listed = {workload.pod.name: workload.pod for workload in listing.workloads}

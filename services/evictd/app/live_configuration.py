@@ -1,0 +1,50 @@
+"""The one holder of a process's configuration, which a reload replaces."""
+
+from collections.abc import Callable
+from functools import lru_cache, partial
+
+from evictd.config import rules_for, rules_of
+from evictd.core.compiled_config import Rules
+from evictd.core.demo_node_detection import NodeKind
+from evictd.infra.worker_loop import NODES_MAX
+from evictd.runtimes.settings import WorkloadSettings, build_settings_lookup
+from evictd_schemas.configuration import Configuration
+
+RULES_CACHE_MAX = 4 * NODES_MAX
+"""Node names come from topics, so any client can invent more than a process serves."""
+DISPLAYED_RULES_CACHE_MAX = 10_000
+"""A gateway shows every node of a fleet."""
+
+
+class LiveConfiguration:
+    """Looks up rules and workload settings in the current configuration of node `home`."""
+
+    def __init__(self, configuration: Configuration, home: str) -> None:
+        self.home = home
+        self._listeners: list[Callable[[], None]] = []
+        self.replace(configuration)
+
+    def replace(self, configuration: Configuration) -> None:
+        """Switch to another configuration, and then call the listeners."""
+        self.current = configuration
+        self._served = lru_cache(RULES_CACHE_MAX)(partial(rules_for, configuration, self.home))
+        self._displayed = lru_cache(DISPLAYED_RULES_CACHE_MAX)(partial(rules_of, configuration))
+        self._settings_for = build_settings_lookup(configuration)
+        for listener in self._listeners:
+            listener()
+
+    def subscribe(self, listener: Callable[[], None]) -> None:
+        """Call `listener` after each replacement. It must not block."""
+        self._listeners.append(listener)
+
+    def rules_for(self, node: str, kind: NodeKind | None = None) -> Rules | None:
+        """Return a node's rules, or None if this process makes no decisions for it."""
+        return self._served(node, kind)
+
+    def rules_of(self, node: str, kind: NodeKind = NodeKind.HOST) -> Rules:
+        """Return the rules that this configuration gives any node."""
+        return self._displayed(node, kind)
+
+    def settings_for(self, namespace: str, name: str) -> WorkloadSettings | None:
+        """Return a workload's entry under `workloads`. May be called from any thread."""
+        return self._settings_for(namespace, name)

@@ -1,0 +1,99 @@
+"""Read the configuration file again and apply it to a running process."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+import structlog
+from msgspec import structs
+
+from evictd.app import config_files
+from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.app.config_files import ConfigText
+from evictd.app.live_configuration import LiveConfiguration
+from evictd.config.reloading import apply_reloadable, describe_changes, list_pending_keys
+from evictd.core.errors import EvictdError, InputError
+from evictd.core.redaction import redact
+from evictd.infra.concurrency import in_thread
+from evictd_schemas import ConfigurationStatus, ReloadRequest
+from evictd_schemas.configuration import Configuration
+
+CHANGES_MAX = 100
+ERROR_CHARACTERS_MAX = 2000
+
+log = structlog.get_logger(__name__)
+
+
+@dataclass(frozen=True, kw_only=True)
+class StartupConfig:
+    """What a process started with: its file, if any, and the flags that override it.
+
+    `error` is set if the file was invalid, so that `text` is its last valid content.
+    """
+
+    text: ConfigText | None = None
+    flags: Mapping[str, str | None]
+    error: str = ""
+
+
+class ConfigReloader:
+    """Replaces the live configuration with a valid file, and keeps it if the file is invalid."""
+
+    def __init__(self, live: LiveConfiguration, startup: StartupConfig, worker: str) -> None:
+        self._worker = worker
+        self._live = live
+        self._flags = startup.flags
+        self._text = text = startup.text
+        self.status = ConfigurationStatus(
+            file="" if text is None else text.absolute_file,
+            file_version="" if text is None else text.version,
+            error=_format_error(startup.error),
+        )
+
+    async def save(self) -> None:
+        """Keep the file that is in use as the last valid one."""
+        if self._text is not None:
+            directory = state_directory_of(self._live.current)
+            await in_thread(
+                partial(config_files.save_last_valid, directory, self._worker, self._text)
+            )
+
+    async def reload(self, request: ReloadRequest) -> None:
+        """Apply the file's reloadable settings, and record the result in `status`."""
+        running = self._live.current
+        try:
+            text, loaded = await in_thread(partial(self._load, request.file_version))
+            updated = apply_reloadable(running, loaded)
+        except EvictdError as error:
+            problem = _format_error(str(error))
+            log.warning("failed to reload the configuration", problem=problem)
+            self.status = structs.replace(
+                self.status, reload_uid=request.uid, error=problem, changes=()
+            )
+            return
+        self._live.replace(updated)
+        self._text = text
+        changes = [*describe_changes(running, updated)]
+        if len(changes) > CHANGES_MAX:
+            changes[CHANGES_MAX:] = [f"and {len(changes) - CHANGES_MAX} more"]
+        pending = list_pending_keys(running, loaded)
+        log.info("reloaded the configuration", changes=changes, needs_restart=pending)
+        await self.save()
+        self.status = ConfigurationStatus(
+            file=text.absolute_file,
+            file_version=text.version,
+            reload_uid=request.uid,
+            changes=tuple(changes),
+            needs_restart=pending,
+        )
+
+    def _load(self, validated_version: str) -> tuple[ConfigText, Configuration]:
+        if not self.status.file:
+            raise InputError("evictd was started without a file; restart it with --config FILE")
+        text = config_files.read_config_again(Path(self.status.file), validated_version)
+        return text, text.parse(self._flags).configuration
+
+
+def _format_error(message: str) -> str:
+    return redact(message)[:ERROR_CHARACTERS_MAX]

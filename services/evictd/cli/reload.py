@@ -1,0 +1,62 @@
+"""`evictd reload`: apply the edited configuration file to the running workers."""
+
+from collections.abc import Iterator
+
+import click
+
+from evictd.app import config_files
+from evictd.app.host_discovery import local_node_name
+from evictd.cli.connection import BusOptions, bus_options, run_async
+from evictd.cli.options import find_active_file, load_config_quietly, print_warnings
+from evictd.cli.output import output_option, print_result
+from evictd.config import ConfigurationError
+from evictd.core.errors import InputError
+from evictd.core.name_and_threshold_formatting import sanitize_text
+from evictd.core.protocol.constants import CENTRAL_NODE
+from evictd.operations.reload import ReloadResult, reload_node
+from evictd.views.formatting import STRUCTURED, Output, format_list
+
+RELOAD_SECONDS = 30.0
+
+
+@click.command("reload")
+@output_option(Output.TABLE, *STRUCTURED)
+@bus_options(node="the local node", timeout="for the workers. Default: 30s")
+def reload_command(bus: BusOptions, output: str) -> None:
+    """Apply the edited configuration file without a restart, and print what changed.
+
+    The mode, thresholds, `workloads` and the other eviction settings take effect at once. Keys such
+    as `broker`, `sources`, `responders` and `gateway` need a restart. If the file is invalid, the
+    running configuration stays and the exit code is 3.
+    """
+    version = ""
+    if (file := find_active_file(bus.file)) is None:
+        configuration = load_config_quietly(None, broker=bus.broker)
+    else:
+        text = config_files.read_config(file)
+        try:
+            loaded = text.parse({"broker": bus.broker})
+        except ConfigurationError as error:
+            raise InputError(f"{error}\nthe running configuration is unchanged") from error
+        print_warnings(loaded.warnings)
+        config_files.update_copy(file)
+        configuration, version = loaded.configuration, text.version
+    if configuration.node == CENTRAL_NODE:
+        raise InputError("a node's configuration is reloaded on that node, not through the fleet")
+    result = run_async(_reload(bus, bus.node or local_node_name(configuration), version))
+    print_result(output, result, *map(sanitize_text, _format_result(result)))
+
+
+async def _reload(bus: BusOptions, node: str, version: str) -> ReloadResult:
+    async with bus.connect(writable=True) as mirror:
+        seconds = RELOAD_SECONDS if bus.timeout is None else bus.timeout
+        return await reload_node(mirror, node, version, seconds)
+
+
+def _format_result(result: ReloadResult) -> Iterator[str]:
+    yield f"{result.node}: reloaded {result.file}"
+    yield from (f"applied:       {change}" for change in result.changes or ("nothing new",))
+    if result.needs_restart:
+        yield f"needs restart: {', '.join(result.needs_restart)}"
+    if result.offline:
+        yield f"not running:   {format_list(result.offline)}"

@@ -1,0 +1,53 @@
+"""Which settings a reload applies, and how it describes them."""
+
+import pytest
+from msgspec import structs
+
+from evictd.config import load_text, rules_of
+from evictd.config.reloading import apply_reloadable, describe_changes, list_pending_keys
+from evictd.core.errors import InputError
+
+
+def parse(text):
+    return load_text(text, "f").configuration
+
+
+def test_eviction_settings_are_applied_and_the_rest_waits_for_a_restart():
+    rules = "mode: act\nevictionHard: {memory.available: 1Gi}\nlastResort: none\n"
+    running = parse("brokerPassword: old\nbroker: mqtt://a:1\n")
+    loaded = parse(f"{rules}brokerPassword: new\nbroker: mqtt://a:1\ngateway: {{enabled: false}}")
+    updated = apply_reloadable(running, loaded)
+    assert rules_of(updated, "edge") == rules_of(parse(rules), "edge")
+    assert (updated.broker_password, updated.gateway) == ("old", running.gateway)
+    assert list_pending_keys(updated, loaded) == ("brokerPassword", "gateway")
+    assert [*describe_changes(running, updated)] == [
+        "mode: default -> act",
+        "evictionHard: changed",
+        "lastResort: default -> none",
+    ]
+
+
+def test_removed_setting_returns_to_its_default():
+    assert apply_reloadable(parse("mode: act\nworkloads: {a: {}}"), parse("")) == parse("")
+
+
+@pytest.mark.parametrize(
+    ("new", "changes"),
+    [
+        ("{a: {}, b*: {}}", []),
+        ("{b*: {}, a: {}}", ["reordered"]),
+        ("{c: {}, a: {protect: true}}", ["added c", "changed a", "removed b*"]),
+    ],
+)
+def test_workload_entries_are_named(new, changes):
+    old = parse("workloads: {a: {}, b*: {}}")
+    described = describe_changes(old, parse(f"workloads: {new}"))
+    assert [*described] == [f"workloads: {change}" for change in changes]
+
+
+def test_kubernetes_defaults_are_not_applied_to_a_host():
+    running = parse("mode: act")
+    loaded = parse("mode: act\nnode: n1\nsources: {runtimes: {kubernetes: {enabled: true}}}")
+    assert structs.replace(loaded, sources=running.sources, node=None) != running
+    with pytest.raises(InputError, match="restart evictd"):
+        apply_reloadable(running, loaded)
