@@ -15,6 +15,7 @@ from evictd_schemas import Decision
 DUMPS = Path(__file__).parents[1] / "fixtures" / "kubelet_dumps"
 KUBELET_ORDER = ["low-over", "besteffort", "big-over-little", "high-over", "critical", "low-within"]
 """The ranking that the kubelet logged."""
+PLUGIN = {"apiVersion": "client.authentication.k8s.io/v1", "command": "false"}
 
 
 class Dumps:
@@ -101,6 +102,23 @@ def test_missing_priorities_cause_a_warning(dumps: Dumps) -> None:
     assert "not in the pod list" in dumps.run().stderr
     dumps.pods = None
     assert "priorities and requests are missing" in dumps.run().stderr
+
+
+@pytest.mark.parametrize(
+    ("user", "cause"),
+    [({"auth-provider": {"name": "oidc"}}, "auth-provider"), ({"exec": PLUGIN}, "exited with 1")],
+)
+def test_failed_login_points_to_the_dumps(tmp_path: Path, user: Any, cause: str) -> None:
+    config = {
+        "clusters": [{"name": "c", "cluster": {"server": "https://127.0.0.1:1"}}],
+        "users": [{"name": "u", "user": user}],
+        "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u"}}],
+    }
+    (tmp_path / "config").write_text(json.dumps(config))
+    options = ("--node=n1", f"--kubeconfig={tmp_path}/config", "--context=x")
+    message = str(CliRunner().invoke(evictd, ["kubelet", "rank", *options]).exception)
+    assert cause in message
+    assert "kubectl get --raw /api/v1/nodes/n1/proxy/stats/summary >summary.json" in message
 
 
 def test_errors_name_the_file(dumps: Dumps) -> None:

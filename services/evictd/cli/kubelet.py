@@ -16,7 +16,7 @@ from evictd.cli.ranking_input import build_snapshot
 from evictd.collector.observation import build_observation
 from evictd.collector.sources.kubelet import SUMMARY_ENDPOINT, SummaryResponse, build_readings
 from evictd.config.loader import load_kubelet_thresholds
-from evictd.core.errors import InputError, NotFoundError
+from evictd.core.errors import InputError, NotFoundError, PeerError
 from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.core.pods import is_active, is_critical
 from evictd.evictor.selection.explanation import NodeSnapshot
@@ -35,6 +35,7 @@ T = TypeVar("T")
 FILE = click.Path(dir_okay=False, allow_dash=True)
 DUMP_BYTES_MAX = 64 << 20
 NAMES_MAX = 3
+DUMP_OPTIONS = {SUMMARY_ENDPOINT: "summary", "pods": "pods", "configz": "config"}
 
 
 @dataclass(frozen=True)
@@ -117,7 +118,10 @@ def _read_dump(file: str) -> Dump:
 def _fetch_dumps(settings: KubernetesSource, node: str, endpoints: list[str]) -> dict[str, Dump]:
     from evictd.runtimes.kubernetes import client  # noqa: PLC0415 - files need no optional extra
 
-    api = client.connect(settings)
+    try:
+        api = client.connect(settings, is_attended=True)
+    except InputError as error:
+        raise InputError(f"{error}\n{_suggest_dumps(node)}") from error
     kubelet = client.KubeletClient(api, node, settings)
 
     async def fetch() -> dict[str, Dump]:
@@ -131,11 +135,24 @@ def _fetch_dumps(settings: KubernetesSource, node: str, endpoints: list[str]) ->
         except client.ApiError as error:
             if error.is_not_found:
                 raise NotFoundError(f"{error}; `kubectl get nodes` lists the nodes") from error
+            if error.status.code in (0, 401):  # kubectl may support a login that evictd does not
+                raise PeerError(f"{error}\n{_suggest_dumps(node)}") from error
             raise
         finally:
             await api.close()
 
     return asyncio.run(fetch())
+
+
+def _suggest_dumps(node: str) -> str:
+    dumps = (
+        f"  kubectl get --raw /api/v1/nodes/{node}/proxy/{endpoint} >{option}.json"
+        for endpoint, option in DUMP_OPTIONS.items()
+    )
+    options = " ".join(f"--{option} {option}.json" for option in DUMP_OPTIONS.values())
+    return "\n".join(
+        ("If kubectl reaches the cluster, use dumps:", *dumps, f"  evictd kubelet rank {options}")
+    )
 
 
 def _build_snapshot(dumps: dict[str, Dump], node: str | None) -> NodeSnapshot:

@@ -1,12 +1,13 @@
 """Call the API server and the kubelet, with errors that name the verb and the resource.
 
-lightkube supplies the kubeconfig, TLS and credentials. Requests use its HTTP client directly,
+lightkube supplies TLS settings and static credentials. Requests use its HTTP library directly,
 because its typed calls support neither watch bookmarks nor the kubelet's endpoints.
 """
 
 import logging
 import os
-from collections.abc import AsyncIterator, Mapping
+import ssl
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any, TypeVar
@@ -23,10 +24,16 @@ from evictd_schemas.sources import KubernetesSource
 
 try:
     import httpx2
-    from lightkube import ConfigError, KubeConfig, SingleConfig
+    from lightkube import ConfigError, KubeConfig
     from lightkube.config import client_adapter
     from lightkube.config.kubeconfig import DEFAULT_KUBECONFIG, SERVICE_ACCOUNT
-    from lightkube.config.models import Cluster, NameValue, User
+
+    from evictd.runtimes.kubernetes.credential_plugin import (
+        CredentialPlugin,
+        PluginAuth,
+        PluginError,
+    )
+    from evictd.runtimes.kubernetes.kubeconfig import Cluster, Login, User, load_kubeconfig
 except ModuleNotFoundError as missing:
     raise InputError(
         "Kubernetes support is not installed; install evictd with its extra `kubernetes`"
@@ -40,6 +47,12 @@ RESPONSE_BYTES_MAX = 32 << 20
 MESSAGE_CHARACTERS_MAX = 1000
 METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH", "delete": "DELETE"}
 """The HTTP method of each RBAC verb that writes."""
+UNTRUSTED_KUBELET_REMEDY = (
+    "if the kubelet's certificate is self-signed, have the cluster issue one (the kubelet's "
+    "serverTLSBootstrap), skip verification (kubeletInsecureSkipTlsVerify, or "
+    "kubelet.insecureSkipTlsVerify in the chart) or go through the API server (no kubeletUrl, or "
+    "an empty kubelet.url in the chart)"
+)
 
 logging.getLogger("httpx2").setLevel(logging.WARNING)  # it logs every request
 
@@ -95,14 +108,31 @@ def api_path(
 class Client:
     """A connection pool for one server. Creating it reads files and may raise `InputError`."""
 
-    def __init__(self, config: SingleConfig) -> None:
-        self.config = config
+    def __init__(self, login: Login, plugin: CredentialPlugin | None = None) -> None:
+        self.login, self.plugin = login, plugin
+        cluster, user = login
+        impersonation = [
+            *(("Impersonate-User", name) for name in [user.impersonated_user] if name),
+            *(("Impersonate-Group", name) for name in user.impersonated_groups or ()),
+        ]
         try:
-            self._http = client_adapter.AsyncClient(config, client_adapter.ConnectionParams())
+            self._tls = client_adapter.verify_cluster(cluster, user, Path)
+            # Unlike kubectl, Python 3.13 rejects CAs without key identifiers, as older ones are.
+            self._tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
+            self._http = httpx2.AsyncClient(
+                base_url=cluster.server,
+                verify=self._tls,
+                auth=client_adapter.user_auth(user) if plugin is None else None,
+                proxy=cluster.proxy_url or None,
+                headers=[("User-Agent", "evictd"), *impersonation],
+                timeout=httpx2.Timeout(REQUEST_SECONDS, read=None),
+            )
+        except ImportError as error:
+            raise InputError("a SOCKS proxy needs the Python package socksio") from error
         except (ConfigError, OSError, TypeError, ValueError, httpx2.InvalidURL) as error:
             raise InputError(
-                f"cannot load the certificates or credentials for {redact(config.cluster.server)}: "
-                f"{error}; check the files that the kubeconfig and kubeletCaFile name"
+                f"cannot load the certificates or credentials for {redact(cluster.server)}: "
+                f"{redact(str(error))}; check the files that the kubeconfig and kubeletCaFile name"
             ) from error
 
     async def request(
@@ -126,36 +156,33 @@ class Client:
         resource: str,
         path: str,
         *,
-        query: Mapping[str, str] | None = None,
+        query: Mapping[str, str | Sequence[str]] | None = None,
         body: Any = None,
+        headers: Mapping[str, str] | None = None,
         seconds: float = REQUEST_SECONDS,
     ) -> AsyncIterator[httpx2.Response]:
         """Open a successful response. Any failure to read or decode it raises `ApiError`."""
         media_type = "application/merge-patch+json" if verb == "patch" else "application/json"
+        cluster, plugin = self.login.cluster, self.plugin
         try:
-            with anyio.fail_after(seconds):
+            with anyio.fail_after(seconds) as timeout:
                 async with self._http.stream(
                     METHODS.get(verb, "GET"),
                     path,
                     params=query,
                     content=None if body is None else msgspec.json.encode(body),
-                    headers={"Content-Type": media_type, "User-Agent": "evictd"},
-                    timeout=httpx2.Timeout(REQUEST_SECONDS, read=None),
+                    headers={"Content-Type": media_type, **(headers or {})},
+                    auth=PluginAuth(plugin, self._tls, timeout) if plugin else self._http.auth,
+                    extensions={"sni_hostname": cluster.tls_server_name},
                 ) as response:
-                    if not response.is_success:
+                    if not (response.is_success or response.is_informational):
                         raise ApiError(verb, resource, await _read_status(response))
                     yield response
-        # A credential plugin that prints no token raises KeyError.
-        except (
-            httpx2.HTTPError,
-            ConfigError,
-            OSError,
-            KeyError,
-            ValueError,
-            *DECODE_ERRORS,
-        ) as error:
+        except PluginError as error:
+            raise ApiError(verb, resource, Status(message=str(error))) from error
+        except (httpx2.HTTPError, ConfigError, OSError, ValueError, *DECODE_ERRORS) as error:
             reason = str(error) or f"no response ({type(error).__name__})"
-            status = Status(message=f"{self.config.cluster.server}: {reason}")
+            status = Status(message=f"{cluster.server}: {reason}")
             raise ApiError(verb, resource, status) from error
 
     async def close(self) -> None:
@@ -175,15 +202,21 @@ class KubeletClient:
             elif settings.kubelet_ca_file is not None:
                 trust = Cluster(certificate_auth=settings.kubelet_ca_file)
             else:
-                trust = api.config.cluster
+                trust = structs.replace(api.login.cluster, tls_server_name=None, proxy_url=None)
             cluster = structs.replace(trust, server=settings.kubelet_url)
-            self._direct = Client(api.config._replace(cluster=cluster))
+            self._direct = Client(api.login._replace(cluster=cluster), api.plugin)
 
     async def get(self, endpoint: str, result: type[T]) -> T:
         """Read `stats/summary`, `pods` or `configz`. Raises `ApiError`."""
         if self._direct is not None:
             resource = f"nodes/{endpoint.partition('/')[0]}"
-            return await self._direct.request("get", resource, f"/{endpoint}", result)
+            try:
+                return await self._direct.request("get", resource, f"/{endpoint}", result)
+            except ApiError as error:
+                if "CERTIFICATE_VERIFY_FAILED" not in error.status.message:
+                    raise
+                status = Status(message=f"{error.status.message}; {UNTRUSTED_KUBELET_REMEDY}")
+                raise ApiError("get", resource, status) from error
         path = f"{api_path('nodes/proxy', name=self._node)}/{endpoint}"
         return await self._api.request("get", "nodes/proxy", path, result)
 
@@ -192,51 +225,27 @@ class KubeletClient:
             await self._direct.close()
 
 
-def connect(settings: KubernetesSource) -> Client:
-    """Create an API server client from a kubeconfig or the pod's service account. Blocking."""
+def connect(settings: KubernetesSource, *, is_attended: bool = False) -> Client:
+    """Create an API server client from a kubeconfig or the pod's service account. Blocking.
+
+    If `is_attended`, a credential plugin may prompt the user.
+    """
     paths = settings.kubeconfig or os.environ.get("KUBECONFIG")
     in_cluster = not paths and "KUBERNETES_SERVICE_HOST" in os.environ
     source = SERVICE_ACCOUNT if in_cluster else paths or DEFAULT_KUBECONFIG
     try:
-        config = (
-            KubeConfig.from_service_account(source).get()
-            if in_cluster
-            else _select_context(source, settings.context)
-        )
-    except Exception as error:  # lightkube does not validate the file's structure
-        # Other errors, such as YAML's, may quote a credential.
-        reason = error if isinstance(error, ConfigError | OSError) else "not a valid kubeconfig"
-        raise InputError(
-            f"cannot load Kubernetes credentials from {source}: {reason}; "
-            "name a kubeconfig and context that work with kubectl"
-        ) from error
-    assert config is not None  # noqa: S101 - a missing context raises
-    return Client(config._replace(user=_adapt_user(config)))
+        login = _load_service_account() if in_cluster else load_kubeconfig(source, settings.context)
+    except (InputError, ConfigError, OSError, KeyError) as error:
+        raise InputError(f"cannot load Kubernetes credentials from {source}: {error}") from error
+    if login.user.exec is None:
+        return Client(login)
+    return Client(login, CredentialPlugin(login.user.exec, login.cluster, is_attended=is_attended))
 
 
-def _select_context(paths: str, context: str | None) -> SingleConfig | None:
-    """Take a context from the first of several kubeconfig files that defines it."""
-    listed = [Path(path).expanduser() for path in paths.split(os.pathsep) if path]
-    files = [KubeConfig.from_file(path) for path in [*filter(Path.exists, listed)] or listed]
-    name = context or next(filter(None, (file.current_context for file in files)), None)
-    return next((file for file in files if name in file.contexts), files[0]).get(name)
-
-
-def _adapt_user(config: SingleConfig) -> User:
-    """Support relative token files and v1 credential plugins, which lightkube does not."""
-    user = config.user or User()
-    if user.token_file is not None:
-        user.token_file = str(config.abs_file(user.token_file))
-    if (plugin := user.exec) is not None:
-        request = {
-            "apiVersion": plugin.apiVersion,
-            "kind": "ExecCredential",
-            "spec": {"interactive": False},
-        }
-        variable = NameValue("KUBERNETES_EXEC_INFO", msgspec.json.encode(request).decode())
-        plugin.env = [*(plugin.env or ()), variable]
-        plugin.apiVersion = "client.authentication.k8s.io/v1beta1"  # same response format
-    return user
+def _load_service_account() -> Login:
+    config = KubeConfig.from_service_account(SERVICE_ACCOUNT)
+    (cluster,), (user,) = config.clusters.values(), config.users.values()
+    return Login(Cluster(**structs.asdict(cluster)), User(token_file=user.token_file))
 
 
 async def read_lines(response: httpx2.Response) -> AsyncIterator[bytes]:
