@@ -34,6 +34,16 @@ def test_stale_heartbeat_is_unhealthy(evictd_process: Process, tmp_path: Path) -
     assert result.stderr.startswith("evictd: evictor has written no heartbeat for 10")
 
 
+def test_unready_worker_is_still_alive(evictd_process: Process, tmp_path: Path) -> None:
+    write_heartbeat(tmp_path, "collector", 0)
+    assert evictd_process("health", "--ready", RUNTIME_DIRECTORY=str(tmp_path)).returncode == 0
+    (tmp_path / "collector.unready").write_text("no pod list yet")
+    assert evictd_process("health", RUNTIME_DIRECTORY=str(tmp_path)).returncode == 0
+    result = evictd_process("health", "--ready", RUNTIME_DIRECTORY=str(tmp_path))
+    assert result.returncode == 1
+    assert result.stderr == "evictd: collector is not ready: no pod list yet\n"
+
+
 def test_missing_worker_is_reported(evictd_process: Process, tmp_path: Path) -> None:
     result = evictd_process("health", "evictor", RUNTIME_DIRECTORY=str(tmp_path))
     assert result.returncode == 1

@@ -17,7 +17,12 @@ HEARTBEAT_TIMEOUT_SECONDS = 30.0
 
 @click.command("health")
 @click.argument("worker", required=False)
-def health_command(worker: str | None) -> None:
+@click.option(
+    "--ready",
+    is_flag=True,
+    help="Also require a broker connection and, on Kubernetes, recent statistics and pods.",
+)
+def health_command(worker: str | None, *, ready: bool) -> None:
     """Exit 0 if WORKER is healthy. Default: all workers on this host."""
     files = liveness_files((worker or "*").lower())
     if not files:
@@ -29,7 +34,19 @@ def health_command(worker: str | None) -> None:
         age_seconds = time.clock_gettime(time.CLOCK_BOOTTIME) - read_heartbeat(file)
         if not is_alive(age_seconds):
             raise HostError(f"{file.stem} has written no heartbeat for {age_seconds:.0f} s")
+        if ready and (reason := _read_unready_reason(file)) is not None:
+            raise HostError(f"{file.stem} is not ready: {reason}")
         click.echo(f"{file.stem}: alive {age_seconds:.1f} s ago")
+
+
+def _read_unready_reason(liveness_file: Path) -> str | None:
+    file = liveness_file.with_suffix(".unready")
+    try:
+        return file.read_text(encoding="utf-8", errors="replace")
+    except FileNotFoundError:
+        return None
+    except OSError as error:
+        raise HostError(f"{file}: cannot be read: {error}") from error
 
 
 def is_alive(age_seconds: float) -> bool:

@@ -10,6 +10,7 @@ from evictd.collector.service import Collector, SampleRequest
 from evictd.collector.sources.kubelet import SUMMARY_ENDPOINT, SummaryResponse, build_readings
 from evictd.core.effects import BusEffect
 from evictd.core.errors import PeerError
+from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.signals.kubelet_summary import NodeSummary
 from evictd.infra.clock import Clock
 from evictd.infra.worker_loop import WorkerContext
@@ -19,6 +20,10 @@ from evictd_schemas.sources import Sources
 
 PAUSE_SECONDS = 2.0
 """The shortest pause between samples. A Summary is costly, and most of it changes every 10 s."""
+STALE_SECONDS = 60.0
+"""A source may fail for this long, or for three intervals, before the collector is not ready."""
+KUBELET_SOURCE = "kubelet"
+SOURCE_CONTENTS = {KUBELET_SOURCE: "statistics from the kubelet", KUBERNETES_RUNTIME: "pod list"}
 
 
 async def sample_node(runtime: KubernetesRuntime, clock: Clock) -> Sample:
@@ -28,7 +33,7 @@ async def sample_node(runtime: KubernetesRuntime, clock: Clock) -> Sample:
     try:
         summary = await _read_summary(runtime)
     except PeerError as error:
-        failures["kubelet"] = str(error)
+        failures[KUBELET_SOURCE] = str(error)
     with suppress(PeerError):
         listing = await runtime.list()
     if runtime.pods.error is not None:
@@ -66,12 +71,32 @@ class KubeletCollector(Collector):
     ) -> None:
         super().__init__(context, sources, ())
         self._runtime = runtime
+        self._read_seconds: dict[str, float] = {}
+        """The boot time at which each source last supplied data."""
 
     def figures(self) -> dict[str, float]:
         return {"looks": self.looks, "pods cut": self.pods_cut}
 
     def troubles(self) -> Sequence[str]:
         return [f"{source}: {reason}" for source, reason in self._failures.items()]
+
+    def explain_unready(self) -> str:
+        """Name a source that has supplied nothing yet, or nothing for long."""
+        limit = max(STALE_SECONDS, 3 * self._sources.interval_seconds)
+        oldest_seconds = self._context.clock.now().boot_seconds - limit
+        for source, content in SOURCE_CONTENTS.items():
+            read_seconds = self._read_seconds.get(source)
+            if read_seconds is None or read_seconds < oldest_seconds:
+                period = "yet" if read_seconds is None else f"for over {limit:g} s"
+                cause = f": {self._failures[source]}" if source in self._failures else ""
+                return f"no {content} {period}{cause}"
+        return ""
+
+    def _record_reads(self, sample: Sample) -> None:
+        if sample.readings.signals:
+            self._read_seconds[KUBELET_SOURCE] = sample.readings.now.boot_seconds
+        if sample.readings.pods_complete:
+            self._read_seconds[KUBERNETES_RUNTIME] = sample.readings.now.boot_seconds
 
     async def _run_loop(self) -> None:
         clock, interval = self._context.clock, self._sources.interval_seconds
@@ -87,6 +112,7 @@ class KubeletCollector(Collector):
                     continue
                 self._last_seconds = now_seconds
                 sample = await sample_node(self._runtime, clock)
+                self._record_reads(sample)
                 self._publish_events(sample, self._publish(sample))
                 self._schedule_sample(now_seconds + interval)
             tasks.cancel_scope.cancel()

@@ -7,7 +7,7 @@ import asyncio
 import fcntl
 import os
 import socket
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
@@ -54,6 +54,9 @@ class Liveness:
         self._lags = [0.0] * LAG_WINDOW_HEARTBEATS
         self._beats = 0
         self._locks: dict[str, BinaryIO] = {}
+        self._written_unready: Mapping[str, str] = {}
+        self.find_unready: Callable[[], Mapping[str, str]] = dict
+        """Returns why each worker that is not ready cannot do its job."""
         self.problem = ""
         """The last write error, or empty. The text stays the same while the failure persists."""
 
@@ -79,10 +82,12 @@ class Liveness:
         due_seconds = loop.time() + HEARTBEAT_SECONDS
         await asyncio.sleep(HEARTBEAT_SECONDS)
         self._lags = [*self._lags[1:], max(0.0, loop.time() - due_seconds)]
-        alive = self.alive()
-        is_due = self.problem or self._beats % HEARTBEATS_PER_WRITE == 0
+        alive, unready = self.alive(), self.find_unready()
+        has_changed = unready.keys() != self._written_unready.keys()
+        is_due = self.problem or has_changed or self._beats % HEARTBEATS_PER_WRITE == 0
         self._beats += 1
         if self._directory is not None and is_due:
+            self._written_unready = unready
             self.problem = await self._write_in_thread(self._directory, alive)
         return alive
 
@@ -97,7 +102,7 @@ class Liveness:
         """Delete the liveness files, so that a clean shutdown does not look like a hang."""
         if self._directory is not None:
             for name in self._inboxes:
-                for kind in ("alive", "fresh", "lock"):
+                for kind in ("alive", "fresh", "lock", "unready"):
                     with suppress(OSError):  # A leftover file just becomes stale.
                         (self._directory / f"{name}.{kind}").unlink(missing_ok=True)
         for lock in tuple(self._locks.values()):
@@ -111,6 +116,10 @@ class Liveness:
             # A user's runtime directory can be removed at logout.
             directory.mkdir(mode=0o711, parents=True, exist_ok=True)
             for name in alive:
+                if (reason := self._written_unready.get(name)) is None:
+                    (directory / f"{name}.unready").unlink(missing_ok=True)
+                else:
+                    (directory / f"{name}.unready").write_text(reason, "utf-8", "replace")
                 self._renew_lock(directory, name)
                 temporary = directory / f"{name}.fresh"
                 temporary.write_text(f"{seconds:.3f}\n")
@@ -176,6 +185,15 @@ class ProblemReporter(Protocol):
 
 
 @runtime_checkable
+class ReadinessReporter(Protocol):
+    """A worker that can be alive but unable to do its job, which a restart would not correct."""
+
+    def explain_unready(self) -> str:
+        """Say what the worker lacks; empty if it is ready."""
+        ...
+
+
+@runtime_checkable
 class HoldFileReporter(Protocol):
     """A worker that obeys the hold file, and lists its holds in the worker status message."""
 
@@ -212,14 +230,29 @@ class Health:
             problems.append(f"still using the last valid configuration: {first_error}")
         if self.liveness.problem:
             problems.append(self.liveness.problem)
-        if self.link is not None and not self.link.connected.is_set():
-            problems.append("no connection to the broker")
-        elif self.link is not None and self.link.stalled:
-            problems.append("the broker is not responding")
+        if broker_problem := self._describe_broker_problem():
+            problems.append(broker_problem)
         for worker in self.workers.values():
             if isinstance(worker, ProblemReporter):
                 problems += worker.troubles()[:WORKER_PROBLEMS_MAX]
         return "; ".join(problems)
+
+    def find_unready(self) -> dict[str, str]:
+        """Return the reason for each worker that is not ready, by its name."""
+        broker_problem = self._describe_broker_problem()
+        reasons = {
+            role.value: broker_problem
+            or (worker.explain_unready() if isinstance(worker, ReadinessReporter) else "")
+            for role, worker in self.workers.items()
+        }
+        return {name: reason for name, reason in reasons.items() if reason}
+
+    def _describe_broker_problem(self) -> str:
+        if self.link is None:
+            return ""
+        if not self.link.connected.is_set():
+            return "no connection to the broker"
+        return "the broker is not responding" if self.link.stalled else ""
 
     def list_file_holds(self) -> tuple[Wish, ...] | None:
         """Return the holds in the hold file, or None if no worker of this process has read it."""

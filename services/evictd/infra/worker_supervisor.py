@@ -288,6 +288,7 @@ class _Supervisor:
 
     async def _send_heartbeats(self) -> None:
         self._presence.read_statistics = self._health.figures
+        self._liveness.find_unready = self._health.find_unready
         self._notifier.notify(READY="1")
         while True:
             alive = await self._liveness.beat()
