@@ -499,7 +499,9 @@ def _derive_verdict(
     if eviction.status.dry_run:
         return _dry_run_verdict(rules, eviction, context, waiting=waiting)
     ended = context.target is TargetPhase.ENDED
-    awaited = _awaits_confirmation(rules, state, now) and not ended
+    awaited = not ended and (
+        _awaits_confirmation(rules, state, now) or _is_withdrawn_too_late(rules, state, context)
+    )
     return conditions.derive_verdict(
         gone=ended and state.gone,
         terminal=ended and not state.gone,
@@ -507,6 +509,15 @@ def _derive_verdict(
         done=outcome.step.done and not awaited,
         waiting=waiting,
     )
+
+
+def _is_withdrawn_too_late(
+    rules: ControllerRules, state: TargetState, context: SyncContext
+) -> bool:
+    """Return whether the withdrawn target is already terminating, which cannot be canceled."""
+    is_terminating = state.pod is not None and state.pod.deletion_time is not None
+    is_withdrawn = context.target is TargetPhase.UNWANTED
+    return rules.policy.waits_for_the_end and is_withdrawn and is_terminating
 
 
 def _awaits_confirmation(rules: ControllerRules, state: TargetState, now: Now) -> bool:

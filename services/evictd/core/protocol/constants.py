@@ -47,7 +47,8 @@ class Policy(Struct, frozen=True, kw_only=True):
     - `consults_replacement`: read responders and the scheduling group from a pod with the same name
       but another UID.
     - `needs_observation`: a pod counts as missing only in an observation newer than the request.
-    - `waits_for_the_end`: wait for an observation after the last responder completes.
+    - `waits_for_the_end`: wait for an observation after the last responder completes, and for a
+      terminating pod after a withdrawal.
     - `remembers_terminal`: time the wait for a final report from when a terminal phase was first
       seen, as if that were a deletion timestamp.
     - `targets_may_be_refused`: refuse critical or protected targets and shortened grace periods.

@@ -27,6 +27,8 @@ from evictd_schemas.sources import KubernetesSource
 
 GRACE_SECONDS_MIN = 1
 """A grace period of 0 would remove the Pod object while its containers are still running."""
+UNCERTAIN_CODES = frozenset({0, 500, 502, 504})
+"""After these failures, such as a lost response, the server may have deleted the pod anyway."""
 
 
 class KubernetesRuntime:
@@ -134,11 +136,27 @@ class KubernetesRuntime:
             why = pod.protected_reason or "the pod is protected or critical"
             return StopOutcome(result=StopResult.REFUSED, why=why)
         if pod.deletion_time is None:
-            await self._post_eviction(target, grace)
+            await self._begin_eviction(target, grace)
             return StopOutcome(result=StopResult.TERMINATING)
         if grace is not None and grace < current.metadata.deletion_grace_period_seconds:
             await self._post_eviction(target, grace)
         return await self._wait_for_termination(target)
+
+    async def _begin_eviction(self, target: PodReference, grace: int | None) -> None:
+        try:
+            await self._post_eviction(target, grace)
+        except ApiError as error:
+            if error.status.code not in UNCERTAIN_CODES or not await self._is_deleted(target):
+                raise
+
+    async def _is_deleted(self, target: PodReference) -> bool:
+        """Return whether the server confirms that the pod is terminating or gone."""
+        path = api_path("pods", target.namespace, target.name)
+        try:
+            metadata = (await self.client.request("get", "pods", path, PodObject)).metadata
+        except ApiError as error:
+            return error.is_not_found
+        return metadata.uid != target.uid or metadata.deletion_timestamp is not None
 
     async def _post_eviction(self, target: PodReference, grace: int | None) -> None:
         options: dict[str, Any] = {"preconditions": {"uid": target.uid}}

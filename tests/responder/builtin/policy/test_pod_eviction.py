@@ -14,7 +14,13 @@ from evictd.core.effects import (
     Tick,
 )
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
-from evictd.responder.builtin.policy.state import LookupResult, LookUpWorkload, StopEnded
+from evictd.responder.builtin.policy.state import (
+    LookupResult,
+    LookUpWorkload,
+    ResponderEffect,
+    StopEnded,
+)
+from evictd_schemas import ResponderStatus
 
 FOUND = LookupResult(uid=UID, pod=structs.replace(POD, runtime="kubernetes", action="restart"))
 ACCEPTED = StopEnded(uid=UID, outcome=StopOutcome(result=StopResult.TERMINATING))
@@ -24,6 +30,18 @@ def assign(state: str = "Active", grace: int | None = None) -> Assigned:
     plain = eviction(state, grace)
     metadata = structs.replace(plain.metadata, labels={DEFAULT_RESPONDER: "responder"})
     return Assigned(eviction=structs.replace(plain, metadata=metadata))
+
+
+def acknowledge(responder: StepDriver) -> tuple[ResponderEffect, ...]:
+    """Record the latest report in the Eviction, as the controller does."""
+    current, latest = responder.state.eviction, responder.state.report
+    assert current is not None
+    assert latest is not None
+    entry = ResponderStatus(
+        name=DEFAULT_RESPONDER, point_of_no_return=latest.point_of_no_return, setback=latest.setback
+    )
+    status = structs.replace(current.status, responders=(entry,))
+    return responder(Assigned(eviction=structs.replace(current, status=status)))
 
 
 def refuse(retry_after_seconds: int = 0) -> StopEnded:
@@ -38,14 +56,35 @@ def test_refusals_back_off_and_can_be_withdrawn() -> None:
     responder(assign())
     for attempt, pause in enumerate((12, 12, 20, 40, 80, 160, 320, 600, 600), 1):
         calling = responder(FOUND)
-        assert only(calling, Stop)
         assert report(calling).point_of_no_return
+        assert not only(calling, Stop)
+        assert only(acknowledge(responder), Stop)
         refused = report(responder(refuse(12)))
         assert refused.message.endswith(f"subresource failed (attempts={attempt}): 429")
         assert not refused.point_of_no_return
         assert not only(responder(assign(), after=pause - 1), LookUpWorkload)
         assert only(responder(Tick(), after=1), LookUpWorkload)
     assert responder(assign("Canceled")) == ()
+
+
+def test_withdrawal_that_the_controller_sees_first_prevents_the_call() -> None:
+    for ending in (assign("Canceled"), Assigned(eviction=None)):
+        responder = StepDriver()
+        effects = [
+            item for update in (assign(), FOUND, Tick(), ending) for item in responder(update)
+        ]
+        assert not only(tuple(effects), Stop)
+        assert responder(Tick(), after=600) == ()
+
+
+def test_retry_does_not_rely_on_the_previous_point_of_no_return() -> None:
+    responder = StepDriver()
+    responder(assign())
+    responder(FOUND)
+    acknowledge(responder)
+    responder(refuse())
+    assert only(responder(Tick(), after=5), LookUpWorkload)
+    assert not only(responder(FOUND), Stop)
 
 
 def test_accepted_eviction_completes_without_a_restart_or_stopped_record() -> None:

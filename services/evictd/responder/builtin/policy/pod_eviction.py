@@ -1,8 +1,9 @@
 """Apply `kubernetes_default_responder` to the built-in responder's state, for Kubernetes pods.
 
-Unlike a signal, a call to the Eviction API can be refused, so a withdrawal waits for the response
-and takes effect unless the pod is terminating. The cluster replaces the pod, so there is no
-`Stopped` record or restart.
+The Eviction API is called only after the controller has recorded the point of no return, so a
+withdrawal either prevents the call or waits for its response. Unlike a signal, the call can be
+refused; the withdrawal then takes effect. The cluster replaces the pod, so there is no `Stopped`
+record or restart.
 """
 
 from datetime import timedelta
@@ -11,6 +12,7 @@ from msgspec import structs
 
 from evictd.core.effects import PodEvictionOutcome, StopOutcome, StopResult
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd.core.protocol.responders import responder_status
 from evictd.core.time import Now, truncate_to_second
 from evictd.responder.builtin.policy.kubernetes_default_responder import (
     PAUSE_BASE_SECONDS,
@@ -40,6 +42,23 @@ def begin(state: ResponderState, now: Now) -> ResponderState:
         report, heartbeat_time=truncate_to_second(now.utc), point_of_no_return=True
     )
     return structs.replace(state, report=report, heartbeat_boot_seconds=now.boot_seconds)
+
+
+def awaits_controller(state: ResponderState) -> bool:
+    """Return whether the next call waits for the controller to record its point of no return."""
+    if not state.is_kubernetes_pod or state.phase is not Phase.STOPPING or state.terminating:
+        return False
+    if state.eviction is None or state.report is None:
+        return False
+    entry = responder_status(state.eviction.status.responders, DEFAULT_RESPONDER)
+    if entry is None or not entry.point_of_no_return:
+        return True
+    # That of an earlier attempt has been retracted, even if this copy still shows it.
+    return _count_attempts(entry.setback) < _count_attempts(state.report.setback)
+
+
+def _count_attempts(setback: Setback | None) -> int:
+    return 0 if setback is None else setback.attempts
 
 
 def handle_outcome(state: ResponderState, outcome: StopOutcome, now: Now) -> ResponderState:

@@ -64,7 +64,7 @@ def _replace_eviction(state: ResponderState, eviction: Eviction, now: Now) -> Re
     stop that may have sent a signal. Results for a different instance are ignored by UID.
     """
     new = ResponderState(eviction=eviction)
-    if state.pod is None or state.target != new.target:
+    if state.pod is None or state.target != new.target or pod_eviction.awaits_controller(state):
         return new
     if state.phase in (Phase.STOPPING, Phase.STARTING):
         return _transfer_progress(state, eviction, now)
@@ -147,7 +147,9 @@ def _on_eviction(rules: Rules, state: ResponderState, eviction: Eviction | None,
     other_node = eviction.status.node not in ("", rules.node)
     if other_node or state.target is None:
         return ResponderState(), ()
-    if state.phase is Phase.STOPPING:
+    if state.phase is Phase.STOPPING and (
+        state.active or not pod_eviction.awaits_controller(state)
+    ):
         return _reconcile(rules, _shorten_grace_period(rules, state, now), now)
     if state.phase is Phase.STARTING:
         return _reconcile(rules, state, now)
@@ -168,7 +170,9 @@ def _on_eviction_deleted(rules: Rules, state: ResponderState, now: Now) -> Step:
     """Clear a deleted Eviction's report and state, once any stop or start has finished."""
     if state.eviction is None:
         return ResponderState(), ()
-    if state.phase in (Phase.STOPPING, Phase.STARTING):
+    if state.phase in (Phase.STOPPING, Phase.STARTING) and not pod_eviction.awaits_controller(
+        state
+    ):
         return _reconcile(rules, structs.replace(state, dismissed=True), now)
     deleted = structs.replace(state, dismissed=True)
     return (
@@ -430,7 +434,7 @@ def _reconcile(rules: Rules, state: ResponderState, now: Now) -> Step:
     if state.phase is Phase.LOOKING and target is not None:
         list_all = state.doubtful or disruption_budgets.are_enforced(rules, state.eviction)
         effects.append(LookUpWorkload(pod=target, everyone=list_all))
-    if state.phase is Phase.STOPPING and target is not None:
+    if state.phase is Phase.STOPPING and target and not pod_eviction.awaits_controller(state):
         remaining = state.rest_seconds(now.boot_seconds)
         effects.append(
             Stop(pod=target, grace_seconds=remaining, signal=progress_reports.signal_of(state))
