@@ -915,6 +915,9 @@ components:
           items:
             type: string
           default: []
+        owner:
+          type: string
+          default: ''
       required:
       - namespace
       - name
@@ -1858,7 +1861,10 @@ components:
         they survive a restart.
 
 
-        `pod` is the instance evicted last. `times` has the latest 20, oldest first.'
+        `pod` is the instance evicted last. `times` has the latest 20, oldest first.
+        With an `owner`,
+
+        they are the evictions of all pods of that controller.'
       type: object
       properties:
         pod:
@@ -1868,6 +1874,9 @@ components:
           items:
             type: string
             format: date-time
+        owner:
+          type: string
+          default: ''
       required:
       - pod
       - times
@@ -2124,16 +2133,17 @@ components:
       title: Shortfall
       description: "What evictions must free to end one threshold breach, and the
         rule that selects the victim.\n\n- `rule`: `Cause`, `HeldCause`, `ExemptCause`,
-        `Settled` or `Full`.\n- `cause`: the growth behind the pressure, if any is
-        known.\n- `deficit`: the distance to the threshold; an estimate for a stall
-        threshold.\n- `growthPerSecond`: the steady growth of all causes. `exemptGrowthPerSecond`
-        is the part\n  that no eviction can stop.\n- `evictable`: what all measured
-        candidates together would free.\n- `growing`: the UIDs of the candidates whose
-        growth causes the pressure, in eviction order.\n- `restriction`: why the rule
-        spares other candidates that free less than `minimumRelief`.\n- `priorityLimit`:
-        if set, it also spares candidates of this priority or higher.\n- `skipsUnmeasured`:
-        candidates without statistics are not worth trying.\n- `consumer`: the main
-        consumer that cannot be evicted, and what the operator can do about it."
+        `Settled`, `Full` or `Covering`.\n- `cause`: the growth behind the pressure,
+        if any is known.\n- `deficit`: the distance to the threshold; an estimate
+        for a stall threshold.\n- `growthPerSecond`: the steady growth of all causes.
+        `exemptGrowthPerSecond` is the part\n  that no eviction can stop.\n- `evictable`:
+        what all measured candidates together would free.\n- `growing`: the UIDs of
+        the candidates whose growth causes the pressure, in eviction order.\n- `restriction`:
+        why the rule spares other candidates that free less than `minimumRelief`.\n-
+        `priorityLimit`: if set, it also spares candidates of this priority or higher.\n-
+        `skipsUnmeasured`: candidates without statistics are not worth trying.\n-
+        `consumer`: the main consumer that cannot be evicted, and what the operator
+        can do about it."
       type: object
       properties:
         deficit:

@@ -163,6 +163,14 @@ class NodeSettings(Section, frozen=True, kw_only=True):
     """Requesters that may use type `Hard` or shorten a workload's grace period. Default:
     `evictd.io/node-pressure` and `evictd.io/local-storage`.
     """
+    skip_unhelpful_evictions: bool | None = None
+    """If true, profile kubelet evicts only pods that can end the pressure, and backs off per
+    controller. Default true on Kubernetes, otherwise false. Profile host has its own rules.
+    """
+    eviction_soft_deadline_seconds: float | None = None
+    """How long a soft eviction waits for responders before the workload is stopped, in seconds.
+    Default 120 on Kubernetes, otherwise 0, which means no limit.
+    """
 
 
 class NodeOverride(NodeSettings, frozen=True, kw_only=True):

@@ -70,14 +70,16 @@ class Fall(Struct, frozen=True, kw_only=True, rename="camel"):
     normal_usage: Number | None = None
 
 
-class PastEvictions(Struct, frozen=True, kw_only=True, rename="camel"):
+class PastEvictions(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """Recent eviction times of one workload name, published so that they survive a restart.
 
-    `pod` is the instance evicted last. `times` has the latest 20, oldest first.
+    `pod` is the instance evicted last. `times` has the latest 20, oldest first. With an `owner`,
+    they are the evictions of all pods of that controller.
     """
 
     pod: PodReference
     times: tuple[Timestamp, ...]
+    owner: str = ""
 
 
 class PassedOver(Struct, frozen=True, kw_only=True, rename="camel"):

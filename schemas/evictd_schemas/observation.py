@@ -194,6 +194,8 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """The entries of `depends_on` whose network, PID or IPC namespace this workload uses. No
     setting removes them.
     """
+    owner: str = ""
+    """The controller that replaces a Kubernetes pod, such as `ReplicaSet/web-5d9c`, if any."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -37,7 +37,7 @@ class SuspectedLeak(Struct, frozen=True, kw_only=True, rename="camel"):
 class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """What evictions must free to end one threshold breach, and the rule that selects the victim.
 
-    - `rule`: `Cause`, `HeldCause`, `ExemptCause`, `Settled` or `Full`.
+    - `rule`: `Cause`, `HeldCause`, `ExemptCause`, `Settled`, `Full` or `Covering`.
     - `cause`: the growth behind the pressure, if any is known.
     - `deficit`: the distance to the threshold; an estimate for a stall threshold.
     - `growth_per_second`: the steady growth of all causes. `exempt_growth_per_second` is the part

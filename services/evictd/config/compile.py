@@ -148,6 +148,8 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
         if supports_last_resort(configuration, settings)
         else LastResort.NONE,
         last_resort_exclude=configuration.last_resort_exclude,
+        skips_unhelpful=_skips_unhelpful(settings),
+        soft_deadline_seconds=settings.eviction_soft_deadline_seconds or 0,
     )
 
 
@@ -190,13 +192,25 @@ def _compile_reclaim_steps(
     return defaults + tuple(step for step, is_enabled in optional if is_enabled)
 
 
+def _skips_unhelpful(settings: NodeSettings) -> bool:
+    """Return whether `skipUnhelpfulEvictions` applies. The host profile has its own rules."""
+    has_own_rules = profile_of(settings).switches.checks_relief
+    return bool(settings.skip_unhelpful_evictions) and not has_own_rules
+
+
 def _compile_profile(settings: NodeSettings) -> Profile:
     """Return the `host` or `kubelet` behaviour switches, with the configured timings applied.
 
     The timings are the grace period of hard evictions and the wait after an eviction.
     """
+    switches = profile_of(settings).switches
+    if _skips_unhelpful(settings):
+        # A breach can then last, and must neither hide other signals nor flood the events.
+        switches = msgspec.structs.replace(
+            switches, goes_on_to_next_shortage=True, one_event_a_crossing=True
+        )
     return msgspec.structs.replace(
-        profile_of(settings).switches,
+        switches,
         hard_grace_seconds=settings.eviction_hard_grace_period or 0,
         settle_seconds=settings.settle_seconds or 0.0,
     )

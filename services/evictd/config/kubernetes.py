@@ -2,12 +2,13 @@
 
 import re
 from collections.abc import Iterator
+from typing import TypeVar
 
 from msgspec import structs
 
 from evictd.config.errors import Note
 from evictd.config.profiles import merge_settings
-from evictd_schemas.configuration import Configuration, NodeSettings, Signals
+from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings, Signals
 from evictd_schemas.sources import RuntimeSources
 
 KUBELET_URL = re.compile(r"https://(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+)(:(?P<port>[0-9]{1,5}))?/?")
@@ -18,11 +19,15 @@ DEFAULTS = NodeSettings(
     local_storage_capacity_isolation=False,
     eviction_max_pod_grace_period=60,
     settle_seconds=15,  # the Summary's node memory is up to 10 s old
+    skip_unhelpful_evictions=True,
+    eviction_soft_deadline_seconds=120,
 )
-DEFAULT_SOFT_THRESHOLD = NodeSettings(
-    eviction_soft=Signals(memory_available="10%"),
+DEFAULT_SOFT_THRESHOLDS = NodeSettings(
+    # With large reservations, the pods reach their common limit while the node has memory left.
+    eviction_soft=Signals(memory_available="10%", allocatable_memory_available="10%"),
     eviction_soft_grace_period=Signals(memory_available="30s"),
 )
+Settings = TypeVar("Settings", bound=NodeSettings)
 
 
 def with_kubernetes_defaults(configuration: Configuration) -> Configuration:
@@ -30,9 +35,31 @@ def with_kubernetes_defaults(configuration: Configuration) -> Configuration:
     if not configuration.sources.runtimes.kubernetes.enabled:
         return configuration
     settings = merge_settings(configuration, DEFAULTS)
+    nodes = configuration.nodes
     if configuration.eviction_soft is None:
-        settings = merge_settings(settings, DEFAULT_SOFT_THRESHOLD)
-    return structs.replace(configuration, **structs.asdict(settings))
+        settings = merge_settings(settings, DEFAULT_SOFT_THRESHOLDS)
+        periods = settings.eviction_soft_grace_period
+        nodes = tuple(_complete_override(entry, periods) for entry in nodes)
+        settings = _share_grace_period(settings)
+    return structs.replace(configuration, **structs.asdict(settings), nodes=nodes)
+
+
+def _complete_override(entry: NodeOverride, periods: Signals | None) -> NodeOverride:
+    """Share the grace period only in an entry that uses the default thresholds."""
+    if entry.eviction_soft is None:
+        return _share_grace_period(entry)
+    return structs.replace(
+        entry, eviction_soft_grace_period=entry.eviction_soft_grace_period or periods
+    )
+
+
+def _share_grace_period(settings: Settings) -> Settings:
+    """Give allocatable memory the grace period of `memory.available`, unless it has its own."""
+    periods = settings.eviction_soft_grace_period
+    if periods is None or periods.allocatable_memory_available is not None:
+        return settings
+    shared = structs.replace(periods, allocatable_memory_available=periods.memory_available)
+    return structs.replace(settings, eviction_soft_grace_period=shared)
 
 
 def validate_kubernetes(runtimes: RuntimeSources) -> Iterator[Note]:

@@ -55,6 +55,7 @@ from evictd.core.signals.quantities import (
     NANOSECONDS_MAX,
     fractional_bytes_problem,
 )
+from evictd.core.validation.messages import DEADLINE_SECONDS_MAX
 from evictd.infra.bus.address import PORT_MAX
 from evictd.infra.files import try_parse_number
 from evictd_schemas.configuration import Configuration, NodeSettings
@@ -279,6 +280,9 @@ def _validate_periods(settings: NodeSettings) -> Iterator[Note]:
         yield ("evictionHardGracePeriod",), "must not be negative"
     if (settings.settle_seconds or 0) < 0:
         yield ("settleSeconds",), "must not be negative"
+    if not 0 <= (settings.eviction_soft_deadline_seconds or 0) <= DEADLINE_SECONDS_MAX:
+        text = f"must be between 0 (no deadline) and {DEADLINE_SECONDS_MAX}"
+        yield ("evictionSoftDeadlineSeconds",), text
 
 
 def _validate_broker(broker: str | None) -> Iterator[Note]:

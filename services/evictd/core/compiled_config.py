@@ -230,6 +230,10 @@ class Rules(Struct, frozen=True, kw_only=True):
     """A stopped cause of pressure is restored without waiting for the transition period."""
     last_resort: LastResort = LastResort.NONE
     last_resort_exclude: tuple[str, ...] = ()
+    skips_unhelpful: bool = False
+    """The kubelet's ranking selects a victim only if its eviction can end the pressure."""
+    soft_deadline_seconds: float = 0
+    """How long a soft pressure eviction waits for responders; 0 means no limit."""
 
     @property
     def reclaims_like_kubelet(self) -> bool:

@@ -201,15 +201,18 @@ def nothing_left_to_evict(
 
 
 def eviction_loop(
-    rules: Rules, pod: PodReference, evictions: int, seconds: float, now: Now
+    rules: Rules, pod: PodReference, evictions: int, seconds: float, now: Now, *, owner: str = ""
 ) -> Emit:
     """Build the `EvictionLoop` event for a workload that keeps being evicted and restarted."""
     name = qualified_name(pod)
+    message = f"{name} was evicted {evictions} times in {seconds:.0f} s and started again"
+    if owner:
+        message = f"{evictions} pods of {pod.namespace}/{owner} were evicted in {seconds:.0f} s"
     return _build_event(
         rules,
         now,
         reason=EventReason.LOOP,
-        message=f"{name} was evicted {evictions} times in {seconds:.0f} s and started again",
+        message=message,
         about=pod.uid,
         transition="loop",
         subject=name,

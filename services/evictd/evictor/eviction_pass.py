@@ -44,7 +44,13 @@ from evictd.evictor.requests.progress import wait_reason
 from evictd.evictor.selection.candidates import Verdict, eligible_uids, is_evictable, next_victim
 from evictd.evictor.selection.storage_limits import LimitViolation, find_violations
 from evictd.evictor.selection.victim import Selection, select_victim
-from evictd.evictor.state import EvictorState, PendingReclaim, Step, TrackedRequest
+from evictd.evictor.state import (
+    OWNER_ANNOTATION,
+    EvictorState,
+    PendingReclaim,
+    Step,
+    TrackedRequest,
+)
 from evictd_schemas import Pod, RankedPod, ThresholdStatus
 
 PROTECTED_NAMES_MAX = 3
@@ -243,7 +249,8 @@ def evict(
                 context, state, threshold, Action.WAIT, reason=reason, choice=choice
             )
         view = context.update.observation
-        if context.rules.profile.checks_relief and view.pods == () and not view.pods_complete:
+        checks_relief = context.rules.profile.checks_relief or context.rules.skips_unhelpful
+        if checks_relief and view.pods == () and not view.pods_complete:
             reason = f"{describe_breach(threshold)}: waiting for the list of workloads"
             return _wait(context, state, threshold, reason)
         return _report_nothing_left(context, state, threshold, choice)
@@ -401,7 +408,12 @@ def _report_nothing_left(
     details = disk_selection.disk_event_details(context, state, threshold.signal)
     is_cause_known = disk_selection.is_disk_filling(context, state, threshold.signal)
     if (shortfall := choice.shortfall) is not None:
-        if reason := next((row.unhelpful for row in choice.ranking if row.unhelpful), None):
+        reasons = (row.unhelpful for row in choice.ranking if row.unhelpful)
+        if (
+            reason := shortfall.restriction
+            if shortfall.rule == Rule.COVERING
+            else next(reasons, "")
+        ):
             why = f"{reason} ({describe_shortfall(threshold.signal, shortfall)})"
         if shortfall.rule not in (Rule.HELD, Rule.SETTLED):
             why = f"{why}; {shortfall.consumer}"
@@ -493,6 +505,9 @@ def _build_request(
         reason = structs.replace(reason, message=f"{reason.message}{writes} ")
     if loops.has_exhausted_restarts(state.history, pod, context.now):
         annotations = {**reason.annotations, ACTION_ANNOTATION: EvictionAction.STOP}
+        reason = structs.replace(reason, annotations=annotations)
+    if context.rules.skips_unhelpful and pod.owner:
+        annotations = {**reason.annotations, OWNER_ANNOTATION: pod.owner}
         reason = structs.replace(reason, annotations=annotations)
     following = tuple(pod_reference(member) for member in members)
     return build_pressure_request(

@@ -51,6 +51,9 @@ ENTRIES_MAX = 1_000
 dropped.
 """
 
+OWNER_ANNOTATION = "owner"
+"""Annotation of a request with the target's controller, under which its eviction is counted."""
+
 
 class TrackedRequest(Struct, frozen=True, kw_only=True):
     """An EvictionRequest that the evictor has published and not yet cleared.
@@ -81,6 +84,12 @@ class TrackedRequest(Struct, frozen=True, kw_only=True):
     def resource(self) -> Resource | None:
         """The resource under pressure, or None for a storage limit eviction."""
         return resource_of(self.signal)
+
+    @property
+    def owner(self) -> str:
+        """The target's controller as `Kind/name`; empty if evictions are counted by pod name."""
+        reason = self.request.spec.reason
+        return "" if reason is None else reason.annotations.get(OWNER_ANNOTATION, "")
 
     @property
     def hard(self) -> bool:
@@ -181,7 +190,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     - `gone`: when the last victim disappeared.
     - `reliefs`: what the latest memory and PID evictions freed.
     - `responders`: the registered responders, by name.
-    - `history`: recent eviction times, by name.
+    - `history`: recent eviction times, by name or controller.
 
     By signal:
     - `exhausted`: when a pass last found no pod to evict.

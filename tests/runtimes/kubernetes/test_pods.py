@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from evictd.core.pods import effective_request, is_critical, local_volumes
-from evictd.runtimes.kubernetes.pods import ConfiguredPod, PodObject, configure_pod
+from evictd.runtimes.kubernetes.pods import ConfiguredPod, PodObject, configure_pod, convert_pod
 from evictd.runtimes.settings import WorkloadSettings
 from evictd_schemas import DeclaredResponder
 
@@ -79,3 +79,40 @@ def test_protection(
     assert (
         configure(annotations, owner, WorkloadSettings(protect=setting)).pod.protected is protected
     )
+
+
+@pytest.mark.parametrize(
+    ("status", "expected"),
+    [
+        (
+            {"allocatedResources": {"memory": "100"}, "resources": {"requests": {"memory": "5"}}},
+            100,
+        ),
+        ({"resources": {"requests": {"memory": "100"}}}, 100),
+        ({"resources": {}}, 0),
+        ({}, 7000),
+    ],
+)
+@pytest.mark.parametrize("kind", ["container", "initContainer"])
+def test_pending_resize_does_not_change_the_request(
+    kind: str, status: dict[str, Any], expected: int
+) -> None:
+    container = {"name": "main", "resources": {"requests": {"memory": "7000"}}}
+    source = {
+        "metadata": {"name": "web", "uid": "1"},
+        "spec": {f"{kind}s": [{**container, "restartPolicy": "Always"}]},
+        "status": {f"{kind}Statuses": [{"name": "other"}, {"name": "main", **status}]},
+    }
+    assert effective_request(convert_pod(msgspec.convert(source, PodObject)), "memory") == expected
+
+
+def test_pending_pod_level_resize_counts_the_overhead_once() -> None:
+    source = {
+        "metadata": {"name": "web", "uid": "1"},
+        "spec": {"resources": {"requests": {"memory": "7000"}}, "overhead": {"memory": "10"}},
+        "status": {
+            "allocatedResources": {"memory": "110"},
+            "conditions": [{"type": "PodResizePending", "status": "True"}],
+        },
+    }
+    assert effective_request(convert_pod(msgspec.convert(source, PodObject)), "memory") == 110

@@ -1,17 +1,22 @@
 """Check that evictd may evict pods, and that it acts before the kubelet does."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from msgspec import Struct
 
 from evictd.core.compiled_config import Mode, Rules
-from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, resource_of
+from evictd.core.signals.names import (
+    ALLOCATABLE_MEMORY_AVAILABLE,
+    DISK_RESOURCES,
+    MEMORY_AVAILABLE,
+    resource_of,
+)
 from evictd.core.signals.thresholds import Threshold, ThresholdComparator
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd_schemas import SignalReading
 
 PERMISSIONS = "kubernetes permissions"
-ACT_MODE_ACTIONS = ("get pods", "create pods/eviction")
+ACT_MODE_ACTIONS = ("get pods", "create pods/eviction", "patch nodes")
 THRESHOLDS = "kubelet thresholds"
 
 
@@ -56,12 +61,39 @@ def _check_thresholds(facts: KubernetesFacts) -> Iterator[Finding]:
     signals = {threshold.signal for threshold in facts.rules.thresholds}
     if MEMORY_AVAILABLE not in signals:
         yield note(THRESHOLDS, f"{MEMORY_AVAILABLE} is left to the kubelet")
+    elif ALLOCATABLE_MEMORY_AVAILABLE not in signals:
+        yield from _check_reservations(facts)
     if any(resource_of(signal) in DISK_RESOURCES for signal in signals):
         yield note(
             THRESHOLDS,
             "evictd's disk thresholds evict pods without removing unused images first",
             remedy="set the kubelet's imageGCHighThresholdPercent so that it cleans up earlier",
         )
+
+
+def _check_reservations(facts: KubernetesFacts) -> Iterator[Finding]:
+    """Report that pods can reach the kubelet's limit for them without meeting any threshold."""
+    node, pods = (
+        facts.signals.get(name) for name in (MEMORY_AVAILABLE, ALLOCATABLE_MEMORY_AVAILABLE)
+    )
+    if node is None or pods is None:
+        return
+
+    def find_highest(thresholds: Iterable[Threshold], signal: str) -> float:
+        capacity, resolve = facts.signals[signal].capacity, ThresholdComparator().absolute
+        amounts = (resolve(item.value, capacity) for item in thresholds if item.signal == signal)
+        return float(max(amounts, default=0))
+
+    limit = find_highest(facts.kubelet_thresholds, ALLOCATABLE_MEMORY_AVAILABLE)
+    left_on_node = node.available - (pods.available - limit)
+    is_unreachable = left_on_node >= find_highest(facts.rules.thresholds, MEMORY_AVAILABLE)
+    yield (problem if is_unreachable else note)(
+        THRESHOLDS,
+        f"{ALLOCATABLE_MEMORY_AVAILABLE} has no threshold",
+        means=f"pods {'will' if is_unreachable else 'can'} run out of memory, and the kubelet "
+        f"evict them, before {MEMORY_AVAILABLE} is low",
+        remedy=f"add {ALLOCATABLE_MEMORY_AVAILABLE} to evictionSoft and evictionSoftGracePeriod",
+    )
 
 
 def _compare_with_kubelet(threshold: Threshold, facts: KubernetesFacts) -> Finding:

@@ -73,6 +73,8 @@ class Rule(StrEnum):
     """The cause has been evicted, and usage has stopped growing. Nothing else is evicted."""
     FULL = "Full"
     """There is no cause, so the ranking decides."""
+    COVERING = "Covering"
+    """The ranking decides among the pods that can cover the shortfall. See `coverage`."""
 
 
 class Breach:

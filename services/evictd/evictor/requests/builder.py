@@ -206,6 +206,10 @@ def build_pressure_request(
     spec = _build_spec(
         rules, NODE_PRESSURE, pod, kind=kind, grace_seconds=grace_seconds, reason=reason
     )
+    if not hard and rules.soft_deadline_seconds:
+        spec = structs.replace(
+            spec, type=RequestType.SOFT_WITH_DEADLINE, deadline_seconds=rules.soft_deadline_seconds
+        )
     return structs.replace(_build_request(rules, pod, spec, now), following=following)
 
 

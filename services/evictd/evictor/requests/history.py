@@ -1,4 +1,4 @@
-"""Remember when each workload was evicted, by `namespace/name`, to detect eviction loops."""
+"""Remember when each workload was evicted, to detect eviction loops and back off."""
 
 from collections.abc import Iterable, Mapping
 from datetime import datetime
@@ -11,7 +11,7 @@ from evictd.core.time import (
     Now,
     past_boot_seconds,
 )
-from evictd_schemas import PastEvictions, PodReference
+from evictd_schemas import PastEvictions, Pod, PodReference
 
 EVICTION_WINDOW_SECONDS = 3_600.0
 """Evictions of one workload within this window count towards an eviction loop.
@@ -31,16 +31,23 @@ class EvictionTime(Struct, frozen=True, kw_only=True):
 
 
 class WorkloadEvictions(Struct, frozen=True, kw_only=True):
-    """One workload's eviction times (`ends`, oldest first) and its last evicted instance
-    (`pod`).
+    """A workload's eviction times (`ends`, oldest first) and its last evicted instance (`pod`).
+
+    With an `owner`, the workload consists of all pods of that controller.
     """
 
     pod: PodReference
     ends: tuple[EvictionTime, ...]
+    owner: str = ""
 
 
 EvictionHistory: TypeAlias = Mapping[str, WorkloadEvictions]
-"""Recent evictions by `namespace/name`, with the most recently evicted workload last."""
+"""Recent evictions by `history_key`, with the most recently evicted workload last."""
+
+
+def history_key(pod: Pod | PodReference, owner: str) -> str:
+    """Return `namespace/Kind/name` of the pod's controller, or else the pod's `namespace/name`."""
+    return f"{pod.namespace}/{owner}" if owner else qualified_name(pod)
 
 
 def recent_evictions(history: EvictionHistory, name: str, now: Now) -> tuple[EvictionTime, ...]:
@@ -53,7 +60,9 @@ def export_evictions(history: EvictionHistory, now: Now) -> tuple[PastEvictions,
     """List recent evictions for the retained Decision message, so that they survive a restart."""
     return tuple(
         PastEvictions(
-            pod=past.pod, times=tuple(end.time for end in past.ends[-PUBLISHED_EVICTIONS_MAX:])
+            pod=past.pod,
+            times=tuple(end.time for end in past.ends[-PUBLISHED_EVICTIONS_MAX:]),
+            owner=past.owner,
         )
         for name, past in history.items()
         if recent_evictions(history, name, now)
@@ -65,7 +74,7 @@ def recover_evictions(
 ) -> EvictionHistory:
     """Merge the evictions in the retained Decision with those recorded since startup."""
     before = {
-        qualified_name(past.pod): past
+        history_key(past.pod, past.owner): past
         for past in (_import_evictions(entry, now) for entry in published)
         if past.ends
     }
@@ -78,7 +87,9 @@ def _import_evictions(published: PastEvictions, now: Now) -> WorkloadEvictions:
         EvictionTime(boot_seconds=past_boot_seconds(time, now), time=min(time, now.utc))
         for time in published.times
     )
-    return WorkloadEvictions(pod=published.pod, ends=_within_window(ends, now))
+    return WorkloadEvictions(
+        pod=published.pod, ends=_within_window(ends, now), owner=published.owner
+    )
 
 
 def _merge_evictions(
@@ -89,7 +100,7 @@ def _merge_evictions(
         return past
     if earlier.pod.uid == past.pod.uid:
         return earlier
-    return WorkloadEvictions(pod=past.pod, ends=(*earlier.ends, *past.ends))
+    return WorkloadEvictions(pod=past.pod, ends=(*earlier.ends, *past.ends), owner=past.owner)
 
 
 def _within_window(ends: tuple[EvictionTime, ...], now: Now) -> tuple[EvictionTime, ...]:

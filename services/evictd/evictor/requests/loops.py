@@ -1,7 +1,8 @@
 """Detect workloads that are evicted and restarted repeatedly.
 
-Workloads are tracked by name, because each start creates a new UID. A loop can be detected from
-finished requests or from `Stopped` records. Both produce the same event ID for the same eviction.
+Workloads are tracked by name, because each start creates a new UID, or by controller, because each
+replacement pod has a new name. A loop can be detected from finished requests or from `Stopped`
+records. Both produce the same event ID for the same eviction.
 """
 
 from datetime import datetime
@@ -16,6 +17,7 @@ from evictd.evictor.requests.history import (
     EvictionHistory,
     EvictionTime,
     WorkloadEvictions,
+    history_key,
     recent_evictions,
 )
 from evictd.evictor.restore.state import StopHistory
@@ -28,14 +30,21 @@ NAMES_MAX = 1_000
 
 
 def record_eviction(
-    rules: Rules, history: EvictionHistory, pod: PodReference, time: datetime, now: Now
+    rules: Rules,
+    history: EvictionHistory,
+    pod: PodReference,
+    time: datetime,
+    now: Now,
+    *,
+    owner: str = "",
 ) -> tuple[EvictionHistory, tuple[Emit, ...]]:
     """Record a completed eviction, and emit `EvictionLoop` if the workload is looping.
 
     `time` is the reported completion time. Each UID counts once, because its final status may be
     delivered again after the evictor restarts.
     """
-    name, earlier = qualified_name(pod), history.get(qualified_name(pod))
+    name = history_key(pod, owner)
+    earlier = history.get(name)
     if earlier is not None and earlier.pod.uid == pod.uid:
         return history, ()
     ends = (
@@ -49,8 +58,8 @@ def record_eviction(
     }
     while len(kept) >= NAMES_MAX:
         kept.pop(next(iter(kept)))
-    kept[name] = WorkloadEvictions(pod=pod, ends=ends)
-    return kept, _emit_if_looping(rules, pod, len(ends), ends[0].boot_seconds, now)
+    kept[name] = WorkloadEvictions(pod=pod, ends=ends, owner=owner)
+    return kept, _emit_if_looping(rules, pod, len(ends), ends[0].boot_seconds, now, owner=owner)
 
 
 def has_exhausted_restarts(history: EvictionHistory, pod: Pod, now: Now) -> bool:
@@ -71,6 +80,20 @@ def last_resort_delay_seconds(history: EvictionHistory, name: str, now: Now) -> 
     return back_off_seconds(len(recent_evictions(history, name, now)))
 
 
+def describe_back_off(history: EvictionHistory, pod: Pod, now: Now) -> str:
+    """Explain why no pod of this pod's controller may be evicted yet; empty if one may."""
+    name = history_key(pod, pod.owner)
+    if not (ends := recent_evictions(history, name, now)):
+        return ""
+    seconds = ends[-1].boot_seconds + back_off_seconds(len(ends)) - now.boot_seconds
+    if seconds <= 0:
+        return ""
+    return (
+        f"{qualified_name(pod)} is next, but evictions of {name} are in back-off "
+        f"for {seconds:.0f} s, after {len(ends)} in the last hour"
+    )
+
+
 def detect_stop_loop(
     rules: Rules, stopped: Stopped, earlier: StopHistory | None, stops: StopHistory, now: Now
 ) -> tuple[Emit, ...]:
@@ -86,9 +109,15 @@ def detect_stop_loop(
 
 
 def _emit_if_looping(
-    rules: Rules, pod: PodReference, evictions: int, first_boot_seconds: float, now: Now
+    rules: Rules,
+    pod: PodReference,
+    evictions: int,
+    first_boot_seconds: float,
+    now: Now,
+    *,
+    owner: str = "",
 ) -> tuple[Emit, ...]:
     if evictions < LOOP_EVICTIONS or rules.simulated:  # simulations repeat on purpose
         return ()
     seconds = now.boot_seconds - first_boot_seconds
-    return (eviction_loop(rules, pod, evictions, seconds, now),)
+    return (eviction_loop(rules, pod, evictions, seconds, now, owner=owner),)

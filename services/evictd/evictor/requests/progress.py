@@ -389,7 +389,9 @@ def _record_outcome(
 ) -> Step:
     if outcome is RequestOutcome.EVICTED:
         gone = Instant(moment=state.observed, boot_seconds=now.boot_seconds)
-        evictions, events = loops.record_eviction(rules, state.history, request.pod, now.utc, now)
+        evictions, events = loops.record_eviction(
+            rules, state.history, request.pod, now.utc, now, owner=request.owner
+        )
         state = structs.replace(state, history=evictions, gone=state.gone if request.gone else gone)
         state = groups.queue_followers(state, request)
         if request.gone:  # already recorded when it left the pod list

@@ -2,7 +2,8 @@
 
 `select_victim` takes the first eligible pod in the ranking. The host profile evicts the cause of
 memory or PID pressure (see `relief.shortfall`). Under disk pressure it selects by write rate
-instead (see `disk.selection`), because a stop frees no space.
+instead (see `disk.selection`), because a stop frees no space. On Kubernetes, the victim must help
+to end the pressure (see `relief.coverage`).
 """
 
 from collections.abc import Mapping, Sequence
@@ -18,6 +19,7 @@ from evictd.evictor.disk.selection import (
     stops_only_writer,
 )
 from evictd.evictor.inputs import PassContext, is_hard_threshold
+from evictd.evictor.relief.coverage import select_covering
 from evictd.evictor.relief.last_resort import admit_causes
 from evictd.evictor.relief.rules import choose_victim
 from evictd.evictor.relief.samples import expected_relief
@@ -110,6 +112,12 @@ def _rank_and_select(
     if stops_only_writer(rules, signal):
         order = annotate_write_rates(find_loss(context.layout, state, signal), signal, order)
         unit = select_disk_victims(context, state, signal, eligible_uids(order), relations.unit)
+    elif rules.skips_unhelpful and threshold.met:
+        highest = _find_highest(context, threshold)
+        order, shortfall = select_covering(context, state, highest, entries, order)
+        row = next_victim(order)
+        unit = () if row is None else (pods[row.pod.uid],)
+        return Selection(ranking=order, unit=unit, shortfall=shortfall)
     else:
         units = groups.rank_units(relations, pods, order)
         if _checks_relief(context, threshold):

@@ -34,6 +34,7 @@ class _Model(Struct, frozen=True, rename="camel"):
 class _Owner(_Model, frozen=True):
     kind: str = ""
     controller: bool = False
+    name: str = ""
 
 
 class _Metadata(_Model, frozen=True):
@@ -85,11 +86,20 @@ class _Condition(_Model, frozen=True):
     status: str = ""
 
 
+class _ContainerStatus(_Model, frozen=True):
+    name: str = ""
+    allocated_resources: _Quantities | None = None
+    resources: _Resources | None = None
+
+
 class _Status(_Model, frozen=True):
     phase: str = "Pending"
     start_time: datetime | None = None
     qos_class: str | None = None
     conditions: tuple[_Condition, ...] = ()
+    container_statuses: tuple[_ContainerStatus, ...] = ()
+    init_container_statuses: tuple[_ContainerStatus, ...] = ()
+    allocated_resources: _Quantities = {}
 
 
 class PodObject(_Model, frozen=True):
@@ -145,17 +155,16 @@ def convert_pod(source: PodObject) -> Pod:
         scheduling_group=None
         if spec.scheduling_group is None
         else spec.scheduling_group.pod_group_name,
-        pod_resources=None
-        if spec.resources is None
-        else PodResources(
-            requests=_parse_amounts(spec.resources.requests),
-            limits=_parse_amounts(spec.resources.limits),
-        ),
+        pod_resources=_convert_pod_resources(spec, status),
         overhead=_parse_amounts(spec.overhead),
         eviction_responders=spec.eviction_responders,
-        containers=tuple(map(_convert_container, spec.containers)),
-        init_containers=tuple(map(_convert_container, spec.init_containers)),
+        containers=tuple(_convert_container(item, status) for item in spec.containers),
+        init_containers=tuple(_convert_container(item, status) for item in spec.init_containers),
         volumes=tuple(map(_convert_volume, spec.volumes)),
+        owner=next(
+            (f"{item.kind}/{item.name}" for item in metadata.owner_references if item.controller),
+            "",
+        ),
     )
 
 
@@ -167,7 +176,7 @@ def configure_pod(source: PodObject, settings_for: SettingsFor) -> ConfiguredPod
     protect = annotations.get(PROTECT_ANNOTATION)
     if protect not in (None, "true", "false"):
         problems.append(f'{PROTECT_ANNOTATION}: expected "true" or "false"; using "true"')
-    is_exempt = protect is None and _Owner("DaemonSet", True) in source.metadata.owner_references
+    is_exempt = protect is None and pod.owner.startswith("DaemonSet/")
     annotated = structs.replace(
         pod,
         protected=is_exempt or protect not in (None, "false"),
@@ -182,10 +191,33 @@ def configure_pod(source: PodObject, settings_for: SettingsFor) -> ConfiguredPod
     )
 
 
-def _convert_container(container: _Container) -> Container:
+def _convert_pod_resources(spec: _Spec, status: _Status) -> PodResources | None:
+    """Return the pod-level resources, with the allocated requests while a resize is pending."""
+    if spec.resources is None:
+        return None
+    requests = _parse_amounts(spec.resources.requests)
+    if _Condition("PodResizePending", "True") in status.conditions:
+        overhead = _parse_amounts(spec.overhead)  # the status includes it
+        for name, amount in _parse_amounts(status.allocated_resources).items():
+            if name in requests:
+                requests[name] = max(0, amount - overhead.get(name, 0))
+    return PodResources(requests=requests, limits=_parse_amounts(spec.resources.limits))
+
+
+def _find_allocated_requests(container: _Container, status: _Status) -> _Quantities:
+    """Return the requests by which the kubelet ranks. A pending resize is only in the spec."""
+    for item in (*status.container_statuses, *status.init_container_statuses):
+        if item.name == container.name and item.allocated_resources is not None:
+            return item.allocated_resources
+        if item.name == container.name and item.resources is not None:
+            return item.resources.requests
+    return container.resources.requests
+
+
+def _convert_container(container: _Container, status: _Status) -> Container:
     return Container(
         name=container.name,
-        requests=_parse_amounts(container.resources.requests),
+        requests=_parse_amounts(_find_allocated_requests(container, status)),
         limits=_parse_amounts(container.resources.limits),
         restart_policy=container.restart_policy,
     )

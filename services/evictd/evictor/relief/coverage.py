@@ -1,0 +1,115 @@
+"""Follow the kubelet's ranking, but evict only if that can end the pressure.
+
+The kubelet evicts its first pod however small it is: it ignores PodDisruptionBudgets, so it reaches
+the large pod eventually, and it admits no replacement meanwhile. Neither holds for evictd, which
+therefore applies this rule under `skipUnhelpfulEvictions`. It needs no usage history.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from msgspec import structs
+
+from evictd.core.causes import format_amount
+from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.signals.names import resource_of
+from evictd.evictor.inputs import PassContext
+from evictd.evictor.relief.rules import MARGIN_FRACTION
+from evictd.evictor.relief.shortfall import Rule
+from evictd.evictor.requests.loops import describe_back_off
+from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, mark_victim
+from evictd.evictor.selection.ranking import RankingEntry
+from evictd.evictor.state import EvictorState
+from evictd_schemas import RankedPod, Shortfall, ThresholdStatus
+
+EVICTIONS_MAX = 10
+"""A pod is too small if this many of its size would not cover the shortfall."""
+NAMES_MAX = 3
+
+
+def select_covering(
+    context: PassContext,
+    state: EvictorState,
+    threshold: ThresholdStatus,
+    entries: Sequence[RankingEntry],
+    order: Sequence[RankedPod],
+) -> tuple[tuple[RankedPod, ...], Shortfall]:
+    """Mark the victim of a met threshold in `order`, and give the reason for each skipped pod."""
+    signal, amount = threshold.signal, threshold.quantity or 0
+    deficit = max(0, int(amount - (threshold.available or 0)))
+    needed = max(deficit, int(amount * MARGIN_FRACTION), 1)
+    eligible = {row.pod.uid for row in order if row.verdict in ELIGIBLE_VERDICTS}
+    candidates = {entry.pod.uid: entry for entry in entries if entry.pod.uid in eligible}
+    sizes = {uid: int(entry.freed) for uid, entry in candidates.items() if entry.freed is not None}
+    goal = f"the {format_amount(signal, needed)} needed"
+    skipped = {
+        uid: f"too small for {goal}" if uid in sizes else "it is not measured yet"
+        for uid in candidates
+        if sizes.get(uid, 0) * EVICTIONS_MAX < needed
+    }
+    useful = {uid: size for uid, size in sizes.items() if uid not in skipped}
+    victim, restriction = _find_requested(state, signal, candidates), ""
+    if victim is None:
+        victim = _find_largest_needed(useful, needed)
+        if victim is None:
+            restriction = f"the pods that can be evicted would not free {goal}"
+        elif restriction := describe_back_off(state.history, candidates[victim].pod, context.now):
+            victim = None  # a more important pod must not be evicted in its place
+    skipped.pop(victim or "", None)
+    for uid in useful:
+        if uid == victim:
+            break
+        skipped[uid] = restriction or f"too small for {goal}"
+    rows = (_annotate(row, sizes.get(row.pod.uid), skipped.get(row.pod.uid)) for row in order)
+    shortfall = Shortfall(
+        rule=Rule.COVERING,
+        deficit=deficit,
+        evictable=sum(sizes.values()),
+        minimum_relief=needed,
+        restriction=restriction,
+        skips_unmeasured=True,
+        consumer=_describe_blocked(signal, order),
+    )
+    return mark_victim(tuple(rows), victim), shortfall
+
+
+def _find_requested(
+    state: EvictorState, signal: str, candidates: Mapping[str, RankingEntry]
+) -> str | None:
+    """Return the candidate whose eviction is already requested, which costs nothing more."""
+    pending = (
+        request.pod.uid
+        for request in state.own
+        if request.resource is resource_of(signal) and not request.withdrawn
+    )
+    return next((uid for uid in pending if uid in candidates), None)
+
+
+def _find_largest_needed(sizes: Mapping[str, int], needed: int) -> str | None:
+    """Return the largest of the first pods that together free enough; None if all of them do not.
+
+    The largest goes first, because it may suffice alone, or turn out to be blocked.
+    """
+    total, first = 0, []
+    for uid, size in sizes.items():
+        total += size
+        first.append(uid)
+        if total >= needed:
+            return max(first, key=sizes.__getitem__)
+    return None
+
+
+def _annotate(row: RankedPod, size: int | None, reason: str | None) -> RankedPod:
+    why = f"skipped: {reason}; {row.why}" if reason else row.why
+    return structs.replace(row, expected_relief=size, unhelpful=reason, why=why)
+
+
+def _describe_blocked(signal: str, order: Sequence[RankedPod]) -> str:
+    """Name the largest pods that cannot be evicted, each with the reason."""
+
+    def describe() -> Iterator[str]:
+        blocked = [row for row in order if row.verdict not in ELIGIBLE_VERDICTS and row.usage]
+        for row in sorted(blocked, key=lambda row: -(row.usage or 0))[:NAMES_MAX]:
+            reason = row.why.partition("; ")[0]
+            yield f"{qualified_name(row.pod)} uses {format_amount(signal, row.usage)} ({reason})"
+
+    return "; ".join(describe()) or "no measured pod is exempt or blocked"

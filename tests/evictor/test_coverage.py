@@ -1,0 +1,155 @@
+"""Victim selection with the defaults for Kubernetes, where an eviction must be able to help."""
+
+from typing import Any
+
+import pytest
+from msgspec import structs
+from tests.evictor.stage import NODE, Stage, StepResult, amount
+from tests.responder.builtin.policy.driver import eviction
+
+from evictd.config import load_text, rules_of
+from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd.evictor.inputs import EvictionUpdate
+from evictd_schemas import (
+    PodStatistics,
+    PodTarget,
+    ProcessStatistics,
+    ResponderStatus,
+    Setback,
+    Target,
+)
+
+SETTINGS = """
+mode: act
+sources: {runtimes: {kubernetes: {enabled: true}}}
+evictionSoft: {memory.available: 1000Mi, pid.available: "1000"}
+evictionSoftGracePeriod: {memory.available: 1s, pid.available: 1s}
+"""
+
+
+def create_stage(settings: str = "") -> Stage:
+    return Stage(rules_of(load_text(SETTINGS + settings, "test").configuration, NODE))
+
+
+def breach(stage: Stage, memory: str = "710Mi", **fields: Any) -> StepResult:
+    """Keep the threshold met for its grace period; by default, 290Mi are missing."""
+    stage.observe(memory, **fields)
+    return stage.observe(memory, **fields)
+
+
+def block(stage: Stage, name: str) -> None:
+    """Have a PodDisruptionBudget refuse the pod's eviction."""
+    (pod,) = (item for item in stage.pods if item.name == name)
+    plain, setback = eviction(), Setback(cause="DisruptionBudget", attempts=1)
+    entry = ResponderStatus(name=DEFAULT_RESPONDER, setback=setback)
+    blocked = structs.replace(
+        plain,
+        spec=structs.replace(plain.spec, target=Target(pod=PodTarget(name=name, uid=pod.uid))),
+        status=structs.replace(plain.status, responders=(entry,)),
+    )
+    update = EvictionUpdate(namespace="shop", name=name, eviction=blocked)
+    assert stage.deliver(update).withdrawn == [name]
+    stage.deliver(structs.replace(update, eviction=None))
+    stage.answer(name, "Failed", "CanceledDueToNoRequesters")
+
+
+@pytest.mark.parametrize(
+    ("sizes", "memory", "victim"),
+    [
+        (["300Mi", "7000Mi"], "710Mi", 0),
+        (["12Mi", "80Mi", "7000Mi"], "710Mi", 2),
+        (["150Mi", "200Mi", "7000Mi"], "710Mi", 1),
+        ([None, "300Mi"], "710Mi", 1),
+        (["11Mi", "300Mi"], "999Mi", 1),
+        (["100Mi", "100Mi", None], "710Mi", None),
+        (["12Mi"] * 40, "710Mi", None),
+    ],
+)
+def test_victim_is_the_largest_of_the_first_pods_that_cover_the_shortfall(
+    sizes: list[str | None], memory: str, victim: int | None
+) -> None:
+    stage = create_stage()
+    for index, size in enumerate(sizes):
+        stage.pod(f"pod-{index}", uses=size, priority=index)
+    result = breach(stage, memory)
+    assert result.victims == ([] if victim is None else [f"pod-{victim}"])
+    assert ("NothingLeftToEvict" in result.events) == (victim is None)
+
+
+def test_setting_restores_the_kubelets_choice() -> None:
+    stage = create_stage("skipUnhelpfulEvictions: false")
+    stage.pod("large", uses="7000Mi")
+    stage.pod("starting", uses=None, priority=100_000)
+    assert breach(stage).victims == ["starting"]
+
+
+def test_blocked_pod_is_named_and_small_pods_are_spared() -> None:
+    stage = create_stage()
+    stage.pod("database", uses="7000Mi", asks="7100Mi")
+    stage.pod("small", uses="80Mi")
+    assert breach(stage).victims == ["database"]
+    block(stage, "database")
+    result = stage.observe("710Mi")
+    assert (result.victims, result.events) == ([], ["NothingLeftToEvict"])
+    assert "would not free the 290Mi needed" in result.event_messages[0]
+    assert "shop/database uses 6.8Gi (a PodDisruptionBudget blocked" in result.event_messages[0]
+    assert stage.observe("710Mi").events == []
+    assert stage.observe("710Mi", after=600).victims == ["database"]
+
+
+def test_replacements_back_off_together_even_after_a_restart() -> None:
+    stage = create_stage()
+    stage.pod("important", uses="4Gi", priority=10)
+    stage.pod("web-0", uses="400Mi", owner="ReplicaSet/web")
+    assert breach(stage).victims == ["web-0"]
+    for index, seconds in enumerate((60, 120, 240)):
+        stage.gone(f"web-{index}")
+        assert ("EvictionLoop" in stage.answer(f"web-{index}").events) == (index == 2)
+        stage.pod(f"web-{index + 1}", uses="400Mi", owner="ReplicaSet/web")
+        waiting = stage.observe("710Mi", after=20)
+        assert "evictions of shop/ReplicaSet/web are in back-off" in waiting.event_messages[-1]
+        stage.restart()
+        assert stage.observe("710Mi", after=seconds - 21).victims == []
+        assert stage.observe("710Mi", after=2).victims == [f"web-{index + 1}"]
+        stage.restart()
+
+
+def test_back_off_does_not_cover_other_controllers() -> None:
+    stage = create_stage()
+    stage.pod("web", uses="400Mi", owner="ReplicaSet/web")
+    stage.pod("job", uses="300Mi", owner="Job/web")
+    assert breach(stage).victims == ["web"]
+    stage.gone("web")
+    stage.answer("web")
+    assert stage.observe("710Mi", after=20).victims == ["job"]
+
+
+def test_unrelievable_memory_pressure_does_not_hide_pid_pressure() -> None:
+    stage = create_stage()
+    for name, count, priority in (("idle", 2, -1), ("forking", 900, 0)):
+        statistics = PodStatistics(process_stats=ProcessStatistics(process_count=count))
+        stage.pod(name, stats=statistics, priority=priority)
+    assert breach(stage, signals={"pid.available": "500"}).victims == ["forking"]
+
+
+def test_hard_threshold_escalates_the_running_eviction() -> None:
+    stage = create_stage("evictionHard: {memory.available: 500Mi}")
+    stage.pod("first", uses="300Mi")
+    stage.pod("second", uses="4Gi", priority=1)
+    (soft,) = breach(stage).requests
+    assert (soft.spec.type, soft.spec.deadline_seconds) == ("SoftWithDeadline", 120)
+    result = stage.observe("100Mi")
+    assert result.victims == ["first"]
+    assert (result.requests[0].spec.type, result.requests[0].spec.deadline_seconds) == (
+        "Hard",
+        None,
+    )
+    assert result.decision is not None
+    assert result.decision.shortfall is not None
+    assert result.decision.shortfall.deficit == amount("400Mi")
+
+
+def test_deadline_can_be_disabled() -> None:
+    stage = create_stage("evictionSoftDeadlineSeconds: 0")
+    stage.pod("web", uses="1Gi")
+    assert [request.spec.type for request in breach(stage).requests] == ["Soft"]
