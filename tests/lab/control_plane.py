@@ -1,6 +1,7 @@
 """A private Kubernetes control plane on loopback: etcd, API server and disruption controller.
 
-There is no scheduler or kubelet, so tests bind pods, set their status and finish their deletion.
+There is no kubelet, so tests set the status of pods and finish their deletion. They also bind them,
+unless they call `start_scheduling`.
 """
 
 import fcntl
@@ -106,6 +107,16 @@ class ControlPlane:
     def stop(self) -> None:
         self._kill(*self._processes)
 
+    def start_scheduling(self) -> None:
+        """Add the scheduler, the workload controllers and the garbage collector.
+
+        The collector discovers resources only every 30 s, so install custom resources first.
+        """
+        self._kill("kube-controller-manager")
+        controllers = "--controllers=disruption,deployment,replicaset,job,garbagecollector"
+        self._spawn_client("kube-controller-manager", controllers)
+        self._spawn_client("kube-scheduler")
+
     @contextmanager
     def outage(self) -> Iterator[None]:
         """Kill the API server, and start it again at the end of the block."""
@@ -203,11 +214,11 @@ class ControlPlane:
             "--disable-admission-plugins=ServiceAccount",
         )
         until("the API server is ready", self._is_ready, TIMEOUT_SECONDS, 0.2)
-        self._spawn(
-            "kube-controller-manager",
-            f"--kubeconfig={self.kubeconfig}",
-            *("--controllers=disruption", "--leader-elect=false", "--secure-port=0"),
-        )
+        self._spawn_client("kube-controller-manager", "--controllers=disruption")
+
+    def _spawn_client(self, program: str, *arguments: str) -> None:
+        common = (f"--kubeconfig={self.kubeconfig}", "--leader-elect=false", "--secure-port=0")
+        self._spawn(program, *common, *arguments)
 
     def _is_ready(self) -> bool:
         for name, process in self._processes.items():

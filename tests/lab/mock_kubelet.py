@@ -19,11 +19,16 @@ CAPACITY_BYTES = 64 << 30
 
 
 class MockKubelet(ThreadingHTTPServer):
-    """Reports `available_bytes` of memory, and the working sets in `usage` by pod UID."""
+    """Reports `available_bytes` of memory, and the working sets in `usage` by pod UID.
+
+    `pods_limit_bytes` limits the pods' common cgroup, by default to the node's capacity.
+    """
 
     def __init__(self, cluster: ControlPlane, node: str) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
+        self.capacity_bytes = CAPACITY_BYTES
         self.available_bytes = CAPACITY_BYTES // 2
+        self.pods_limit_bytes: int | None = None
         self.usage: dict[str, int] = {}
         self._cluster = cluster
         self._node = node
@@ -53,7 +58,13 @@ class MockKubelet(ThreadingHTTPServer):
         node, pod = summary["node"], summary["pods"][0]
         node["nodeName"] = self._node
         node["memory"]["availableBytes"] = self.available_bytes
-        node["memory"]["workingSetBytes"] = CAPACITY_BYTES - self.available_bytes
+        node["memory"]["workingSetBytes"] = self.capacity_bytes - self.available_bytes
+        limit = self.pods_limit_bytes or self.capacity_bytes
+        for container in node["systemContainers"]:
+            if container["name"] == "pods":
+                used = sum(self.usage.copy().values())
+                container["memory"]["availableBytes"] = limit - used
+                container["memory"]["workingSetBytes"] = used
         summary["pods"] = [
             {**pod, "podRef": {"uid": uid}, "memory": {**pod["memory"], "workingSetBytes": used}}
             for uid, used in self.usage.copy().items()

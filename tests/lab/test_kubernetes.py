@@ -19,7 +19,7 @@ from evictd.collector.kubelet_collector import sample_node
 from evictd.core.effects import PodEvictionOutcome, StopResult
 from evictd.core.errors import PeerError
 from evictd.infra.clock import SystemClock
-from evictd.runtimes.kubernetes import client
+from evictd.runtimes.kubernetes import client, nodes
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
 from evictd_schemas import PodReference
 from evictd_schemas.sources import KubernetesSource
@@ -205,7 +205,7 @@ def test_blocked_pod_gives_way_under_pressure(
         _,
         bus,
     ):
-        kubelet.available_bytes = GIB
+        kubelet.available_bytes = 5 * GIB
         wait_for(bus, "marked for deletion via the /eviction subresource")
         assert namespace.get_pod("batch")["metadata"]["deletionGracePeriodSeconds"] == 30
         wait_for(bus, "a PodDisruptionBudget blocked its eviction")
@@ -237,6 +237,7 @@ def test_default_mode_only_observes(
         "hard memory.available<1Gi is not above the kubelet's hard 1500Mi": "problem",
         "hard allocatableMemory.available<1Gi is not above the kubelet's hard 1500Mi": "problem",
         "soft memory.available<10% is above the kubelet's hard 1500Mi": "ok",
+        "soft allocatableMemory.available<10% is above the kubelet's hard 1500Mi": "ok",
     }
 
 
@@ -258,3 +259,42 @@ def test_eviction_survives_an_outage_and_a_new_token(
         assert not any(b"PodDeleted" in item.payload for item in bus.messages)
         namespace.remove_pod("web")
         wait_for(bus, "PodDeleted")
+
+
+async def test_taint_update_keeps_a_concurrent_change(
+    monkeypatch: pytest.MonkeyPatch, namespace: Namespace, runtime: KubernetesRuntime
+) -> None:
+    cluster, path = namespace.cluster, f"/api/v1/nodes/{namespace.name}"
+    cluster.call("POST", "/api/v1/nodes", {"metadata": {"name": namespace.name}})
+    namespace.grant({"nodes": ["get", "patch"]})
+    read_node, pending = nodes.read_node, []
+
+    async def read_then_change(api: client.Client, name: str) -> nodes.Node:
+        node = await read_node(api, name)
+        if pending:
+            cluster.call("PATCH", path, {"spec": {"taints": [*node.spec.taints, pending.pop()]}})
+        return node
+
+    monkeypatch.setattr(nodes, "read_node", read_then_change)
+    expected = cluster.call("GET", path)["spec"]["taints"]
+    for present in (True, False):
+        expected.append({"key": f"acme.io/{present}", "value": "1", "effect": "NoExecute"})
+        pending.append(expected[-1])
+        assert await nodes.set_taint(runtime.client, namespace.name, present=present)
+        assert cluster.call("GET", path)["spec"]["taints"] == expected + [nodes.TAINT] * present
+
+
+async def test_lost_response_to_an_eviction_is_not_a_failure(
+    monkeypatch: pytest.MonkeyPatch, namespace: Namespace, runtime: KubernetesRuntime
+) -> None:
+    request = runtime.client.request
+
+    async def lose_response(verb: str, resource: str, *arguments: Any, **options: Any) -> Any:
+        response = await request(verb, resource, *arguments, **options)
+        if verb == "create":
+            raise client.ApiError(verb, resource, client.Status(message="no response"))
+        return response
+
+    monkeypatch.setattr(runtime.client, "request", lose_response)
+    outcome = await runtime.stop(create_target(namespace, "web"), None)
+    assert outcome.result is StopResult.TERMINATING

@@ -9,6 +9,10 @@ imagePullSecrets: []
 config:
   mode: observe # `act` evicts pods, and grants the permission to do so
 
+# In mode `act`, taints a node during pressure, so that evicted pods are replaced elsewhere.
+# Grants `patch` on all nodes.
+taint: false
+
 kubelet:
   # For IPv6, use "https://[$(HOST_IP)]:10250". If empty, the kubelet is read through the API
   # server, which needs the much broader permission nodes/proxy.

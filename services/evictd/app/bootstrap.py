@@ -75,6 +75,10 @@ class Application:
             if Role.RESPONDER in self.roles and self.configuration.responders:
                 await stack.enter_async_context(self._run_responders(broker))
             kubernetes = self.configuration.sources.runtimes.kubernetes
+            if Role.RESPONDER in self.roles and kubernetes.enabled:
+                from evictd.app.kubernetes import maintain_taint
+
+                await stack.enter_async_context(maintain_taint(self.live, runtimes))
             if Role.RESPONDER in self.roles and kubernetes.enabled and kubernetes.custom_resources:
                 from evictd.app.kubernetes import serve_custom_resources
 

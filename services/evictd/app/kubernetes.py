@@ -5,16 +5,18 @@ from contextlib import AbstractAsyncContextManager
 
 from evictd.app.broker_address_and_credentials import operator_address
 from evictd.app.host_discovery import local_node_name
+from evictd.app.live_configuration import LiveConfiguration
 from evictd.collector.kubelet_collector import KubeletCollector, sample_node
 from evictd.collector.sampler import Sample
 from evictd.collector.service import SampleRequest
 from evictd.config import rules_of
-from evictd.core.compiled_config import ControllerRules
+from evictd.core.compiled_config import ControllerRules, Mode
 from evictd.core.effects import BusEffect
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.infra.worker_loop import WorkerContext
 from evictd.kubernetes_adapter.service import run_adapter
+from evictd.kubernetes_adapter.taint import NodeTaint
 from evictd.runtimes import Runtime
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
 from evictd.runtimes.settings import SettingsFor, build_settings_lookup
@@ -51,6 +53,21 @@ def serve_custom_resources(
     hard_requesters = rules_of(configuration, runtime.node).hard_requesters
     rules = ControllerRules(node=runtime.node, hard_requesters=hard_requesters)
     return run_adapter(runtime, operator_address(configuration), rules)
+
+
+def maintain_taint(
+    live: LiveConfiguration, runtimes: Sequence[Runtime]
+) -> AbstractAsyncContextManager[None]:
+    """Taint the node during pressure if the settings allow it, or else remove a leftover taint."""
+    (runtime,) = (item for item in runtimes if isinstance(item, KubernetesRuntime))
+    taint, sources = NodeTaint(runtime.client, runtime.node), live.current.sources
+    if not sources.runtimes.kubernetes.taint:
+        return taint.remove_leftover()
+    return taint.follow_pressure(
+        operator_address(live.current),
+        sources.interval_seconds,
+        is_enabled=lambda: live.rules_of(runtime.node).mode is Mode.ACT,
+    )
 
 
 async def sample_once(configuration: Configuration) -> Sample:

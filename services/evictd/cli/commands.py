@@ -103,6 +103,7 @@ GROUPS = {
         "home-assistant": Subcommand(
             module="integrations", summary="Remove evictd's devices from Home Assistant."
         ),
+        "untaint": Subcommand(module="untaint", summary="Remove evictd's taint from all nodes."),
         "access-list": Subcommand(
             module="config", summary="Print the broker's access control list."
         ),

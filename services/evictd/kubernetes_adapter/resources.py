@@ -116,8 +116,20 @@ def build_request_status(
     }
 
 
-def build_eviction(eviction: Eviction, node: str, requests: Iterable[Resource]) -> Resource:
-    """Return an Eviction's resource without its status. The requests for its target own it."""
+def find_node_owner(resource: Resource) -> str | None:
+    """Return the UID of the Node that owns a resource, if one does."""
+    owners = resource["metadata"].get("ownerReferences", ())
+    return next((owner["uid"] for owner in owners if owner["kind"] == "Node"), None)
+
+
+def build_eviction(
+    eviction: Eviction, node: str, node_uid: str | None, requests: Iterable[Resource]
+) -> Resource:
+    """Return an Eviction's resource without its status. Its Node and its requests own it.
+
+    The garbage collector thus keeps it when the last request is deleted, so that responders see
+    how it ends, and deletes it with the Node, where no evictd is left to do so.
+    """
     spec, namespace = _to_json(eviction.spec), eviction.metadata.namespace
     owners = [
         {
@@ -129,6 +141,8 @@ def build_eviction(eviction: Eviction, node: str, requests: Iterable[Resource]) 
         for item in requests
         if (item["metadata"]["namespace"], item["spec"]["target"]) == (namespace, spec["target"])
     ]
+    if node_uid is not None:
+        owners.append({"apiVersion": "v1", "kind": "Node", "name": node, "uid": node_uid})
     metadata = {
         "namespace": namespace,
         "name": unique_name(eviction.metadata),

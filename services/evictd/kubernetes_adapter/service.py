@@ -14,7 +14,7 @@ from typing import Any
 
 import anyio
 import structlog
-from msgspec import Raw
+from msgspec import UNSET, Raw, UnsetType
 
 from evictd.client import Change, Mirror
 from evictd.core.compiled_config import ControllerRules
@@ -30,6 +30,7 @@ from evictd.kubernetes_adapter.pod_events import build_events
 from evictd.kubernetes_adapter.resources import API_VERSION, NAME_PREFIX, NODE_LABEL, Resource
 from evictd.runtimes.kubernetes.client import ApiError, api_path
 from evictd.runtimes.kubernetes.informer import Informer
+from evictd.runtimes.kubernetes.nodes import read_node
 from evictd.runtimes.kubernetes.pods import PodObject
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
 from evictd_schemas import Eviction, EvictionRequest, RequestStatus, topics
@@ -90,6 +91,7 @@ class Adapter:
         self._lookup_seconds: dict[str, float] = {}
         self._outdated: dict[str, tuple[str, int]] = {}
         """By request name, the UID and generation of the status that predates its last edit."""
+        self._node_uid: str | UnsetType | None = UNSET
         self._recorded_events: set[str] = set()
         self._errors: set[str] = set()
 
@@ -138,6 +140,9 @@ class Adapter:
         self._lookup_seconds = {
             name: due for name, due in self._lookup_seconds.items() if name in requests
         }
+        # A responder's point of no return must reach the controller before a withdrawal does.
+        for entry in self._bus.objects(topics.EVICTION):
+            self._forward_report(entry.message)
         self._withdraw(lambda name: name not in own)
         for name, request in requests.items():
             if name in own:
@@ -146,6 +151,7 @@ class Adapter:
                 await self._attempt(self._claim(name, request))
 
         evictions = [entry.message for entry in self._bus.objects(topics.EVICTION)]
+        self._node_uid = UNSET
         for eviction in evictions:
             await self._attempt(self._sync_eviction(eviction, list(own.values())))
         if anyio.current_time() - self._bus.connected_seconds > REPUBLISH_SECONDS:
@@ -249,22 +255,45 @@ class Adapter:
         self._bus.publish(topics.REQUEST, request, self._node, **names)
         return None
 
-    async def _sync_eviction(self, eviction: Eviction, requests: list[Resource]) -> None:
-        desired = resources.build_eviction(eviction, self._node, requests)
-        metadata = desired["metadata"]
-        resource = self._evictions.objects.get((metadata["namespace"], metadata["name"]))
-        if resource is None:
-            await self._write("create", EVICTIONS, desired)
-            return
-        if (written := resources.to_report(resource, eviction)) is not None:
+    def _find_resource(self, eviction: Eviction) -> Resource | None:
+        metadata = eviction.metadata
+        return self._evictions.objects.get((metadata.namespace, resources.unique_name(metadata)))
+
+    def _forward_report(self, eviction: Eviction) -> None:
+        resource = self._find_resource(eviction)
+        if resource and (written := resources.to_report(resource, eviction)) is not None:
             responder, report = written
             names = {
                 **topics.levels(responder),
-                "namespace": metadata["namespace"],
+                "namespace": eviction.metadata.namespace,
                 "name": eviction.metadata.name,
             }
             if self._bus.get(topics.REPORT, self._node, **names) != report:
                 self._bus.publish(topics.REPORT, report, self._node, **names)
+
+    async def _read_node_uid(self) -> str | None:
+        """Return the Node's UID, or None if it cannot be read.
+
+        It is read at most once per pass and not kept, because a Node can be registered again.
+        """
+        if self._node_uid is UNSET:
+            self._node_uid = None
+            try:
+                self._node_uid = (await read_node(self._client, self._node)).metadata.uid
+            except ApiError as error:
+                self._errors.add(str(error))
+        return self._node_uid
+
+    async def _sync_eviction(self, eviction: Eviction, requests: list[Resource]) -> None:
+        resource = self._find_resource(eviction)
+        node_uid = None if resource is None else resources.find_node_owner(resource)
+        desired = resources.build_eviction(
+            eviction, self._node, node_uid or await self._read_node_uid(), requests
+        )
+        if resource is None:
+            await self._write("create", EVICTIONS, desired)
+            return
+        metadata = desired["metadata"]
         metadata["labels"] = merge_labels(resource["metadata"]["labels"], metadata["labels"])
         if any(resource["metadata"].get(key) != value for key, value in metadata.items()):
             resource = await self._write(

@@ -21,5 +21,6 @@ capabilities: {drop: [ALL]}
 {{- $settings := dict "enabled" true "customResources" true "kubeletInsecureSkipTlsVerify" .Values.kubelet.insecureSkipTlsVerify }}
 {{- with .Values.kubelet.url }}{{ $_ := set $settings "kubeletUrl" . }}{{ end }}
 {{- if .Values.kubelet.ca }}{{ $_ := set $settings "kubeletCaFile" "/etc/evictd/kubelet-ca.crt" }}{{ end }}
+{{- if .Values.taint }}{{ $_ := set $settings "taint" true }}{{ end }}
 {{- dict "runtimes" (dict "kubernetes" $settings) | toJson }}
 {{- end }}

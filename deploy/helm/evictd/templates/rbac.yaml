@@ -20,6 +20,7 @@ rules:
   {{- else }}
   - {apiGroups: [""], resources: [nodes/proxy], verbs: [get]}
   {{- end }}
+  - {apiGroups: [""], resources: [nodes], verbs: [get{{ if .Values.taint }}, patch{{ end }}]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
   - {apiGroups: [evictd.io], resources: [evictionrequests], verbs: [list, watch]}
   - {apiGroups: [evictd.io], resources: [evictions], verbs: [list, watch, create, update, delete]}

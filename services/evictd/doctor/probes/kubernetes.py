@@ -49,6 +49,8 @@ async def probe_kubernetes(configuration: Configuration, node: str) -> Kubernete
         return structs.replace(facts, errors=dict.fromkeys((PERMISSIONS, THRESHOLDS), str(error)))
     try:
         actions = ACTIONS + (ADAPTER_ACTIONS if settings.custom_resources else ())
+        actions += ("get nodes",) if settings.custom_resources or settings.taint else ()
+        actions += ("patch nodes",) if settings.taint else ()
         denied = [action for action in actions if not await _is_allowed(runtime.client, action)]
         facts = structs.replace(facts, denied=tuple(denied))
     except EvictdError as error:
