@@ -10,6 +10,7 @@ from tests.responder.builtin.policy.driver import eviction
 from evictd.config import load_text, rules_of
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.evictor.inputs import EvictionUpdate
+from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd_schemas import (
     PodStatistics,
     PodTarget,
@@ -74,6 +75,19 @@ def test_victim_is_the_largest_of_the_first_pods_that_cover_the_shortfall(
     result = breach(stage, memory)
     assert result.victims == ([] if victim is None else [f"pod-{victim}"])
     assert ("NothingLeftToEvict" in result.events) == (victim is None)
+
+
+def test_preview_without_pressure_follows_the_same_rule() -> None:
+    stage = create_stage()
+    stage.pod("starting", uses=None)
+    stage.pod("tiny", uses="11Mi", priority=-1)
+    stage.pod("web", uses="300Mi")
+    update = stage.evaluate("8Gi")
+    assert update is not None
+    snapshot = NodeSnapshot(rules=stage.rules, state=stage.state, update=update, now=stage.now)
+    explanation = explain_ranking(snapshot)
+    assert [row.verdict for row in explanation.ranking] == ["Candidate", "Candidate", "Victim"]
+    assert explanation.shortfall is None
 
 
 def test_setting_restores_the_kubelets_choice() -> None:

@@ -33,9 +33,12 @@ def select_covering(
     entries: Sequence[RankingEntry],
     order: Sequence[RankedPod],
 ) -> tuple[tuple[RankedPod, ...], Shortfall]:
-    """Mark the victim of a met threshold in `order`, and give the reason for each skipped pod."""
+    """Mark the victim in `order`, and give the reason for each skipped pod.
+
+    A threshold that is not met gets the victim that it would have once it is just met.
+    """
     signal, amount = threshold.signal, threshold.quantity or 0
-    deficit = max(0, int(amount - (threshold.available or 0)))
+    deficit = max(0, int(amount - (threshold.available or 0))) if threshold.met else 0
     needed = max(deficit, int(amount * MARGIN_FRACTION), 1)
     eligible = {row.pod.uid for row in order if row.verdict in ELIGIBLE_VERDICTS}
     candidates = {entry.pod.uid: entry for entry in entries if entry.pod.uid in eligible}

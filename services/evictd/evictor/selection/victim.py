@@ -112,12 +112,12 @@ def _rank_and_select(
     if stops_only_writer(rules, signal):
         order = annotate_write_rates(find_loss(context.layout, state, signal), signal, order)
         unit = select_disk_victims(context, state, signal, eligible_uids(order), relations.unit)
-    elif rules.skips_unhelpful and threshold.met:
+    elif rules.skips_unhelpful:
         highest = _find_highest(context, threshold)
         order, shortfall = select_covering(context, state, highest, entries, order)
         row = next_victim(order)
         unit = () if row is None else (pods[row.pod.uid],)
-        return Selection(ranking=order, unit=unit, shortfall=shortfall)
+        return Selection(ranking=order, unit=unit, shortfall=shortfall if threshold.met else None)
     else:
         units = groups.rank_units(relations, pods, order)
         if _checks_relief(context, threshold):
