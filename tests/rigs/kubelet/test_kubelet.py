@@ -203,6 +203,14 @@ def test_soft_eviction_precedes_the_kubelet_and_rankings_match(
     assert [*filter(namespace.is_terminating, PODS)] == ["leak"]
     assert "ranked for eviction" not in console.read_text()
 
+    # A request that the node cannot allocate must not change the pod's rank.
+    resized = {"name": "main", "resources": {"requests": {"memory": "64Gi"}}}
+    patch = ("--subresource=resize", "--patch", json.dumps({"spec": {"containers": [resized]}}))
+    cluster.run("kubectl", "patch", "-n", namespace.name, "pod/low-over-request", *patch)
+    wait(
+        "the resize is pending",
+        lambda: "PodResizePending" in json.dumps(namespace.get_pod("low-over-request")["status"]),
+    )
     options = ("--node", namespace.name, "--kubeconfig", str(cluster.kubeconfig), "-o", "json")
     decision = json.loads(evictd.call("kubelet", "rank", *options).stdout)
     predicted = [row["pod"]["name"] for row in decision["ranking"]]
