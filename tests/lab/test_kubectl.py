@@ -6,10 +6,11 @@ files and service account that the chart installed.
 
 import json
 import shutil
+import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -82,6 +83,14 @@ class Release(Namespace):
         for name in containers or tuple(self._processes):
             with self._processes.pop(name) as process:
                 process.kill()
+
+    @contextmanager
+    def paused(self, container: str) -> Iterator[None]:
+        self._processes[container].send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self._processes[container].send_signal(signal.SIGCONT)
 
     def terminate(self) -> None:
         """Stop the pod as a kubelet would, and discard its volumes."""

@@ -219,6 +219,18 @@ def test_nothing_is_evicted_if_only_a_blocked_pod_would_help(node: Node) -> None
     release.kubectl("delete", "evreq/silent", "--cascade=foreground")
     release.wait_for(path, "CanceledDueToNoRequesters")
     assert node.cluster.call("GET", f"{release.resources}/{path}")["metadata"]["uid"] == uid
+
+    # evictd learns of a point of no return and of the later withdrawal at the same time.
+    release.request("committed", release.create_pod("committed", WITH_RESPONDER))
+    path = release.wait_for_eviction("committed")
+    with release.paused("evictd"):
+        release.report(path, "heartbeatTime", pointOfNoReturn=True)
+        release.kubectl("delete", "evreq/committed")
+    release.wait_for(path, "Withdrawn")
+    release.report(path, "completionTime", pointOfNoReturn=True)
+    release.remove_pod("committed")
+    release.wait_for(path, "PodDeleted")
+
     release.kill()
     node.cluster.call("DELETE", node.path)
     node.wait("the Evictions are collected", lambda: not node.list_evictions())

@@ -7,7 +7,7 @@ claim succeeds, and a responder's concurrent write is never lost.
 
 import asyncio
 import random
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from typing import Any
@@ -19,7 +19,7 @@ from msgspec import UNSET, Raw, UnsetType
 from evictd.client import Change, Mirror
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.conditions import apply_verdict, failure
-from evictd.core.protocol.constants import ConditionReason
+from evictd.core.protocol.constants import ConditionReason, Intent
 from evictd.core.protocol.metadata import merge_labels
 from evictd.core.time import truncate_to_second
 from evictd.infra.bus import RetainedSnapshot, Router
@@ -47,6 +47,10 @@ NEXT_LOOKUP_SECONDS = (300.0, 900.0)
 """Random delays before a node looks up an unclaimed request's pod, so that few nodes have to."""
 
 log = structlog.get_logger(__name__)
+
+
+def _resource_key(eviction: Eviction) -> tuple[str, str]:
+    return eviction.metadata.namespace, resources.unique_name(eviction.metadata)
 
 
 class _BusCache(Mirror):
@@ -83,10 +87,10 @@ class Adapter:
         self._link = MqttLink(router, broker)
         self._bus = _BusCache(router, self._node, self._changed)
         router.attach(self._bus)
-        own = {"labelSelector": f"{NODE_LABEL}={resources.node_label(self._node)}"}
+        self._selector = {"labelSelector": f"{NODE_LABEL}={resources.node_label(self._node)}"}
         self._requests = Informer(self._client, REQUESTS, resources.parse_resource, api=API_VERSION)
         self._evictions = Informer(
-            self._client, EVICTIONS, resources.parse_resource, api=API_VERSION, query=own
+            self._client, EVICTIONS, resources.parse_resource, api=API_VERSION, query=self._selector
         )
         self._lookup_seconds: dict[str, float] = {}
         self._outdated: dict[str, tuple[str, int]] = {}
@@ -140,9 +144,7 @@ class Adapter:
         self._lookup_seconds = {
             name: due for name, due in self._lookup_seconds.items() if name in requests
         }
-        # A responder's point of no return must reach the controller before a withdrawal does.
-        for entry in self._bus.objects(topics.EVICTION):
-            self._forward_report(entry.message)
+        await self._forward_reports(own)
         self._withdraw(lambda name: name not in own)
         for name, request in requests.items():
             if name in own:
@@ -155,10 +157,7 @@ class Adapter:
         for eviction in evictions:
             await self._attempt(self._sync_eviction(eviction, list(own.values())))
         if anyio.current_time() - self._bus.connected_seconds > REPUBLISH_SECONDS:
-            current = {
-                (item.metadata.namespace, resources.unique_name(item.metadata))
-                for item in evictions
-            }
+            current = set(map(_resource_key, evictions))
             for namespace, name in self._evictions.objects.keys() - current:
                 path = api_path(EVICTIONS, namespace, name, API_VERSION)
                 await self._attempt(self._client.request("delete", EVICTIONS, path, Raw))
@@ -255,12 +254,33 @@ class Adapter:
         self._bus.publish(topics.REQUEST, request, self._node, **names)
         return None
 
-    def _find_resource(self, eviction: Eviction) -> Resource | None:
-        metadata = eviction.metadata
-        return self._evictions.objects.get((metadata.namespace, resources.unique_name(metadata)))
+    async def _forward_reports(self, requests: Mapping[str, Resource]) -> None:
+        """Publish what responders wrote to the Evictions, ahead of any change to `requests`.
 
-    def _forward_report(self, eviction: Eviction) -> None:
-        resource = self._find_resource(eviction)
+        A point of no return must reach the controller before a later withdrawal. The two watches
+        are not ordered, so the Evictions are then read from the server.
+        """
+        latest = dict(self._evictions.objects)
+        wanted = {
+            name for name, item in requests.items() if item["spec"]["intent"] == Intent.EVICTION
+        }
+        forwarded = {
+            entry.place.names["name"]
+            for entry in self._bus.objects(topics.REQUEST)
+            if entry.message.spec.intent == Intent.EVICTION
+        }
+        if any(name.startswith(NAME_PREFIX) for name in forwarded - wanted):
+            await self._attempt(self._reread_evictions(latest))
+        for entry in self._bus.objects(topics.EVICTION):
+            self._forward_report(entry.message, latest.get(_resource_key(entry.message)))
+
+    async def _reread_evictions(self, copies: dict[tuple[str, str], Resource]) -> None:
+        path = api_path(EVICTIONS, api=API_VERSION)
+        page = await self._client.request("list", EVICTIONS, path, Resource, query=self._selector)
+        for item in page["items"]:
+            copies[item["metadata"]["namespace"], item["metadata"]["name"]] = {"status": {}, **item}
+
+    def _forward_report(self, eviction: Eviction, resource: Resource | None) -> None:
         if resource and (written := resources.to_report(resource, eviction)) is not None:
             responder, report = written
             names = {
@@ -285,7 +305,7 @@ class Adapter:
         return self._node_uid
 
     async def _sync_eviction(self, eviction: Eviction, requests: list[Resource]) -> None:
-        resource = self._find_resource(eviction)
+        resource = self._evictions.objects.get(_resource_key(eviction))
         node_uid = None if resource is None else resources.find_node_owner(resource)
         desired = resources.build_eviction(
             eviction, self._node, node_uid or await self._read_node_uid(), requests
