@@ -118,7 +118,7 @@ async def test_no_eviction_is_posted_for_the_wrong_pod(
     for target in (
         create_target(namespace, "remote", nodeName="other"),
         create_target(namespace, "agent", metadata={"ownerReferences": [DAEMON_SET]}),
-        create_target(namespace, "dns", priorityClassName="system-cluster-critical"),
+        create_target(namespace, "dns", metadata={"annotations": {"evictd.io/protect": "true"}}),
     ):
         assert (await runtime.stop(target, None)).result is StopResult.REFUSED
     assert count_requests(namespace, "create") == 0

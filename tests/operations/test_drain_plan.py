@@ -3,13 +3,14 @@
 from datetime import UTC, datetime
 from typing import Any
 
+import pytest
 from tests.views.bus import NODE, FakeBus
 
 from evictd.config import load, rules_of
 from evictd.operations.drain import explain_undrainable
-from evictd.operations.drain_plan import plan_drain
+from evictd.operations.drain_plan import Loss, block_unaccepted_losses, plan_drain
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads
-from evictd_schemas import Pod, Wish
+from evictd_schemas import Pod, Volume, Wish
 
 
 def pod(name: str, *needs: str, labelled: bool = True, **fields: Any) -> Pod:
@@ -45,6 +46,44 @@ def test_protected_workload_keeps_its_dependencies_and_their_groups() -> None:
 def test_unlabelled_and_critical_workloads_are_skipped() -> None:
     steps = plan(pod("a", labelled=False), pod("b", critical=True), pod("c", phase="Succeeded"))
     assert steps == {"a": "Skipped", "b": "Skipped"}
+
+
+def test_critical_priority_exempts_only_host_workloads() -> None:
+    mirror = {"kubernetes.io/config.mirror": "hash"}
+    steps = plan(
+        pod("dns", runtime="kubernetes", priority=2_000_000_000),
+        pod("agent", runtime="kubernetes", priority=2_000_000_000, protected=True),
+        pod("etcd", runtime="kubernetes", priority=2_000_000_000, annotations=mirror),
+        pod("proxy", runtime="docker", priority=2_000_000_000),
+    )
+    assert steps == {"dns": "Planned", "agent": "Skipped", "etcd": "Skipped", "proxy": "Skipped"}
+
+
+@pytest.mark.parametrize(
+    ("accepted", "blocked"),
+    [
+        ((), ["bare", "both", "cache"]),
+        ((Loss.POD,), ["both", "cache"]),
+        ((Loss.EMPTY_DIR,), ["bare", "both"]),
+        (tuple(Loss), []),
+    ],
+)
+def test_each_loss_needs_its_flag(accepted: tuple[Loss, ...], blocked: list[str]) -> None:
+    scratch = (Volume(kind="emptyDir", medium="Memory"),)
+    pods = (
+        pod("bare", runtime="kubernetes"),
+        pod("both", runtime="kubernetes", volumes=scratch),
+        pod("cache", runtime="kubernetes", owner="Job/a", volumes=scratch),
+        pod("web", runtime="kubernetes", owner="Job/a", volumes=(Volume(kind="hostPath"),)),
+        pod("finished", runtime="kubernetes", phase="Succeeded"),
+        pod("skipped", runtime="kubernetes", protected=True),
+        pod("container", runtime="docker", volumes=scratch),
+    )
+    rules = rules_of(load(None).configuration, NODE)
+    steps = plan_drain(rules, NodeWorkloads(pods=pods), [], datetime.now(UTC))
+    refusal = block_unaccepted_losses(steps, accepted)
+    assert [step.pod.name for step in steps if step.state == "Blocked"] == blocked
+    assert {loss for loss in Loss if loss in refusal} == {*Loss} - {*accepted}
 
 
 def test_hold_blocks_dependencies_too() -> None:

@@ -5,7 +5,7 @@ import math
 import signal
 import sys
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import datetime
 from functools import partial
 
@@ -28,7 +28,16 @@ from evictd.core.pods import KUBERNETES_RUNTIME, pod_reference
 from evictd.core.protocol.constants import RequestType
 from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
 from evictd.operations.drain import Drain, explain_undrainable
-from evictd.operations.drain_plan import DrainState, DrainStep, plan_drain, predict_budget_refusals
+from evictd.operations.drain_plan import (
+    LOSS_DESCRIPTIONS,
+    DrainState,
+    DrainStep,
+    Loss,
+    block_unaccepted_losses,
+    list_losses,
+    plan_drain,
+    predict_budget_refusals,
+)
 from evictd.operations.eviction_requests import RequestOptions, check_expiration_support
 from evictd.operations.reply_watcher import TimedOutError
 from evictd.views.eviction_plan import list_node_workloads
@@ -43,6 +52,16 @@ from evictd_schemas import topics
 @click.option("--dry-run", is_flag=True, help="Print the plan without requesting anything.")
 @click.option(
     "--include-unlabelled", is_flag=True, help="Also evict workloads that have not opted in."
+)
+@click.option("--force", is_flag=True, help="Also evict Kubernetes pods that have no controller.")
+@click.option(
+    "--delete-emptydir-data", is_flag=True, help="Also evict Kubernetes pods that use an emptyDir."
+)
+@click.option(
+    "--ignore-daemonsets",
+    is_flag=True,
+    expose_value=False,
+    help="Accepted as in kubectl. DaemonSet pods are skipped without it too.",
 )
 @click.option("--deadline", type=Duration(), help="Time that each workload's responders get.")
 @click.option(
@@ -59,6 +78,8 @@ def drain_command(
     *,
     dry_run: bool,
     include_unlabelled: bool,
+    force: bool,
+    delete_emptydir_data: bool,
     deadline: float | None,
     grace: int | None,
     expiration_time: datetime | None,
@@ -69,6 +90,9 @@ def drain_command(
 
     The workloads stay stopped until `evictd restore --all`. Exits with code 1 if a disruption
     budget or hold keeps one running. A timeout (code 6) or Ctrl-C withdraws unfinished requests.
+
+    Kubernetes pods are deleted and cannot be restored. As with `kubectl drain`, nothing is evicted
+    if a pod needs --force or --delete-emptydir-data and that flag is missing.
     """
     if bus.node is None:
         raise click.UsageError("give --node NAME; `evictd get nodes` lists the nodes")
@@ -86,11 +110,20 @@ def drain_command(
         dry_run=dry_run,
         expiration_time=expiration_time,
     )
-    sys.exit(run_async(_drain(bus, rules, options, output, include_unlabelled=include_unlabelled)))
+    flags = {Loss.POD: force, Loss.EMPTY_DIR: delete_emptydir_data}
+    accepted = [loss for loss, is_set in flags.items() if is_set]
+    drain = _drain(bus, rules, options, output, accepted, include_unlabelled=include_unlabelled)
+    sys.exit(run_async(drain))
 
 
 async def _drain(
-    bus: BusOptions, rules: Rules, options: RequestOptions, output: str, *, include_unlabelled: bool
+    bus: BusOptions,
+    rules: Rules,
+    options: RequestOptions,
+    output: str,
+    accepted: Collection[Loss],
+    *,
+    include_unlabelled: bool,
 ) -> int:
     node = rules.node
     async with bus.connect(writable=not options.dry_run) as mirror:
@@ -104,12 +137,14 @@ async def _drain(
         workloads = list_node_workloads(mirror, node)
         commands = [hold.wish for hold in list_holds(mirror, node, utc_now())]
         steps = plan_drain(rules, workloads, commands, utc_now())
+        refusal = block_unaccepted_losses(steps, accepted)
         problem = explain_undrainable(mirror, node) or workloads.problem
         if _has_kubernetes_pods(steps):
             print_notice(f"note: new pods can be scheduled here until `kubectl cordon {node}`")
         if options.dry_run:
-            if problem:
-                print_notice(f"warning: {node} cannot be drained now: {problem}")
+            for reason in filter(None, (problem, refusal)):
+                print_notice(f"warning: {node} cannot be drained now: {reason}")
+            _warn_about_losses(steps)
             predict_budget_refusals(steps, rules.budgets, workloads)
             _print_steps(node, steps, output, dry_run=True)
             _print_hints(mirror, rules, steps)
@@ -117,6 +152,12 @@ async def _drain(
         if problem:
             raise HostError(f"cannot drain {node}: {problem}")
         planned = [step for step in steps if step.state is DrainState.PLANNED]
+        if refusal:
+            for step in planned:
+                step.state, step.message = DrainState.CANCELED, "not requested"
+            _print_steps(node, steps, output, dry_run=False)
+            raise HostError(f"cannot drain {node}, so nothing was evicted: {refusal}")
+        _warn_about_losses(steps)
         drain = Drain(
             mirror=mirror,
             node=node,
@@ -144,6 +185,13 @@ async def _run(drain: Drain, seconds: float | None) -> None:
             raise HostError(f"stopped draining {drain.node}: {problem}")
         return
     raise TimedOutError(f"timed out after {seconds:g} s")
+
+
+def _warn_about_losses(steps: Sequence[DrainStep]) -> None:
+    for step in steps:
+        if step.state is DrainState.PLANNED and (losses := list_losses(step.pod)):
+            reasons = "; ".join(LOSS_DESCRIPTIONS[loss] for loss in losses)
+            print_notice(f"warning: {step.name}: {reasons}")
 
 
 def _has_kubernetes_pods(steps: Sequence[DrainStep]) -> bool:

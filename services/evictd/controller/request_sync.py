@@ -48,6 +48,7 @@ from evictd.core.protocol.conditions import (
 )
 from evictd.core.protocol.constants import (
     NODE_PRESSURE,
+    PRESSURE_REQUESTERS,
     ConditionReason,
     ConditionType,
     ParticipantRole,
@@ -157,8 +158,10 @@ def _check_protection(
     name = qualified_name(pod)
     if is_host_process(pod) and spec.requester != NODE_PRESSURE:
         return f"{name} is a host process, which only {NODE_PRESSURE} may evict."
-    if pods.is_critical(pod):
+    if pods.is_never_evicted(pod):
         return f"{name} is critical and is never evicted."
+    if pods.is_critical(pod) and spec.requester in PRESSURE_REQUESTERS:
+        return f"{name} is critical and is not evicted for resource pressure."
     if pod.protected and pod.protected_reason:
         return f"{name} is exempt from eviction: {pod.protected_reason}."
     if pod.protected:

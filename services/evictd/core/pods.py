@@ -65,7 +65,7 @@ def is_mirror(pod: Pod) -> bool:
 
 
 def is_critical(pod: Pod) -> bool:
-    """Whether the pod is critical, and therefore never evicted and always admitted.
+    """Whether the pod is critical, and therefore exempt from node pressure and always admitted.
 
     Static, mirror and system-critical pods are critical even with `critical: false`.
     """
@@ -74,6 +74,16 @@ def is_critical(pod: Pod) -> bool:
         or (bool(pod.annotations) and (is_static(pod) or is_mirror(pod)))
         or priority(pod) >= PRIORITY_SYSTEM_CRITICAL
     )
+
+
+def is_never_evicted(pod: Pod) -> bool:
+    """Whether the pod is exempt even from an explicit request or a drain.
+
+    As with `kubectl drain`, priority alone does not exempt a Kubernetes pod.
+    """
+    if pod.runtime == KUBERNETES_RUNTIME:
+        return pod.critical or is_static(pod) or is_mirror(pod)
+    return is_critical(pod)
 
 
 def effective_request(pod: Pod, resource: str, *, pod_level: bool = True) -> Number:

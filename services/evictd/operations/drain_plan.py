@@ -1,6 +1,6 @@
 """Decide which workloads a drain evicts, and in which order."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
@@ -9,7 +9,7 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Budget, Rules
 from evictd.core.name_and_threshold_formatting import qualified_name
-from evictd.core.pods import is_active
+from evictd.core.pods import KUBERNETES_RUNTIME, is_active, is_critical, is_never_evicted
 from evictd.core.reclaim_restore_and_pause_types import find_hold, format_hold_expiry
 from evictd.evictor.selection.candidates import find_exemption
 from evictd.evictor.selection.groups import sort_dependents_first
@@ -25,6 +25,19 @@ class DrainState(StrEnum):
     SKIPPED = "Skipped"
     BLOCKED = "Blocked"
     CANCELED = "Canceled"
+
+
+class Loss(StrEnum):
+    """What the eviction of a Kubernetes pod destroys. The value is the flag that accepts it."""
+
+    POD = "--force"
+    EMPTY_DIR = "--delete-emptydir-data"
+
+
+LOSS_DESCRIPTIONS = {
+    Loss.POD: "no controller would recreate it",
+    Loss.EMPTY_DIR: "its emptyDir data would be deleted",
+}
 
 
 @dataclass(kw_only=True, eq=False)
@@ -55,14 +68,51 @@ def plan_drain(
         name = qualified_name(pod)
         dependents = tuple(other for other in steps if name in other.pod.depends_on)
         step = DrainStep(name=name, pod=pod, after=dependents)
-        if (exemption := find_exemption(rules, pod)) is not None:
-            step.state, step.message = DrainState.SKIPPED, exemption[1]
+        if (exemption := _explain_exemption(rules, pod)) is not None:
+            step.state, step.message = DrainState.SKIPPED, exemption
         elif (hold := find_hold(commands, name, hard=False, utc=now)) is not None:
             step.state, step.message = DrainState.BLOCKED, f"held {format_hold_expiry(hold)}"
         steps.append(step)
     for state in (DrainState.SKIPPED, DrainState.BLOCKED):
         _keep_needed_workloads(steps, state)
     return steps
+
+
+def _explain_exemption(rules: Rules, pod: Pod) -> str | None:
+    if is_critical(pod) and not is_never_evicted(pod):
+        pod = structs.replace(pod, priority=None)  # it exempts the pod only from node pressure
+    exemption = find_exemption(rules, pod)
+    return None if exemption is None else exemption[1]
+
+
+def list_losses(pod: Pod) -> list[Loss]:
+    """Return what evicting the pod destroys. As for kubectl, an emptyDir in memory counts too."""
+    if pod.runtime != KUBERNETES_RUNTIME:
+        return []
+    applies = {
+        Loss.POD: not pod.owner,
+        Loss.EMPTY_DIR: any(volume.kind == "emptyDir" for volume in pod.volumes),
+    }
+    return [loss for loss in Loss if applies[loss]]
+
+
+def block_unaccepted_losses(steps: Sequence[DrainStep], accepted: Collection[Loss]) -> str:
+    """Block the planned steps that would cause a loss which is not `accepted`.
+
+    Return why the whole drain must then be refused, or an empty string.
+    """
+    names: dict[Loss, list[str]] = {loss: [] for loss in Loss if loss not in accepted}
+    for step in steps:
+        losses = [loss for loss in list_losses(step.pod) if loss in names]
+        if losses and step.state is DrainState.PLANNED:
+            reasons = (f"{LOSS_DESCRIPTIONS[loss]} (needs {loss})" for loss in losses)
+            step.state, step.message = DrainState.BLOCKED, "; ".join(reasons)
+            for loss in losses:
+                names[loss].append(step.name)
+    _keep_needed_workloads(steps, DrainState.BLOCKED)
+    return "; ".join(
+        f"{loss} is needed for {', '.join(pods)}" for loss, pods in names.items() if pods
+    )
 
 
 def _keep_needed_workloads(steps: Sequence[DrainStep], state: DrainState) -> None:

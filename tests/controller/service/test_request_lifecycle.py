@@ -304,6 +304,17 @@ async def test_critical_or_protected_target_is_refused(
     assert harness.reasons()[-1] == "EvictionFailed"
 
 
+async def test_critical_priority_refuses_only_pressure_on_kubernetes(
+    harness: ControllerHarness,
+) -> None:
+    await harness.begin()
+    await harness.observe(web(runtime="kubernetes", priority=2_000_000_000))
+    await harness.request(requester="evictd.io/node-pressure")
+    assert harness.request_result("move", "evictd.io/node-pressure") == ("True", "EvictionInvalid")
+    await harness.request()
+    assert harness.states() == {DEFAULT: "Active"}
+
+
 async def test_only_hard_requester_may_shorten_grace_period(harness: ControllerHarness) -> None:
     await harness.begin()
     await harness.observe(web(terminationGracePeriodSeconds=30))

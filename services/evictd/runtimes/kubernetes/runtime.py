@@ -15,7 +15,7 @@ from evictd.core.effects import (
     StopResult,
 )
 from evictd.core.errors import PeerError
-from evictd.core.pods import KUBERNETES_RUNTIME, is_active, is_critical
+from evictd.core.pods import KUBERNETES_RUNTIME, is_active, is_never_evicted
 from evictd.core.protocol.constants import RetryCause
 from evictd.runtimes.interface import Change, ChangeKind, Listing, Workload
 from evictd.runtimes.kubernetes.client import ApiError, KubeletClient, Status, api_path, connect
@@ -132,8 +132,8 @@ class KubernetesRuntime:
             return PodEvictionOutcome(result=StopResult.GONE, pod=pod)
         if current.spec.node_name != self.node:
             return StopOutcome(result=StopResult.REFUSED, why=f"the pod is not on node {self.node}")
-        if pod.protected or is_critical(pod):
-            why = pod.protected_reason or "the pod is protected or critical"
+        if pod.protected or is_never_evicted(pod):
+            why = pod.protected_reason or "the pod is protected or static"
             return StopOutcome(result=StopResult.REFUSED, why=why)
         if pod.deletion_time is None:
             await self._begin_eviction(target, grace)

@@ -20,7 +20,7 @@ from evictd.responder.builtin.policy.state import (
     ResponderEffect,
     StopEnded,
 )
-from evictd_schemas import ResponderStatus
+from evictd_schemas import RequesterStatus, ResponderStatus
 
 FOUND = LookupResult(uid=UID, pod=structs.replace(POD, runtime="kubernetes", action="restart"))
 ACCEPTED = StopEnded(uid=UID, outcome=StopOutcome(result=StopResult.TERMINATING))
@@ -49,6 +49,17 @@ def refuse(retry_after_seconds: int = 0) -> StopEnded:
         result=StopResult.FAILED, why="429", retry_after_seconds=retry_after_seconds
     )
     return StopEnded(uid=UID, outcome=outcome)
+
+
+def test_critical_priority_exempts_a_pod_only_from_pressure() -> None:
+    pod = structs.replace(POD, runtime="kubernetes", priority=2_000_000_000)
+    for requester, is_stopped in (("acme.io/admin", True), ("evictd.io/node-pressure", False)):
+        responder, plain = StepDriver(), assign().eviction
+        requesters = (RequesterStatus(name=requester, intent="Eviction"),)
+        status = structs.replace(plain.status, requesters=requesters)
+        responder(Assigned(eviction=structs.replace(plain, status=status)))
+        responder(LookupResult(uid=UID, pod=pod))
+        assert bool(only(acknowledge(responder), Stop)) is is_stopped
 
 
 def test_refusals_back_off_and_can_be_withdrawn() -> None:

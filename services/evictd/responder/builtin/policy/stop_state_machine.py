@@ -25,8 +25,8 @@ from evictd.core.effects import (
 )
 from evictd.core.host_processes import is_host_process
 from evictd.core.name_and_threshold_formatting import qualified_name
-from evictd.core.pods import is_critical
-from evictd.core.protocol.constants import RetryCause
+from evictd.core.pods import is_critical, is_never_evicted
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS, RetryCause
 from evictd.core.time import Now, truncate_to_second
 from evictd.responder.builtin.policy import (
     disruption_budgets,
@@ -510,7 +510,8 @@ def _protection_reason(eviction: Eviction, pod: Pod) -> str | None:
         return f"{name}: a host process is stopped only for node pressure"
     if is_host_process(pod) and pod.protected:
         return f"{name}: {pod.protected_reason}"
-    if is_critical(pod):
+    is_explicit = any(item.name not in PRESSURE_REQUESTERS for item in eviction.status.requesters)
+    if is_never_evicted(pod) if is_explicit else is_critical(pod):
         return f"{name}: the workload is critical"
     if pod.protected:
         return f"{name}: the workload is protected" + (
