@@ -303,8 +303,10 @@ class ConfiguredResponder(Section, frozen=True, kw_only=True):
     supports_dry_run: bool = False
     """If true, the responder is also called in dry runs, with a dry-run flag. Default false."""
     exec: tuple[str, ...] = ()
-    """Program and arguments to run inside the target container, through the engine API; no shell is
-    added."""
+    """Program and arguments to run inside the target container, through the engine API or
+    `pods/exec`; no shell is added."""
+    container: str | None = None
+    """The container of a Kubernetes pod in which `exec` runs. Default: as for `kubectl exec`."""
 
 
 class Configuration(NodeSettings, frozen=True, kw_only=True):

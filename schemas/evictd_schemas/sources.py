@@ -84,6 +84,8 @@ class KubernetesSource(Section, frozen=True, kw_only=True):
     """Whether to accept any certificate at `kubeletUrl`. Default false."""
     custom_resources: bool = False
     """Whether to serve the `evictd.io` custom resources and record pod Events. Default false."""
+    allow_exec: bool = False
+    """Whether `exec` responders may run commands in pods through `pods/exec`. Default false."""
     taint: bool = False
     """Whether mode `act` gives the node a NoSchedule taint during pressure. Default false."""
 

@@ -1,4 +1,4 @@
-"""A kubelet's `/stats/summary` and `/configz` on loopback, based on a real kubelet's responses."""
+"""A kubelet's `/stats/summary`, `/configz` and `/exec` on loopback, based on real responses."""
 
 import json
 import re
@@ -11,8 +11,10 @@ from http.client import HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
+from urllib.parse import parse_qs, urlsplit
 
 from tests.lab.control_plane import ControlPlane
+from tests.lab.mock_kubelet_exec import serve_exec
 
 DUMPS = Path(__file__).parents[1] / "fixtures" / "kubelet_dumps"
 CAPACITY_BYTES = 64 << 30
@@ -33,7 +35,10 @@ class MockKubelet(ThreadingHTTPServer):
         self._cluster = cluster
         self._node = node
         self._allowed: set[tuple[str, str]] = set()
-        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        self.search_path = "/usr/bin:/bin"
+        self.tls = tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.verify_mode = ssl.CERT_OPTIONAL  # only the API server has a client certificate
+        tls.load_verify_locations(cluster.certificate)
         tls.load_cert_chain(cluster.certificate, cluster.key)
         self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.url = f"https://127.0.0.1:{self.server_port}"
@@ -42,6 +47,15 @@ class MockKubelet(ThreadingHTTPServer):
         """Return the `sources` section for an evictd that reads this kubelet."""
         kubernetes = {"enabled": True, "kubeconfig": str(kubeconfig), "kubeletUrl": self.url}
         return {"runtimes": {"kubernetes": kubernetes}, **sources}
+
+    def register(self) -> None:
+        """Give the Node this kubelet's address, so that the API server forwards `pods/exec`."""
+        self._cluster.request("POST", "/api/v1/nodes", {"metadata": {"name": self._node}})
+        status = {
+            "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
+            "daemonEndpoints": {"kubeletEndpoint": {"Port": self.server_port}},
+        }
+        self._cluster.call("PATCH", f"/api/v1/nodes/{self._node}/status", {"status": status})
 
     def is_allowed(self, token: str, resource: str) -> bool:
         """Ask the API server and cache its approval, as a kubelet does."""
@@ -76,6 +90,12 @@ class _Handler(BaseHTTPRequestHandler):
     server: MockKubelet
 
     def do_GET(self) -> None:
+        if self.path.startswith("/exec/") and self.connection.getpeercert():
+            url = urlsplit(self.path)
+            command = parse_qs(url.query, keep_blank_values=True)["command"]
+            environment = {"PATH": self.server.search_path, "CONTAINER": url.path.split("/")[-1]}
+            serve_exec(self.connection, self.headers.items(), command, environment)
+            return
         token = self.headers["Authorization"].removeprefix("Bearer ")
         if not self.server.is_allowed(token, f"nodes/{self.path.split('/')[1]}"):
             code, body = 403, "Forbidden"

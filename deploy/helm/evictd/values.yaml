@@ -13,11 +13,15 @@ config:
 # Grants `patch` on all nodes.
 taint: false
 
+# Lets `exec` responders run. Grants pods/exec, which permits any command in any pod of the cluster.
+allowExec: false
+
 kubelet:
   # For IPv6, use "https://[$(HOST_IP)]:10250". If empty, the kubelet is read through the API
   # server, which needs the much broader permission nodes/proxy.
   url: https://$(HOST_IP):10250
-  # The PEM bundle that verifies the kubelets' certificates. Default: the cluster's CA.
+  # The PEM bundle of the CA that issued the kubelets' certificates. Default: the cluster's CA.
+  # It cannot verify self-signed certificates, which differ per node and name no IP address.
   ca: ""
   # Accepts the self-signed kubelet certificates that kubeadm and kind create by default.
   insecureSkipTlsVerify: false
@@ -43,3 +47,8 @@ tolerations:
 podAnnotations: {}
 # Additional environment variables, for settings that come from Secrets.
 env: []
+# The size of /tmp, which is in memory and counts toward the memory limit.
+tmpSizeLimit: 32Mi
+# Additional volumes and their mounts in the evictd container, such as a ConfigMap with scripts.
+extraVolumes: []
+extraVolumeMounts: []

@@ -95,7 +95,8 @@ class Application:
         from evictd.responder.in_process_supervisor import run_embedded
 
         engine = engine_address(self.configuration)
-        responders = build_responders(self.configuration.responders, engine)
+        kubernetes = self.configuration.sources.runtimes.kubernetes
+        responders = build_responders(self.configuration.responders, engine, kubernetes)
         return run_embedded(responders, broker, self.node)
 
     def _create_runtimes(self) -> tuple[Runtime, ...]:

@@ -10,7 +10,8 @@ from evictd.app.broker_address_and_credentials import operator_address, state_di
 from evictd.app.host_discovery import engine_address, last_config_path, local_node_name
 from evictd.cli.options import config_option, load_config, load_config_quietly
 from evictd.cli.parameter_types import Duration
-from evictd.config.section_validation import webhook_problem
+from evictd.config.section_validation import exec_problem, webhook_problem
+from evictd.core.errors import InputError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.protocol.responders import REGISTERED_PRIORITY
 from evictd.core.validation.messages import PRIORITY_MAX, PRIORITY_MIN
@@ -98,7 +99,9 @@ def respond_command(
     if file is None and name is None and not command and url is None:
         file = last_config_path(state_directory_of(load_config_quietly(None)))
     configuration = load_config(file, broker=broker).configuration
-    entries = configuration.responders
+    entries, kubernetes = configuration.responders, configuration.sources.runtimes.kubernetes
+    if in_container and (problem := exec_problem(configuration)) is not None:
+        raise InputError(f"--exec {problem}")
     if name is not None:
         if bool(command) == (url is not None):
             raise click.UsageError("give either -- COMMAND... or --webhook URL")
@@ -116,7 +119,7 @@ def respond_command(
         entries = (entry,)
     elif command or url or not entries:
         raise click.UsageError("give --name and -- COMMAND..., or `responders:` in a configuration")
-    responders = build_responders(entries, engine_address(configuration))
+    responders = build_responders(entries, engine_address(configuration), kubernetes)
     address = operator_address(configuration)
     if node is None and configuration.node == CENTRAL_NODE:
         node = ALL_NODES

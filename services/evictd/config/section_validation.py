@@ -145,7 +145,22 @@ def validate_responders(configuration: Configuration) -> Iterator[Note]:
     for index, entry in enumerate(entries):
         for key, text in _validate_responder(entry):
             yield ("responders", index, *key), text
+        if entry.exec and (problem := exec_problem(configuration)) is not None:
+            yield ("responders", index, "exec"), problem
+        if entry.container is not None and not (entry.exec and entry.container):
+            yield ("responders", index, "container"), "must name a pod's container, and needs exec"
     yield from _validate_topic_overlap(entries)
+
+
+def exec_problem(configuration: Configuration) -> str | None:
+    """Explain why `exec` responders cannot run with this configuration, or return None."""
+    kubernetes = configuration.sources.runtimes.kubernetes
+    if not kubernetes.enabled or kubernetes.allow_exec:
+        return None
+    return (
+        "needs pods/exec on Kubernetes; set the chart's allowExec, or grant get and create on "
+        "pods/exec and set sources.runtimes.kubernetes.allowExec"
+    )
 
 
 def build_registration(entry: ConfiguredResponder) -> Registration:

@@ -21,7 +21,9 @@ from evictd_schemas import Eviction, topics
 AGE_MAX = timedelta(hours=1)
 """The API server's default retention. Older Events would be recreated after they have expired."""
 MESSAGE_BYTES_MAX = 1024
-WARNINGS = frozenset({"EvictionBlocked", "EvictionFailed", "ResponderInterrupted"})
+WARNINGS = frozenset(
+    {"EvictionBlocked", "EvictionFailed", "ResponderFailed", "ResponderInterrupted"}
+)
 FAILURE_REASONS: dict[str, str] = {
     ConditionReason.CANCELED: "EvictionCanceled",
     ConditionReason.DRY_RUN: "DryRunFinished",
@@ -76,6 +78,9 @@ def _list_milestones(eviction: Eviction) -> Iterator[_Milestone]:
                 yield _Milestone(
                     "ResponderInterrupted", f"{name}: {entry.interrupted_reason}", time, name
                 )
+        if entry.failed:
+            ended = entry.completion_time or time
+            yield _Milestone("ResponderFailed", f"{name}: {entry.message}", ended, name)
         if entry.setback is not None:
             yield _Milestone("EvictionBlocked", entry.message, time, name)
     for condition in status.conditions:

@@ -6,7 +6,7 @@ The names in `__all__` are public; see docs/responders.md. The submodules are in
 
 - `api`: `Responder` and `Work`
 - `handler_state_machine`, `handler_runner`, `broker_connection`: running a responder
-- `command_hook`, `container_exec`, `remote_hooks`: command, exec, webhook and topic responders
+- `command_hook`, `container_exec`, `pod_exec`, `remote_hooks`: the configurable responders
 - `from_config`, `in_process_supervisor`: running configured responders in the worker
 - `builtin`: the default responder, which stops workloads through a runtime
 

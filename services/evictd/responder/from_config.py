@@ -10,24 +10,30 @@ from evictd.responder.command_hook import Command, CommandSlots
 from evictd.responder.container_exec import ContainerCommand, find_container
 from evictd.responder.remote_hooks import Webhook, WorkloadTopic
 from evictd_schemas.configuration import ConfiguredResponder
+from evictd_schemas.sources import KubernetesSource
 
 DEADLINE_MARGIN_SECONDS = 30.0
 """Added to the timeout: terminating a command takes 5 s, and a report may be delayed by 20 s."""
 
 
 def build_responders(
-    entries: Iterable[ConfiguredResponder], engine_address: str | None
+    entries: Iterable[ConfiguredResponder],
+    engine_address: str | None,
+    kubernetes: KubernetesSource | None = None,
 ) -> list[Responder]:
     """Build responders that share one limit on concurrent commands.
 
     Raises `InputError` for an entry whose registration the controller would reject.
     """
     slots = CommandSlots()
-    return [_build_responder(entry, engine_address, slots) for entry in entries]
+    return [_build_responder(entry, engine_address, kubernetes, slots) for entry in entries]
 
 
 def _build_responder(
-    entry: ConfiguredResponder, engine_address: str | None, slots: CommandSlots
+    entry: ConfiguredResponder,
+    engine_address: str | None,
+    kubernetes: KubernetesSource | None,
+    slots: CommandSlots,
 ) -> Responder:
     timeout = entry.timeout_seconds or TIMEOUT_SECONDS
     handler: Command | Webhook | WorkloadTopic
@@ -35,6 +41,12 @@ def _build_responder(
         handler = WorkloadTopic(workload_topics, timeout_seconds=timeout)
     elif entry.webhook is not None:
         handler = Webhook(entry.webhook, timeout_seconds=timeout)
+    elif entry.exec and kubernetes is not None and kubernetes.enabled:
+        from evictd.responder.pod_exec import PodCommand  # noqa: PLC0415 - an optional extra
+
+        handler = PodCommand(
+            entry.exec, kubernetes, container=entry.container, timeout_seconds=timeout, slots=slots
+        )
     elif entry.exec:
         handler = ContainerCommand(entry.exec, engine_address, timeout_seconds=timeout, slots=slots)
     else:

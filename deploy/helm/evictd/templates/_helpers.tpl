@@ -22,5 +22,9 @@ capabilities: {drop: [ALL]}
 {{- with .Values.kubelet.url }}{{ $_ := set $settings "kubeletUrl" . }}{{ end }}
 {{- if .Values.kubelet.ca }}{{ $_ := set $settings "kubeletCaFile" "/etc/evictd/kubelet-ca.crt" }}{{ end }}
 {{- if .Values.taint }}{{ $_ := set $settings "taint" true }}{{ end }}
+{{- if .Values.allowExec }}{{ $_ := set $settings "allowExec" true }}{{ end }}
+{{- range .Values.config.responders }}
+{{- if and .exec (not $.Values.allowExec) }}{{ fail (printf "the responder %s uses exec; set allowExec=true, which grants pods/exec" .name) }}{{ end }}
+{{- end }}
 {{- dict "runtimes" (dict "kubernetes" $settings) | toJson }}
 {{- end }}

@@ -41,7 +41,7 @@ spec:
             - name: EVICTD_SOURCES
               value: {{ include "evictd.sources" . | quote }}
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
-          # The probes check evictd's own loops. A restart would not end an API server outage.
+          # Only readiness depends on the kubelet, API server and broker: a restart fixes none of them.
           startupProbe:
             exec: {command: [evictd, health]}
             periodSeconds: 5
@@ -51,12 +51,19 @@ spec:
             exec: {command: [evictd, health]}
             periodSeconds: 60
             timeoutSeconds: 20
+          readinessProbe:
+            exec: {command: [evictd, health, --ready]}
+            periodSeconds: 30
+            timeoutSeconds: 20
+            failureThreshold: 2
           resources: {{ toJson .Values.resources }}
           securityContext: {{- include "evictd.securityContext" . | nindent 12 }}
           volumeMounts:
             - {name: config, mountPath: /etc/evictd, readOnly: true}
             - {name: state, mountPath: /var/lib/evictd}
             - {name: run, mountPath: /run/evictd}
+            - {name: tmp, mountPath: /tmp}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
         - name: broker
           image: {{ .Values.broker.image | quote }}
           command: [mosquitto, -c, /etc/evictd/mosquitto.conf]
@@ -78,3 +85,6 @@ spec:
           emptyDir: {}
         - name: run
           emptyDir: {medium: Memory, sizeLimit: 1Mi}
+        - name: tmp # in memory, because the kubelet enforces no disk limit on a critical pod
+          emptyDir: {medium: Memory, sizeLimit: {{ .Values.tmpSizeLimit | default "32Mi" | quote }}}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}

@@ -15,6 +15,9 @@ rules:
   {{- if has "act" $modes }}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
   {{- end }}
+  {{- if .Values.allowExec }}
+  - {apiGroups: [""], resources: [pods/exec], verbs: [get, create]}
+  {{- end }}
   {{- if .Values.kubelet.url }}
   - {apiGroups: [""], resources: [nodes/stats, nodes/configz], verbs: [get]}
   {{- else }}

@@ -45,10 +45,13 @@ def check_kubernetes(facts: KubernetesFacts) -> Iterator[Finding]:
 def _check_permissions(facts: KubernetesFacts) -> Iterator[Finding]:
     for action in facts.denied:
         is_needed = facts.rules.mode is Mode.ACT or action not in ACT_MODE_ACTIONS
+        effect = "evictions fail or go unreported"
+        if action.endswith("pods/exec"):
+            effect = "`exec` responders fail, and their pods are evicted unprepared"
         yield (problem if is_needed else note)(
             PERMISSIONS,
             f"cannot {action}",
-            means="evictions fail or go unreported" if is_needed else "`mode: act` will need it",
+            means=effect if is_needed else "`mode: act` will need it",
             remedy=f"allow `{action}` in evictd's ClusterRole",
         )
     if not facts.denied:

@@ -24,6 +24,8 @@ ADAPTER_ACTIONS = (
     "update evictionrequests.evictd.io/status",
     "update evictions.evictd.io/status",
 )
+EXEC_ACTIONS = ("get pods/exec", "create pods/exec")
+"""A WebSocket needs `get`, and since Kubernetes 1.35 also `create`."""
 REVIEWS = "selfsubjectaccessreviews"
 
 
@@ -51,6 +53,7 @@ async def probe_kubernetes(configuration: Configuration, node: str) -> Kubernete
         actions = ACTIONS + (ADAPTER_ACTIONS if settings.custom_resources else ())
         actions += ("get nodes",) if settings.custom_resources or settings.taint else ()
         actions += ("patch nodes",) if settings.taint else ()
+        actions += EXEC_ACTIONS if settings.allow_exec else ()
         denied = [action for action in actions if not await _is_allowed(runtime.client, action)]
         facts = structs.replace(facts, denied=tuple(denied))
     except EvictdError as error:

@@ -1,0 +1,32 @@
+"""`exec` responders are valid on Kubernetes only with `allowExec`."""
+
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from evictd.cli.commands import evictd
+from evictd.config import ConfigurationError, load_text
+
+RESPONDER = "responders: [{name: acme.io/save, exec: [redis-cli, save], container: db}]\n"
+
+
+def test_exec_needs_the_option() -> None:
+    sources = "sources: {runtimes: {kubernetes: {enabled: true, allowExec: %s}}}"
+    assert load_text(RESPONDER + sources % "true", "test").configuration.responders
+    with pytest.raises(
+        ConfigurationError, match=r"responders\[0\].exec: needs pods/exec.*allowExec"
+    ):
+        load_text(RESPONDER + sources % "false", "test")
+
+
+def test_container_needs_exec() -> None:
+    with pytest.raises(ConfigurationError, match=r"container: .* needs exec"):
+        load_text(RESPONDER.replace("exec", "command"), "test")
+
+
+def test_respond_command_needs_the_option(tmp_path: Path) -> None:
+    (tmp_path / "config").write_text("sources: {runtimes: {kubernetes: {enabled: true}}}")
+    options = (f"--config={tmp_path}/config", "--name=acme.io/save", "--exec", "--", "true")
+    result = CliRunner().invoke(evictd, ["respond", *options])
+    assert str(result.exception).startswith("--exec needs pods/exec")
