@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from tests.guest.boots import PLAIN, Boot
 from tests.guest.qemu import Guest, ensure_image
-from tests.lab.control_plane import PROGRAMS, Namespace, install, run_control_plane
+from tests.lab.control_plane import PERMISSIONS, PROGRAMS, Namespace, install, run_control_plane
 from tests.worker_processes import WorkerProcesses, until
 
 HOST, NODE = "10.0.2.2", "10.0.2.15"
@@ -33,6 +33,20 @@ PODS = {
     "slightly-over-request": (80, 70, None),
     "low-within-request": (50, 100, "low"),
 }
+INSTALL_ENV = "/busybox mkdir -p /usr/bin && /busybox ln -s /busybox /usr/bin/env"
+RESPONDERS = [
+    # The image has no `env` at first, so only the second command gets variables.
+    {
+        "name": f"acme.io/{name}",
+        "priority": priority,
+        "selector": {},
+        "exec": ["/busybox", "sh", "-c", script],
+    }
+    for name, priority, script in (
+        ("prepare", 3000, INSTALL_ENV),
+        ("save", 2000, 'echo "cannot save $EVICTION_POD" >&2; exit 3'),
+    )
+]
 
 
 @pytest.fixture
@@ -169,7 +183,10 @@ def test_soft_eviction_precedes_the_kubelet_and_rankings_match(
     wait("the pods have allocated their memory", lambda: have_pods_grown(namespace))
     kubernetes = {
         "enabled": True,
-        "kubeconfig": str(namespace.create_account()),
+        "kubeconfig": str(
+            namespace.create_account({**PERMISSIONS, "pods/exec": ["get", "create"]})
+        ),
+        "allowExec": True,
         "kubeletUrl": f"https://{NODE}:10250",
     }
     evictd = WorkerProcesses(
@@ -177,6 +194,7 @@ def test_soft_eviction_precedes_the_kubelet_and_rankings_match(
         node=namespace.name,
         settings={
             "mode": "act",
+            "responders": RESPONDERS,
             "evictionSoft": {"memory.available": f"{SOFT_MIB}Mi"},
             "evictionSoftGracePeriod": {"memory.available": "5s"},
             "sources": {"runtimes": {"kubernetes": kubernetes}},
@@ -221,3 +239,4 @@ def test_soft_eviction_precedes_the_kubelet_and_rankings_match(
     ranked.remove(f"balloon-{HARD_MIB - 100}")
     assert predicted == ranked
     assert [name for name in ranked if name in PODS] == [*PODS][1:]
+    assert "/busybox exited with 3: cannot save leak" in evictd.log("up")
