@@ -2127,8 +2127,43 @@ components:
           - type: string
           - type: 'null'
           default: null
+        kept:
+          type: array
+          items:
+            $ref: '#/components/schemas/Kept'
+          default: []
       required:
       - step
+    Kept:
+      title: Kept
+      description: 'The images or build cache records that a reclaim step kept for
+        one reason.
+
+
+        `listedBytes` counts a shared layer once per image. `setting` is the configuration
+        key that
+
+        would release them, or None if there is none.'
+      type: object
+      properties:
+        reason:
+          type: string
+        count:
+          type: integer
+          default: 0
+        listedBytes:
+          type: integer
+          default: 0
+        message:
+          type: string
+          default: ''
+        setting:
+          anyOf:
+          - type: string
+          - type: 'null'
+          default: null
+      required:
+      - reason
     Shortfall:
       title: Shortfall
       description: "What evictions must free to end one threshold breach, and the

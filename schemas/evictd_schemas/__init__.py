@@ -67,7 +67,15 @@ from evictd_schemas.observation import (
     Volume,
     VolumeStatistics,
 )
-from evictd_schemas.orders import AcceptedHolds, Order, OrderStatus, StepOutcome, Stopped, Wish
+from evictd_schemas.orders import (
+    AcceptedHolds,
+    Kept,
+    Order,
+    OrderStatus,
+    StepOutcome,
+    Stopped,
+    Wish,
+)
 from evictd_schemas.pressure import NodeCondition, Pressure, Term, ThresholdStatus
 from evictd_schemas.relief import Cause, Relief, Shortfall, SuspectedLeak
 from evictd_schemas.reload import ConfigurationStatus, ReloadRequest
@@ -105,6 +113,7 @@ __all__ = [
     "Forced",
     "Growth",
     "HostProcess",
+    "Kept",
     "LabelSelector",
     "Layout",
     "Loss",

@@ -344,6 +344,18 @@ class Configuration(NodeSettings, frozen=True, kw_only=True):
     """Optional cleanup steps that run before a workload is evicted for disk space or inodes, in
     addition to pruning dangling images and build cache older than a day. Default: none.
     """
+    image_gc_high_threshold_percent: int | None = field(
+        default=None, name="imageGCHighThresholdPercent"
+    )
+    """With `reclaim.unusedImages` enabled, the disk usage of imagefs at which images and build
+    cache are removed even without pressure. 100 turns this off. Default 85.
+    """
+    image_gc_low_threshold_percent: int | None = field(
+        default=None, name="imageGCLowThresholdPercent"
+    )
+    """The disk usage at which that removal ends. It must be below the high threshold.
+    Default 80.
+    """
     workloads: dict[str, Workload] = field(default_factory=dict)
     """Workload settings, keyed by a pattern for `namespace/name` or the name alone. The first match
     applies. Default: none, so only labels apply.

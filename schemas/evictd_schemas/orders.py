@@ -25,6 +25,20 @@ class Order(Struct, frozen=True, kw_only=True, rename="camel"):
     rev: int = 0
 
 
+class Kept(Struct, frozen=True, kw_only=True, rename="camel"):
+    """The images or build cache records that a reclaim step kept for one reason.
+
+    `listed_bytes` counts a shared layer once per image. `setting` is the configuration key that
+    would release them, or None if there is none.
+    """
+
+    reason: str
+    count: int = 0
+    listed_bytes: int = 0
+    message: str = ""
+    setting: str | None = None
+
+
 class StepOutcome(Struct, frozen=True, kw_only=True, rename="camel"):
     """What one reclaim step freed, as measured on the file system. `error` explains a failure.
 
@@ -39,6 +53,7 @@ class StepOutcome(Struct, frozen=True, kw_only=True, rename="camel"):
     taken: tuple[str, ...] = ()
     taken_total: int = 0
     error: str | None = None
+    kept: tuple[Kept, ...] = ()
 
 
 class OrderStatus(Struct, frozen=True, kw_only=True, rename="camel"):

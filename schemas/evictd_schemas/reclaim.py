@@ -6,13 +6,27 @@ The steps run in a fixed order. A disabled step never runs, even if an Order lis
 from evictd_schemas.section import Section
 
 
+class BuildCache(Section, frozen=True, kw_only=True):
+    """Prune build cache that no build has used for a while."""
+
+    unused_for: str = "24h"
+
+
 class UnusedImages(Section, frozen=True, kw_only=True):
-    """Remove images that have long been unused and can be pulled from a registry again."""
+    """Remove images that match a pattern, or have long been unused and can be pulled again."""
 
     enabled: bool = False
     unused_for: str = "168h"
     minimum_age: str = "168h"
     keep: tuple[str, ...] = ()
+    remove: tuple[str, ...] = ()
+    """Patterns of images to remove regardless of their origin, `unusedFor` and `minimumAge`."""
+    keep_newest: int = 3
+    """How many images that match a pattern are kept in each repository."""
+    grace_period: str | None = None
+    """How long an image is kept after it was pulled, built, tagged or used. Default `2m`, or
+    `unusedFor` if that is shorter.
+    """
 
 
 class DeadContainers(Section, frozen=True, kw_only=True):
@@ -32,10 +46,9 @@ class TruncateLogs(Section, frozen=True, kw_only=True):
 
 
 class Reclaim(Section, frozen=True, kw_only=True):
-    """Optional cleanup steps, run in this order, besides pruning dangling images and old build
-    cache.
-    """
+    """The cleanup steps. Dangling images and old build cache are always pruned, and first."""
 
     unused_images: UnusedImages = UnusedImages()
     dead_containers: DeadContainers = DeadContainers()
     truncate_logs: TruncateLogs = TruncateLogs()
+    build_cache: BuildCache = BuildCache()

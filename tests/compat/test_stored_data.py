@@ -26,7 +26,7 @@ from evictd.infra.event_log import LoggedEvent
 from evictd.infra.journal.sqlite import SqliteJournal
 from evictd.infra.pressure_log import Activity, ConditionChange
 from evictd.responder.builtin.policy.state import ResponderEffect, ResponderState
-from evictd.runtimes.docker.image_usage import ImageUsageStore, _Content, _File
+from evictd.runtimes.docker.image_usage_file import ImageUsageStore, _Content, _File
 from evictd.runtimes.systemd.dependents import DependentsStore, StopRecord
 from evictd.simulation.recording import RecordedMessage, RecordingHeader, parse_recording
 from evictd.simulation.replay import replay

@@ -31,7 +31,12 @@ def test_optional_steps_are_disabled_by_default() -> None:
 def test_ages_default_to_one_week() -> None:
     text = "reclaim: {unusedImages: {enabled: true}, deadContainers: {enabled: true},"
     assert load_reclaim_options(text + " truncateLogs: {enabled: true}}") == ReclaimOptions(
-        unused_images=UnusedImages(unused_seconds=WEEK_SECONDS, minimum_age_seconds=WEEK_SECONDS),
+        unused_images=UnusedImages(
+            unused_seconds=WEEK_SECONDS,
+            minimum_age_seconds=WEEK_SECONDS,
+            keep_newest=3,
+            grace_seconds=120,
+        ),
         dead_containers=DeadContainers(exited_seconds=WEEK_SECONDS),
         long_logs=LongLogs(above_bytes=100 << 20),
     )
@@ -39,7 +44,11 @@ def test_ages_default_to_one_week() -> None:
         "reclaim: {unusedImages: {enabled: true, unusedFor: 48h, minimumAge: 1h, keep: ['db:*']}}"
     )
     assert configured.unused_images == UnusedImages(
-        unused_seconds=48 * 3600, minimum_age_seconds=3600, kept=KeepList(patterns=("db:*",))
+        unused_seconds=48 * 3600,
+        minimum_age_seconds=3600,
+        kept=KeepList(patterns=("db:*",)),
+        keep_newest=3,
+        grace_seconds=120,
     )
 
 

@@ -16,7 +16,9 @@ from tests.waiting import until
 
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes.docker import Engine
-from evictd.runtimes.docker.image_usage import ImageUsageStore, ImageUsageTracker, ImageUses
+from evictd.runtimes.docker.image_usage import ImageUsageTracker
+from evictd.runtimes.docker.image_usage_file import ImageUsageStore
+from evictd.runtimes.docker.image_uses import ImageUses
 
 DAY_SECONDS = 86_400.0
 

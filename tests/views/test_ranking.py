@@ -7,12 +7,14 @@ import pytest
 from tests.evictor.stage import Stage, amount, pod_of, rules_of, uid_of
 
 from evictd.core.compiled_config import Mode
+from evictd.core.effects import Emit
 from evictd.evictor.inputs import OrderStatusUpdate
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
 from evictd.views import ranking
 from evictd_schemas import (
     ContainerStatistics,
     FileSystemStatistics,
+    Kept,
     OrderStatus,
     Pod,
     PodStatistics,
@@ -138,6 +140,27 @@ def test_growth_is_unknown_without_a_decision() -> None:
     assert "reclaimed before evicting: images, cache\n" in text
     assert "write rates are unknown until disk usage has been scanned twice\n" in text
     assert "  its growth is unknown until its disk usage has been scanned twice\n" in text
+
+
+def test_what_reclaim_kept_is_shown_while_its_step_is_skipped() -> None:
+    stage = Stage(rules_of("nodefs.available<2Gi", reclaim_steps=("images", "cache")))
+    kept = Kept(reason="RecentlyUsed", listed_bytes=5 << 20, message="cache (lower a)", setting="a")
+    needed = Kept(reason="InUse", listed_bytes=1 << 30, message="1 image in use")
+    freeing = StepOutcome(step="images", freed_bytes=1, taken_total=1, kept=(needed,))
+    events = []
+    for steps in ((freeing, StepOutcome(step="cache", kept=(kept,))), (freeing,)):
+        (order,) = stage.observe(signals={"nodefs.available": "1Gi"}, after=70).orders
+        assert order.steps == tuple(step.step for step in steps)
+        status = OrderStatus(order_uid=order.uid, state="Finished", steps=steps)
+        stage.deliver(OrderStatusUpdate(name="reclaim", status=status))
+        result = stage.observe(signals={"nodefs.available": "1Gi"}, after=1)
+        events += [effect.event.data for effect in result.effects if isinstance(effect, Emit)]
+    (event,) = (data for data in events if data["reason"] == "NothingLeftToEvict")
+    assert event["message"].endswith("to evict; reclaim kept up to 5Mi in cache (lower a)")
+    assert event["kept"] == [msgspec.to_builtins(kept)]
+    lines = [*ranking.format_ranking(*take_snapshot(stage))]
+    assert "          kept up to 1Gi in 1 image in use" in lines
+    assert "          kept up to 5Mi in cache (lower a)" in lines
 
 
 def test_finished_reclaim_shows_freed_space_and_errors() -> None:

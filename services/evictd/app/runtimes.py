@@ -70,7 +70,7 @@ def runtimes(
 def _create_docker_runtime(
     configuration: Configuration, address: str, settings_for: SettingsFor
 ) -> Runtime:
-    from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine, image_usage
+    from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine, image_usage_file
     from evictd.runtimes.systemd import Manager, Systemctl
 
     sources = configuration.sources
@@ -82,7 +82,7 @@ def _create_docker_runtime(
         places=DockerPaths(cgroup=Path(sources.cgroup_path), proc=Path(sources.proc_path)),
         settings_for=settings_for,
         reclaims=compile_reclaim_settings(configuration),
-        image_memory=state_directory_of(configuration) / image_usage.FILE_NAME,
+        image_memory=state_directory_of(configuration) / image_usage_file.FILE_NAME,
     )
 
 

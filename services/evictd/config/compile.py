@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from evictd.config import section_validation
+from evictd.config.image_cleanup import compile_image_gc
 from evictd.config.profiles import (
     DEFAULT_SERVED_PATTERNS,
     DEMO_ENTRY,
@@ -140,6 +141,7 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
         maximum_pod_grace_seconds=settings.eviction_max_pod_grace_period or 0,
         local_storage_capacity_isolation=settings.local_storage_capacity_isolation is not False,
         reclaim_steps=() if simulated else _compile_reclaim_steps(configuration, settings),
+        image_gc=None if simulated else compile_image_gc(configuration),
         hard_requesters=settings.hard_requesters or (),
         budgets=section_validation.compile_budgets(configuration),
         simulated=simulated,

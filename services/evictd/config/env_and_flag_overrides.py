@@ -45,6 +45,8 @@ SECRET_BYTES_MAX = 65_536
 """Limits how much is read from the file named by a `_FILE` variable."""
 VERBATIM = ("brokerUser", "brokerPassword")
 """Keys whose value is never interpreted: `null` and `~` are valid passwords."""
+WORD_START = re.compile(r"(?<=[a-z])(?=[A-Z])|(?=[A-Z][a-z])")
+"""Matches between the words of a key such as `imageGCHighThresholdPercent`."""
 FLOW_LIST = re.compile(r"""\[([^\[\]]*|\s*["'].*)\]""")
 """A YAML list such as `[a, b]`, as opposed to a pattern such as `[ab]-*`."""
 
@@ -53,7 +55,7 @@ def parse_environment(variables: abc.Mapping[str, str]) -> tuple[Mapping, tuple[
     """Return the settings from `EVICTD_*` variables, and a warning for each one that is ignored."""
     joined = {f"{PREFIX}{name.upper()}": name for name in _top_level_syntax()}
     keys = joined | {
-        PREFIX + re.sub("(?=[A-Z])", "_", name).upper(): name for name in _top_level_syntax()
+        PREFIX + WORD_START.sub("_", name).upper(): name for name in _top_level_syntax()
     }
     entries: dict[str, tuple[Scalar, Node]] = {}
     warnings = []

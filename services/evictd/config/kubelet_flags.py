@@ -13,8 +13,12 @@ from evictd.config.shell_and_unit_parser import Text, split_words
 Entry: TypeAlias = tuple[Scalar, Node]
 
 BOOLEAN_FLAGS = ("local-storage-capacity-isolation", "merge-default-eviction-settings")
-OTHER_FLAGS = ("config", "config-dir", "enforce-node-allocatable", *BOOLEAN_FLAGS)
-"""Flags that affect eviction although their names do not start with `eviction`."""
+RENAMED_FLAGS = {
+    "image-gc-high-threshold": "imageGCHighThresholdPercent",
+    "image-gc-low-threshold": "imageGCLowThresholdPercent",
+}
+OTHER_FLAGS = ("config", "config-dir", "enforce-node-allocatable", *BOOLEAN_FLAGS, *RENAMED_FLAGS)
+"""Flags that evictd reads although their names do not start with `eviction`."""
 WRAPPER = re.compile(r"--kubelet-arg(=|$)")
 """The K3s and RKE2 option whose value is one kubelet flag."""
 COMMAND_PREFIX = re.compile(r"(\w+|--kubelet-extra-args)=")
@@ -85,8 +89,9 @@ def convert_flags(flags: Iterable[Entry]) -> list[Entry]:
     """
     uses: dict[str, tuple[Scalar, list[Node]]] = {}
     for key, value in flags:
-        first, *rest = _normalize_name(key.text).split("-")
-        name = first + "".join(word.capitalize() for word in rest)
+        flag = _normalize_name(key.text)
+        first, *rest = flag.split("-")
+        name = RENAMED_FLAGS.get(flag) or first + "".join(word.capitalize() for word in rest)
         uses.setdefault(name, (replace(key, text=name), []))[1].extend(as_sequence(value))
     entries = []
     for name, (key, values) in uses.items():

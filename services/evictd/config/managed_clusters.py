@@ -20,7 +20,11 @@ GKE_SIGNALS = {
     "pidAvailable": names.PID_AVAILABLE,
 }
 GKE_SIGNAL_MAPS = ("evictionSoft", "evictionSoftGracePeriod", "evictionMinimumReclaim")
-GKE_FIELDS = {"evictionMaxPodGracePeriodSeconds": "evictionMaxPodGracePeriod"}
+GKE_FIELDS = {
+    "evictionMaxPodGracePeriodSeconds": "evictionMaxPodGracePeriod",
+    "imageGcHighThresholdPercent": "imageGCHighThresholdPercent",
+    "imageGcLowThresholdPercent": "imageGCLowThresholdPercent",
+}
 
 NODEADM_GROUP = "node.eks.aws"
 NODEADM_MEDIA_TYPE = f"application/{NODEADM_GROUP}"

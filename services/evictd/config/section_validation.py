@@ -292,7 +292,7 @@ def _unit_pattern_problem(pattern: str, *kinds: str) -> str | None:
 def validate_reclaim(configuration: Configuration) -> Iterator[Note]:
     """Reject invalid durations and sizes in the `reclaim` section."""
     for path, name, text in _list_reclaim_options(configuration):
-        if name in RECLAIM_DURATION_KEYS:
+        if name in (*RECLAIM_DURATION_KEYS, "gracePeriod"):
             yield from _validate_duration(path, text)
         elif name == "above" and (problem := size_problem(text)) is not None:
             yield path, problem
@@ -302,6 +302,7 @@ def warn_about_reclaim(configuration: Configuration) -> Iterator[Note]:
     """Warn about reclaim options that have no effect or could delete data that is still in use."""
     steps = msgspec.to_builtins(configuration.reclaim)
     invalid = {path for path, _ in validate_reclaim(configuration)}
+    steps.pop("buildCache", None)  # always enabled, and a short age only slows builds down
     any_enabled = False
     for step, options in steps.items():
         if not options.get("enabled", False):
@@ -315,7 +316,9 @@ def warn_about_reclaim(configuration: Configuration) -> Iterator[Note]:
         )
     if any_enabled and profile_of(configuration).reclaim_steps is None:
         name = profile_of(configuration).defaults.profile
-        yield ("reclaim",), f"has no effect in profile {name}, which uses its own reclaim steps"
+        scope = " under pressure" if configuration.reclaim.unused_images.enabled else ""
+        text = f"has no effect{scope} in profile {name}, which uses its own reclaim steps"
+        yield ("reclaim",), text
 
 
 def _warn_about_aggressive_reclaim(step: str, options: dict[str, object]) -> Iterator[Note]:

@@ -23,6 +23,7 @@ from evictd.config.errors import (
     did_you_mean,
     nearest_location,
 )
+from evictd.config.image_cleanup import validate_image_cleanup, warn_about_image_cleanup
 from evictd.config.integration_validation import (
     validate_gateway,
     validate_home_assistant,
@@ -145,6 +146,7 @@ def _collect_errors(configuration: Configuration, *, kubelet: bool) -> Iterator[
     yield from section_validation.validate_budgets(configuration)
     yield from section_validation.validate_responders(configuration)
     yield from section_validation.validate_reclaim(configuration)
+    yield from validate_image_cleanup(configuration)
     yield from _validate_exclusions(configuration.last_resort_exclude)
     yield from validate_gateway(configuration.gateway)
     yield from validate_notifications(configuration.notifications)
@@ -169,6 +171,7 @@ def _collect_warnings(configuration: Configuration, *, kubelet: bool) -> Iterato
     yield from section_validation.warn_about_budgets(configuration)
     yield from section_validation.warn_about_workloads(configuration)
     yield from section_validation.warn_about_reclaim(configuration)
+    yield from warn_about_image_cleanup(configuration, kubelet=kubelet)
     for base, settings in _list_scopes(configuration):
         for path, text in warn_about_node_settings(settings):
             yield setting_path(configuration, base, path), text

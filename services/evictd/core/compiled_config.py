@@ -7,6 +7,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from evictd.core.image_gc import ImageGCPolicy
 from evictd.core.protocol.constants import EVICTD, PRESSURE_REQUESTERS, Policy
 from evictd.core.signals.thresholds import Threshold
 from evictd_schemas import Layout, Pod, Registration
@@ -230,6 +231,8 @@ class Rules(Struct, frozen=True, kw_only=True):
     """A stopped cause of pressure is restored without waiting for the transition period."""
     last_resort: LastResort = LastResort.NONE
     last_resort_exclude: tuple[str, ...] = ()
+    image_gc: ImageGCPolicy | None = None
+    """When images are removed without pressure. None means never."""
     skips_unhelpful: bool = False
     """The kubelet's ranking selects a victim only if its eviction can end the pressure."""
     soft_deadline_seconds: float = 0

@@ -14,9 +14,9 @@ from evictd.core.name_and_threshold_formatting import (
     threshold_kind,
 )
 from evictd.core.pods import pod_reference
+from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed
 from evictd.core.signals.names import resource_of
 from evictd.core.time import Now
-from evictd.evictor.disk.reclaim import describe_dry_run, describe_freed
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.state import EvictorState
 from evictd_schemas import (

@@ -22,6 +22,12 @@ from evictd.core.reclaim_restore_and_pause_types import (
 from evictd.core.validation.messages import declared_responder_problems
 from evictd_schemas import DeclaredResponder, Pod, Resources
 from evictd_schemas.configuration import Configuration, Requests, Workload
+from evictd_schemas.reclaim import UnusedImages as UnusedImagesSection
+
+BUILD_CACHE_SECONDS = 86_400.0
+"""Build cache used within this period is kept by default, as later builds probably need it."""
+IMAGE_GRACE_SECONDS = 120.0
+"""The default time between an image's arrival and its removal, as the kubelet's minimum age."""
 
 
 class KeepList(Struct, frozen=True, kw_only=True):
@@ -35,11 +41,14 @@ class KeepList(Struct, frozen=True, kw_only=True):
 
 
 class UnusedImages(Struct, frozen=True, kw_only=True):
-    """How long an image must be unused, and how long on the host, before it is removed."""
+    """Which images may be removed. Those that match `patterns` need not be old or pulled."""
 
     unused_seconds: float
     minimum_age_seconds: float
     kept: KeepList = KeepList()
+    patterns: tuple[str, ...] = ()
+    keep_newest: int = 0
+    grace_seconds: float = 0.0
 
 
 class DeadContainers(Struct, frozen=True, kw_only=True):
@@ -57,11 +66,12 @@ class LongLogs(Struct, frozen=True, kw_only=True):
 
 
 class ReclaimOptions(Struct, frozen=True, kw_only=True):
-    """Settings of the opt-in reclaim steps. None disables a step."""
+    """Settings of the reclaim steps. None disables a step."""
 
     unused_images: UnusedImages | None = None
     dead_containers: DeadContainers | None = None
     long_logs: LongLogs | None = None
+    build_cache_seconds: float = BUILD_CACHE_SECONDS
 
 
 def compile_reclaim_settings(configuration: Configuration) -> ReclaimOptions:
@@ -69,13 +79,8 @@ def compile_reclaim_settings(configuration: Configuration) -> ReclaimOptions:
     reclaim = configuration.reclaim
     images, dead, logs = reclaim.unused_images, reclaim.dead_containers, reclaim.truncate_logs
     return ReclaimOptions(
-        unused_images=UnusedImages(
-            unused_seconds=seconds_of(images.unused_for) or 0.0,
-            minimum_age_seconds=seconds_of(images.minimum_age) or 0.0,
-            kept=KeepList(patterns=images.keep),
-        )
-        if images.enabled
-        else None,
+        build_cache_seconds=seconds_of(reclaim.build_cache.unused_for) or 0.0,
+        unused_images=_compile_unused_images(images) if images.enabled else None,
         dead_containers=DeadContainers(
             exited_seconds=seconds_of(dead.exited_for) or 0.0, kept=KeepList(patterns=dead.keep)
         )
@@ -84,6 +89,21 @@ def compile_reclaim_settings(configuration: Configuration) -> ReclaimOptions:
         long_logs=LongLogs(above_bytes=bytes_of(logs.above) or 0, kept=KeepList(patterns=logs.keep))
         if logs.enabled
         else None,
+    )
+
+
+def _compile_unused_images(section: UnusedImagesSection) -> UnusedImages:
+    unused_seconds = seconds_of(section.unused_for) or 0.0
+    grace_seconds = min(IMAGE_GRACE_SECONDS, unused_seconds)
+    if section.grace_period is not None:
+        grace_seconds = seconds_of(section.grace_period) or 0.0
+    return UnusedImages(
+        unused_seconds=unused_seconds,
+        minimum_age_seconds=seconds_of(section.minimum_age) or 0.0,
+        kept=KeepList(patterns=section.keep),
+        patterns=section.remove,
+        keep_newest=section.keep_newest,
+        grace_seconds=grace_seconds,
     )
 
 

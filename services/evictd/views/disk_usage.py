@@ -11,10 +11,10 @@ from typing import Any
 import msgspec
 
 from evictd.core.name_and_threshold_formatting import sanitize_text
+from evictd.core.reclaim_descriptions import format_kept, format_reclaimed, unit_of
 from evictd.core.signals.names import DISK_RESOURCES, NODEFS_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit
 from evictd.evictor.disk.growth import growth_of
-from evictd.evictor.disk.reclaim import format_reclaimed, unit_of
 from evictd.evictor.disk.selection import describe_growth, format_rate, format_writes
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot
 from evictd.views.formatting import EMPTY_CELL, format_age, format_list
@@ -148,6 +148,8 @@ def _describe_reclaim(explanation: Explanation, now: datetime) -> Iterator[str]:
     width = max((len(step.step) for step in outcome.steps), default=0)
     for step in outcome.steps:
         yield f"  {step.step.ljust(width)}  {_format_step(explanation.signal, outcome, step)}"
+        for kept in step.kept:
+            yield f"  {''.ljust(width)}  kept {format_kept(kept)}"
 
 
 def _format_step(signal: str, outcome: ReclaimOutcome, step: StepOutcome) -> str:

@@ -17,6 +17,7 @@ from evictd.infra.concurrency import inline
 from evictd.infra.journal.interface import MemoryJournal
 from evictd.infra.revision_counter import Epoch
 from evictd.infra.worker_loop import Inbox, WorkerContext
+from evictd.responder.builtin.disk_reclaim import Disks
 from evictd.responder.builtin.policy.state import ResponderEffect, ResponderInput, ResponderState
 from evictd.responder.builtin.service import DefaultResponder
 from evictd.testing.fake_runtime import FakeRuntime
@@ -85,6 +86,7 @@ class FakeNode:
         self.journal: MemoryJournal[ResponderState, ResponderEffect] = MemoryJournal()
         self.rules = Rules(node=NODE, mode=mode)
         self.hold_file: Path | None = None
+        self.disks: Disks | None = None
         self.received: list[Delivery] = []
         self.runs = 0
         self.bus.attach(self)
@@ -140,6 +142,7 @@ class FakeNode:
             ),
             self.runtimes,
             self.hold_file,
+            self.disks,
         )
         running = asyncio.create_task(responder.run())
         await asyncio.sleep(0.1)

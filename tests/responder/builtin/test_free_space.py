@@ -55,4 +55,4 @@ def test_impossibly_large_filesystem_is_unknown(
     monkeypatch.setattr(os, "statvfs", lambda _: stats)
     assert measure_free_space("/") is None
     stats.f_blocks = 7
-    assert measure_free_space("/") == FreeSpace(bytes=5 * 4096, inodes=5)
+    assert measure_free_space("/") == FreeSpace(bytes=5 * 4096, inodes=5, capacity=7 * 4096)

@@ -24,15 +24,23 @@ class ImageEngine(EngineDouble):
         self._new_event = asyncio.Event()
         self._broken = asyncio.Event()
 
-    def image(self, name: str, *, parent: str = "", digest: bool = True, size: int = 10) -> str:
-        """Add an image tagged `name:1` and return its ID."""
+    def image(
+        self,
+        name: str,
+        *,
+        parent: str = "",
+        digest: bool = True,
+        tagged: bool = True,
+        size: int = 10,
+    ) -> str:
+        """Add an image, normally tagged `name:1`, and return its ID."""
         number = f"sha256:{name}"
         digests = [f"{name}@sha256:d"] if digest else []
         self.image_listing.append(
             {
                 "Id": number,
                 "ParentId": parent,
-                "RepoTags": [f"{name}:1"],
+                "RepoTags": [f"{name}:1"] if tagged else [],
                 "RepoDigests": digests,
                 "Size": size,
             }
@@ -48,10 +56,13 @@ class ImageEngine(EngineDouble):
             self.inspections[container_id]["State"] = {"Running": False, **state}
         return container_id
 
-    def emit(self, action: str, number: str, image: str, nanoseconds: int) -> None:
-        """Record a container event and send it to subscribers."""
+    def emit(
+        self, action: str, number: str, image: str, nanoseconds: int, kind: str = "container"
+    ) -> None:
+        """Record an event and send it to subscribers."""
         self.events.append(
             {
+                "Type": kind,
                 "Action": action,
                 "Actor": {"ID": number, "Attributes": {"image": image}},
                 "timeNano": nanoseconds,
@@ -72,12 +83,17 @@ class ImageEngine(EngineDouble):
 
     async def _handle(self, request: web.Request) -> web.StreamResponse:
         path = request.match_info["path"].partition("v1.41/")[2]
+        if path == "images/json" and "dangling" in request.query.get("filters", ""):
+            return web.json_response([item for item in self.image_listing if not item["RepoTags"]])
         if request.method != "DELETE":
             return await super()._handle(request)
         name = path.partition("/")[2]
         if name in self.in_use:
             return web.json_response({"message": "conflict: it is in use"}, status=409)
         self.deleted.append(name)
+        self.image_listing = [
+            item for item in self.image_listing if name not in (item["Id"], *item["RepoTags"])
+        ]
         return web.json_response([])
 
     async def _stream(self, request: web.Request) -> web.StreamResponse:

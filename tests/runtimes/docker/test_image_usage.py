@@ -12,9 +12,11 @@ from tests.waiting import until
 
 from evictd.core.errors import PeerError
 from evictd.infra.concurrency import in_thread
-from evictd.runtimes.docker import Engine, image_usage, reclaim
-from evictd.runtimes.docker.image_usage import ImageUsageStore, ImageUsageTracker, ImageUses
-from evictd.runtimes.docker.reclaim import UnusedImagesStep
+from evictd.runtimes.docker import Engine, image_removal, image_usage
+from evictd.runtimes.docker.image_removal import UnusedImagesStep
+from evictd.runtimes.docker.image_usage import ImageUsageTracker
+from evictd.runtimes.docker.image_usage_file import ImageUsageStore
+from evictd.runtimes.docker.image_uses import ImageUses
 from evictd.runtimes.settings import UnusedImages
 
 DAY_SECONDS = 86_400.0
@@ -241,7 +243,7 @@ async def test_unsaved_events_are_replayed_after_kill(host: FakeHost) -> None:
 async def test_unresolved_gap_blocks_reclaim_and_saving(
     host: FakeHost, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(reclaim, "GAP_RESOLUTION_SECONDS", 0.05)
+    monkeypatch.setattr(image_removal, "GAP_RESOLUTION_SECONDS", 0.05)
     await run_for_six_days(host)
     written = await in_thread(host.file.read_bytes)
     host.store.refused.add("GET containers/json")
@@ -282,13 +284,12 @@ async def test_gap_stays_unresolved_while_disconnected(
         assert process.uses.unused_seconds("sha256:old") == 6 * DAY_SECONDS
 
 
-async def test_podman_events_are_not_requested(host: FakeHost) -> None:
+async def test_podman_is_not_asked_for_its_whole_history(host: FakeHost) -> None:
     host.store.information["BuildahVersion"] = "1.28.2"
     host.store.image("old")
     async with host.run_evictd() as process:
-        await until(process.uses.ages)
-        await until(lambda: "info" in "".join(host.store.calls))
-    assert not [call for call in host.store.calls if "events" in call]
+        await process.wait_until_synced()
+    assert not [call for call in host.store.calls if "since=0." in call]
 
 
 async def test_abbreviated_image_name_is_resolved_by_engine(host: FakeHost) -> None:

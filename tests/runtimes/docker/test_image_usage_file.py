@@ -10,15 +10,14 @@ from structlog.testing import capture_logs
 
 from evictd.infra.concurrency import in_thread
 from evictd.infra.kernel_values import BOOT_ID
-from evictd.runtimes.docker.image_usage import (
-    IMAGES_MAX,
+from evictd.runtimes.docker.image_usage import read_directory_stamp
+from evictd.runtimes.docker.image_usage_file import (
     DirectoryStamp,
     ImageUsageStore,
-    ImageUses,
     LastEvent,
     UsageSnapshot,
-    read_directory_stamp,
 )
+from evictd.runtimes.docker.image_uses import IMAGES_MAX, ImageUses
 from evictd.runtimes.state_file import FILE_BYTES_MAX
 
 SNAPSHOT = UsageSnapshot(

@@ -9,6 +9,7 @@ import anyio
 import msgspec
 import pytest
 from tests.runtimes.docker.engine_double import RUNNING, EngineDouble
+from tests.runtimes.docker.image_engine import ImageEngine
 from tests.runtimes.systemd.systemd_double import SystemdDouble
 
 from evictd.core.effects import StartResult, StopResult
@@ -24,6 +25,7 @@ from evictd.runtimes.docker import (
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.docker.naming_and_protection import WorkloadName
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits
+from evictd.runtimes.settings import ReclaimOptions, UnusedImages
 from evictd_schemas import Pod
 
 LABEL = "PODMAN_SYSTEMD_UNIT"
@@ -159,6 +161,30 @@ async def test_unit_container_is_stopped_and_started_through_systemd(
     assert await docker.keeps("_", "web-1", web.pod.runtime_id) is True
     assert (await docker.start("_", "web-1", web.pod.runtime_id)).result is StartResult.STARTED
     assert await host.state("web.service") == "active"
+    await docker.close()
+
+
+async def test_image_of_a_stopped_unit_is_kept_although_its_container_is_gone(
+    store: ImageEngine, host: SystemdDouble, tmp_path: Path
+) -> None:
+    container, image = await add_unit_container(store, host), store.image("web")
+    store.inspections[container]["Image"], store.images[image] = image, {"Id": image}
+    options = ReclaimOptions(unused_images=UnusedImages(unused_seconds=0, minimum_age_seconds=0))
+    docker = make_runtime(store, tmp_path, systemd=host.manager, reclaims=options)
+    (web,) = (await docker.list()).workloads
+
+    async def remove_with_the_unit() -> None:
+        while True:
+            if await host.state("web.service") == "inactive":
+                break
+            await anyio.sleep(0.02)
+        del store.inspections[container], store.listing[0]
+
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(remove_with_the_unit)
+        assert (await docker.stop(web.reference, 5)).result is StopResult.GONE
+    for stopped, taken in (({web.pod.runtime_id}, ()), (None, ()), ((), ("web:1",))):
+        assert (await docker.rehearse("unusedImages", stopped=stopped)).taken == taken
     await docker.close()
 
 

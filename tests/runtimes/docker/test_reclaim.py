@@ -9,8 +9,8 @@ import pytest
 from tests.runtimes.docker.image_engine import ImageEngine
 
 from evictd.runtimes.docker import DockerRuntime, Engine, runtime
+from evictd.runtimes.docker.log_truncation import measure_log, truncate_log
 from evictd.runtimes.docker.models import parse_timestamp
-from evictd.runtimes.docker.reclaim import measure_log, truncate_log
 from evictd.runtimes.settings import (
     DeadContainers,
     LongLogs,
@@ -56,9 +56,11 @@ async def test_only_unreferenced_registry_images_are_removed(
     store.container("2", "job", store.image("job"), FinishedAt="2020-01-01T00:00:00Z")
     store.image("old", size=70)
     outcome = await run_step(docker, "unusedImages")
-    assert outcome == StepOutcome(
-        step="unusedImages", listed_bytes=70, taken=("old:1",), taken_total=1
-    )
+    assert (outcome.listed_bytes, outcome.taken, outcome.taken_total) == (70, ("old:1",), 1)
+    assert [(kept.reason, kept.listed_bytes, kept.setting) for kept in outcome.kept] == [
+        ("InUse", 30, None),
+        ("NotPulled", 10, "reclaim.unusedImages.remove"),
+    ]
     assert store.deleted == ["old:1"]
 
 
@@ -215,13 +217,14 @@ async def test_dry_run_lists_items_without_deleting(
     store: ImageEngine, docker: DockerRuntime
 ) -> None:
     store.image("old", size=70)
+    store.image("bare", tagged=False, digest=False, size=30)
     store.container("1", "dead", "i", FinishedAt=LONG_AGO)
     outcomes = [
         await docker.rehearse(step, stopped=frozenset())
         for step in ("danglingImages", "buildCache", "unusedImages", "deadContainers", "volumes")
     ]
     assert [(one.taken, one.listed_bytes, one.error) for one in outcomes] == [
-        (("sha256:old",), 70, None),
+        (("sha256:bare",), 30, None),
         (("old", "never"), 6, None),
         (("old:1",), 70, None),
         (("_/dead",), 0, None),
@@ -229,6 +232,26 @@ async def test_dry_run_lists_items_without_deleting(
     ]
     assert not [call for call in store.calls if call.startswith(("POST", "DELETE"))]
     assert store.deleted == []
+
+
+async def test_default_steps_name_the_settings_that_release_more(store: ImageEngine) -> None:
+    docker = DockerRuntime(Engine(store.address))
+    store.image("old", size=70)
+    store.container("1", "web", store.image("web"))
+    steps = [await run_step(docker, step) for step in ("danglingImages", "buildCache")]
+    assert [(kept.listed_bytes, kept.setting) for step in steps for kept in step.kept] == [
+        (70, "reclaim.unusedImages.enabled"),
+        (9, "reclaim.buildCache.unusedFor"),
+    ]
+    assert store.deleted == []
+    await docker.close()
+
+
+async def test_build_cache_age_is_configurable(store: ImageEngine) -> None:
+    docker = DockerRuntime(Engine(store.address), reclaims=ReclaimOptions(build_cache_seconds=0))
+    outcome = await docker.rehearse("buildCache", stopped=())
+    assert (outcome.taken, outcome.kept) == (("old", "never", "fresh"), ())
+    await docker.close()
 
 
 async def test_disabled_step_is_unsupported(store: ImageEngine) -> None:

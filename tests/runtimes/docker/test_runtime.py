@@ -344,7 +344,7 @@ async def test_default_reclaim_prunes_only_dangling_images_and_build_cache(
         outcome = await docker.reclaim(step, stopped=frozenset(), go_on=go_on)
         assert outcome.listed_bytes == 4096
     call = [found for found in double.calls if found.startswith("POST")]
-    assert call[0] == 'POST build/prune?all=1&filters={"until": ["24h"]}'
+    assert call[0] == 'POST build/prune?all=1&filters={"until": ["86400s"]}'
     assert call[1] == 'POST images/prune?filters={"dangling": ["true"]}'
     unknown = await docker.reclaim("volumes", stopped=frozenset(), go_on=go_on)
     assert unknown.error == "not supported by docker"

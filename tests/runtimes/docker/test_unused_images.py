@@ -1,6 +1,8 @@
 """When an image becomes eligible for the `unusedImages` reclaim step."""
 
+import time
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -11,16 +13,13 @@ from msgspec import structs
 from tests.runtimes.docker.image_engine import ImageEngine
 from tests.waiting import until
 
-from evictd.core.errors import PeerError
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes.docker import Engine
-from evictd.runtimes.docker.image_usage import (
-    IMAGES_MAX,
-    ImageUsageStore,
-    ImageUsageTracker,
-    ImageUses,
-)
-from evictd.runtimes.docker.reclaim import UnusedImagesStep
+from evictd.runtimes.docker.image_removal import TrackedDanglingImagesStep, UnusedImagesStep
+from evictd.runtimes.docker.image_usage import ImageUsageTracker
+from evictd.runtimes.docker.image_usage_file import ImageUsageStore
+from evictd.runtimes.docker.image_uses import IMAGES_MAX, ImageUses
+from evictd.runtimes.docker.reclaim_step import PRUNE
 from evictd.runtimes.settings import KeepList, UnusedImages
 
 WEEK_SECONDS = 7 * 24 * 3600.0
@@ -29,13 +28,15 @@ WEEK_SECONDS = 7 * 24 * 3600.0
 class Harness:
     """The `unusedImages` step with a controllable clock."""
 
-    def __init__(self, store: ImageEngine, **settings: Any) -> None:
+    def __init__(
+        self, store: ImageEngine, file: ImageUsageStore | None = None, **settings: Any
+    ) -> None:
         self.seconds = 0.0
         self.engine = Engine(store.address)
         defaults = UnusedImages(unused_seconds=WEEK_SECONDS, minimum_age_seconds=0)
         no_store = ImageUsageStore(None, Path("/proc"), in_thread)
         uses = ImageUses(lambda: self.seconds)
-        self.watch = ImageUsageTracker(self.engine, uses, no_store, in_thread)
+        self.watch = ImageUsageTracker(self.engine, uses, file or no_store, in_thread)
         self.step = UnusedImagesStep(self.engine, structs.replace(defaults, **settings), self.watch)
 
     async def list_candidates(self) -> list[str]:
@@ -87,20 +88,123 @@ async def test_keep_pattern_matches_with_or_without_tag(store: ImageEngine, patt
     await harness.engine.close()
 
 
-@pytest.mark.parametrize("store_kind", ["podman", "containerd"])
-async def test_step_is_refused_if_local_builds_have_digests(
-    store: ImageEngine, store_kind: str
-) -> None:
-    store.image("old")
-    if store_kind == "podman":
-        store.information["BuildahVersion"] = "1.28.2"
-    else:
-        status = [["driver-type", "io.containerd.snapshotter.v1"]]
-        store.information["DriverStatus"] = status
-    harness = Harness(store, unused_seconds=0)
-    with pytest.raises(PeerError, match="unused images are not removed"):
-        await harness.list_candidates()
+CONTAINERD = {"DriverStatus": [["driver-type", "io.containerd.snapshotter.v1"]]}
+PODMAN = {"BuildahVersion": "1.28.2"}
+
+
+@asynccontextmanager
+async def tracking(store: ImageEngine, **settings: Any) -> AsyncIterator[Harness]:
+    harness = Harness(store, **{"unused_seconds": 0, **settings})
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(harness.watch.attend)
+        await store.replayed.wait()
+        yield harness
+        tasks.cancel_scope.cancel()
     await harness.engine.close()
+
+
+async def arrive(store: ImageEngine, harness: Harness, action: str, name: str) -> None:
+    """Send an image event, and wait until the tracker has handled it."""
+    nanoseconds = time.time_ns()
+    store.emit(action, name, "", nanoseconds, kind="image")
+    await until(lambda: (last := harness.watch.last_event) and last.time_nano == nanoseconds)
+
+
+def add_tagged(store: ImageEngine, name: str, *, in_seconds: float = -1, **details: Any) -> str:
+    image_id = store.image(name)
+    tagged = (datetime.now(UTC) + timedelta(seconds=in_seconds)).isoformat()
+    inspection = {"Id": image_id, "Metadata": {"LastTagTime": tagged}, **details}
+    store.images[image_id] = store.images[f"{name}:1"] = inspection
+    return image_id
+
+
+async def test_containerd_store_needs_evidence_of_a_pull(store: ImageEngine) -> None:
+    store.information |= CONTAINERD
+    for name in ("built", "pulled"):
+        add_tagged(store, name)
+    add_tagged(store, "rebuilt", in_seconds=3600)
+    add_tagged(store, "reported", Identity={"Pull": [{"Repository": "docker.io/a/reported"}]})
+    async with tracking(store) as harness:
+        for action, name in (("tag", "built:1"), ("pull", "pulled:1"), ("pull", "rebuilt:1")):
+            await arrive(store, harness, action, name)
+        assert sorted(await harness.list_candidates()) == ["pulled:1", "reported:1"]
+        (kept,) = await harness.step.list_kept(())
+        assert (kept.reason, kept.count) == ("NotPulled", 2)
+
+
+async def test_podman_pull_counts_only_for_a_new_image(store: ImageEngine) -> None:
+    store.information |= PODMAN
+    present = add_tagged(store, "present")
+    async with tracking(store) as harness:
+        loaded = add_tagged(store, "loaded")
+        await arrive(store, harness, "loadfromarchive", "")
+        built = add_tagged(store, "built", Config={"Labels": {"io.buildah.version": "1"}})
+        for image_id in (present, loaded, built, add_tagged(store, "pulled")):
+            await arrive(store, harness, "pull", image_id)
+        assert await harness.list_candidates() == ["pulled:1"]
+        listed_first = add_tagged(store, "listed-first")
+        assert await harness.list_candidates() == ["pulled:1"]
+        await arrive(store, harness, "pull", listed_first)
+        assert sorted(await harness.list_candidates()) == ["listed-first:1", "pulled:1"]
+
+
+async def test_pulling_a_present_image_again_restarts_its_grace(store: ImageEngine) -> None:
+    add_tagged(store, "rollback")
+    async with tracking(store, grace_seconds=120) as harness:
+        assert await harness.list_candidates() == ["rollback:1"]
+        await arrive(store, harness, "pull", "rollback:1")
+        harness.seconds = 110
+        assert await harness.list_candidates() == []
+        harness.seconds = 120
+        assert await harness.list_candidates() == ["rollback:1"]
+
+
+@pytest.mark.parametrize("change", ["pull", "tag", "container"])
+async def test_image_that_is_wanted_after_its_selection_stays(
+    store: ImageEngine, change: str
+) -> None:
+    image_id = add_tagged(store, "old")
+    async with tracking(store) as harness:
+        (item,) = await harness.step.plan(())
+        harness.seconds = 1
+        if change == "pull":
+            await arrive(store, harness, "pull", "old:1")
+        elif change == "tag":
+            store.image_listing[0]["RepoTags"].append("old:stable")
+        else:
+            store.container("1", "web", image_id.removeprefix("sha256:"))
+        assert await harness.step.reclaim(item) == ()
+    assert store.deleted == []
+
+
+async def test_dangling_image_that_has_just_arrived_is_spared(store: ImageEngine) -> None:
+    store.image("superseded", tagged=False, digest=False)
+    async with tracking(store) as harness:
+        settings = UnusedImages(unused_seconds=0, minimum_age_seconds=0, grace_seconds=120)
+        step = TrackedDanglingImagesStep(harness.engine, settings, harness.watch)
+        store.image("by-digest", tagged=False)
+        for item in await step.plan(()):
+            await step.reclaim(item)
+        assert store.deleted == ["sha256:superseded"]
+        assert [kept.reason for kept in await step.list_kept(())] == ["GracePeriod"]
+        harness.seconds = 120
+        assert await step.plan(()) == (PRUNE,)
+
+
+async def test_history_and_reservations_survive_a_restart(
+    store: ImageEngine, tmp_path: Path
+) -> None:
+    store.information |= CONTAINERD
+    pulled, evicted = add_tagged(store, "pulled"), add_tagged(store, "evicted")
+    file = ImageUsageStore(tmp_path / "image-uses", tmp_path, in_thread)
+    async with tracking(store, file=file) as harness:
+        await arrive(store, harness, "pull", "pulled:1")
+        harness.watch.reserve("web.service", ("evicted:1",))
+    store.close_streams()
+    async with tracking(store, file=file) as harness:
+        assert harness.watch.uses.list_pulled() == (pulled,)
+        assert list(harness.watch.uses.arrivals()) == [pulled]
+        assert await harness.watch.find_reserved({"web.service"}) == {evicted}
 
 
 async def test_minimum_age_counts_from_last_tag_time(store: ImageEngine) -> None:

@@ -207,7 +207,7 @@ def _store_outcome(
         signal=reclaiming.signal,
         time=now.utc,
         dry_run=reclaiming.dry_run,
-        steps=steps,
+        steps=reclaim.carry_over_kept(state.reclaimed.get(reclaiming.signal), steps),
         error=error,
     )
     return structs.replace(state, reclaimed={**state.reclaimed, reclaiming.signal: outcome})

@@ -3,7 +3,7 @@
 Corresponds to the kubelet's `reclaimNodeLevelResources`. The responder runs the steps.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from uuid import NAMESPACE_URL, uuid5
 
 from evictd.core.compiled_config import Mode, Rules
@@ -11,8 +11,7 @@ from evictd.core.effects import Publish, Retract
 from evictd.core.reclaim_restore_and_pause_types import OrderKind, OrderState
 from evictd.core.signals import quantities
 from evictd.core.signals.filesystems import NODEFS_SIGNALS, reclaim_steps
-from evictd.core.signals.names import DISK_RESOURCES, NODEFS_AVAILABLE, Resource, resource_of
-from evictd.core.signals.quantities import format_rounded
+from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.time import Now, is_same_boot
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state import PendingReclaim
@@ -76,39 +75,15 @@ def find_empty_steps(outcomes: Iterable[StepOutcome], now: Now) -> dict[str, flo
     }
 
 
-def unit_of(signal: str) -> Callable[[StepOutcome], int]:
-    """Return a function that reads a reclaim step's freed bytes or inodes, to suit the signal."""
-    inodes = resource_of(signal) is Resource.INODES
-    return (lambda step: step.freed_inodes) if inodes else (lambda step: step.freed_bytes)
-
-
-def describe_freed(signal: str, outcomes: Sequence[StepOutcome]) -> str:
-    """Describe how much a reclaim freed, broken down by step if there were several."""
-    freed = unit_of(signal)
-    total = format_rounded(signal, sum(freed(step) for step in outcomes))
-    productive = [
-        f"{step.step} {format_rounded(signal, freed(step))}" for step in outcomes if freed(step)
-    ]
-    empty = [step.step for step in outcomes if not freed(step)]
-    if not productive or len(outcomes) == 1:
-        return f"reclaimed {total}"
-    rest = f"; nothing from {' and '.join(empty)}" if empty else ""
-    return f"reclaimed {total} ({', '.join(productive)}{rest})"
-
-
-def describe_dry_run(outcomes: Sequence[StepOutcome]) -> str:
-    """Describe what each step of a dry-run reclaim would remove."""
-    removable = [f"{step.step} {format_reclaimed(step)}" for step in outcomes if step.taken_total]
-    empty = [step.step for step in outcomes if not step.taken_total and not step.error]
-    errors = [f"{step.step}: {step.error}" for step in outcomes if step.error]
-    rest = f", nothing from {' and '.join(empty)}" if removable and empty else ""
-    failed = f" ({'; '.join(errors)})" if errors else ""
-    return f"reclaim would remove {', '.join(removable) or 'nothing'}{rest}{failed}"
-
-
-def format_reclaimed(step: StepOutcome) -> str:
-    """Format the number of items in a reclaim step, and their size as reported by the runtime."""
-    return f"{step.taken_total} ({format_rounded(NODEFS_AVAILABLE, step.listed_bytes)})"
+def carry_over_kept(
+    earlier: ReclaimOutcome | None, steps: tuple[StepOutcome, ...]
+) -> tuple[StepOutcome, ...]:
+    """Add the earlier results of steps that were skipped because they had kept everything."""
+    if earlier is None or earlier.dry_run or not steps:
+        return steps
+    ran = {step.step for step in steps}
+    skipped = (step for step in earlier.steps if step.step not in ran and not step.taken_total)
+    return (*steps, *(step for step in skipped if step.kept))
 
 
 def describe_steps(steps: Sequence[str], mode: Mode) -> str:

@@ -2,11 +2,12 @@
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 
-from msgspec import structs
+from msgspec import structs, to_builtins
 
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import EventDetails
 from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.reclaim_descriptions import describe_kept, list_releasable
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.signals.quantities import format_with_unit
@@ -22,7 +23,7 @@ from evictd.evictor.disk.forecast import (
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.selection.candidates import eligible_uids
 from evictd.evictor.state import EvictorState
-from evictd_schemas import Growth, Layout, Loss, Pod, RankedPod, ThresholdStatus
+from evictd_schemas import Growth, Layout, Loss, Pod, RankedPod, StepOutcome, ThresholdStatus
 
 SCAN_TIMEOUT_SECONDS = 30.0
 """How long to wait for a disk usage scan after a breach before reporting that no pod is writing.
@@ -98,10 +99,25 @@ def explain_no_victim(
     threshold: ThresholdStatus,
     ranking: Sequence[RankedPod],
 ) -> str:
-    """Explain why no pod in the ranking was selected for eviction."""
+    """Explain why no pod in the ranking was selected, and what else could free disk space."""
+    why = _explain_ranking(context, state, threshold.signal, ranking)
+    kept = describe_kept(_find_reclaim_steps(context, state, threshold.signal))
+    return f"{why}; {kept}" if kept else why
+
+
+def _find_reclaim_steps(
+    context: PassContext, state: EvictorState, signal: str
+) -> Sequence[StepOutcome]:
+    """Return the results of the last reclaim on the signal's file system."""
+    outcomes = map(state.reclaimed.get, (signal, *signals_on_same_disk(context.layout, signal)))
+    return next((outcome.steps for outcome in outcomes if outcome is not None), ())
+
+
+def _explain_ranking(
+    context: PassContext, state: EvictorState, signal: str, ranking: Sequence[RankedPod]
+) -> str:
     if not ranking:
         return "there is no pod to evict"
-    signal = threshold.signal
     lost = find_loss(context.layout, state, signal)
     has_writer = lost is not None and lost.lost > 0 and bool(lost.growing)
     if not stops_only_writer(context.rules, signal) or not (has_writer or eligible_uids(ranking)):
@@ -217,6 +233,8 @@ def disk_event_details(context: PassContext, state: EvictorState, signal: str) -
         attributed = disk_growth.total_usage(state.writing, context.layout, signal)
         used = (reading.capacity or 0) - reading.available
         details |= {"used": used, "unattributed": max(0, used - attributed)}
+    if kept := list_releasable(_find_reclaim_steps(context, state, signal)):
+        details |= {"kept": to_builtins(kept)}
     return details
 
 

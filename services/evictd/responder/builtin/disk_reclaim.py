@@ -44,6 +44,8 @@ class FreeSpace(Struct, frozen=True, kw_only=True):
 
     bytes: int
     inodes: int
+    capacity: int = 0
+    """The filesystem's size in bytes."""
 
     def available(self, signal: str | None) -> int:
         """Return available inodes for an inode signal, otherwise available bytes."""
@@ -94,6 +96,7 @@ def measure_free_space(path: str) -> FreeSpace | None:
     return FreeSpace(
         bytes=min(stats.f_bavail, stats.f_blocks) * stats.f_frsize,
         inodes=min(stats.f_ffree, stats.f_files),
+        capacity=stats.f_blocks * stats.f_frsize,
     )
 
 
@@ -113,6 +116,12 @@ class ReclaimExecutor:
         self._runtimes = tuple(runtimes)
         self._disks = disks
         self._stopped = stopped
+        self._lock = anyio.Lock()
+        """Serializes the evictor's orders and garbage collection: engines run one prune at once."""
+
+    def supports(self, step: str) -> bool:
+        """Return whether a runtime supports a step and has it enabled."""
+        return self._find_runtime(step) is not None
 
     async def track_usage(self) -> None:
         """Let each runtime record when its images are used, for disk cleanup, until cancelled."""
@@ -129,11 +138,12 @@ class ReclaimExecutor:
         seconds = order.deadline_seconds or ORDER_SECONDS
         deadline = anyio.current_time() + seconds
         outcomes: list[StepOutcome] = []
-        for step in order.steps:
-            before = await self._disks.free_space(order.signal)
-            if _has_enough(before, order) or anyio.current_time() >= deadline:
-                break
-            outcomes.append(await self._run_step(step, order, before, deadline))
+        async with self._lock:
+            for step in order.steps:
+                before = await self._disks.free_space(order.signal)
+                if _has_enough(before, order) or anyio.current_time() >= deadline:
+                    break
+                outcomes.append(await self._run_step(step, order, before, deadline))
         return tuple(outcomes)
 
     async def estimate(self, order: Order) -> tuple[StepOutcome, ...]:

@@ -27,6 +27,7 @@ from evictd.infra.worker_loop import WorkerContext, run_steps
 from evictd.responder.builtin.background_tasks import OrderTasks, RuntimeTasks, urgency_of
 from evictd.responder.builtin.disk_reclaim import Disks, ReclaimExecutor
 from evictd.responder.builtin.hold_file import HoldFile
+from evictd.responder.builtin.image_gc import ImageGarbageCollector
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads, stopped_pod
 from evictd.responder.builtin.policy.state import (
     LookupResult,
@@ -169,7 +170,11 @@ class DefaultResponder:
         self.reattacher = NetworkReattacher(context, self.executor)
         self.runtime_tasks = RuntimeTasks(context, self.reattacher, self._hold_file, self.states)
         self.unavailable = UnavailableWorkloads(self.publisher.published)
-        self.reclaimer = ReclaimExecutor(runtimes, disks or Disks({}), self.unavailable.runtime_ids)
+        disks = disks or Disks({})
+        self.reclaimer = ReclaimExecutor(runtimes, disks, self.unavailable.runtime_ids)
+        self._image_gc = ImageGarbageCollector(
+            context, self.publisher, self.reclaimer, disks, self._hold_file
+        )
         self.order_tasks = OrderTasks(
             context, self.publisher, self.reattacher, self.reclaimer, self._hold_file
         )
@@ -217,6 +222,7 @@ class DefaultResponder:
         async with anyio.create_task_group() as tasks:
             self._tasks = tasks
             tasks.start_soon(self.reclaimer.track_usage)
+            tasks.start_soon(self._image_gc.run)
             tasks.start_soon(self._hold_file.watch)
             tasks.start_soon(self._steering.run)
             self._context.bus.attach(self)

@@ -4,6 +4,7 @@ Calls have timeouts, and every failure raises a `PeerError` that names the opera
 """
 
 import json
+import math
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
@@ -29,6 +30,7 @@ from evictd.runtimes.docker.models import (
     ImageSummary,
     PruneResult,
 )
+from evictd.runtimes.settings import BUILD_CACHE_SECONDS
 
 CONNECT_SECONDS = 2.0
 """Connection timeout. A local socket connects immediately or not at all."""
@@ -54,12 +56,12 @@ EVENTS_IDLE_SECONDS = 300.0
 """Reopen a TCP event stream after this much silence, since the peer may have vanished. Reconnecting
 costs three calls. Containers with health checks emit events more often than this.
 """
-BUILD_CACHE_HOURS = 24
-"""Build cache used within this period is kept, because ongoing builds probably need it."""
+IMAGES_SECONDS = 20.0
+"""Timeout for listing images. The containerd image store adds up each one's size for this."""
 REMOVE_SECONDS = 60.0
 """Timeout for removing one image or container on slow storage."""
 CACHE_SECONDS = 20.0
-"""Timeout for listing the build cache (dry runs only). Old engines scan all storage for this."""
+"""Timeout for listing the build cache. Old engines scan all storage for this."""
 SUMMARY_KEYS = ("Id", "Names", "Labels", "State", "Status", "ImageID", "HostConfig")
 REQUEST_ERRORS = (aiodocker.DockerError, aiohttp.ClientError, OSError)
 """Raised when the engine rejects a request or is unreachable."""
@@ -172,9 +174,9 @@ class Engine:
         """List all images, including intermediate ones."""
 
         async def request() -> Any:
-            return await self._get_client().images.list(all="1", digests="1")
+            return await self._get_client().images.list(all="1")  # Podman rejects `digests`
 
-        return await self._fetch("images", LIST_SECONDS, tuple[ImageSummary, ...], request)
+        return await self._fetch("images", IMAGES_SECONDS, tuple[ImageSummary, ...], request)
 
     async def dangling_images(self) -> tuple[ImageSummary, ...]:
         """List untagged images."""
@@ -182,7 +184,9 @@ class Engine:
         async def request() -> Any:
             return await self._get_client().images.list(filters={"dangling": ["true"]})
 
-        return await self._fetch("dangling images", LIST_SECONDS, tuple[ImageSummary, ...], request)
+        return await self._fetch(
+            "dangling images", IMAGES_SECONDS, tuple[ImageSummary, ...], request
+        )
 
     async def build_cache(self) -> tuple[CacheRecord, ...]:
         """List the build cache records that are not in use."""
@@ -247,12 +251,12 @@ class Engine:
 
         return await self._fetch("image prune", PRUNE_SECONDS, PruneResult, request)
 
-    async def prune_build_cache(self) -> PruneResult:
-        """Delete build cache that has been unused for a day. Does nothing on Podman."""
+    async def prune_build_cache(self, unused_seconds: float = BUILD_CACHE_SECONDS) -> PruneResult:
+        """Delete build cache that has been unused for this long. Does nothing on Podman."""
 
         async def request() -> Any:
             return await self._get_client().images.prune_builds(
-                all_builds=True, filters={"until": [f"{BUILD_CACHE_HOURS}h"]}
+                all_builds=True, filters={"until": [f"{math.ceil(unused_seconds)}s"]}
             )
 
         return (
@@ -260,13 +264,16 @@ class Engine:
             or PruneResult()
         )
 
-    async def events(self, since_nanoseconds: int | None) -> AsyncIterator[EngineEvent]:
+    async def events(
+        self, since_nanoseconds: int | None, *, images: bool = False
+    ) -> AsyncIterator[EngineEvent]:
         """Yield container events from the given time (None for now) until the stream ends.
 
-        A TCP stream also ends after `EVENTS_IDLE_SECONDS` of silence; resubscribe to receive missed
-        events. Raises `PeerError` on a malformed event.
+        `images` adds image events. A TCP stream also ends after `EVENTS_IDLE_SECONDS` of silence;
+        resubscribe to receive missed events. Raises `PeerError` on a malformed event.
         """
-        parameters = {"filters": json.dumps({"type": ["container"]})}
+        types = ["container", "image"] if images else ["container"]
+        parameters = {"filters": json.dumps({"type": types})}
         if since_nanoseconds is not None:
             whole_seconds, rest = divmod(since_nanoseconds, 10**9)
             parameters["since"] = f"{whole_seconds}.{rest:09d}"

@@ -235,12 +235,38 @@ class ImageMetadata(Struct, frozen=True, kw_only=True, rename="pascal"):
     last_tag_time: str = ""
 
 
+class ImageIdentity(Struct, frozen=True, kw_only=True, rename="pascal"):
+    """An image's origin, as recent Docker releases report it for the containerd image store.
+
+    `pull` has an entry for each repository that the image was pulled from or pushed to.
+    """
+
+    pull: tuple[dict[str, Any], ...] | None = None
+
+
 class Image(Struct, frozen=True, kw_only=True, rename="pascal"):
     """The response to `GET /images/{id}/json`."""
 
     id: str = ""
+    created: str | None = None
     config: ImageConfig | None = None
     metadata: ImageMetadata | None = None
+    identity: ImageIdentity | None = None
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """The labels with which the image was built."""
+        return (self.config and self.config.labels) or {}
+
+    @property
+    def last_tagged(self) -> datetime | None:
+        """When the image was last tagged on this host, or None if the engine does not know."""
+        return None if self.metadata is None else parse_timestamp(self.metadata.last_tag_time)
+
+    @property
+    def is_from_registry(self) -> bool:
+        """Whether the engine reports a registry that has the image."""
+        return bool(self.identity and self.identity.pull)
 
 
 class ImageSummary(Struct, frozen=True, kw_only=True, rename="pascal"):
@@ -251,6 +277,8 @@ class ImageSummary(Struct, frozen=True, kw_only=True, rename="pascal"):
     repo_tags: tuple[str, ...] | None = None
     repo_digests: tuple[str, ...] | None = None
     size: int = 0
+    created: int = 0
+    """The build time in seconds since the Unix epoch."""
 
 
 class CacheRecord(Struct, frozen=True, kw_only=True, rename="pascal"):
@@ -333,7 +361,7 @@ class PruneResult(Struct, frozen=True, kw_only=True, rename="pascal"):
 
 
 class EventActor(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """The container that an event refers to."""
+    """The container or image that an event refers to."""
 
     id: str = field(default="", name="ID")
     attributes: dict[str, Any] | None = None
@@ -343,10 +371,16 @@ class EventActor(Struct, frozen=True, kw_only=True, rename="pascal"):
         """The image name that the container was created with."""
         return str((self.attributes or {}).get("image", ""))
 
+    @property
+    def name(self) -> str:
+        """The name of the container or image."""
+        return str((self.attributes or {}).get("name", ""))
+
 
 class EngineEvent(Struct, frozen=True, kw_only=True, rename="pascal"):
     """An entry of `GET /events`. Events within the same second may arrive in any order."""
 
+    type: str = ""
     action: str = ""
     actor: EventActor = EventActor()
     time_nano: int = field(default=0, name="timeNano")

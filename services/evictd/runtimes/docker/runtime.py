@@ -37,7 +37,7 @@ from evictd.runtimes.docker.container_listing import (
     EngineCache,
 )
 from evictd.runtimes.docker.direct_stop import DirectStop, open_main_process
-from evictd.runtimes.docker.image_usage import ImageUsageStore
+from evictd.runtimes.docker.image_usage_file import ImageUsageStore
 from evictd.runtimes.docker.late_stops import LateStops
 from evictd.runtimes.docker.models import (
     ContainerDetails,
@@ -524,6 +524,7 @@ class DockerRuntime:
             if (refusal := await self._check_protection(pod, container, unit)) is not None:
                 return StopOutcome(result=StopResult.REFUSED, why=refusal)
             if unit is not None:
+                self._reclaimer.reserve_image(unit.name, container)
                 kill = partial(self._kill, container.id)
                 outcome = await self._units.stop(unit, grace_seconds, kill)
                 return await self._confirm_exit(pod, container.id) if outcome.ended else outcome

@@ -1,0 +1,145 @@
+"""Remove images and build cache when the image file system reaches its high threshold.
+
+This runs before there is pressure, so it involves neither the evictor nor any workload. Unless the
+node's mode is `act`, it only reports what it would remove.
+"""
+
+from collections.abc import Sequence
+from typing import Any
+
+import anyio
+from msgspec import to_builtins
+
+from evictd.core.compiled_config import Mode
+from evictd.core.effects import emit
+from evictd.core.image_gc import ImageGCPolicy, usage_percent
+from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed, describe_kept
+from evictd.core.reclaim_restore_and_pause_types import (
+    BUILD_CACHE,
+    DANGLING_IMAGES,
+    UNUSED_IMAGES,
+    OrderKind,
+)
+from evictd.core.signals.names import IMAGEFS_AVAILABLE
+from evictd.infra.publish_and_decode import Publisher
+from evictd.infra.worker_loop import WorkerContext
+from evictd.responder.builtin.disk_reclaim import Disks, FreeSpace, ReclaimExecutor
+from evictd.responder.builtin.hold_file import WHOLE_NODE, HoldFile
+from evictd_schemas import Order, StepOutcome
+from evictd_schemas.topics import Role
+
+EVENT_REASON = "ImageGCFinished"
+STEPS = (DANGLING_IMAGES, BUILD_CACHE, UNUSED_IMAGES)
+POLL_SECONDS = 2.0
+"""Interval between `statvfs` calls. A pull can take several percent of a small disk in seconds."""
+RETRY_SECONDS = 10.0
+RETRY_SECONDS_MAX = 300.0
+"""While usage stays high without rising, the delay doubles up to the kubelet's period."""
+
+
+class ImageGarbageCollector:
+    """Keeps disk usage between the thresholds of the node's `ImageGCPolicy`."""
+
+    def __init__(
+        self,
+        context: WorkerContext[Any, Any, Any],
+        publisher: Publisher,
+        reclaimer: ReclaimExecutor,
+        disks: Disks,
+        hold_file: HoldFile,
+    ) -> None:
+        self._context = context
+        self._publisher = publisher
+        self._reclaimer = reclaimer
+        self._disks = disks
+        self._hold_file = hold_file
+        self._reported: object = None
+        """The last errors and reasons for keeping images, which are not reported again."""
+
+    async def run(self) -> None:
+        """Serve until cancelled. Returns at once if image removal is disabled or unsupported."""
+        rules = self._context.rules(self._context.node)
+        if rules is None or rules.image_gc is None or not self._reclaimer.supports(UNUSED_IMAGES):
+            return
+        policy = rules.image_gc
+        tried_percent, retry_at, delay = 0, 0.0, RETRY_SECONDS
+        while True:
+            await anyio.sleep(POLL_SECONDS)
+            free = await self._disks.free_space(IMAGEFS_AVAILABLE)
+            if free is None:
+                continue
+            if not policy.is_due(free.bytes, free.capacity):
+                tried_percent, self._reported = 0, None
+                continue
+            has_risen = usage_percent(free.bytes, free.capacity) > tried_percent
+            if not (has_risen or anyio.current_time() >= retry_at):
+                continue
+            if await self._hold_file.hold_reason(WHOLE_NODE, hard=True) is not None:
+                continue
+            after = await self._collect(policy, rules.mode, free)
+            is_still_due = policy.is_due(after.bytes, after.capacity)
+            tried_percent = usage_percent(after.bytes, after.capacity) if is_still_due else 0
+            delay = RETRY_SECONDS if has_risen else min(2 * delay, RETRY_SECONDS_MAX)
+            retry_at = anyio.current_time() + delay
+
+    async def _collect(self, policy: ImageGCPolicy, mode: Mode, before: FreeSpace) -> FreeSpace:
+        """Run or preview the steps, report the result, and return the free space afterwards."""
+        order = Order(
+            uid=EVENT_REASON,
+            kind=OrderKind.RECLAIM,
+            signal=IMAGEFS_AVAILABLE,
+            steps=STEPS,
+            until_available=policy.target_available(before.capacity),
+        )
+        run = self._reclaimer.execute if mode is Mode.ACT else self._reclaimer.estimate
+        steps = await run(order)
+        after = await self._disks.free_space(IMAGEFS_AVAILABLE) or before
+        result = [(step.error, {item.reason for item in step.kept}) for step in steps]
+        has_removed = mode is Mode.ACT and any(step.taken_total for step in steps)
+        if has_removed or (steps and result != self._reported):
+            self._report(policy, mode, steps, before, after)
+        self._reported = result
+        return after
+
+    def _report(
+        self,
+        policy: ImageGCPolicy,
+        mode: Mode,
+        steps: Sequence[StepOutcome],
+        before: FreeSpace,
+        after: FreeSpace,
+    ) -> None:
+        percent = usage_percent(before.bytes, before.capacity)
+        percent_after = usage_percent(after.bytes, before.capacity)
+        is_enough = after.bytes >= policy.target_available(before.capacity)
+        errors = [f"{step.step}: {step.error}" for step in steps if step.error]
+        parts = [describe_dry_run(steps), f"nothing was removed, mode is {mode}"]
+        if mode is Mode.ACT:
+            usage = f"usage is now {percent_after}%"
+            if not is_enough:
+                usage += f", above the low threshold of {policy.low_percent}%"
+            parts = [describe_freed(IMAGEFS_AVAILABLE, steps), usage, *errors]
+        if not is_enough and (kept := describe_kept(steps)):
+            parts.append(kept)
+        breach = f"imagefs usage was {percent}%, and the high threshold is {policy.high_percent}%"
+        time = self._context.clock.now().utc
+        effect = emit(
+            node=self._context.node,
+            worker=Role.RESPONDER,
+            reason=EVENT_REASON,
+            message=f"{breach}: {'; '.join(parts)}",
+            time=time,
+            about=self._context.node,
+            transition=time.isoformat(),
+            figures={
+                "signal": IMAGEFS_AVAILABLE,
+                "usagePercent": percent,
+                "usagePercentAfter": percent_after,
+                "freedBytes": sum(step.freed_bytes for step in steps),
+                "enough": is_enough,
+                "dryRun": mode is not Mode.ACT,
+                "errors": errors,
+                "steps": to_builtins(steps),
+            },
+        )
+        self._publisher.emit(effect.topic, effect.event)

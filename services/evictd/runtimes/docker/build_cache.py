@@ -1,0 +1,59 @@
+"""The `buildCache` reclaim step."""
+
+from collections.abc import Collection, Sequence
+from datetime import UTC, datetime
+
+from evictd.runtimes.docker.client import Engine
+from evictd.runtimes.docker.models import CacheRecord, parse_timestamp
+from evictd.runtimes.docker.reclaim_step import PRUNE, ReclaimItem, ReclaimStep, list_pruned
+from evictd_schemas import Kept
+
+SETTING = "reclaim.buildCache.unusedFor"
+
+
+class BuildCacheStep(ReclaimStep):
+    """Prunes build cache that has been unused for `unused_seconds`."""
+
+    def __init__(self, engine: Engine, unused_seconds: float) -> None:
+        self._engine = engine
+        self._unused_seconds = unused_seconds
+
+    async def list_candidates(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
+        """List the build cache records that a prune would delete."""
+        del stopped
+        return tuple(
+            ReclaimItem(name=record.id, key=record.id, listed_bytes=record.size)
+            for record in await self._engine.build_cache()
+            if self._is_old(record)
+        )
+
+    async def plan(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
+        """Leave the selection to the engine, which is slow to list its cache."""
+        del stopped
+        return (PRUNE,)
+
+    async def reclaim(self, item: ReclaimItem) -> Sequence[ReclaimItem]:
+        """Prune all old build cache in one engine call."""
+        del item
+        return list_pruned(await self._engine.prune_build_cache(self._unused_seconds))
+
+    async def list_kept(self, stopped: Collection[str] | None) -> Sequence[Kept]:
+        """Summarize the records that no build is using but that are too recent to prune."""
+        del stopped
+        sizes = [item.size for item in await self._engine.build_cache() if not self._is_old(item)]
+        if not sum(sizes):
+            return ()
+        return (
+            Kept(
+                reason="RecentlyUsed",
+                count=len(sizes),
+                listed_bytes=sum(sizes),
+                message=f"recently used build cache (lower {SETTING})",
+                setting=SETTING,
+            ),
+        )
+
+    def _is_old(self, record: CacheRecord) -> bool:
+        """Apply the engine's `until` filter, which also matches a record that was never used."""
+        used = parse_timestamp(record.last_used_at or "")
+        return used is None or (datetime.now(UTC) - used).total_seconds() >= self._unused_seconds

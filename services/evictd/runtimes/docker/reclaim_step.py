@@ -1,0 +1,54 @@
+"""The interface that each way of reclaiming disk space through a container engine implements."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Collection, Sequence
+
+from msgspec import Struct
+
+from evictd.runtimes.docker.models import PruneResult
+from evictd_schemas import Kept
+
+
+class ReclaimItem(Struct, frozen=True, kw_only=True):
+    """An image, container, cache record or log, with its display name and reported size."""
+
+    name: str
+    key: str
+    listed_bytes: int = 0
+
+
+PRUNE = ReclaimItem(name="everything", key="")
+"""Stands for all candidates of a step that the engine removes in one call."""
+
+
+class ReclaimStep(ABC):
+    """One method of reclaiming disk space. Engine failures raise `PeerError`.
+
+    `stopped` holds the runtime IDs of workloads stopped by evictd, or None if they are unknown.
+    """
+
+    @abstractmethod
+    async def list_candidates(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
+        """List the items that can be reclaimed now, in removal order."""
+
+    @abstractmethod
+    async def reclaim(self, item: ReclaimItem) -> Sequence[ReclaimItem]:
+        """Delete one item of `plan` unless it is in use, and return what was removed."""
+
+    async def plan(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
+        """List the items to pass to `reclaim`."""
+        return await self.list_candidates(stopped)
+
+    async def list_kept(self, stopped: Collection[str] | None) -> Sequence[Kept]:
+        """Summarize what the step does not remove, by reason."""
+        del stopped
+        return ()
+
+
+def list_pruned(pruned: PruneResult) -> Sequence[ReclaimItem]:
+    """Convert a prune result to items. The first carries the total size, as no other is known."""
+    names = pruned.names or ((PRUNE.name,) if pruned.space_reclaimed else ())
+    return tuple(
+        ReclaimItem(name=name, key=name, listed_bytes=0 if index else pruned.space_reclaimed)
+        for index, name in enumerate(names)
+    )
