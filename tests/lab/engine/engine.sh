@@ -20,6 +20,7 @@
 # ENGINE_DATA_MIB  if set, the data root is a tmpfs of this size with ENGINE_DATA_INODES inodes,
 #                  mounted only in dockerd's mount namespace
 # ENGINE_REMAP     if set, the engine runs with userns-remap and has its own images
+# ENGINE_CONTAINERD_STORE  if set, a recent dockerd runs with the containerd image store
 #
 # Packages come from the host's apt and pip sources. Images are built from Debian packages, so no
 # registry is needed.
@@ -39,6 +40,7 @@ DATA=$ENGINE_FOLDER/data
 [ -z "${ENGINE_REMAP:-}" ] || DATA=$ENGINE_FOLDER/remapped
 BASE=$ENGINE_CACHE/base.tar
 PLUGINS=$ENGINE_CACHE/client/cli-plugins
+RECENT=$ENGINE_CACHE/recent
 TRUSTED=/etc/ssl/certs/ca-certificates.crt
 # Debian's release for the stand-ins: its Python and Mosquitto are the ones nearest to the real images.
 RELEASE=trixie
@@ -54,22 +56,31 @@ packages() {
   install_missing "$ENGINE_CACHE/apt.log" docker.io docker-compose mmdebstrap debian-archive-keyring iptables iproute2 \
     ca-certificates
   [ -x "$PLUGINS/docker-compose" ] || client_plugins
+  [ -z "${ENGINE_CONTAINERD_STORE:-}" ] || [ -d "$RECENT" ] || unpack "$RECENT" docker.io containerd
 }
 
-# Older Debian releases lack Compose v2 and buildx. Extract them from $RELEASE, using a separate
-# apt state so that the host's sources stay unchanged.
+# Older Debian releases lack Compose v2 and buildx.
 client_plugins() {
-  local state=$ENGINE_CACHE/apt
-  rm -rf "$state" "$ENGINE_CACHE/unpacked"
-  mkdir -p "$state"/{lists,cache/archives}/partial "$PLUGINS" "$ENGINE_CACHE/unpacked"
+  unpack "$ENGINE_CACHE/unpacked" docker-compose docker-buildx
+  mkdir -p "$PLUGINS"
+  cp "$ENGINE_CACHE"/unpacked/usr/libexec/docker/cli-plugins/* "$PLUGINS/"
+  rm -rf "$ENGINE_CACHE/unpacked"
+}
+
+# Extracts packages of $RELEASE, using a separate apt state so that the host's sources stay unchanged.
+unpack() { # DIRECTORY PACKAGE...
+  local state=$ENGINE_CACHE/apt directory=$1
+  shift
+  rm -rf "$state" "$directory"
+  mkdir -p "$state"/{lists,cache/archives}/partial "$state/files"
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(mirror) $RELEASE main" >"$state/sources.list"
   local options=(-o Dir::Etc::sourcelist="$state/sources.list" -o Dir::Etc::sourceparts=/dev/null
     -o Dir::State::lists="$state/lists" -o Dir::Cache="$state/cache" -o APT::Sandbox::User=root)
   apt_get "${options[@]}" update
-  (cd "$ENGINE_CACHE/unpacked" && apt_get "${options[@]}" download docker-compose docker-buildx)
-  for archive in "$ENGINE_CACHE"/unpacked/*.deb; do dpkg-deb -x "$archive" "$ENGINE_CACHE/unpacked"; done
-  cp "$ENGINE_CACHE"/unpacked/usr/libexec/docker/cli-plugins/* "$PLUGINS/"
-  rm -rf "$state" "$ENGINE_CACHE/unpacked"
+  (cd "$state" && apt_get "${options[@]}" download "$@")
+  for archive in "$state"/*.deb; do dpkg-deb -x "$archive" "$state/files"; done
+  mv "$state/files" "$directory"
+  rm -rf "$state"
 }
 
 base() {
@@ -145,6 +156,13 @@ launch() {
     mounted+=(sh -c 'mount --bind "$1" /etc/subuid && mount --bind "$1" /etc/subgid && shift && exec "$@"' mounted
       "$ENGINE_FOLDER/subid")
     arguments+=(--userns-remap daemon)
+  fi
+  if [ -n "${ENGINE_CONTAINERD_STORE:-}" ]; then
+    echo '{"features": {"containerd-snapshotter": true}}' >"$ENGINE_FOLDER/daemon.json"
+    # Hide the host's containerd, which dockerd would use for images instead of starting its own.
+    mkdir -p /run/containerd
+    mounted+=(sh -c 'mount -t tmpfs hidden /run/containerd && exec "$@"' mounted
+      env "PATH=$RECENT/usr/sbin:$RECENT/usr/bin:$PATH")
   fi
   case $1 in
   host)

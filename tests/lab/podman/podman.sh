@@ -10,6 +10,8 @@
 # PODMAN_FOLDER  this service's socket, images, configuration and log
 # PODMAN_CGROUP  parent cgroup of its containers, limited to PODMAN_CAP_MIB of memory
 # PODMAN_USER    root or an unprivileged user; on cgroup v1, rootless containers share PODMAN_CGROUP
+# PODMAN_DATA_MIB  if set, the storage is a tmpfs of this size
+# PODMAN_REGISTRY  the address of a registry without TLS
 #
 # Nothing is written to /etc, and all mounts are in the service's private mount namespace.
 set -euo pipefail
@@ -42,6 +44,7 @@ events_logger = "file"
 network_backend = "netavark"
 network_config_dir = "$PODMAN_FOLDER/networks"
 END
+  printf '[[registry]]\nlocation = "%s"\ninsecure = true\n' "${PODMAN_REGISTRY:-127.0.0.1}" >"$PODMAN_FOLDER/registries.conf"
   # ignore_chown_errors: a user without subordinate IDs must own all files of an image.
   cat >"$PODMAN_FOLDER/storage.conf" <<END
 [storage]
@@ -93,10 +96,13 @@ start() {
   setsid unshare --mount --propagation private sh -c '
     mount --bind "$1/lib" /var/lib/containers
     mount --bind "$1/lib" /run/containers
-    shift
-    exec "$@"' sh "$PODMAN_FOLDER" "${as[@]}" env -i PATH="$PATH" HOME="$PODMAN_FOLDER/home" \
+    [ -z "$2" ] || mount -t tmpfs -o "size=$2m" small "$1/storage"
+    echo $$ >"$1/service.pid"
+    shift 2
+    exec "$@"' sh "$PODMAN_FOLDER" "${PODMAN_DATA_MIB:-}" "${as[@]}" env -i PATH="$PATH" HOME="$PODMAN_FOLDER/home" \
     XDG_RUNTIME_DIR="$PODMAN_FOLDER/run" TMPDIR="$PODMAN_FOLDER/tmp" \
     CONTAINERS_CONF="$PODMAN_FOLDER/containers.conf" CONTAINERS_STORAGE_CONF="$PODMAN_FOLDER/storage.conf" \
+    CONTAINERS_REGISTRIES_CONF="$PODMAN_FOLDER/registries.conf" \
     podman --tmpdir "$PODMAN_FOLDER/run/libpod" system service --time=0 "unix://$SOCKET" \
     >"$PODMAN_FOLDER/log" 2>&1 </dev/null &
   retry 200 docker version || { cat "$PODMAN_FOLDER/log" >&2; exit 1; }

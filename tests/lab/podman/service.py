@@ -43,12 +43,16 @@ class PodmanService:
 
 
 @contextmanager
-def podman_service(user: str) -> Iterator[PodmanService]:
-    """Run a fresh service as `user`. A test process can run only one per user at a time."""
+def podman_service(user: str, **extra: str) -> Iterator[PodmanService]:
+    """Run a fresh service as `user`. A test process can run only one per user at a time.
+
+    `extra` goes to podman.sh as environment variables. A small storage gets no base image.
+    """
     name = f"podman-{user}-{os.getpid()}"
     folder = ENGINE_CACHE / name
     environment = {
         **os.environ,
+        **extra,
         "ENGINE_CACHE": str(ENGINE_CACHE),
         "DOCKER_CONFIG": str(ENGINE_CACHE / "client"),
         "DOCKER_HOST": f"unix://{folder}/run/podman/podman.sock",
@@ -66,7 +70,8 @@ def podman_service(user: str) -> Iterator[PodmanService]:
         script(SCRIPT, step)
     try:
         script(SCRIPT, "start")
-        script(SCRIPT, "image", str(ENGINE_CACHE / "base.tar"))
+        if "PODMAN_DATA_MIB" not in extra:
+            script(SCRIPT, "image", str(ENGINE_CACHE / "base.tar"))
         yield PodmanService(
             socket=folder / "run" / "podman" / "podman.sock",
             cgroup=f"evictd-{name}",
