@@ -20,9 +20,10 @@ def test_exec_needs_the_option() -> None:
         load_text(RESPONDER + sources % "false", "test")
 
 
-def test_container_needs_exec() -> None:
-    with pytest.raises(ConfigurationError, match=r"container: .* needs exec"):
-        load_text(RESPONDER.replace("exec", "command"), "test")
+@pytest.mark.parametrize("text", [RESPONDER, RESPONDER.replace("exec", "command")])
+def test_container_is_never_ignored(text: str) -> None:
+    with pytest.raises(ConfigurationError, match="container: needs exec and Kubernetes"):
+        load_text(text, "test")
 
 
 def test_respond_command_needs_the_option(tmp_path: Path) -> None:

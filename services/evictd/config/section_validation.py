@@ -147,8 +147,11 @@ def validate_responders(configuration: Configuration) -> Iterator[Note]:
             yield ("responders", index, *key), text
         if entry.exec and (problem := exec_problem(configuration)) is not None:
             yield ("responders", index, "exec"), problem
-        if entry.container is not None and not (entry.exec and entry.container):
-            yield ("responders", index, "container"), "must name a pod's container, and needs exec"
+        runs_in_pod = entry.exec and configuration.sources.runtimes.kubernetes.enabled
+        if entry.container is not None and not runs_in_pod:
+            yield ("responders", index, "container"), "needs exec and Kubernetes; remove it"
+        elif entry.container == "":
+            yield ("responders", index, "container"), "must not be empty"
     yield from _validate_topic_overlap(entries)
 
 

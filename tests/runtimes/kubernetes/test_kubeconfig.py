@@ -202,6 +202,12 @@ async def test_certificate_without_key_identifiers_is_accepted(
     assert await log_in(site.write({"token": "static"})) == "Bearer static"
 
 
+async def test_proxy_url_is_used(site: Site) -> None:
+    async with test_utils.RawTestServer(identify) as proxy:
+        cluster = {"server": "http://cluster.invalid", "proxy-url": str(proxy.make_url(""))}
+        assert await log_in(site.write({"token": "static"}, **cluster)) == "Bearer static"
+
+
 async def test_auth_provider_is_named(site: Site) -> None:
     with pytest.raises(InputError, match="user 'u' has an auth-provider"):
         await log_in(site.write({"auth-provider": {"name": "oidc"}}))
