@@ -56,7 +56,7 @@ services:
     command:
       - -listenip=0.0.0.0
       - -allowfrom=responder
-      - -allowGET=(/v1\.[0-9]+)?/(_ping|version|info|events|system/df|containers/json|containers/[^/]+/json|images/json|images/[^/]+/json|exec/[^/]+/json)
+      - -allowGET=(/v1\.[0-9]+)?/(_ping|version|info|events|system/df|containers/json|containers/[^/]+/json|images/json|images/.+/json|exec/[^/]+/json)
       - -allowPOST=(/v1\.[0-9]+)?/(containers/[^/]+/(stop|start)|images/prune|build/prune)
       # `exec` responders need this line instead. Exec is equivalent to root on the host.
       # - -allowPOST=(/v1\.[0-9]+)?/(containers/[^/]+/(stop|start|exec)|exec/[^/]+/start|images/prune|build/prune)

@@ -280,7 +280,7 @@ REQUIRED_ENDPOINTS = {
     "GET /images/{id}/json": EndpointRequirement(
         impact="labels inherited from an image cannot be distinguished from container labels",
         variables=("IMAGES=1",),
-        expression="images/[^/]+/json",
+        expression="images/.+/json",
     ),
     "GET /images/json": EndpointRequirement(
         impact="unused images cannot be found",
