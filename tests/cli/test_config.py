@@ -125,6 +125,12 @@ def test_check_shows_absolute_thresholds(run: Run, host_config: str, tmp_path: P
     assert "swap.available: this host has no swap, so the threshold is never met" in result.stderr
 
 
+def test_check_shows_image_garbage_collection(run: Run, host_config: str, tmp_path: Path) -> None:
+    file = tmp_path / "e.yaml"
+    file.write_text(f"{host_config}reclaim: {{unusedImages: {{enabled: true}}}}\n")
+    assert "from 85% disk usage down to 80%" in run("config", "check", file).stdout
+
+
 def test_check_lists_configured_responders(run: Run, host_config: str, tmp_path: Path) -> None:
     file = tmp_path / "e.yaml"
     file.write_text(f"{host_config}responders: [{{name: acme.io/save, command: [save]}}]\n")

@@ -168,6 +168,9 @@ def format_host_report(config: Loaded, sample: HostSample) -> Iterator[str]:
     yield f"on this host ({rules.node}): {_summarize_rules(config, rules)}"
     if rules.reclaim_steps:
         yield f"reclaimed before evicting for disk pressure: {', '.join(rules.reclaim_steps)}"
+    if (policy := rules.image_gc) is not None:
+        usage = f"from {policy.high_percent}% disk usage down to {policy.low_percent}%"
+        yield f"images and build cache are removed {usage}"
     if rules.last_resort is not LastResort.NONE:
         exempt = "".join(f", except {pattern}" for pattern in rules.last_resort_exclude)
         yield f"last resort in act mode: {rules.last_resort}{exempt}"

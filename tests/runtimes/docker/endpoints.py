@@ -30,7 +30,7 @@ OPT_IN_RECLAIM = (
     "DELETE /images/{id}",
     "DELETE /containers/{id}",
 )
-"""Used by the opt-in `reclaim:` steps and by dry runs."""
+"""Used by the opt-in `reclaim:` steps, by dry runs and to report what a step has kept."""
 ALL = (*DISCOVERY, *STATS_FALLBACK, *ACTING, *OPT_IN_RECLAIM)
 
 VERSION = re.compile(r"^/v\d+\.\d+(?=/)")

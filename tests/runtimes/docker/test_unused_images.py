@@ -187,6 +187,8 @@ async def test_dangling_image_that_has_just_arrived_is_spared(store: ImageEngine
             await step.reclaim(item)
         assert store.deleted == ["sha256:superseded"]
         assert [kept.reason for kept in await step.list_kept(())] == ["GracePeriod"]
+        store.image("another", tagged=False, digest=False)
+        assert await step.plan(()) == []
         harness.seconds = 120
         assert await step.plan(()) == (PRUNE,)
 

@@ -113,9 +113,9 @@ class UnusedImagesStep(ReclaimStep):
         if (references_of(image), last_seconds) != (item.references, item.last_seconds):
             return ()
         results = [await self._engine.remove_image(name) for name in item.references]
-        # Podman lists digests of former names, by which it no longer finds the image.
-        removed = any(results) or (not tags_of(image) and await self._engine.remove_image(image.id))
-        return (item,) if removed else ()
+        if tags_of(image):
+            return (item,) if all(results) else ()
+        return (item,) if any(results) or await self._engine.remove_image(image.id) else ()
 
     async def list_kept(self, stopped: Collection[str] | None) -> Sequence[Kept]:
         """Summarize the images that the settings keep."""
@@ -203,10 +203,10 @@ class TrackedDanglingImagesStep(UnusedImagesStep):
     async def plan(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
         """Prune if that spares everything that must be kept, because it is much faster."""
         selection = await self._select(stopped)
+        items = self._list_items(selection)
         kept = {image.id for image, _ in selection.kept if image.is_dangling}
-        if kept <= (await self._tracker.take_inventory()).used:
-            return (PRUNE,)
-        return self._list_items(selection)
+        can_prune = len(items) > 1 and kept <= (await self._tracker.take_inventory()).used
+        return (PRUNE,) if can_prune else items
 
     async def reclaim(self, item: ReclaimItem) -> Sequence[ReclaimItem]:
         """Remove one dangling image, or all of them."""
