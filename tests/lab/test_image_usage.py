@@ -74,6 +74,8 @@ def test_image_usage_survives_evictd_and_engine_restarts(harness: ImageHarness) 
 
     async def scenario() -> None:
         async with harness.run_watcher() as watch:
+            # The replayed imports count as uses, so the clock must not advance before them.
+            await until(lambda: watch.last_event and watch.last_event.container_id == stays)
             harness.seconds += DAY_SECONDS
             await in_thread(lambda: harness.use("used"))
             await until(lambda: watch.uses.unused_seconds(used) == 0)

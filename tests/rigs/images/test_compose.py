@@ -34,13 +34,14 @@ def test_compose_stack_makes_room_for_deployments(tmp_path: Path) -> None:
         archive.unlink()
         host = connect(engine, tmp_path)
         stack = replace(stack, engine=engine, variables={"DOCKER_SOCKET": str(engine.socket)})
-        with stack.up(), stack.subscribe(tmp_path) as list_reasons:
+        with stack.up():
             size = host.available_bytes() // 10
             for number in range(1, 31):
                 host.load(size, f"shop/web:{number}")
                 assert host.usage_percent() < 100
                 stack.until("usage is below the threshold", lambda: host.usage_percent() < 85)
                 host.replace(number, f"shop/web:{number}")
-            assert "ImageGCFinished" in list_reasons()
-            assert "EvictionRequested" not in list_reasons()
+            logs = stack.compose("logs")
+            assert "ImageGCFinished" in logs
+            assert "EvictionRequested" not in logs
             assert host.list_tags() >= {"28", "29", "30"}

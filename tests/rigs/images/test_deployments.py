@@ -114,11 +114,11 @@ def test_full_disk_keeps_what_is_protected_and_says_why(host: Host, store: str) 
     host.docker("tag", "local/job:job", "shop/job:used")
     build(host, "built:built", 2 << 20)
     images = {"enabled": True, "remove": ["shop/*"], "keepNewest": 1, "gracePeriod": "0s"}
-    (host.disk / "foreign").write_bytes(bytes(host.available_bytes() - TENTH // 4))
     before = host.list_tags()
     for mode, removed in (("observe", set()), ("act", {"old", "twice", "alias"})):
         node = host.build_node(mode=mode, reclaim={"unusedImages": images})
         with node.run_single_process():
+            (host.disk / "foreign").write_bytes(bytes(host.available_bytes() - TENTH // 4))
             events = node.subscriber.events
             node.until("images are collected", lambda events=events: events("ImageGCFinished"))
             message = events("ImageGCFinished")[0]["data"]["message"]
@@ -128,6 +128,7 @@ def test_full_disk_keeps_what_is_protected_and_says_why(host: Host, store: str) 
                 assert "further name that does not match" in text
                 assert ("reclaim.buildCache.unusedFor" in text) == (store != "podman")
         assert before - host.list_tags() == removed
+        (host.disk / "foreign").unlink()
 
 
 def rank(node: Node) -> str:
