@@ -82,6 +82,22 @@ def test_protection(
 
 
 @pytest.mark.parametrize(
+    ("label", "annotation", "protected"),
+    [("true", None, True), ("false", None, False), ("true", "false", False)],
+)
+def test_protection_set_as_a_label_applies_with_a_warning(
+    label: str, annotation: str | None, protected: bool
+) -> None:
+    key = "evictd.io/protect"
+    annotations = {} if annotation is None else {key: annotation}
+    metadata = {"name": "web", "uid": "1", "labels": {key: label}, "annotations": annotations}
+    source = msgspec.convert({"metadata": metadata, "spec": {}}, PodObject)
+    configured = configure_pod(source, lambda *_: None)
+    assert configured.pod.protected is protected
+    assert any("set as a label" in text for text in configured.problems) is protected
+
+
+@pytest.mark.parametrize(
     ("status", "expected"),
     [
         (

@@ -176,6 +176,9 @@ def configure_pod(source: PodObject, settings_for: SettingsFor) -> ConfiguredPod
     protect = annotations.get(PROTECT_ANNOTATION)
     if protect not in (None, "true", "false"):
         problems.append(f'{PROTECT_ANNOTATION}: expected "true" or "false"; using "true"')
+    if protect is None and pod.labels.get(PROTECT_ANNOTATION, "false") != "false":
+        protect = "true"
+        problems.append(f'{PROTECT_ANNOTATION}: set as a label instead; using "true"')
     is_exempt = protect is None and pod.owner.startswith("DaemonSet/")
     annotated = structs.replace(
         pod,
