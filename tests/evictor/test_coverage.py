@@ -111,6 +111,41 @@ def test_blocked_pod_is_named_and_small_pods_are_spared() -> None:
     assert stage.observe("710Mi", after=600).victims == ["database"]
 
 
+def test_pods_within_their_requests_are_not_evicted_for_a_blocked_leak() -> None:
+    stage = create_stage()
+    stage.pod("leak", uses="6000Mi", asks="500Mi")
+    stage.pod("web", uses="400Mi", asks="500Mi")
+    assert breach(stage).victims == ["leak"]
+    block(stage, "leak")
+    result = stage.observe("710Mi")
+    assert (result.victims, result.events) == ([], ["NothingLeftToEvict"])
+    assert "without those that are within their requests" in result.event_messages[0]
+    assert "shop/leak uses 5.9Gi (a PodDisruptionBudget blocked" in result.event_messages[0]
+    assert stage.observe("710Mi", after=600).victims == ["leak"]
+
+
+@pytest.mark.parametrize(
+    ("blocked_request", "other_request"), [("5900Mi", "500Mi"), ("1Gi", "1Mi")]
+)
+def test_blocked_pod_is_passed_over_if_its_excess_is_small_or_the_next_has_one_too(
+    blocked_request: str, other_request: str
+) -> None:
+    stage = create_stage()
+    stage.pod("database", uses="6000Mi", asks=blocked_request)
+    stage.pod("web", uses="400Mi", asks=other_request)
+    assert breach(stage).victims == ["database"]
+    block(stage, "database")
+    assert stage.observe("710Mi").victims == ["web"]
+
+
+def test_message_explains_why_many_small_pods_do_not_count() -> None:
+    stage = create_stage()
+    for index in range(40):
+        stage.pod(f"pod-{index}", uses="12Mi")
+    (message,) = (text for text in breach(stage).event_messages if "would not free" in text)
+    assert "290Mi needed without those that use less than a tenth of that" in message
+
+
 def test_replacements_back_off_together_even_after_a_restart() -> None:
     stage = create_stage()
     stage.pod("important", uses="4Gi", priority=10)

@@ -16,7 +16,7 @@ from evictd.evictor.inputs import PassContext
 from evictd.evictor.relief.rules import MARGIN_FRACTION
 from evictd.evictor.relief.shortfall import Rule
 from evictd.evictor.requests.loops import describe_back_off
-from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, mark_victim
+from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict, mark_victim
 from evictd.evictor.selection.ranking import RankingEntry
 from evictd.evictor.state import EvictorState
 from evictd_schemas import RankedPod, Shortfall, ThresholdStatus
@@ -49,12 +49,19 @@ def select_covering(
         for uid in candidates
         if sizes.get(uid, 0) * EVICTIONS_MAX < needed
     }
+    omitted = ["use less than a tenth of that"] if skipped.keys() & sizes.keys() else []
+    if blocked := _find_blocked_excess(entries, order, needed):
+        within = [uid for uid in sizes if candidates[uid].exceeds is False and uid not in skipped]
+        skipped |= dict.fromkeys(within, f"it is within its request, unlike {blocked}")
+        omitted += ["are within their requests"] if within else []
     useful = {uid: size for uid, size in sizes.items() if uid not in skipped}
     victim, restriction = _find_requested(state, signal, candidates), ""
     if victim is None:
         victim = _find_largest_needed(useful, needed)
         if victim is None:
             restriction = f"the pods that can be evicted would not free {goal}"
+            if sum(sizes.values()) >= needed:
+                restriction += f" without those that {' or '.join(omitted)}"
         elif restriction := describe_back_off(state.history, candidates[victim].pod, context.now):
             victim = None  # a more important pod must not be evicted in its place
     skipped.pop(victim or "", None)
@@ -73,6 +80,25 @@ def select_covering(
         consumer=_describe_blocked(signal, order),
     )
     return mark_victim(tuple(rows), victim), shortfall
+
+
+def _find_blocked_excess(
+    entries: Sequence[RankingEntry], order: Sequence[RankedPod], needed: int
+) -> str | None:
+    """Name a blocked pod whose usage above its request accounts for the shortfall.
+
+    The kubelet would evict it before any pod that is within its request. If it leaks, evicting
+    those pods in its place would empty the node and only postpone its end.
+    """
+    blocked = {row.pod.uid for row in order if row.verdict == Verdict.FAILED}
+    return next(
+        (
+            qualified_name(entry.pod)
+            for entry in entries
+            if entry.pod.uid in blocked and (entry.excess or 0) >= needed
+        ),
+        None,
+    )
 
 
 def _find_requested(
