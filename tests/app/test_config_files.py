@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from evictd.app import config_files
+from evictd.config import ConfigurationError
 from evictd.core.errors import InputError
 
 
@@ -74,13 +75,27 @@ def test_pipe_is_not_read_twice(tmp_path):
         config_files.read_config_again(tmp_path / "pipe", "")
 
 
+def find_last_valid(file, text="mdoe: act"):
+    invalid = config_files.ConfigText(file=str(file), text=text, version="")
+    with pytest.raises(ConfigurationError) as caught:
+        invalid.parse({})
+    return config_files.find_last_valid(invalid, caught.value)
+
+
 def test_last_valid_content_stands_in_for_its_own_file_only(files, tmp_path):
-    assert config_files.find_last_valid(files.default) is None
+    assert find_last_valid(files.default) is None
     config = config_files.read_config(files.default)
     config_files.save_last_valid(tmp_path, "evictor", config)
     (saved,) = tmp_path.glob("evictor.*")
     assert saved.stat().st_mode & 0o777 == 0o600
-    assert config_files.find_last_valid(files.local) == config
-    assert config_files.find_last_valid(tmp_path / "other.yaml") is None
+    assert find_last_valid(files.local) == find_last_valid(files.default, "mode: [") == config
+    assert find_last_valid(tmp_path / "other.yaml") is None
     saved.write_text("{")
-    assert config_files.find_last_valid(files.default) is None
+    assert find_last_valid(files.default) is None
+
+
+def test_invalid_file_can_still_name_the_state_directory(files, tmp_path, monkeypatch):
+    monkeypatch.delenv("EVICTD_STATEFOLDER")
+    config = config_files.read_config(files.default)
+    config_files.save_last_valid(tmp_path, "all", config)
+    assert find_last_valid(files.default, f"mdoe: act\nstateFolder: {tmp_path}") == config

@@ -17,7 +17,8 @@ import structlog
 from msgspec import Struct, structs
 
 from evictd.app.broker_address_and_credentials import state_directory_of
-from evictd.config import Loaded, load
+from evictd.config import ConfigurationError, Loaded, load
+from evictd.config.loader import load_valid_sections
 from evictd.config.parser import read_file
 from evictd.core.errors import HostError, InputError
 from evictd.infra.concurrency import DECODE_ERRORS
@@ -154,15 +155,16 @@ def save_last_valid(directory: Path, worker: str, config: ConfigText) -> None:
             path.unlink()  # An older one could evict what this one protects.
 
 
-def find_last_valid(file: Path) -> ConfigText | None:
-    """Return the content with which the workers last used `file`, or None if there is none.
-
-    The file is invalid, so only the environment can name the state directory.
-    """
+def find_last_valid(invalid: ConfigText, error: ConfigurationError) -> ConfigText | None:
+    """Return the content with which the workers last used a file that is now invalid, if any."""
     with suppress(InputError, OSError, ValueError, *DECODE_ERRORS):
-        directory = state_directory_of(load(None, variables=os.environ).configuration)
+        try:
+            located = load_valid_sections(invalid.text, error, os.environ, {})
+        except ConfigurationError:  # Only the environment can name the state directory.
+            located = load(None, variables=os.environ)
+        directory = state_directory_of(located.configuration)
         newest = max(directory.glob(f"*{LAST_VALID_SUFFIX}"), key=os.path.getmtime)
         saved = msgspec.json.decode(newest.read_bytes(), type=ConfigText)
-        if Path(saved.file) in map(Path.absolute, list_alternatives(file)):
+        if Path(saved.file) in map(Path.absolute, list_alternatives(Path(invalid.file))):
             return saved
     return None

@@ -29,7 +29,7 @@ log = structlog.get_logger(__name__)
 class StartupConfig:
     """What a process started with: its file, if any, and the flags that override it.
 
-    `error` is set if the file was invalid, so that `text` is its last valid content.
+    `error` is set if the file was invalid, so that the process runs with other settings.
     """
 
     text: ConfigText | None = None
@@ -53,7 +53,7 @@ class ConfigReloader:
 
     async def save(self) -> None:
         """Keep the file that is in use as the last valid one."""
-        if self._text is not None:
+        if self._text is not None and not self.status.error:
             directory = state_directory_of(self._live.current)
             await in_thread(
                 partial(config_files.save_last_valid, directory, self._worker, self._text)
@@ -79,7 +79,6 @@ class ConfigReloader:
             changes[CHANGES_MAX:] = [f"and {len(changes) - CHANGES_MAX} more"]
         pending = list_pending_keys(running, loaded)
         log.info("reloaded the configuration", changes=changes, needs_restart=pending)
-        await self.save()
         self.status = ConfigurationStatus(
             file=text.absolute_file,
             file_version=text.version,
@@ -87,11 +86,14 @@ class ConfigReloader:
             changes=tuple(changes),
             needs_restart=pending,
         )
+        await self.save()
 
     def _load(self, validated_version: str) -> tuple[ConfigText, Configuration]:
         if not self.status.file:
             raise InputError("evictd was started without a file; restart it with --config FILE")
         text = config_files.read_config_again(Path(self.status.file), validated_version)
+        if not text.text.strip():
+            raise InputError(f"{text.file} is empty; to use the defaults, write {{}} in it")
         return text, text.parse(self._flags).configuration
 
 

@@ -15,7 +15,7 @@ from evictd.app.host_discovery import node_name_for_checks
 from evictd.app.node_settings_lookup import rules_on_bus
 from evictd.app.runtimes import sample_host
 from evictd.cli.connection import INTERRUPTED, BusOptions, bus_options, run_async, utc_now
-from evictd.cli.options import load_active_config
+from evictd.cli.options import find_active_file, load_running_config
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.parameter_types import Size
 from evictd.cli.ranking_input import build_snapshot
@@ -63,7 +63,7 @@ def admit_command(bus: BusOptions, memory: int | None, wait: bool, output: str) 
 
     If evictd is not running or its data is stale, the command measures this host itself.
     """
-    configuration = load_active_config(bus.file, bus.broker)
+    configuration = load_running_config(find_active_file(bus.file), bus.broker)
     local_node = node_name_for_checks(configuration)
     node = bus.node or local_node
     if node == CENTRAL_NODE:

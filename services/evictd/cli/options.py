@@ -16,7 +16,10 @@ from evictd.app.host_discovery import last_config_path
 from evictd.app.reloader import StartupConfig
 from evictd.cli.parameter_types import Command
 from evictd.config import ConfigurationError, Loaded, Problem, load
+from evictd.config.loader import load_valid_sections
 from evictd_schemas.configuration import Configuration
+
+KEEP_LAST_VALID = "EVICTD_KEEP_LAST_VALID_CONFIG"
 
 
 def config_option(command: Command, default: str = "built-in settings") -> Command:
@@ -24,7 +27,7 @@ def config_option(command: Command, default: str = "built-in settings") -> Comma
     return click.option(
         "--config",
         "file",
-        type=click.Path(dir_okay=False, path_type=Path),
+        type=click.Path(dir_okay=False, readable=False, path_type=Path),  # It may have a copy.
         envvar="EVICTD_CONFIG",
         callback=_select_file,
         help=f"Configuration file. Default: {default}.",
@@ -103,21 +106,29 @@ def load_config_quietly(file: Path | None, **flags: str | None) -> Configuration
     return _parse(_read(file), flags).configuration
 
 
-def load_startup_config(file: Path | None, **flags: str | None) -> tuple[Loaded, StartupConfig]:
+def load_startup_config(
+    file: Path | None, *, only_reports: bool = False, **flags: str | None
+) -> tuple[Loaded, StartupConfig]:
     """Load the configuration of a worker process.
 
-    With `EVICTD_KEEP_LAST_VALID_CONFIG`, an invalid file is replaced by its last valid content.
+    With `EVICTD_KEEP_LAST_VALID_CONFIG`, an invalid file is replaced by its last valid content. If
+    there is none, a gateway (`only_reports`) starts with the valid sections, to report the error.
     """
-    text, problem = _read(file), ""
+    text = _read(file)
     try:
-        loaded = _parse_and_warn(text, flags)
+        return _parse_and_warn(text, flags), StartupConfig(text=text, flags=flags)
     except ConfigurationError as error:
-        may_keep = file is not None and os.environ.get("EVICTD_KEEP_LAST_VALID_CONFIG") == "true"
-        if file is None or not may_keep or (text := config_files.find_last_valid(file)) is None:
+        if text is None or os.environ.get(KEEP_LAST_VALID) != "true":
             raise
-        loaded, problem = _parse(text, flags), str(error)
-        _warn_once(f"{problem}\nwarning: using the last valid configuration instead")
-    return loaded, StartupConfig(text=text, flags=flags, error=problem)
+        if (last_valid := config_files.find_last_valid(text, error)) is not None:
+            text, loaded, substitute = last_valid, _parse(last_valid, flags), "the last valid file"
+        elif only_reports and all(item.path[:1] != ("gateway",) for item in error.problems):
+            loaded = load_valid_sections(text.text, error, os.environ, flags)
+            substitute = "its valid sections"
+        else:
+            raise
+        _warn_once(f"{error}\nwarning: using {substitute} instead")
+        return loaded, StartupConfig(text=text, flags=flags, error=str(error))
 
 
 def load_running_config(file: Path | None, broker: str | None) -> Configuration:
@@ -126,10 +137,11 @@ def load_running_config(file: Path | None, broker: str | None) -> Configuration:
     An invalid file is replaced by its last valid content. If there is none, the defaults are used,
     provided that the broker is named elsewhere: the command must not reach another one by mistake.
     """
+    current = _read(file)
     try:
-        return load_config_quietly(file, broker=broker)
+        return _parse(current, {"broker": broker}).configuration
     except ConfigurationError as error:
-        text = None if file is None else config_files.find_last_valid(file)
+        text = None if current is None else config_files.find_last_valid(current, error)
         if file is None or not (text or broker or os.environ.get("EVICTD_BROKER")):
             raise
         configuration = _parse(text, {"broker": broker}).configuration

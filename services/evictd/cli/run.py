@@ -33,7 +33,9 @@ def run_command(worker: str, file: Path | None, broker: str | None, node: str | 
 
     The gateway can also join the broker of an `evictd up` on this host.
     """
-    config, startup = load_startup_config(file, broker=broker, node=node)
+    config, startup = load_startup_config(
+        file, only_reports=worker == Role.GATEWAY, broker=broker, node=node
+    )
     configuration = config.configuration
     if is_owned(configuration.broker) and worker != Role.GATEWAY:
         raise InputError(

@@ -22,7 +22,7 @@ from evictd.config.errors import (
 from evictd.config.kubelet_flags import SEPARATORS, signal_map
 from evictd.config.kubelet_formats import NormalizedTree, normalize_text, normalize_tree
 from evictd.config.kubernetes import with_kubernetes_defaults
-from evictd.config.parser import Mapping, Node, Scalar, TreeReader, read_file
+from evictd.config.parser import Mapping, Node, Scalar, TreeReader, parse_document, read_file
 from evictd_schemas.configuration import Configuration
 
 NO_OVERRIDES: abc.Mapping[str, str] = {}
@@ -69,6 +69,24 @@ def load_text(
 ) -> Loaded:
     """Load a configuration from a string. `source` is the file name shown in errors."""
     return _load_normalized(normalize_text(text, source, kubelet=kubelet), variables, flags)
+
+
+def load_valid_sections(
+    text: str,
+    error: ConfigurationError,
+    variables: abc.Mapping[str, str],
+    flags: abc.Mapping[str, str | None],
+) -> Loaded:
+    """Load an invalid file without the top-level keys that `error` names.
+
+    Raises `ConfigurationError` if the rest is not valid either.
+    """
+    root = parse_document(text, "the configuration file")
+    if not isinstance(root, Mapping):
+        raise error
+    invalid = {problem.path[0] for problem in error.problems if problem.path}
+    entries = tuple(entry for entry in root.entries if entry[0].text not in invalid)
+    return load_tree(Mapping(place=root.place, entries=entries), variables, flags)
 
 
 def load_kubelet_thresholds(text: str, source: str) -> Loaded:

@@ -227,7 +227,7 @@ class Health:
         ]
         if self.reloader is not None and self.reloader.status.file and self.reloader.status.error:
             first_error = self.reloader.status.error.partition("\n")[0]
-            problems.append(f"still using the last valid configuration: {first_error}")
+            problems.append(f"the configuration file is not in effect: {first_error}")
         if self.liveness.problem:
             problems.append(self.liveness.problem)
         if broker_problem := self._describe_broker_problem():

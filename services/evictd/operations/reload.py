@@ -80,6 +80,6 @@ def _raise_for_failures(answers: dict[str, ConfigurationStatus], silent: list[st
         raise InputError("\n".join((*errors, outcome)))
     if silent:
         raise TimedOutError(
-            f"no answer from {format_list(silent)}; check `evictd status`, and that this broker "
-            "login may publish to the topic `reload`"
+            f"no answer from worker {format_list(silent)}; check `evictd status`, and that this "
+            "broker login may publish to the topic `reload`"
         )

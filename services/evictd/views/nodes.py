@@ -133,7 +133,7 @@ def list_nodes(mirror: Mirror, now: datetime) -> Iterator[Item]:
 def list_node_names(mirror: Mirror) -> Sequence[str]:
     """Return the sorted nodes that have an observation, pressure state, worker or Eviction.
 
-    A host that runs only a gateway is not a node.
+    A host that runs only a gateway is not a node, unless its configuration is invalid.
     """
     kinds: tuple[Topic[Any], ...] = (
         topics.OBSERVATION,
@@ -147,6 +147,7 @@ def list_node_names(mirror: Mirror) -> Sequence[str]:
             for kind in kinds
             for cached in mirror.objects(kind)
             if cached.place.names.get("worker") != Role.GATEWAY
+            or (cached.message.configuration and cached.message.configuration.error)
         }
     )
 
@@ -160,11 +161,14 @@ def summarize_conditions(pressure: Pressure | None) -> tuple[str, ...]:
 
 def assess_node(mirror: Mirror, node: str, now: datetime) -> tuple[NodeHealth, str]:
     """Return a node's health, and what is wrong with evictd on it (empty if nothing is)."""
-    if unreachable := explain_unreachable(mirror, node, now):
-        return NodeHealth.UNKNOWN, unreachable
-    pressure = mirror.get(topics.PRESSURE, node)
-    if pressure is None or not pressure.conditions:
-        return NodeHealth.UNKNOWN, "no observation has been evaluated"
+    pressure, reason = mirror.get(topics.PRESSURE, node), explain_unreachable(mirror, node, now)
+    if reason or pressure is None or not pressure.conditions:
+        reason = reason or "no observation has been evaluated"
+        # A running gateway may know why the other workers cannot start.
+        gateway = mirror.get(topics.WORKER, node, worker=Role.GATEWAY)
+        if gateway is not None and gateway.status in ONLINE_STATUSES and gateway.message:
+            reason = f"{reason}; {gateway.message}"
+        return NodeHealth.UNKNOWN, reason
     if all_conditions_unknown(pressure):
         return NodeHealth.UNKNOWN, pressure.conditions[0].message
     problems = [
