@@ -81,11 +81,16 @@ def test_invalid_file_leaves_the_protection_in_place(node, cgroups):
         assert "did you mean priority?" in result.stderr
         assert "the running configuration is unchanged" in result.stderr
 
+        (node.folder / "evictd.yaml").write_text("")
+        assert "is empty" in node.ends("reload").stderr
+
+        (node.folder / "evictd.yaml").write_text(TYPO)
         node.processes["up"].send_signal(signal.SIGHUP)
         until("the worker reports the typo", lambda: "priorty" in node.status("up")["message"])
         result = node.call("status")
         assert "mode act" in result.stdout
         assert result.stderr.count("using the last valid configuration instead") == 1
+        node.call("admit")
         cgroups.workloads["db"].set_usage(800)
         until("the leak is evicted", lambda: evicted(node) == ["pods/db"])
         until("the history lists it", lambda: "db" in node.call("history").stdout)
@@ -158,6 +163,16 @@ def test_running_eviction_survives_a_reload(node, cgroups):
         until("the eviction ends", lambda: evicted(node) == ["pods/stubborn"])
         assert stubborn.sigterm_count == 1
         assert len(node.subscriber.events(node.node, "EvictionRequested")) == 1
+
+
+def test_wait_names_missing_workers_and_then_the_mode(node):
+    with node.running(*ROLES[:-1]):
+        result = node.ends("wait", "--timeout", "1")
+        assert (result.returncode, "not running: " in result.stderr) == (6, True)
+        node.start(ROLES[-1])
+        assert node.call("wait").stdout == f"evictd is ready on node {node.node} in mode observe\n"
+        (node.folder / "evictd.yaml").write_text(TYPO)
+        assert node.ends("wait").returncode == 3
 
 
 def test_reload_without_workers_says_so(node):

@@ -86,6 +86,7 @@ GROUPS = {
         "up": Subcommand(module="run", summary="Run all workers and a broker."),
         "run": Subcommand(module="run", summary="Run one worker."),
         "reload": Subcommand(module="reload", summary="Apply the edited configuration file."),
+        "wait": Subcommand(module="wait", summary="Wait until the workers protect this node."),
         "respond": Subcommand(
             module="respond", summary="Run a command or webhook before workloads are stopped."
         ),

@@ -27,3 +27,8 @@ def parse_listen_address(text: str) -> ListenAddress:
         raise ValueError(f"{text!r} is not HOST:PORT")
     host = match["ipv6"] or match["host"].lower()
     return ListenAddress(ip_address(ALIASES.get(host, host)), int(match["port"]))
+
+
+def format_url(address: ListenAddress) -> str:
+    """Return the URL at which a browser on this host reaches a listening address."""
+    return f"http://{f'localhost:{address.port}' if address.ip.is_unspecified else address}/"

@@ -1,0 +1,66 @@
+"""`evictd wait`: wait until the workers protect this node, and say so in one line."""
+
+import anyio
+import click
+
+from evictd.app.host_discovery import local_node_name
+from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
+from evictd.cli.options import find_active_file, load_config_quietly
+from evictd.client import Mirror
+from evictd.config.listen_address import format_url, parse_listen_address
+from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.operations.reply_watcher import TimedOutError
+from evictd.views.formatting import format_list
+from evictd.views.node_health import REQUIRED_ROLES, explain_unreachable
+from evictd_schemas import topics
+from evictd_schemas.integrations import Gateway
+from evictd_schemas.topics import ALL, Role
+
+WAIT_SECONDS = 180.0
+"""Six interpreters start slowly on a small board."""
+POLL_SECONDS = 0.1
+
+
+@click.command("wait")
+@bus_options(node="the local node", timeout="for the workers. Default: 3m")
+def wait_command(bus: BusOptions) -> None:
+    """Wait until all workers run and have evaluated the node, then print its mode and dashboard.
+
+    Exits with code 3 if the configuration file is invalid, even if the workers keep their last
+    valid one, and with code 6 if they are not ready in time.
+    """
+    configuration = load_config_quietly(find_active_file(bus.file), broker=bus.broker)
+    node = bus.node or local_node_name(configuration)
+    mode = run_async(_wait_for_mode(bus, node))
+    click.echo(f"evictd is ready on node {node} in mode {mode}{_describe(configuration.gateway)}")
+
+
+async def _wait_for_mode(bus: BusOptions, node: str) -> str:
+    seconds = WAIT_SECONDS if bus.timeout is None else bus.timeout
+    deadline = anyio.current_time() + seconds
+    async with bus.connect(seconds) as mirror:
+        while problem := _explain_delay(mirror, node):
+            if anyio.current_time() >= deadline:
+                raise TimedOutError(f"node {node} is not protected: {problem}; see the logs")
+            await anyio.sleep(POLL_SECONDS)
+        return mirror.objects(topics.DECISION, node)[0].message.mode
+
+
+def _explain_delay(mirror: Mirror, node: str) -> str:
+    statuses = (entry.message for entry in mirror.objects(topics.WORKER, node))
+    online = {status.worker: status for status in statuses if status.status in ONLINE_STATUSES}
+    if missing := [role.value for role in REQUIRED_ROLES if online.keys().isdisjoint((role, ALL))]:
+        return f"not running: {format_list(missing)}"
+    evictor, decision = online.get(Role.EVICTOR) or online[ALL], mirror.get(topics.DECISION, node)
+    if decision is None or decision.epoch < evictor.epoch:
+        return "the evictor has made no decision since it started"
+    return explain_unreachable(mirror, node, utc_now())
+
+
+def _describe(gateway: Gateway) -> str:
+    if not gateway.enabled:
+        return ""
+    address = parse_listen_address(gateway.published or gateway.listen)
+    if not address.port:
+        return "; `docker compose ps` shows the dashboard's port" if gateway.published else ""
+    return f"; the dashboard is at {format_url(address)}"
