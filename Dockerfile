@@ -34,12 +34,14 @@ RUN useradd --uid 10001 --gid 0 --no-create-home --home-dir /var/lib/evictd --sh
  && find / -xdev -type f -perm /6000 -exec chmod a-s {} +
 COPY --from=build /opt/evictd /opt/evictd
 # RUNTIME_DIRECTORY holds the liveness files that `evictd health` reads. Everything else is read-only.
+# Under Compose, workers that may not read a private configuration file use EVICTD_CONFIG_COPY.
 ENV PATH=/opt/evictd/bin:$PATH \
     PYTHONDONTWRITEBYTECODE=1 \
     PYTHONUNBUFFERED=1 \
     RUNTIME_DIRECTORY=/run/evictd \
-    EVICTD_STATEFOLDER=/var/lib/evictd
+    EVICTD_STATEFOLDER=/var/lib/evictd \
+    EVICTD_CONFIG_COPY=/logins/evictd.yaml
 USER 10001:0
 WORKDIR /var/lib/evictd
-ENTRYPOINT ["setpriv", "--nnp", "/bin/sh", "/opt/evictd/entrypoint.sh"]
+ENTRYPOINT ["setpriv", "--nnp", "evictd"]
 CMD ["--help"]

@@ -38,16 +38,19 @@ x-engine-client: &engine-client
 x-environment: &environment
   EVICTD_BROKER: ${EVICTD_BROKER:-mqtt://bus:1883}
   EVICTD_CONFIG: /etc/evictd/evictd.yaml
+  EVICTD_LOCAL_CONFIG: /etc/evictd/deploy/evictd.local.yaml # used instead once it exists
+  EVICTD_KEEP_LAST_VALID_CONFIG: "true" # a typo and a restart must not end the protection
   # A container's host name changes when it is recreated; the node name must not.
   EVICTD_NODE_FILE: /run/node/name
 
-# Where the host is mounted. Merged by key with `sources` in deploy/evictd.yaml.
+# Where the host is mounted. Merged by key with `sources` in the configuration file.
 x-sources: &sources >-
   {procPath: /host/proc, cgroupPath: /host/cgroup, rootPath: /host/root,
   fileSystems: {nodefs: /host/nodefs, imagefs: /host/imagefs}}
 
 x-mounts:
   - &config ./deploy/evictd.yaml:/etc/evictd/evictd.yaml:ro,z
+  - &local-config ./deploy:/etc/evictd/deploy:ro,z
   - &socket ${DOCKER_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock
   # Any directory on each monitored file system will do: only its free space is read.
   - &nodefs ${EVICTD_FOLDER:-/var/lib/misc}:/host/nodefs:ro
@@ -71,6 +74,7 @@ services:
       node-name: {condition: service_started} # builds the image
     volumes:
       - *config
+      - *local-config
       - logins:/logins
 
   # Generates the broker passwords and prepares the volumes, then exits.
@@ -90,6 +94,7 @@ services:
     tmpfs: ["/tmp"]
     volumes:
       - *config
+      - *local-config
       - ./deploy/mosquitto:/mosquitto/config:ro,z
       - bus-auth:/mosquitto/auth
       - bus-data:/mosquitto/data
@@ -107,7 +112,7 @@ services:
       # The operator's option files, for `docker compose exec bus mosquitto_sub ...`.
       XDG_CONFIG_HOME: /mosquitto/auth/operator
       # Increase when deploy/mosquitto changes, so that an upgrade restarts the broker.
-      CONFIG_REVISION: "3"
+      CONFIG_REVISION: "4"
     tmpfs: ["/tmp"]
     volumes:
       - ./deploy/mosquitto:/mosquitto/config:ro,z
@@ -171,12 +176,13 @@ services:
       <<: *environment
       EVICTD_BROKERUSER: all
       EVICTD_BROKERPASSWORD_FILE: /logins/all
-      EVICTD_GATEWAY: >-
+      EVICTD_GATEWAY: &gateway-address >-
         {listen: "0.0.0.0:18880",
         published: "${EVICTD_GATEWAY_ADDRESS:-127.0.0.1}:${EVICTD_GATEWAY_PORT:-0}"}
       EVICTD_SOURCES: *sources
     volumes:
       - *config
+      - *local-config
       - node:/run/node:ro
       - logins:/logins:ro
       - state:/var/lib/evictd
@@ -187,6 +193,37 @@ services:
       - *host-root
       - *socket
     healthcheck: {<<: *healthcheck, test: ["CMD", "evictd", "health"]}
+
+  # Prints the ready line and exits. Fails if the configuration is invalid or a worker is missing.
+  startup-check:
+    <<: *evictd
+    restart: "no"
+    command: ["wait"]
+    group_add: ["18807"]
+    depends_on:
+      oom-guard: {condition: service_started}
+      evictd: {condition: service_started}
+    environment:
+      <<: *environment
+      EVICTD_BROKERUSER: all
+      EVICTD_BROKERPASSWORD_FILE: /logins/all
+      EVICTD_GATEWAY: *gateway-address
+    volumes:
+      - *config
+      - *local-config
+      - node:/run/node:ro
+      - logins:/logins:ro
+
+  # Does nothing, but `docker compose up` reports a failed service only if another depends on it.
+  ready:
+    <<: *evictd
+    restart: "no"
+    entrypoint: ["setpriv", "--nnp", "sleep", "infinity"]
+    command: []
+    network_mode: none
+    stop_signal: SIGKILL
+    depends_on:
+      startup-check: {condition: service_completed_successfully}
 
   # Runs any evictd command as the operator, with the collector's view of the host and the checkout
   # as working directory. It has no depends_on, which would rerun the init services on every call.
@@ -201,6 +238,7 @@ services:
     working_dir: /project
     entrypoint: ["setpriv", "--nnp", "/bin/sh", "/opt/evictd/cli-entrypoint.sh"]
     command: ["status"]
+    extra_hosts: ["host.docker.internal:host-gateway"] # for `notify test`
     environment:
       <<: *environment
       EVICTD_BROKERUSER: operator
@@ -209,9 +247,11 @@ services:
       EVICTD_SOURCES: *sources
     volumes:
       - *config
+      - *local-config
       - .:/project
       - node:/run/node:ro
       - bus-auth:/auth:ro
+      - logins:/logins # `reload` updates the workers' copy of the configuration
       - state:/var/lib/evictd # writable for the hold file
       - /proc:/host/proc:ro
       - /sys/fs/cgroup:/host/cgroup:ro

@@ -1,7 +1,7 @@
 # evictd with one container per worker and its own MQTT broker.
 #
 #   docker compose up -d                   observe this host; nothing is stopped until
-#                                          deploy/evictd.yaml sets `mode: act`
+#                                          deploy/evictd.local.yaml sets `mode: act`
 #   docker compose --profile demo up -d    also run a simulated node
 #   docker compose run --rm cli [COMMAND]  run any evictd command (default: status)
 #   docker compose exec bus mosquitto_sub -v -t 'evictd/v1/#'      print all messages
@@ -49,16 +49,19 @@ x-engine-client: &engine-client
 x-environment: &environment
   EVICTD_BROKER: ${EVICTD_BROKER:-mqtt://bus:1883}
   EVICTD_CONFIG: /etc/evictd/evictd.yaml
+  EVICTD_LOCAL_CONFIG: /etc/evictd/deploy/evictd.local.yaml # used instead once it exists
+  EVICTD_KEEP_LAST_VALID_CONFIG: "true" # a typo and a restart must not end the protection
   # A container's host name changes when it is recreated; the node name must not.
   EVICTD_NODE_FILE: /run/node/name
 
-# Where the host is mounted. Merged by key with `sources` in deploy/evictd.yaml.
+# Where the host is mounted. Merged by key with `sources` in the configuration file.
 x-sources: &sources >-
   {procPath: /host/proc, cgroupPath: /host/cgroup, rootPath: /host/root,
   fileSystems: {nodefs: /host/nodefs, imagefs: /host/imagefs}}
 
 x-mounts:
   - &config ./deploy/evictd.yaml:/etc/evictd/evictd.yaml:ro,z
+  - &local-config ./deploy:/etc/evictd/deploy:ro,z
   - &socket ${DOCKER_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock
   # Any directory on each monitored file system will do: only its free space is read.
   - &nodefs ${EVICTD_FOLDER:-/var/lib/misc}:/host/nodefs:ro
@@ -82,6 +85,7 @@ services:
       node-name: {condition: service_started} # builds the image
     volumes:
       - *config
+      - *local-config
       - logins:/logins
 
   # Generates the broker passwords and prepares the volumes, then exits.
@@ -101,6 +105,7 @@ services:
     tmpfs: ["/tmp"]
     volumes:
       - *config
+      - *local-config
       - ./deploy/mosquitto:/mosquitto/config:ro,z
       - bus-auth:/mosquitto/auth
       - bus-data:/mosquitto/data
@@ -123,7 +128,7 @@ services:
       # The operator's option files, for `docker compose exec bus mosquitto_sub ...`.
       XDG_CONFIG_HOME: /mosquitto/auth/operator
       # Increase when deploy/mosquitto changes, so that an upgrade restarts the broker.
-      CONFIG_REVISION: "3"
+      CONFIG_REVISION: "4"
     tmpfs: ["/tmp"]
     volumes:
       - ./deploy/mosquitto:/mosquitto/config:ro,z
@@ -179,6 +184,7 @@ services:
       EVICTD_SOURCES: *sources
     volumes:
       - *config
+      - *local-config
       - node:/run/node:ro
       - logins:/logins:ro
       - collector-state:/var/lib/evictd
@@ -200,6 +206,7 @@ services:
       EVICTD_BROKERPASSWORD_FILE: /logins/evaluator
     volumes:
       - *config
+      - *local-config
       - node:/run/node:ro
       - logins:/logins:ro
       - evaluator-state:/var/lib/evictd
@@ -215,6 +222,7 @@ services:
       EVICTD_BROKERPASSWORD_FILE: /logins/evictor
     volumes:
       - *config
+      - *local-config
       - node:/run/node:ro
       - logins:/logins:ro
       - evictor-state:/var/lib/evictd
@@ -230,6 +238,7 @@ services:
       EVICTD_BROKERPASSWORD_FILE: /logins/controller
     volumes:
       - *config
+      - *local-config
       - node:/run/node:ro
       - logins:/logins:ro
       - controller-state:/var/lib/evictd
@@ -254,6 +263,7 @@ services:
       EVICTD_BROKERPASSWORD_FILE: /logins/responder
     volumes:
       - *config
+      - *local-config
       - node:/run/node:ro
       - logins:/logins:ro
       - responder-state:/var/lib/evictd
@@ -280,16 +290,48 @@ services:
       EVICTD_BROKERUSER: gateway
       EVICTD_BROKERPASSWORD_FILE: /logins/gateway
       EVICTD_WORKER_STATE: /state
-      EVICTD_GATEWAY: >-
+      EVICTD_GATEWAY: &gateway-address >-
         {listen: "0.0.0.0:18880",
         published: "${EVICTD_GATEWAY_ADDRESS:-127.0.0.1}:${EVICTD_GATEWAY_PORT:-18880}"}
     volumes:
       - *config
+      - *local-config
       - node:/run/node:ro
       - logins:/logins:ro
       - gateway-state:/var/lib/evictd
       - controller-state:/state/controller:ro
+      - evictor-state:/state/evictor:ro # the usage history
     healthcheck: {<<: *healthcheck, test: ["CMD", "evictd", "health", "gateway"]}
+
+  # Prints the ready line and exits. Fails if the configuration is invalid or a worker is missing.
+  startup-check:
+    <<: *evictd
+    restart: "no"
+    command: ["wait"]
+    group_add: ["18806"]
+    depends_on:
+      gateway: {condition: service_started}
+    environment:
+      <<: *environment
+      EVICTD_BROKERUSER: gateway
+      EVICTD_BROKERPASSWORD_FILE: /logins/gateway
+      EVICTD_GATEWAY: *gateway-address
+    volumes:
+      - *config
+      - *local-config
+      - node:/run/node:ro
+      - logins:/logins:ro
+
+  # Does nothing, but `docker compose up` reports a failed service only if another depends on it.
+  ready:
+    <<: *evictd
+    restart: "no"
+    entrypoint: ["setpriv", "--nnp", "sleep", "infinity"]
+    command: []
+    network_mode: none
+    stop_signal: SIGKILL
+    depends_on:
+      startup-check: {condition: service_completed_successfully}
 
   # A simulated node that repeatedly runs out of memory.
   demo:
@@ -303,6 +345,7 @@ services:
       EVICTD_BROKERPASSWORD_FILE: /logins/demo
     volumes:
       - *config
+      - *local-config
       - node:/run/node:ro
       - logins:/logins:ro
 
@@ -319,6 +362,7 @@ services:
     working_dir: /project
     entrypoint: ["setpriv", "--nnp", "/bin/sh", "/opt/evictd/cli-entrypoint.sh"]
     command: ["status"]
+    extra_hosts: ["host.docker.internal:host-gateway"] # for `notify test`
     environment:
       <<: *environment
       EVICTD_BROKERUSER: operator
@@ -328,9 +372,11 @@ services:
       EVICTD_WORKER_STATE: /state
     volumes:
       - *config
+      - *local-config
       - .:/project
       - node:/run/node:ro
       - bus-auth:/auth:ro
+      - logins:/logins # `reload` updates the workers' copy of the configuration
       - responder-state:/var/lib/evictd # writable for the hold file
       - collector-state:/state/collector:ro
       - evaluator-state:/state/evaluator:ro

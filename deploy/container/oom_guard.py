@@ -43,6 +43,7 @@ class OomGuard:
         self._proc = proc
         self._own_container = own_container
         self._score = score
+        self._outcome = ""
 
     def run(self) -> None:
         """Protect the running services, then each one that starts, until the engine stops."""
@@ -61,17 +62,22 @@ class OomGuard:
                 self._protect(json.loads(line)["Actor"]["ID"])
 
     def _protect(self, container_id: str) -> None:
-        name = container_id[:12]
         try:
             container = self._call(f"/containers/{container_id}/json")
-            name = container["Name"].lstrip("/")
             self._protect_process(str(container["State"]["Pid"]))
         except (FileNotFoundError, ProcessLookupError):
-            log.debug("%s has already exited", name)
+            log.debug("%s has already exited", container_id)
         except EngineError as error:
-            log.warning("%s runs without OOM protection; the engine refused: %s", name, error)
+            outcome = f"the services run without OOM protection; the engine refused: {error}"
+            self._report(logging.WARNING, outcome)
         else:
-            log.info("%s: oom_score_adj is %d", name, self._score)
+            self._report(logging.INFO, f"the services have oom_score_adj {self._score}")
+
+    def _report(self, level: int, outcome: str) -> None:
+        """Log an outcome once, since it is normally the same for every service."""
+        if outcome != self._outcome:
+            log.log(level, "%s", outcome)
+        self._outcome = outcome
 
     def _protect_process(self, pid: str) -> None:
         """Include descendants, since a worker may run under an init. Later ones inherit it."""

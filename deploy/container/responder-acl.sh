@@ -4,8 +4,11 @@
 # Also writes the bridge to a central broker, if one is configured.
 set -eu
 
+CONFIG=/etc/evictd/deploy/evictd.local.yaml
+[ -e "$CONFIG" ] || CONFIG=/etc/evictd/evictd.yaml
+
 # The workers report an invalid configuration; it must not keep the broker from starting.
-evictd access-list --config /etc/evictd/evictd.yaml >/tmp/configured || exit 0
+evictd access-list --config "$CONFIG" >/tmp/configured || exit 0
 evictd access-list >/tmp/default
 awk '
   $1 == "user" { user = $0 }
@@ -16,8 +19,8 @@ mv /logins/acl.new /logins/acl
 
 # Replaced only when complete, because `docker compose restart` runs bus-init at the same time.
 mkdir -p /tmp/bridge
-if grep -q bridge /etc/evictd/evictd.yaml; then # saves starting Python once more
-  evictd fleet bridge-config /tmp/bridge --mounted-at /mosquitto/auth --config /etc/evictd/evictd.yaml
+if grep -q bridge "$CONFIG"; then # saves starting Python once more
+  evictd fleet bridge-config /tmp/bridge --mounted-at /mosquitto/auth --config "$CONFIG"
 fi
 rm -rf /logins/bridge
 mv /tmp/bridge /logins/bridge

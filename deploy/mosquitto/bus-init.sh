@@ -15,7 +15,8 @@ umask 077
 
 AUTH=/mosquitto/auth
 LOGINS=/logins
-CONFIG=/etc/evictd/evictd.yaml
+CONFIG=/etc/evictd/deploy/evictd.local.yaml
+[ -e "$CONFIG" ] || CONFIG=/etc/evictd/evictd.yaml
 BROKER=1883:1883 # user and group of Mosquitto in its image
 WORKER=10001:0   # and of evictd in its image
 
@@ -75,6 +76,13 @@ for volume in /state/* /worker-state/*; do
   prepare_volume "$volume" 0770 "$WORKER"
 done
 
+# For workers that cannot read a private file. It comes first, because `docker compose restart` does
+# not wait for this script. The modification time lets the workers detect an outdated copy.
+if [ -f "$CONFIG" ]; then
+  write_file "$LOGINS/evictd.yaml" 0444 0:0 <"$CONFIG"
+  touch -r "$CONFIG" "$LOGINS/evictd.yaml"
+fi
+
 passwords=$(mktemp)
 for user in operator health viewer workload; do
   password=$(login "$AUTH/$user.password" 0400 0)
@@ -96,14 +104,9 @@ for file in "$LOGINS"/bridge/*; do
   [ ! -f "$file" ] || write_file "$AUTH/${file##*/}" 0400 "$BROKER" <"$file"
 done
 
-# Copies for services that cannot read a checkout made with a restrictive umask. The modification
-# time lets deploy/container/entrypoint.sh detect an outdated copy.
+# Copies for a broker that cannot read a checkout made with a restrictive umask.
 write_file "$AUTH/bus-start.sh" 0400 "$BROKER" </mosquitto/config/bus-start.sh
 write_file "$AUTH/mosquitto.conf" 0400 "$BROKER" </mosquitto/config/mosquitto.conf
-if [ -f "$CONFIG" ]; then
-  write_file "$LOGINS/evictd.yaml" 0444 0:0 <"$CONFIG"
-  touch -r "$CONFIG" "$LOGINS/evictd.yaml"
-fi
 
 # The workers that use the engine change user with EVICTD_ENGINE_USER and with the socket proxy.
 # A running worker may delete a file meanwhile, which must not fail the start.

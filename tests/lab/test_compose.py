@@ -6,6 +6,8 @@ The base images are stand-ins built from Debian packages, so no registry is need
 from __future__ import annotations
 
 import json
+import re
+import shutil
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -82,10 +84,13 @@ def test_stack_starts_healthy_without_restarts(
 ) -> None:
     with replace(system, tool=tool, files=files).up() as running:
         states = running.containers()
-        assert set(states) == {"bus", "oom-guard", *running.workers, *ONE_SHOT}
+        assert set(states) == {"bus", "oom-guard", "ready", *running.workers, *ONE_SHOT}
         assert all(states[service].startswith("Exited (0)") for service in ONE_SHOT)
         assert not any(running.inspect(service)["RestartCount"] for service in running.workers)
         assert_only_the_host_can_read(running)
+        ready = running.compose("logs", "startup-check")
+        assert re.search(r"evictd is ready on node \S+ in mode observe; .*dashboard", ready)
+        assert "New client" not in running.compose("logs", "bus")
 
 
 def assert_only_the_host_can_read(running: ComposeStack) -> None:
@@ -101,12 +106,34 @@ def assert_only_the_host_can_read(running: ComposeStack) -> None:
     assert running.compose(*in_container, FETCH_NODES, f"{service}:18880").strip() == "401"
 
 
+def test_up_fails_on_a_typo_that_the_dashboard_reports(
+    system: ComposeStack, tmp_path: Path
+) -> None:
+    """The installation is new, so the workers have no valid configuration to keep."""
+    shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
+    shutil.copy(ROOT / FULL[0], tmp_path)
+    (tmp_path / "deploy/evictd.local.yaml").write_text("mdoe: act\n")
+    stack = replace(system, checkout=tmp_path)
+    on_host = (str(ROOT / "tests/lab/engine/engine.sh"), "inside", "curl", "-s", "--noproxy", "*")
+    try:
+        started = stack.attempt(*stack.command, "up", "-d", "--no-build")
+        assert started.returncode
+        assert "startup-check" in started.stderr.splitlines()[-1]
+        assert "mdoe: unknown key" in stack.compose("logs", "startup-check")
+        stack.until(
+            "the dashboard names the typo",
+            lambda: "mdoe" in stack.attempt(*on_host, "http://127.0.0.1:18880/api/v1/nodes").stdout,
+        )
+    finally:
+        stack.compose("down", "--volumes", "--timeout", "0")
+
+
 def test_workers_start_although_the_dashboard_port_is_taken(system: ComposeStack) -> None:
     stack = replace(system, variables={**system.variables, "EVICTD_GATEWAY_PORT": "18830"})
     try:
         assert "18830" in stack.attempt(*stack.command, "up", "-d", "--no-build").stderr
         stopped = {name for name, state in stack.containers().items() if not state.startswith("Up")}
-        assert stopped == {"gateway", *ONE_SHOT}
+        assert stopped == {"gateway", "ready", *ONE_SHOT}
     finally:
         stack.compose("down", "--volumes", "--timeout", "0")
 

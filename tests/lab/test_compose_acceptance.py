@@ -109,15 +109,12 @@ def default_thresholds(stack: ComposeStack, *, starter: bool = False):
 def reconfigured(stack: ComposeStack, *, starter: bool = False, **settings: Any) -> Iterator[None]:
     """Restart the stack with the settings, and without them afterwards.
 
-    With `starter`, `evictd init` rewrites the file first, and only its mode is changed.
+    With `starter`, `evictd init` lists the workloads in the file first.
     """
     try:
         write_configuration(stack, **settings)
         if starter:
-            run_cli(stack, "init", "deploy/evictd.yaml", "--force")
-            file = stack.checkout / "deploy/evictd.yaml"
-            acting = "\nmode: act\nlastResort: none\n"
-            file.write_text(file.read_text().replace("\nmode: observe\n", acting))
+            run_cli(stack, "init", "deploy/evictd.yaml", "--update")
         stack.compose("restart")
         stack.wait_until_healthy()
         yield
@@ -293,15 +290,48 @@ def test_starter_configuration_leads_to_a_report(stack: ComposeStack) -> None:
     start_workload(stack, "db")
     wait_until_observed(stack, "db")  # The observation now postdates earlier tests' workloads.
     available = host_observation(stack)["signals"]["memory.available"]["available"]
-    with hard_threshold(stack, "memory.available", str(available - (100 << 20))):
+    threshold = {"memory.available": str(available - (100 << 20))}
+    with reconfigured(stack, mode="observe", evictionHard=threshold):
         start_workload(stack, "batch", script=f'python3 -c "{code}" & {IDLE}')
         run_cli(stack, "init", "deploy/evictd.yaml", "--force")
         assert (stack.checkout / "deploy/evictd.yaml").stat().st_uid == OWNER
-        stack.compose("restart")
+        assert "workloads: added _/batch" in run_cli(stack, "reload")
         stack.until("the victim is reported", lambda: ["_/batch"] in victims())
         assert running_workloads(stack) == {"batch", "db"}
         stack.engine.docker("rm", "--force", "batch")
     assert ["_/batch"] in victims()
+
+
+def test_local_file_is_reloaded_and_outlasts_a_typo(stack: ComposeStack, tmp_path: Path) -> None:
+    local = stack.checkout / "deploy/evictd.local.yaml"
+    start_workload(stack, "db", CANDIDATE)
+    start_workload(stack, "leak")
+    wait_until_observed(stack, "leak")
+    available = host_observation(stack)["signals"]["memory.available"]["available"]
+    try:
+        run_cli(stack, "init", "deploy/evictd.local.yaml", "--update")
+        text = local.read_text().replace("50Mi", str(available - (100 << 20)))
+        local.write_text(text.replace("\nworkloads:\n", "\nworkloads:\n  db: {protect: true}\n"))
+        assert "run `evictd reload`" in run_cli(stack, "status")
+        started = stack.inspect("evictor")["State"]["StartedAt"]
+        assert "workloads: added db" in run_cli(stack, "reload")
+        assert stack.inspect("evictor")["State"]["StartedAt"] == started
+        assert stack.attempt(*stack.command, "run", "--rm", "-T", "cli", "request", "db").returncode
+
+        local.write_text(local.read_text().replace("priority: normal", "priorty: normal"))
+        assert stack.attempt(*stack.command, "run", "--rm", "-T", "cli", "reload").returncode == 3
+        stack.compose("restart")
+        stack.wait_until_healthy()
+        stack.until("the typo is reported", lambda: "not in effect" in run_cli(stack, "status"))
+        with subscribe(stack, tmp_path) as events:
+            code = "import time; held = b'x' * (250 << 20); time.sleep(600)"
+            stack.engine.docker("exec", "--detach", "leak", "python3", "-c", code)
+            stack.until("the leak is evicted", lambda: evicted_names(events) == ["leak"])
+            run_cli(stack, "restore", "leak")
+        assert running_workloads(stack) == {"db", "leak"}
+    finally:
+        local.unlink(missing_ok=True)
+        run_cli(stack, "reload")
 
 
 def leak_script(stack: ComposeStack) -> str:
@@ -421,10 +451,10 @@ def test_cli_reads_and_writes_files_in_the_checkout(stack: ComposeStack) -> None
 def test_workers_get_oom_protection_where_the_engine_permits_it(stack: ComposeStack) -> None:
     probe = ("docker", "run", "--rm", "--network=none", "--oom-score-adj=-900", stack.engine.image)
     is_permitted = stack.attempt(*probe, "cat", "/proc/self/oom_score_adj").stdout == "-900\n"
-    outcome = ": oom_score_adj is -900" if is_permitted else " runs without OOM protection"
+    outcome = "have oom_score_adj -900" if is_permitted else "run without OOM protection"
     stack.until(
         "the guard reports the outcome",
-        lambda: f"responder-1{outcome}" in stack.compose("logs", "oom-guard"),
+        lambda: outcome in stack.compose("logs", "oom-guard"),
     )
     pids = stack.engine.docker("top", stack.inspect("responder")["Id"], "-o", "pid").split()[1:3]
     scores = {read_kernel_integer(Path(f"/proc/{pid}/oom_score_adj")) for pid in pids}

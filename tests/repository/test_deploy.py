@@ -1,5 +1,6 @@
 """Consistency and hardening checks of the Compose files and the broker configuration."""
 
+import hashlib
 import re
 from pathlib import Path
 from typing import Any
@@ -142,7 +143,7 @@ def test_node_and_broker_can_be_set_in_the_environment(file: str) -> None:
     resolver = everything["node-name"]
     assert resolver["command"] == ["node-name", "--write", "/run/node/name"]
     assert resolver["environment"] == {"EVICTD_NODE": "${EVICTD_NODE:-}"}
-    for name in set(everything) - {"bus", "oom-guard", *ONE_SHOT}:
+    for name in set(everything) - {"bus", "oom-guard", "ready", *ONE_SHOT}:
         environment = everything[name]["environment"]
         assert environment["EVICTD_NODE_FILE"] == "/run/node/name"
         assert environment["EVICTD_BROKER"] == "${EVICTD_BROKER:-mqtt://bus:1883}"
@@ -168,7 +169,7 @@ def test_broker_user_matches_the_password_file(file: str) -> None:
     logins = [
         environment for environment in environments if "EVICTD_BROKERPASSWORD_FILE" in environment
     ]
-    assert len(logins) == (8 if file == SYSTEM else 2)
+    assert len(logins) == (9 if file == SYSTEM else 3)
     for environment in logins:
         assert (
             Path(environment["EVICTD_BROKERPASSWORD_FILE"]).stem == environment["EVICTD_BROKERUSER"]
@@ -197,7 +198,8 @@ def test_long_running_services_have_a_health_check_every_minute(file: str) -> No
     checks = {
         name: service.get("healthcheck")
         for name, service in services(file).items()
-        if name not in {"oom-guard", *ONE_SHOT} and "profiles" not in service
+        if name not in {"oom-guard", "startup-check", "ready", *ONE_SHOT}
+        and "profiles" not in service
     }
     assert all(check and check["interval"] == "60s" for check in checks.values()), checks
     assert all("start_period" in check for check in checks.values() if check)
@@ -208,7 +210,7 @@ def test_both_compose_files_have_the_same_broker() -> None:
     full, small = services(SYSTEM), services(SMALL)
     for init in (full["bus-init"], small["bus-init"]):
         init["volumes"] = [volume for volume in init["volumes"] if "state/" not in volume]
-    for name in ("bus", "oom-guard", *ONE_SHOT):
+    for name in ("bus", "oom-guard", "ready", *ONE_SHOT):
         assert full[name] == small[name]
 
 
@@ -238,9 +240,9 @@ def test_services_need_no_entitlement_that_an_engine_may_refuse(service: dict[st
 
 @pytest.mark.parametrize("service", EACH_SERVICE)
 def test_bind_mounts_are_usable_under_selinux(service: dict[str, Any]) -> None:
-    binds = [volume for volume in service["volumes"] if volume.startswith((".", "/", "$"))]
+    binds = [volume for volume in service.get("volumes", ()) if volume.startswith((".", "/", "$"))]
     relabelled = [volume for volume in binds if volume.endswith(",z")]
-    assert all(volume.startswith("./deploy/") for volume in relabelled)
+    assert all(volume.startswith(("./deploy/", "./deploy:")) for volume in relabelled)
     assert ("label=disable" in service.get("security_opt", [])) == (binds != relabelled)
 
 
@@ -259,3 +261,9 @@ def test_every_compose_variable_is_documented() -> None:
         r"^\| `([A-Z_]+)`", (ROOT / "docs/compose.md").read_text(), re.MULTILINE
     )
     assert set(re.findall(r"\$\{(\w+)", text)) == set(documented)
+
+
+def test_shipped_configuration_is_frozen() -> None:
+    """Installations have edited it, and any change would keep them from pulling an upgrade."""
+    digest = hashlib.sha256((ROOT / "deploy/evictd.yaml").read_bytes()).hexdigest()
+    assert digest == "baffef38c029d4b315de9429ab88e73815bc22af9a3c445cc4175f5a08a44aa5"

@@ -87,11 +87,10 @@ def test_protects_running_and_restarted_services_with_their_children(engine: Moc
     assert calls == [f"--memlock=unlimited --pid {pid}" for pid in (20, 21, 30)]
 
 
-def test_reports_each_refusal(engine: MockEngine, caplog: pytest.LogCaptureFixture) -> None:
+def test_reports_a_refusal_once(engine: MockEngine, caplog: pytest.LogCaptureFixture) -> None:
     engine.permits_privileges = False
     assert engine.run_guard(-900) == [0] * 3
-    refusals = [message for message in caplog.messages if "unable to apply caps" in message]
-    assert [message.split()[0] for message in refusals] == ["running", "restarted"]
+    assert len([message for message in caplog.messages if "unable to apply caps" in message]) == 1
 
 
 def test_uses_no_privileges_if_the_engine_already_set_the_score(engine: MockEngine) -> None:
