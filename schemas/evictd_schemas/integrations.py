@@ -26,6 +26,10 @@ class Gateway(Section, frozen=True, kw_only=True):
     """
     token_file: str | None = None
     """A file that contains the token, instead of `token`. Default: none."""
+    require_token: bool = False
+    """If true, reads from this host need the token too. Set it behind a reverse proxy. Default
+    false.
+    """
     allow_writes: bool = False
     """If true, the token also allows request, withdraw, hold and restore on real nodes. Default
     false.

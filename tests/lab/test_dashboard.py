@@ -3,7 +3,6 @@
 import json
 import re
 import shlex
-import shutil
 import signal
 import socket
 import subprocess
@@ -11,30 +10,34 @@ import tempfile
 import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urljoin
 
 import pytest
-from playwright.sync_api import Browser, Locator, Page, Route, expect, sync_playwright
+from playwright.sync_api import Locator, Page, Route, expect
 from tests.integration.conftest import free_port
+from tests.lab.browser import (
+    TOKEN,
+    browser,
+    click,
+    expected_errors,
+    forbid_blocking_calls,
+    page,
+    panel,
+    sign_in,
+)
+from tests.views.bus import EVICTED
 from tests.worker_processes import TIMEOUT_SECONDS, WorkerProcesses, until
+
+from evictd.core.protocol.constants import DEFAULT_RESPONDER
+
+__all__ = ["browser", "expected_errors", "forbid_blocking_calls", "page"]
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(180)]
 
 EXAMPLES = Path(__file__).parents[2] / "examples/messages"
-TOKEN = "0123456789abcdef" * 3
-CHROMIUM_FLAGS = [
-    "--disable-background-networking",
-    "--disable-component-update",
-    "--no-proxy-server",
-    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-]
-
-
-@pytest.fixture(autouse=True)
-def forbid_blocking_calls() -> None:
-    """Allow blocking calls, because Playwright's synchronous API runs inside an event loop."""
 
 
 @contextmanager
@@ -62,47 +65,8 @@ def evictd() -> Iterator[WorkerProcesses]:
         yield processes
 
 
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Browser]:
-    executable = shutil.which("chromium") or shutil.which("chromium-browser")
-    assert executable, "install the package chromium"
-    expect.set_options(timeout=TIMEOUT_SECONDS * 1000)
-    with sync_playwright() as playwright:
-        chromium = playwright.chromium.launch(executable_path=executable, args=CHROMIUM_FLAGS)
-        yield chromium
-        chromium.close()
-
-
-@pytest.fixture
-def expected_errors() -> list[str]:
-    """Text by which to recognize the console errors that a test causes on purpose."""
-    return []
-
-
-@pytest.fixture
-def page(browser: Browser, expected_errors: list[str]) -> Iterator[Page]:
-    """Open a tab, and fail on console errors, which include content security policy violations."""
-    errors: list[str] = []
-    with browser.new_context() as context:
-        tab = context.new_page()
-        tab.on("pageerror", lambda error: errors.append(str(error)))
-        tab.on(
-            "console", lambda entry: errors.append(entry.text) if entry.type == "error" else None
-        )
-        yield tab
-    assert [error for error in errors if not any(text in error for text in expected_errors)] == []
-
-
 def visit(page: Page, evictd: WorkerProcesses, route: str = "node=host-1") -> None:
     page.goto(f"http://{evictd.settings['gateway']['listen']}/#{route}")
-
-
-def panel(page: Page, title: str) -> Locator:
-    return page.get_by_role("region", name=title, exact=True)
-
-
-def click(page: Page, label: str) -> None:
-    page.get_by_role("button", name=label).click()
 
 
 def tab_to(page: Page, target: Locator) -> None:
@@ -147,6 +111,9 @@ def test_try_it_evicts_and_so_does_the_shown_command(page: Page, evictd: WorkerP
     expect(panel(page, "History")).to_contain_text(re.compile("shop/web.*Evicted"))
     expect(panel(page, "Signals")).to_contain_text("hard 500Mi")
     expect(page.locator("svg .marker").first).to_contain_text("shop/web evicted")
+    expect(panel(page, "Health")).not_to_contain_text("NoObservation")
+    expect(panel(page, "Eviction order")).not_to_contain_text("shop/web")
+    expect(panel(page, "Next to be evicted")).not_to_contain_text("shop/web")
 
     subprocess.run(
         ["sh", "-ec", command], env=evictd.environment, check=True, timeout=TIMEOUT_SECONDS
@@ -263,6 +230,58 @@ def test_long_names_fit_a_phone(page: Page, evictd: WorkerProcesses) -> None:
     assert page.evaluate("document.documentElement.scrollWidth") == 340
 
 
+def test_incident_shows_a_restart_and_its_failed_responder(
+    page: Page, evictd: WorkerProcesses
+) -> None:
+    observe(evictd, "demo-incident", {"web": 100})
+    visit(page, evictd, "node=demo-incident")
+    expect(panel(page, "Memory by workload")).to_contain_text(
+        "only the samples that it has received"
+    )
+    now = datetime.now(UTC).isoformat()
+    started = {"startTime": now, "completionTime": now}
+    responders = [
+        {"name": "example.com/drain", "failed": True, "message": "<b>timed out</b>", **started},
+        {"name": DEFAULT_RESPONDER, "restarting": True, **started},
+    ]
+    status = {
+        "conditions": [condition | {"lastTransitionTime": now} for condition in EVICTED],
+        "targetResponders": [{"name": item["name"], "state": "Completed"} for item in responders],
+        "responders": responders,
+        "reason": {"message": "shop/web grew.", "annotations": {"cause": "shop/web"}},
+    }
+    eviction = {
+        "metadata": {"namespace": "shop", "name": "pod-1-api", "uid": str(uuid.uuid4())},
+        "spec": {"target": {"pod": {"name": "api", "uid": str(uuid.uuid4())}}},
+        "status": status,
+    }
+    evictd.send("evictd/v1/demo-incident/evictions/shop/pod-1-api", eviction, retain=False)
+
+    expect(panel(page, "History")).to_contain_text("shop/apiRestartedresponder failed")
+    panel(page, "History").get_by_role("button", name="shop/api").click()
+    dialog = page.get_by_role("dialog")
+    expect(dialog.get_by_role("img", name="Memory of shop/web: peak 100Mi")).to_be_visible()
+    expect(dialog).to_contain_text("example.com/drainFailed<b>timed out</b>")
+    expect(dialog).to_contain_text("needs no restore")
+    page.keyboard.press("Escape")
+    expect(dialog).to_be_hidden()
+
+    signals = {"nodefs.available": {"available": "30Gi", "capacity": "40Gi"}}
+    evictd.send("evictd/v1/demo-incident/observation", {"signals": signals}, retain=False)
+    expect(panel(page, "Signals")).to_contain_text("30Gi left")
+    ended = {"lastTransitionTime": datetime.now(UTC).isoformat()}
+    eviction |= {
+        "metadata": {"namespace": "logs", "name": "pod-1-api", "uid": str(uuid.uuid4())},
+        "status": {
+            "conditions": [condition | ended for condition in EVICTED],
+            "reason": {"signal": "nodefs.available"},
+        },
+    }
+    evictd.send("evictd/v1/demo-incident/evictions/logs/pod-1-api", eviction, retain=False)
+    panel(page, "History").get_by_role("button", name="logs/api").click()
+    expect(dialog.get_by_role("img", name="Disk: lowest 30Gi left")).to_be_visible()
+
+
 def test_disconnected_node_is_marked_stale(page: Page, evictd: WorkerProcesses) -> None:
     observe(evictd, "demo-lost", {"web": 100})
     stopped = {"uid": str(uuid.uuid4()), "time": "2026-01-01T00:00:00Z", "restore": "manual"}
@@ -299,11 +318,9 @@ def test_token_prompt_and_gateway_shutdown(page: Page, expected_errors: list[str
         run_evictd(Path(directory), token=TOKEN, published="0.0.0.0:18880") as evictd,
     ):
         visit(page, evictd, "")
-        page.get_by_label("Token").fill("wrong")
-        page.keyboard.press("Enter")
+        sign_in(page, "wrong")
         expect(page.get_by_role("main")).to_contain_text("The token was not accepted")
-        page.get_by_label("Token").fill(TOKEN)
-        page.keyboard.press("Enter")
+        sign_in(page)
         expect(panel(page, "Signals")).to_be_visible()
         page.reload()
         expect(panel(page, "Signals")).to_be_visible()

@@ -2,7 +2,8 @@
 
 Reads need no token only if the gateway is confined to the host's loopback and the request came
 directly from that host. The `Host` check stops DNS rebinding, and the `Origin` check stops requests
-from other sites that are open in the operator's browser.
+from other sites that are open in the operator's browser. A browser may present a session (see
+`sessions.py`) instead of the token.
 """
 
 import hmac
@@ -22,10 +23,13 @@ from evictd.config.integration_validation import TOKEN, TOKEN_RULE
 from evictd.config.listen_address import parse_listen_address
 from evictd.core.errors import InputError
 from evictd.gateway.routing import Access, ApiError
+from evictd.gateway.sessions import Sessions
 from evictd_schemas.integrations import Gateway
 
 HOST_HEADER = re.compile(r"(?:\[([0-9a-f:.]+)\]|([a-z0-9_.-]+))(?::[0-9]{1,5})?")
 PROXY_HEADERS = ("Forwarded", "X-Forwarded-For", "X-Real-IP")
+ORIGIN_HEADERS = ("Origin", "X-Dashboard-Origin")
+"""Browsers omit `Origin` from most reads, so the dashboard names its own to detect a bad proxy."""
 SERVICE_NAMES = ("gateway", "evictd")
 """The names under which other containers reach the gateway in the shipped Compose files."""
 ROUTE_TABLE = Path("/proc/net/route")
@@ -39,30 +43,37 @@ class AccessPolicy:
     """
 
     token: str | None = field(repr=False)
-    is_exposed: bool
+    trusts_host: bool
     host_names: frozenset[str]
     host_addresses: frozenset[str]
+    sessions: Sessions
 
     def check(self, request: web.Request, access: Access) -> None:
         """Raise `ApiError` unless the request has the given access."""
+        if access is Access.STATIC:
+            return
         authority = request.headers.get("Host", "").lower()
         match = HOST_HEADER.fullmatch(authority)
         host = (match[1] or match[2]).removesuffix(".") if match else ""
         if host not in self.host_names and _parse_ip(host) is None:
             message = f"the host {authority!r} is not allowed; add its name to gateway.allowedHosts"
             raise ApiError(HTTPStatus.FORBIDDEN, message, "Host")
-        origin = request.headers.get("Origin")
-        if origin is not None and origin.lower() not in (
-            f"http://{authority}",
-            f"https://{authority}",
-        ):
-            message = "cross-origin requests are not allowed; a proxy must preserve the Host header"
-            raise ApiError(HTTPStatus.FORBIDDEN, message, "Origin")
+        allowed = (f"http://{authority}", f"https://{authority}")
+        for origin in map(request.headers.get, ORIGIN_HEADERS):
+            if origin is not None and origin.lower() not in allowed:
+                message = (
+                    f"cross-origin requests are not allowed: the page is at {origin!r}, but the "
+                    f"Host header is {authority!r}; a proxy must preserve the Host header"
+                )
+                raise ApiError(HTTPStatus.FORBIDDEN, message, "Origin")
         if access is Access.WRITE or (access is Access.READ and not self._is_local(request, host)):
-            self._check_token(request)
+            if self._has_token(request) or not self.sessions.is_signed_in(request):
+                self.check_token(request)
+            elif request.method not in ("GET", "HEAD"):
+                self.sessions.check_csrf_token(request)
 
     def _is_local(self, request: web.Request, host: str) -> bool:
-        if self.is_exposed or any(name in request.headers for name in PROXY_HEADERS):
+        if not self.trusts_host or any(name in request.headers for name in PROXY_HEADERS):
             return False
         peer = request.remote or ""
         # Rootless Podman forwards a published port from the container's own address.
@@ -70,21 +81,26 @@ class AccessPolicy:
         is_from_host = _is_loopback(peer) or peer == own_address or peer in self.host_addresses
         return is_from_host and _is_loopback(host)
 
-    def _check_token(self, request: web.Request) -> None:
+    def check_token(self, request: web.Request) -> None:
+        """Raise `ApiError` unless the request has the token itself."""
         if self.token is None:
             message = "this request needs a token, but none is configured; set gateway.token"
             raise ApiError(HTTPStatus.UNAUTHORIZED, message, "Authorization")
-        scheme, _, token = request.headers.get("Authorization", "").partition(" ")
-        if not (
-            scheme.lower() == "bearer"
-            and token.isascii()
-            and hmac.compare_digest(token.strip(), self.token)
-        ):
+        if not self._has_token(request):
             message = "missing or wrong token; send the header `Authorization: Bearer TOKEN`"
             raise ApiError(HTTPStatus.UNAUTHORIZED, message, "Authorization")
 
+    def _has_token(self, request: web.Request) -> bool:
+        scheme, _, token = request.headers.get("Authorization", "").partition(" ")
+        return (
+            self.token is not None
+            and scheme.lower() == "bearer"
+            and token.isascii()
+            and hmac.compare_digest(token.strip(), self.token)
+        )
 
-def load_policy(settings: Gateway, node: str) -> AccessPolicy:
+
+def load_policy(settings: Gateway, node: str, sessions_file: Path | None = None) -> AccessPolicy:
     """Build the policy. Blocking. Raises `InputError` if a required token is missing."""
     token = settings.token if settings.token_file is None else _read_token(settings.token_file)
     address = parse_listen_address(settings.published or settings.listen)
@@ -93,11 +109,14 @@ def load_policy(settings: Gateway, node: str) -> AccessPolicy:
             f"gateway: {address} is reachable from other hosts, which requires a token; "
             "set gateway.token or gateway.tokenFile"
         )
+    if token is None and settings.require_token:
+        raise InputError("gateway.requireToken: no token is set; set gateway.token or tokenFile")
     services = SERVICE_NAMES if settings.published else ()
     names = ("localhost", node, socket.gethostname(), *services, *settings.allowed_hosts)
     return AccessPolicy(
         token=token,
-        is_exposed=not address.ip.is_loopback,
+        trusts_host=address.ip.is_loopback and not settings.require_token,
+        sessions=Sessions(token, sessions_file),
         host_names=frozenset(name.lower().removesuffix(".") for name in names),
         host_addresses=_read_routers() if settings.published else frozenset(),
     )

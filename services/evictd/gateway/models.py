@@ -7,10 +7,20 @@ from msgspec import Meta, Struct
 from evictd.operations.operator_commands import HOLD_SECONDS_MAX
 from evictd.views.node_health import NodeHealth
 from evictd.views.status import NodeStatus
-from evictd_schemas import Event, Eviction, Number, RankedPod, RequestStatus, ThresholdStatus
+from evictd_schemas import (
+    Event,
+    Eviction,
+    Number,
+    RankedPod,
+    Relief,
+    RequestStatus,
+    SuspectedLeak,
+    ThresholdStatus,
+)
 from evictd_schemas.common import Timestamp
 
 DAY_SECONDS = 86_400
+USAGE_SECONDS_MAX = 14 * DAY_SECONDS
 
 WorkloadName = Annotated[
     str,
@@ -105,7 +115,8 @@ class Ranking(Output, frozen=True, kw_only=True):
 class NodeDetail(Output, frozen=True, kw_only=True):
     """A node's current state. `status` is the output of `evictd status -o json`.
 
-    `evictions` has the running and recently finished Evictions.
+    `evictions` has the running and recently finished Evictions. If `causeGoesFirst`, a workload
+    whose growth causes memory pressure is evicted before those that rank ahead of it.
     """
 
     summary: NodeSummary
@@ -114,6 +125,7 @@ class NodeDetail(Output, frozen=True, kw_only=True):
     thresholds: tuple[ThresholdStatus, ...]
     ranking: Ranking
     evictions: tuple[Eviction, ...]
+    cause_goes_first: bool
 
 
 class EvictionList(Output, frozen=True, kw_only=True):
@@ -130,8 +142,53 @@ class SignalSeries(Output, frozen=True, kw_only=True):
     signals: dict[str, list[float | None]]
 
 
+class WorkloadUsage(Output, frozen=True, kw_only=True):
+    """A workload's highest memory usage per step, in bytes.
+
+    A value is 0 while the workload was not running, and null if nothing was recorded. `latest`
+    is the usage in the last few seconds on record.
+    """
+
+    workload: str
+    values: list[int | None]
+    latest: int
+    leak: SuspectedLeak | None
+
+
+class Usage(Output, frozen=True, kw_only=True):
+    """Memory by workload from the Unix time `start`, highest peak first.
+
+    `since` is the Unix time of the oldest record, or null without one. `source` is `evictor` if the
+    evictor's saved history could be read, and `gateway` if there are only the observations that
+    this gateway has received. `omitted` counts the smallest workloads, which did not fit.
+    """
+
+    start: int
+    step_seconds: int
+    since: int | None
+    source: Literal["evictor", "gateway"]
+    items: tuple[WorkloadUsage, ...]
+    omitted: int
+
+
+class ResponderResult(Output, frozen=True, kw_only=True):
+    """A responder's last state and message in a finished eviction."""
+
+    name: str
+    state: str
+    failed: bool
+    message: str
+
+
 class FinishedEviction(Output, frozen=True, kw_only=True):
-    """A row of `evictd history`. `time` is when the eviction ended."""
+    """A row of `evictd history`. `time` is when the eviction ended.
+
+    - `restarted`: the workload was stopped in order to start it again at once.
+    - `oomKilled`: the kernel killed it first.
+    - `cause`: the workload whose growth caused the pressure, if one is known.
+    - `responders`: those that had a turn.
+    - `relief`: what the stop freed. It is measured only under memory or PID pressure.
+    """
 
     uid: str
     time: Timestamp
@@ -142,6 +199,12 @@ class FinishedEviction(Output, frozen=True, kw_only=True):
     requesters: tuple[str, ...]
     responder: str | None
     duration_seconds: float | None
+    workload_uid: str | None
+    restarted: bool
+    oom_killed: bool
+    cause: str | None
+    responders: tuple[ResponderResult, ...]
+    relief: Relief | None = None
 
 
 class History(Output, frozen=True, kw_only=True):
@@ -177,6 +240,29 @@ class RankingQuery(Input, frozen=True, kw_only=True):
 
 class SeriesQuery(Input, frozen=True, kw_only=True):
     seconds: Annotated[int, Meta(ge=1, le=DAY_SECONDS, description="The period to cover.")] = 3600
+
+
+class UsageQuery(Input, frozen=True, kw_only=True):
+    seconds: Annotated[
+        int, Meta(ge=1, le=USAGE_SECONDS_MAX, description="The period to cover.")
+    ] = 3600
+    workload: Annotated[
+        str, Meta(max_length=512, description="Only this `namespace/name`. Default: all.")
+    ] = ""
+
+
+class Session(Output, frozen=True, kw_only=True):
+    """Whether the client has a session, and whether a token and `allowWrites` are configured."""
+
+    signed_in: bool
+    has_token: bool
+    allow_writes: bool
+
+
+class NewSession(Output, frozen=True, kw_only=True):
+    """The value of the header `X-CSRF-Token`, which writes need besides the session's cookie."""
+
+    csrf_token: str
 
 
 class LimitQuery(Input, frozen=True, kw_only=True):

@@ -1,20 +1,27 @@
-"""Remember what the broker does not retain: past signals, finished evictions and events."""
+"""Remember what the broker does not retain: past signals, evictions, reliefs and events."""
 
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
 
 import msgspec
 import structlog
+from msgspec import structs
 
+from evictd.controller.events import was_oom_killed
+from evictd.core.causes import CAUSE_ANNOTATION, cause_annotations
 from evictd.core.errors import EvictdError
-from evictd.gateway.models import FinishedEviction, NodeEvent
+from evictd.core.protocol.conditions import is_condition_true
+from evictd.core.protocol.constants import ConditionType
+from evictd.gateway.models import FinishedEviction, NodeEvent, ResponderResult
 from evictd.gateway.signal_history import SignalHistory
 from evictd.infra import event_log
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.journal.store import read_history
 from evictd.views import history
 from evictd.views.evictions import end_time
-from evictd_schemas import Event, Eviction, topics
+from evictd_schemas import Event, Eviction, Relief, topics
 
 T = TypeVar("T")
 
@@ -22,7 +29,9 @@ LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX = 500, 50
 """How many evictions, and how many events, are kept for the local node and for each other one."""
 EVENT_BYTES_MAX = 16 << 10
 REASON_CHARACTERS_MAX = 1_000
+MESSAGE_CHARACTERS_MAX = 300
 SIGNALS_FILE = "gateway-signals.msgpack"
+RELIEFS_FILE = "gateway-reliefs.json"
 
 log = structlog.get_logger(__name__)
 
@@ -35,13 +44,17 @@ class NodeHistory:
         self._items_max = items_max
         self._evictions: dict[str, FinishedEviction] = {}
         self._events: dict[str, bytes] = {}
+        self._reliefs: dict[str, Relief] = {}
         self.signals = SignalHistory()
+        self.evicted_uids: set[str] = set()
+        """The workloads that were evicted after the latest observation, which still lists them."""
 
     def add_eviction(self, eviction: Eviction) -> None:
         """Record an Eviction if it has finished."""
         if (ended := end_time(eviction.status)) is None:
             return
-        reason = eviction.status.reason
+        reason, pod = eviction.status.reason, eviction.spec.target.pod
+        cause = cause_annotations(reason).get(CAUSE_ANNOTATION)
         row = FinishedEviction(
             uid=eviction.metadata.uid,
             time=ended,
@@ -52,10 +65,26 @@ class NodeHistory:
             requesters=history.list_requesters(eviction),
             responder=history.last_responder(eviction),
             duration_seconds=history.duration_seconds(eviction),
+            workload_uid=None if pod is None else pod.uid,
+            restarted=any(entry.restarting for entry in eviction.status.responders),
+            oom_killed=was_oom_killed(eviction),
+            cause=cause[:MESSAGE_CHARACTERS_MAX] if cause else None,
+            responders=tuple(_list_responders(eviction)),
         )
         # Later revisions lose their requesters as the finished requests are cleared.
         if row.uid not in self._evictions or self._evictions[row.uid].outcome != row.outcome:
             self._store(self._evictions, row.uid, row)
+            is_evicted = is_condition_true(eviction.status.conditions, ConditionType.TARGET_EVICTED)
+            if pod is not None and is_evicted and len(self.evicted_uids) < self._items_max:
+                self.evicted_uids.add(pod.uid)
+
+    def add_reliefs(self, reliefs: Iterable[Relief]) -> None:
+        """Record what evictions freed. A Decision lists that only for a short time."""
+        for relief in reliefs:
+            self._store(self._reliefs, relief.pod.uid, relief)
+
+    def encode_reliefs(self) -> bytes:
+        return msgspec.json.encode(list(self._reliefs.values()))
 
     def add_event(self, topic: str, event: Event) -> bool:
         """Record an event, and return False if it repeats a recent one."""
@@ -67,7 +96,12 @@ class NodeHistory:
         return True
 
     def list_evictions(self, limit: int) -> tuple[FinishedEviction, ...]:
-        return tuple(sorted(self._evictions.values(), key=lambda row: row.time)[-limit:])
+        return tuple(
+            structs.replace(row, relief=self._reliefs.get(row.workload_uid or ""))
+            if row.outcome == "Evicted"
+            else row
+            for row in sorted(self._evictions.values(), key=lambda row: row.time)[-limit:]
+        )
 
     def list_events(self, limit: int) -> tuple[NodeEvent, ...]:
         newest = list(self._events.values())[-limit:]
@@ -79,15 +113,37 @@ class NodeHistory:
             del items[next(iter(items))]
 
 
-def load_local_history(node: str, state_directory: Path) -> NodeHistory:
-    """Read the saved signals and the controller's records, skipping unreadable files. Blocking."""
-    loaded = NodeHistory(node, LOCAL_ITEMS_MAX)
+def _list_responders(eviction: Eviction) -> Iterator[ResponderResult]:
+    states = {entry.name: entry.state for entry in eviction.status.target_responders}
+    for entry in eviction.status.responders:
+        if entry.start_time is not None:
+            message = "; ".join(filter(None, (entry.message, entry.interrupted_reason)))
+            yield ResponderResult(
+                name=entry.name,
+                state=states.get(entry.name, ""),
+                failed=entry.failed,
+                message=message[:MESSAGE_CHARACTERS_MAX],
+            )
+
+
+@contextmanager
+def _skip_if_unreadable(subject: str) -> Iterator[None]:
     try:
-        loaded.signals = SignalHistory.decode((state_directory / SIGNALS_FILE).read_bytes())
+        yield
     except FileNotFoundError:
         pass
     except (OSError, ValueError, *DECODE_ERRORS) as error:
-        log.warning("failed to read the signal history", problem=str(error))
+        log.warning(f"failed to read the {subject}", problem=str(error))
+
+
+def load_local_history(node: str, state_directory: Path) -> NodeHistory:
+    """Read the gateway's and the controller's records, skipping unreadable files. Blocking."""
+    loaded = NodeHistory(node, LOCAL_ITEMS_MAX)
+    with _skip_if_unreadable("signal history"):
+        loaded.signals = SignalHistory.decode((state_directory / SIGNALS_FILE).read_bytes())
+    with _skip_if_unreadable("reliefs of past evictions"):
+        content = (state_directory / RELIEFS_FILE).read_bytes()
+        loaded.add_reliefs(msgspec.json.decode(content, type=list[Relief]))
     journal = history.find_journal(state_directory, topics.Role.CONTROLLER)
     try:
         for entry in event_log.read_records(
@@ -101,4 +157,5 @@ def load_local_history(node: str, state_directory: Path) -> NodeHistory:
                     loaded.add_eviction(eviction)
     except EvictdError as error:
         log.warning("failed to read the eviction history", problem=str(error))
+    loaded.evicted_uids.clear()
     return loaded

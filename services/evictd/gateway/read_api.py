@@ -37,7 +37,8 @@ from evictd.views.ranking import (
     list_candidates,
     number_candidates,
 )
-from evictd.views.status import build_status
+from evictd.views.status import NodeStatus, build_status, find_next_victim
+from evictd.views.status import get_ranking as get_published_ranking
 from evictd_schemas import topics
 
 
@@ -64,13 +65,12 @@ async def get_node(call: Call) -> NodeDetail:
     pressure = state.mirror.get(topics.PRESSURE, node)
     return NodeDetail(
         summary=state.summarize(node),
-        status=build_status(
-            state.mirror.select(node), state.get_rules(node), node, datetime.now(UTC)
-        ),
+        status=_build_status(state, node),
         signals=state.list_signals(node),
         thresholds=() if pressure is None else pressure.thresholds,
         ranking=_build_ranking(state, node, None),
         evictions=(await list_evictions(call)).items,
+        cause_goes_first=state.get_rules(node).profile.checks_relief,
     )
 
 
@@ -103,11 +103,25 @@ async def list_events(call: Call) -> EventList:
     return EventList(items=call.state.nodes[call.node].list_events(call.query.limit))
 
 
+def _build_status(state: GatewayState, node: str) -> NodeStatus:
+    view, rules, now = state.mirror.select(node), state.get_rules(node), datetime.now(UTC)
+    status, evicted = build_status(view, rules, node, now), state.nodes[node].evicted_uids
+    if not evicted:
+        return status
+    order = (
+        row for row in get_published_ranking(view, rules, node, now) if row.pod.uid not in evicted
+    )
+    return structs.replace(status, next=find_next_victim(order, status.leaving))
+
+
 def _build_ranking(state: GatewayState, node: str, signal: str | None) -> Ranking:
     observation = state.mirror.select(node).get(topics.OBSERVATION, node)
     pressure = state.mirror.get(topics.PRESSURE, node)
     if observation is None or pressure is None:
         return Ranking(signal=signal or SIGNAL_ALIASES["memory"], items=())
+    evicted = state.nodes[node].evicted_uids
+    running = tuple(pod for pod in observation.pods or () if pod.uid not in evicted)
+    observation = structs.replace(observation, pods=running)
     update = PressureUpdate(pressure=pressure, observation=observation)
     rules = with_published_candidates(state.mirror, state.get_rules(node))
     snapshot = recover_snapshot(state.mirror, rules, update, SystemClock().now())

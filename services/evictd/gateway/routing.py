@@ -28,6 +28,8 @@ FIELD_IN_ERROR = re.compile(r"(?:field `|at `\$\.)(.*)`$", re.DOTALL)
 class Access(Enum):
     """What a client must be allowed to do to call an endpoint. See `access.py`."""
 
+    STATIC = auto()
+    """The dashboard's files. They load under any host name, so that they can explain a refusal."""
     PUBLIC = auto()
     READ = auto()
     WRITE = auto()

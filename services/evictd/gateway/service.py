@@ -22,21 +22,24 @@ from evictd.gateway.access import load_policy
 from evictd.gateway.commands import clear_finished
 from evictd.gateway.home_assistant.publisher import Publisher
 from evictd.gateway.metrics.endpoint import Metrics
-from evictd.gateway.node_history import SIGNALS_FILE, load_local_history
+from evictd.gateway.node_history import RELIEFS_FILE, SIGNALS_FILE, load_local_history
 from evictd.gateway.notifications.notifier import Notifier
 from evictd.gateway.openapi import build_openapi_route
 from evictd.gateway.routing import Route
 from evictd.gateway.server import open_listener, serve
+from evictd.gateway.session_api import SessionApi
+from evictd.gateway.sessions import SESSIONS_FILE
 from evictd.gateway.state import GatewayState
 from evictd.gateway.static_files import load_static_routes
 from evictd.gateway.stream import Stream
+from evictd.gateway.usage_api import UsageApi
 from evictd.gateway.web_app import build_app
 from evictd.infra.concurrency import BackOff, in_thread
 from evictd.infra.files import write_atomically
 from evictd.infra.worker_loop import WorkerContext
 
 SAVE_SECONDS = 600.0
-"""How often the local node's signal history is saved; rarely, to spare SD cards."""
+"""How often the local node's signals and reliefs are saved; rarely, to spare SD cards."""
 
 log = structlog.get_logger(__name__)
 
@@ -62,9 +65,11 @@ class Gateway:
         self.state.subscribe(partial(clear_finished, self.state.mirror))
         self.url: str | None = None
         """The dashboard's address, or None until the gateway is listening."""
+        self._saved_reliefs = b"[]"
         self._stream = Stream(self.state)
         self._routes: list[Route] = [
             *read_api.ROUTES,
+            UsageApi(self._directory).route,
             *write_api.ROUTES,
             *demo.ROUTES,
             self._stream.route,
@@ -89,16 +94,15 @@ class Gateway:
             async for _ in self._context.inbox:  # The inbox is closed at shutdown.
                 pass
             tasks.cancel_scope.cancel()
-        await self._save_signals()
+        await self._save_history()
 
     async def _serve(self) -> None:
         settings = self.state.configuration.gateway
-        policy = await in_thread(partial(load_policy, settings, self.state.local_node))
-        routes = [
-            *self._routes,
-            build_openapi_route(self._routes),
-            *await in_thread(load_static_routes),
-        ]
+        policy = await in_thread(
+            partial(load_policy, settings, self.state.local_node, self._directory / SESSIONS_FILE)
+        )
+        api = [*self._routes, *SessionApi(policy).routes]
+        routes = [*api, build_openapi_route(api), *await in_thread(load_static_routes)]
         app = build_app(routes, self.state, policy, throttled=not self._standalone)
         address = parse_listen_address(settings.listen)
         with open_listener(address) as listener:
@@ -121,14 +125,19 @@ class Gateway:
     async def _save_periodically(self) -> None:
         while True:
             await asyncio.sleep(SAVE_SECONDS)
-            await self._save_signals()
+            await self._save_history()
 
-    async def _save_signals(self) -> None:
-        content = self.state.local_history.signals.encode()
+    async def _save_history(self) -> None:
+        history = self.state.local_history
+        files = {SIGNALS_FILE: history.signals.encode()}
+        if (reliefs := history.encode_reliefs()) != self._saved_reliefs:
+            files[RELIEFS_FILE] = reliefs
         try:
-            await in_thread(partial(write_atomically, self._directory / SIGNALS_FILE, content))
+            for name, content in files.items():
+                await in_thread(partial(write_atomically, self._directory / name, content))
+            self._saved_reliefs = reliefs
         except (OSError, HostError) as error:
-            log.warning("failed to save the signal history", problem=str(error))
+            log.warning("failed to save the dashboard's history", problem=str(error))
 
 
 async def supervise(task: Callable[[], Awaitable[None]]) -> None:

@@ -17,10 +17,11 @@ from evictd.core.observations import active_conditions
 from evictd.gateway.cache import DeferredCache
 from evictd.gateway.models import NodeList, NodeSummary, Signal
 from evictd.gateway.node_history import LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX, NodeHistory
+from evictd.gateway.usage_recorder import UsageRecorder
 from evictd.views.node_health import SILENCE_SECONDS_MIN, NodeHealth, observation_age_seconds
 from evictd.views.nodes import assess_node, list_node_names
 from evictd.views.workloads import find_evicting_uids
-from evictd_schemas import topics
+from evictd_schemas import Observation, topics
 from evictd_schemas.configuration import Configuration
 
 NODES_MAX = 10_000
@@ -46,6 +47,7 @@ class GatewayState:
         self.local_history = NodeHistory(live.home, LOCAL_ITEMS_MAX)
         self.nodes: dict[str, NodeHistory] = {}
         """The nodes on the bus."""
+        self.usage = UsageRecorder(live.home)
         self.revision = 0
         """Increases with every change."""
         self._is_connected = is_connected
@@ -143,7 +145,9 @@ class GatewayState:
             self._update_membership(node)
         if found is not None and (history := self.nodes.get(node)) is not None:
             if kind is topics.OBSERVATION:
-                self._record_signals(node, history)
+                self._record_observation(node, history, found.message)
+            elif kind is topics.DECISION:
+                history.add_reliefs(found.message.reliefs)
             elif kind is topics.EVICTION:
                 history.add_eviction(found.message)
             elif kind is topics.EVENT and not history.add_event(change.topic, found.message):
@@ -157,14 +161,21 @@ class GatewayState:
     def _update_membership(self, node: str) -> None:
         if not list_node_names(self.mirror.select(node, with_workloads=False)):
             self.nodes.pop(node, None)
+            self.usage.forget(node)
         elif node == self.local_node:
             self.nodes[node] = self.local_history
         elif node not in self.nodes and len(self.nodes) < NODES_MAX:
             self.nodes[node] = NodeHistory(node, REMOTE_ITEMS_MAX)
 
-    def _record_signals(self, node: str, history: NodeHistory) -> None:
+    def _record_observation(
+        self, node: str, history: NodeHistory, observation: Observation
+    ) -> None:
         """Add the node's observation to its history, unless it is an old retained one."""
         now = datetime.now(UTC)
+        if observation.pods is not None:
+            history.evicted_uids.clear()
         if (observation_age_seconds(self.mirror, node, now) or 0.0) < SILENCE_SECONDS_MIN:
             sample = {entry.signal: entry.available for entry in self.list_signals(node)}
             history.signals.add(now.timestamp(), sample)
+            if observation.pods is not None:
+                self.usage.add(node, now, observation.pods)

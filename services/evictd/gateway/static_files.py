@@ -24,7 +24,7 @@ def load_static_routes() -> list[Route]:
             "/" if file.name == "index.html" else f"/dashboard/{file.name}",
             partial(_send, file.read_bytes(), media_type),
             media_type,
-            access=Access.PUBLIC,
+            access=Access.STATIC,
         )
         for file in DIRECTORY.glob("*")
         if (media_type := MEDIA_TYPES.get(file.suffix))

@@ -1,40 +1,56 @@
 // Call the gateway's HTTP API. URLs are relative, so a reverse proxy may add a path prefix.
 
-const TOKEN_KEY = "evictd.token";
+const CSRF_KEY = `evictd.csrf ${location.pathname}`;
 /** The gateway writes to the stream at least every 5 seconds. */
 const TIMEOUT_MS = 15_000;
 
 /** Lets a new stream start with the events that were missed. */
 let lastEventId = "";
 
-/** The token is kept until the tab closes. */
-export function setToken(token) {
-  sessionStorage.setItem(TOKEN_KEY, token);
-}
+/** Used if the browser blocks site data. */
+let unstoredCsrfToken = null;
 
-export function getToken() {
+/** Return the session's CSRF token, which all tabs share, or null. */
+export function getCsrfToken() {
   try {
-    return sessionStorage.getItem(TOKEN_KEY);
+    return localStorage.getItem(CSRF_KEY) ?? unstoredCsrfToken;
   } catch {
-    return null; // The browser blocks site data.
+    return unstoredCsrfToken;
   }
 }
 
-/** GET a JSON document, or POST `body`. If the gateway refuses, the error has its `status`. */
-export async function request(path, body) {
+export function setCsrfToken(token) {
+  try {
+    if (token === null) localStorage.removeItem(CSRF_KEY);
+    else localStorage.setItem(CSRF_KEY, token);
+  } catch {
+    unstoredCsrfToken = token;
+  }
+}
+
+/** GET a JSON document, or POST `body`. If the gateway refuses, the error has `status` and `field`. */
+export async function request(path, body, options = {}) {
   const post = body && {
     method: "POST",
     headers: { "Content-Type": "application/json" },
     body: JSON.stringify(body),
   };
-  const response = await send(path, { ...post, signal: AbortSignal.timeout(TIMEOUT_MS) });
+  const response = await send(path, { ...post, ...options, signal: AbortSignal.timeout(TIMEOUT_MS) });
   return response.json();
+}
+
+export function remove(path) {
+  return request(path, null, { method: "DELETE" });
+}
+
+export function nodePath(node) {
+  return `nodes/${encodeURIComponent(node)}`;
 }
 
 /**
  * Yield Server-Sent Events as `{type, data}`. Throws if the stream is aborted or falls silent.
  *
- * This uses `fetch` because `EventSource` cannot send a token in a header.
+ * This uses `fetch` because `EventSource` cannot report why the gateway refused.
  */
 export async function* readStream(controller) {
   const startWatchdog = () => setTimeout(() => controller.abort(), TIMEOUT_MS);
@@ -67,10 +83,13 @@ function readField(frame, name) {
 }
 
 async function send(path, options) {
-  const token = getToken();
-  const headers = { ...options.headers, ...(token && { Authorization: `Bearer ${token}` }) };
+  const headers = {
+    ...options.headers,
+    ...(options.method && { "X-CSRF-Token": getCsrfToken() ?? "" }),
+    "X-Dashboard-Origin": location.origin,
+  };
   const response = await fetch(`api/v1/${path}`, { ...options, headers, cache: "no-store" });
   if (response.ok) return response;
-  const { message = `HTTP ${response.status}` } = await response.json().catch(() => ({}));
-  throw Object.assign(new Error(message), { status: response.status });
+  const { message = `HTTP ${response.status}`, field } = await response.json().catch(() => ({}));
+  throw Object.assign(new Error(message), { status: response.status, field });
 }

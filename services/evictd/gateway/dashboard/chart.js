@@ -1,11 +1,12 @@
-// Draw one time series with its thresholds and eviction markers.
+// Draw time series with their thresholds and eviction markers.
 //
 // Positions are percentages of the plot, so a chart resizes without being drawn again.
 
 import { h, svg } from "./dom.js";
-import { formatMinute, formatSecond } from "./format.js";
+import { formatDate, formatMinute, formatSecond } from "./format.js";
 
-const TICK_MINUTES = [1, 2, 5, 15, 30, 60, 120, 240, 360, 720];
+const TICK_MINUTES = [1, 2, 5, 15, 30, 60, 120, 240, 360, 720, 1440, 2880, 4320];
+const DAY_MS = 86400e3;
 const TICKS_MAX = 5;
 /** How close the cursor must be to a sample or marker, in percent of the plot's width. */
 const CURSOR_REACH = 2;
@@ -20,41 +21,81 @@ const CURSOR_KEYS = { ArrowLeft: -2, ArrowRight: 2, Home: -100, End: 100 };
  * - `reading`: the caption, which is replaced while `cursor` (0 to 100) is not null.
  */
 export function chart(options) {
-  const { key, title, status, points, thresholds, markers, start, end, maximum, cursor } = options;
-  const x = (time) => clamp((100 * (time - start)) / (end - start));
-  const y = (value) => clamp(100 - (100 * value) / (maximum || 1));
-  const point = cursor === null ? points.at(-1) : findNearest(points, x, cursor);
-  const marker = cursor === null ? null : findNearest(markers, x, cursor);
-  const inspected = point ? `${options.format(point.value)} at ${formatSecond(point.time)}` : "No data";
+  const { key, title, status, points, thresholds, markers, cursor } = options;
+  const point = findAtCursor(points, options);
+  const marker = cursor === null ? null : findAtCursor(markers, options);
+  const inspected = point ? `${options.format(point.value)} at ${formatPointTime(point, options)}` : "No data";
   const reading = cursor === null ? options.reading : inspected;
 
   return h("figure", { class: "chart", "data-key": key },
     h("figcaption", { class: "row" },
       h("strong", { title: key }, title), status, h("span", { class: "note end" }, reading),
     ),
-    svg("svg", { "data-chart": "", tabindex: 0, role: "img", "aria-label": `${title}: ${reading}` },
-      [0, 50, 100].map((position) => horizontalLine(position, "grid")),
-      svg("text", { dy: -4 }, options.format(maximum)),
-      listTicks(start, end).map((time) =>
-        svg("text", { x: `${x(time)}%`, y: "100%", dy: 15, "text-anchor": "middle" }, formatMinute(time)),
-      ),
-      svg("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none" },
-        splitAtGaps(points, options.gap).map((segment) => drawSegment(segment, x, y)),
-      ),
-      thresholds.map(({ value, tone }) => horizontalLine(y(value), `threshold ${tone}`)),
-      markers.map(({ time, label }) =>
-        svg("g", { class: "marker" },
-          svg("title", {}, label), verticalLine(x(time)), svg("circle", { cx: `${x(time)}%`, r: 3 }),
-        ),
-      ),
-      cursor !== null && verticalLine(cursor, "cursor"),
-      point && svg("circle", { class: "point", cx: `${x(point.time)}%`, cy: `${y(point.value)}%`, r: 3 }),
-    ),
+    plot(`${title}: ${reading}`, [{ points }], options),
     h("ul", { class: "legend row" },
       thresholds.map(({ tone, label, description }) => h("li", { class: tone, title: description }, label)),
       markers.length > 0 && h("li", { class: "marker" }, marker?.label ?? "eviction"),
     ),
   );
+}
+
+/** Draw the axes and `lines`, each `{points, className}`. The options are those of `chart`. */
+export function plot(label, lines, options) {
+  const { thresholds, markers, start, end, cursor } = options;
+  const { x, y } = buildScales(options);
+  const formatTick = end - start > 2 * DAY_MS ? formatDate : formatMinute;
+  return svg("svg", { "data-chart": "", tabindex: 0, role: "img", "aria-label": label },
+    [0, 50, 100].map((position) => horizontalLine(position, "grid")),
+    svg("text", { dy: -4 }, options.format(options.maximum)),
+    listTicks(start, end).map((time) =>
+      svg("text", { x: `${x(time)}%`, y: "100%", dy: 15, "text-anchor": "middle" }, formatTick(time)),
+    ),
+    lines.map(({ points, className }) => {
+      const point = findAtCursor(points, options);
+      return svg("g", { class: className },
+        drawLine(points, options),
+        point && svg("circle", { class: "point", cx: `${x(point.time)}%`, cy: `${y(point.value)}%`, r: 3 }),
+      );
+    }),
+    thresholds.map(({ value, tone }) => horizontalLine(y(value), `threshold ${tone}`)),
+    markers.map((marker) =>
+      svg("g", { class: "marker" },
+        svg("title", {}, marker.label),
+        verticalLine(x(marker.time)),
+        svg("circle", { cx: `${x(marker.time)}%`, r: 3 }),
+      ),
+    ),
+    cursor !== null && verticalLine(cursor, "cursor"),
+  );
+}
+
+/** Draw a line without axes, which fills its parent. */
+export function drawLine(points, options) {
+  const { x, y } = buildScales(options);
+  return svg("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" },
+    splitAtGaps(points, options.gap).map((segment) => drawSegment(segment, x, y)),
+  );
+}
+
+/** Return the item nearest to the cursor, if one is in reach, or the last without a cursor. */
+export function findAtCursor(items, options) {
+  if (options.cursor === null) return items.at(-1);
+  const { x } = buildScales(options);
+  const distance = (item) => Math.abs(x(item.time) - options.cursor);
+  return items
+    .filter((item) => distance(item) <= CURSOR_REACH)
+    .sort((a, b) => distance(a) - distance(b))[0];
+}
+
+export function formatPointTime({ time }, { start, end }) {
+  return end - start > DAY_MS ? `${formatDate(time)}, ${formatMinute(time)}` : formatSecond(time);
+}
+
+function buildScales({ start, end, maximum }) {
+  return {
+    x: (time) => clamp((100 * (time - start)) / (end - start)),
+    y: (value) => clamp(100 - (100 * value) / (maximum || 1)),
+  };
 }
 
 /** Call `onMove` with the cursor position, or null, as the pointer or the arrow keys move it. */
@@ -80,13 +121,6 @@ export function trackCursor(onMove) {
 
 function clamp(percentage) {
   return Math.round(100 * Math.min(100, Math.max(0, percentage))) / 100;
-}
-
-function findNearest(items, x, cursor) {
-  const distance = (item) => Math.abs(x(item.time) - cursor);
-  return items
-    .filter((item) => distance(item) <= CURSOR_REACH)
-    .sort((a, b) => distance(a) - distance(b))[0];
 }
 
 /** Return round local times between `start` and `end`, leaving room for labels at both edges. */

@@ -34,6 +34,15 @@ export function button(label, action, value, attributes = {}) {
   return h("button", { type: "button", "data-action": action, value, ...attributes }, label);
 }
 
+/** Build a button for each entry of `ranges`, which maps labels to seconds. */
+export function rangeButtons(label, ranges, action, selected) {
+  return h("div", { class: "row", role: "group", "aria-label": label },
+    Object.entries(ranges).map(([text, seconds]) =>
+      button(text, action, seconds, { "aria-pressed": String(seconds === selected) }),
+    ),
+  );
+}
+
 /** Build a table. `columns` maps headings to CSS classes; each row is `{key, cells}`. */
 export function table(columns, rows) {
   const classes = Object.values(columns);

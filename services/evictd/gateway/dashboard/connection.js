@@ -1,6 +1,5 @@
-// Show whether the page is up to date, and ask for the token if the gateway requires one.
+// Show whether the page is up to date, and why not.
 
-import { getToken } from "./api.js";
 import { badge, note } from "./components.js";
 import { h } from "./dom.js";
 import { formatDay, formatSecond } from "./format.js";
@@ -9,6 +8,7 @@ const BADGES = {
   connecting: ["Connecting", "neutral"],
   live: ["Live", "good"],
   lost: ["Disconnected", "critical"],
+  refused: ["Refused", "critical"],
   unauthorized: ["Signed out", "neutral"],
 };
 
@@ -19,7 +19,7 @@ export function connectionBadge({ connection, brokerConnected }) {
 
 /** Return whether the data of the named node, or of the node table, may be out of date. */
 export function isStale({ connection, nodes, node }, name) {
-  if (connection !== "live") return connection !== "unauthorized";
+  if (connection !== "live") return !["unauthorized", "refused"].includes(connection);
   return nodes.get(name)?.health === "Unknown" || Boolean(node?.name === name && node.error);
 }
 
@@ -36,20 +36,19 @@ export function connectionAlert({ connection, connectionError, brokerConnected, 
   );
 }
 
-export function signInForm() {
-  return h("form", { class: "panel stack sign-in" },
-    h("h1", {}, "Token required"),
-    note("Enter the value of ", h("code", {}, "gateway.token"), ". It is kept until you close this tab."),
-    getToken() && h("p", { class: "notice critical", role: "alert" }, "The token was not accepted."),
-    h("input", {
-      name: "token",
-      type: "password",
-      "aria-label": "Token",
-      autocomplete: "current-password",
-      pattern: "[ -~]+",
-      title: "Printable ASCII characters",
-      required: "",
-    }),
-    h("button", { type: "submit" }, "Sign in"),
+/** Explain why the gateway refuses this page, which usually means a misconfigured reverse proxy. */
+export function refusalExplanation({ refusedHeader, connectionError }) {
+  const [title, remedy, example] = refusedHeader === "Host"
+    ? ["This host name is not allowed", "Add the name to evictd's configuration, and restart the gateway:",
+      `gateway:\n  allowedHosts: [${new URL(location).hostname}]`]
+    : ["The reverse proxy changes the Host header", "Make the proxy pass the browser's host name and port. For nginx:",
+      "proxy_set_header Host $http_host;"];
+  return h("section", { class: "panel stack refusal" },
+    h("h1", {}, title),
+    h("p", {}, remedy),
+    h("pre", {}, example),
+    h("p", {}, "Behind a proxy, also set ", h("code", {}, "gateway.token"), " and ", h("code", {}, "gateway.requireToken: true"),
+      ". Otherwise its requests may look local, and local reads need no token."),
+    note(`The gateway answered: ${connectionError}.`),
   );
 }

@@ -1,6 +1,7 @@
 // Show running evictions with their responder chains, and the workloads that evictd has stopped.
 
-import { age, badge, countdown, note, panel } from "./components.js";
+import { age, badge, button, countdown, note, panel } from "./components.js";
+import { GATEWAY } from "./commands.js";
 import { h } from "./dom.js";
 import { formatReason, qualifiedName } from "./format.js";
 
@@ -8,37 +9,44 @@ const BUILT_IN_RESPONDER = "imperative-eviction.k8s.io/evictor";
 const FINAL_CONDITIONS = ["TargetEvicted", "Failed"];
 const STATE_TONES = { Active: "info", Completed: "good", Interrupted: "warning", Failed: "critical" };
 
-export function runningPanel(evictions, now) {
+export function runningPanel(evictions, canWrite, now) {
   const running = evictions.filter(isRunning);
   return running.length > 0 && panel("Running evictions", null,
-    h("ul", { class: "entries" }, running.map((eviction) => runningEviction(eviction, now))),
+    h("ul", { class: "entries" }, running.map((eviction) => runningEviction(eviction, canWrite, now))),
   );
 }
 
-function isRunning({ status: { conditions = [] } = {} }) {
+export function isRunning({ status: { conditions = [] } = {} }) {
   return !conditions.some(({ type, status }) => status === "True" && FINAL_CONDITIONS.includes(type));
 }
 
-function runningEviction({ metadata = {}, spec, status = {} }, now) {
-  const { type, reason, requesters = [], targetResponders = [], responders = [] } = status;
+function runningEviction({ metadata = {}, spec, status = {} }, canWrite, now) {
+  const { type, reason, requesters = [] } = status;
+  const name = qualifiedName({ ...metadata, ...spec?.target?.pod });
   const active = requesters.filter(({ intent }) => intent === "Eviction").map(({ name }) => name);
   return h("li", { "data-key": metadata.uid },
     h("div", { class: "row" },
-      h("strong", {}, qualifiedName({ ...metadata, ...spec?.target?.pod })),
+      h("strong", {}, name),
       badge(type, type === "Hard" ? "critical" : "warning"),
       status.dryRun && badge("dry run"),
       h("span", { class: "note end" },
         metadata.creationTimestamp && ["Started ", age(metadata.creationTimestamp, now)],
         type !== "Hard" && status.deadlineTime && [" · deadline ", countdown(status.deadlineTime, now)],
       ),
+      canWrite && active.includes(GATEWAY) && button("Withdraw", "withdraw", name, { class: "small" }),
     ),
     note(active.length > 0 && `Requested by ${active.join(", ")}. `, formatReason(reason?.signal, reason?.message)),
-    h("ol", { class: "chain", "aria-label": "Responders" },
-      targetResponders.map((target) =>
-        responderStep({ ...target, ...responders.find(({ name }) => name === target.name) }, now),
-      ),
-    ),
+    responderChain(listResponders(status), now),
   );
+}
+
+/** Join an Eviction's chain with each responder's progress. */
+export function listResponders({ targetResponders = [], responders = [] }) {
+  return targetResponders.map((target) => ({ ...target, ...responders.find(({ name }) => name === target.name) }));
+}
+
+export function responderChain(responders, now) {
+  return h("ol", { class: "chain", "aria-label": "Responders" }, responders.map((entry) => responderStep(entry, now)));
 }
 
 function responderStep(responder, now) {
@@ -58,7 +66,7 @@ function responderStep(responder, now) {
   );
 }
 
-export function stoppedPanel(workloads, now) {
+export function stoppedPanel(workloads, canRestore, now) {
   return workloads.length > 0 && panel("Stopped workloads", null,
     h("ul", { class: "entries" }, workloads.map((workload) =>
       h("li", { "data-key": qualifiedName(workload) },
@@ -66,7 +74,12 @@ export function stoppedPanel(workloads, now) {
           h("strong", {}, qualifiedName(workload)),
           h("span", { class: "note end" }, "Stopped ", age(workload.since, now)),
         ),
-        note(`Restore: ${workload.returns}`),
+        h("div", { class: "row" },
+          note(`Restore: ${workload.returns}`),
+          canRestore && button("Restore", "restore", qualifiedName(workload), {
+            class: "small end", "aria-label": `Restore ${qualifiedName(workload)}`,
+          }),
+        ),
       ),
     )),
   );

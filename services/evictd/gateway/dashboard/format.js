@@ -8,7 +8,9 @@ const compact = new Intl.NumberFormat("en", { notation: "compact", maximumFracti
 const minutes = new Intl.DateTimeFormat([], { timeStyle: "short", hourCycle: "h23" });
 const seconds = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23" });
 const day = new Intl.DateTimeFormat("en", { weekday: "long", month: "short", day: "numeric" });
+const date = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
 
+export const formatDate = date.format;
 export const formatMinute = minutes.format;
 export const formatSecond = seconds.format;
 
@@ -24,6 +26,10 @@ export function formatAmount(signal, amount) {
   const power = Math.min(Math.floor(Math.log2(Math.max(amount, 1)) / 10), BYTE_UNITS.length - 1);
   const scaled = amount / 1024 ** power;
   return `${decimal.format(scaled < 100 ? scaled : Math.round(scaled))}${BYTE_UNITS[power]}`;
+}
+
+export function formatBytes(amount) {
+  return formatAmount("memory.available", amount);
 }
 
 /** Round the exact byte counts in an eviction's reason, which uses the kubelet's wording. */

@@ -1,20 +1,42 @@
 // List finished evictions and events by day, newest first.
 
-import { badge, disclosure, note, panel, placeholder, timeElement } from "./components.js";
+import { badge, button, disclosure, note, panel, placeholder, timeElement } from "./components.js";
 import { h } from "./dom.js";
-import { formatDay, formatDuration, formatReason, formatSecond, omitFormulas } from "./format.js";
+import { formatDay, formatDuration, formatMinute, formatReason, formatSecond, omitFormulas } from "./format.js";
 
 const VISIBLE_ENTRIES = 5;
 const PRESSURE_REASONS = [
   "NodeHasInsufficientMemory", "NodeHasDiskPressure", "NodeHasInsufficientPID", "EvictionThresholdMet", "WouldEvict",
 ];
 
+/** The reason of the dry run behind the Evict button, which the history leaves out. */
+export const PREVIEW_REASON = "Preview from the dashboard.";
+
 export const isEvicted = ({ outcome }) => outcome.startsWith("Evicted");
 export const isFailed = ({ outcome }) => outcome.startsWith("Failed");
 export const eventReason = ({ topic }) => topic.split("/").at(-1);
 export const isPressureEvent = (entry) => PRESSURE_REASONS.includes(eventReason(entry));
 
-export function historyPanel(history, now) {
+export function describeOutcome(eviction) {
+  if (!isEvicted(eviction)) return eviction.outcome;
+  if (eviction.oomKilled) return "OOM-killed";
+  return eviction.restarted ? "Restarted" : "Evicted";
+}
+
+export function outcomeBadges(eviction) {
+  return [
+    badge(describeOutcome(eviction), isFailed(eviction) ? "critical" : eviction.restarted ? "info" : "neutral"),
+    eviction.responders.some(({ failed }) => failed) && badge("responder failed", "critical"),
+  ];
+}
+
+export function evictionMarker(eviction) {
+  const time = Date.parse(eviction.time);
+  return { time, label: `${eviction.workload} ${eviction.restarted ? "restarted" : "evicted"} at ${formatMinute(time)}` };
+}
+
+export function historyPanel(entries, now) {
+  const history = entries.filter((entry) => isEvicted(entry) || entry.why !== PREVIEW_REASON);
   return panel("History", null,
     history.length > 0 ? foldedTimeline("history", history, evictionEntry, now) : placeholder("No evictions are on record."),
   );
@@ -25,13 +47,13 @@ export function eventsPanel(events, now) {
 }
 
 function evictionEntry(eviction) {
-  const { uid, time, workload, outcome, signal, why, requesters, durationSeconds } = eviction;
+  const { uid, time, workload, signal, why, requesters, durationSeconds } = eviction;
   return {
     key: uid,
     time,
     title: [
-      h("strong", {}, workload),
-      badge(outcome, isFailed(eviction) ? "critical" : "neutral"),
+      button(workload, "openIncident", uid, { class: "link opens-entry", "aria-haspopup": "dialog" }),
+      outcomeBadges(eviction),
       durationSeconds > 0 && h("span", { class: "note end" }, `took ${formatDuration(durationSeconds * 1000)}`),
     ],
     text: formatReason(signal, why) || `Requested by ${requesters.join(", ")}.`,

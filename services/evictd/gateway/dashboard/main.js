@@ -1,11 +1,15 @@
 // Render the page from the state in store.js, and handle the user's input.
 
-import { setToken } from "./api.js";
+import { askToHold, endHolds, hold, restore, restoreAnyway, withdraw } from "./commands.js";
 import { trackCursor } from "./chart.js";
-import { connectionAlert, connectionBadge, isStale, signInForm } from "./connection.js";
+import { connectionAlert, connectionBadge, isStale, refusalExplanation } from "./connection.js";
+import { closeDialog, renderDialog } from "./dialog.js";
 import { h, update } from "./dom.js";
+import { askToEvict, evict } from "./evict.js";
+import { openIncident } from "./incident.js";
 import { nodePage } from "./node-page.js";
 import { nodeTable, nodeTableLink } from "./node-table.js";
+import { askToSignIn, sessionButton, signIn, signInPage, signOut } from "./session.js";
 import {
   connect, currentTime, disconnect, notifications, reload, selectedNode, setState, state,
 } from "./store.js";
@@ -15,12 +19,29 @@ const byId = (id) => document.getElementById(id);
 
 /** Handlers for controls with a `data-action` attribute. Each receives the control's value. */
 const actions = {
+  askToEvict,
+  askToHold,
+  askToSignIn: () => askToSignIn(),
+  closeDialog,
   copyCommand,
+  endHolds,
+  evict,
+  hold,
+  openIncident,
+  restore,
+  restoreAnyway,
+  signOut,
+  withdraw,
   publishExample,
   toggleTryIt,
   filterNodes: (nodeFilter) => setState({ nodeFilter, nodePage: 0 }),
   showNodePage: (page) => setState({ nodePage: Number(page) }),
   setRange: (seconds) => changeQuery({ rangeSeconds: Number(seconds) }),
+  setUsageRange: (seconds) => changeQuery({ usageSeconds: Number(seconds) }),
+  chartWorkload: (name) => {
+    setState({ chartedWorkload: name === state.chartedWorkload ? "" : name });
+    document.querySelector(".usage")?.scrollIntoView({ block: "nearest" });
+  },
   rankBy: (rankingSignal) => changeQuery({ rankingSignal }),
 };
 
@@ -32,11 +53,12 @@ function changeQuery(changes) {
 function render() {
   const now = currentTime();
   const name = selectedNode();
-  const hasAccess = state.updated !== null && state.connection !== "unauthorized";
+  const hasAccess = state.updated !== null && !["unauthorized", "refused"].includes(state.connection);
 
   document.title = name ? `${name} · evictd` : "evictd";
   update(byId("navigation"), hasAccess && state.nodes.size > 1 && nodeTableLink(state.nodes));
   update(byId("connection"), connectionBadge(state));
+  update(byId("session"), hasAccess && sessionButton());
   update(byId("alert"), connectionAlert(state, now));
   update(byId("main"), mainContent(name, now));
   byId("main").classList.toggle("stale", isStale(state, name));
@@ -45,10 +67,12 @@ function render() {
   byId("try-it-toggle").setAttribute("aria-expanded", tryIt.isOpen);
   byId("try-it").hidden = !(hasAccess && tryIt.isOpen);
   update(byId("try-it"), tryIt.isOpen && tryItPanel(now));
+  renderDialog(now);
 }
 
 function mainContent(name, now) {
-  if (state.connection === "unauthorized") return signInForm();
+  if (state.connection === "unauthorized") return signInPage();
+  if (state.connection === "refused") return refusalExplanation(state);
   if (state.updated === null) return h("p", { class: "placeholder" }, "Connecting…");
   return name === null ? nodeTable(state, now) : nodePage(state, name, now);
 }
@@ -69,21 +93,24 @@ for (const [type, tag] of [["click", "button"], ["input", "input"]]) {
 
 document.addEventListener("submit", (event) => {
   event.preventDefault();
-  setToken(event.target.elements.token.value.trim());
-  setState({ connection: "connecting" });
-  connect();
+  signIn(event.target.elements.token.value.trim());
+});
+
+// Another tab has signed in or out.
+window.addEventListener("storage", () => {
+  if (!document.hidden) connect();
 });
 
 window.addEventListener("hashchange", () => {
-  changeQuery({ rankingSignal: "" });
+  closeDialog();
+  changeQuery({ rankingSignal: "", chartedWorkload: "" });
   render();
   if (!byId("try-it").contains(document.activeElement)) document.querySelector("h1")?.focus();
 });
 
 // Browsers allow six connections per host, so a background tab must not hold a stream open.
 document.addEventListener("visibilitychange", () => {
-  if (state.connection === "unauthorized") return;
-  setState({ connection: "connecting" });
+  if (state.connection !== "unauthorized") setState({ connection: "connecting" });
   if (document.hidden) disconnect();
   else connect();
 });

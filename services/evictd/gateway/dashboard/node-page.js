@@ -1,17 +1,22 @@
 // Lay out the page of one node.
 
-import { age, badge, placeholder } from "./components.js";
+import { age, badge, button, placeholder } from "./components.js";
+import { hasOwnHold } from "./commands.js";
 import { isStale } from "./connection.js";
 import { h } from "./dom.js";
 import { runningPanel, stoppedPanel } from "./evictions.js";
 import { formatCount } from "./format.js";
 import { eventsPanel, historyPanel } from "./history.js";
 import { rankingPanel } from "./ranking.js";
+import { canWrite } from "./session.js";
 import { signalsPanel } from "./signals.js";
 import { summaryPanels } from "./summary.js";
+import { usagePanel } from "./usage.js";
 
 export function nodePage(state, name, now) {
   const summary = state.nodes.get(name);
+  const node = state.node?.name === name ? state.node : {};
+  const isWritable = Boolean(summary) && canWrite(summary);
   const heading = h("header", { class: "row" },
     h("h1", { tabindex: -1 }, name),
     summary?.mode && badge(`${summary.mode} mode`, summary.mode === "act" ? "neutral" : "info"),
@@ -19,11 +24,12 @@ export function nodePage(state, name, now) {
     summary?.observed && h("p", { class: "note end" },
       formatCount(summary.workloads, "workload"), " · sampled ", age(summary.observed, now),
     ),
+    isWritable && button("Hold", "askToHold", "", { class: "small", "aria-label": "Hold this node" }),
+    isWritable && hasOwnHold(node.detail) && button("End holds", "endHolds", "", { class: "small" }),
   );
   if (!summary) {
     return [heading, placeholder("This node is not on the bus. ", h("a", { href: "#nodes" }, "Show all nodes"))];
   }
-  const node = state.node?.name === name ? state.node : {};
   if (!node.detail) return [heading, placeholder(node.error ?? "Loading…")];
 
   const staleReason = node.error ?? (summary.health === "Unknown" ? summary.message : null);
@@ -32,12 +38,13 @@ export function nodePage(state, name, now) {
     staleReason !== null && state.connection === "live" &&
       h("p", { class: "notice warning" }, h("strong", {}, "Stale data: "), staleReason),
     summaryPanels(summary, node, isStale(state, name), now),
-    runningPanel(node.detail.evictions, now),
+    runningPanel(node.detail.evictions, isWritable, now),
+    stoppedPanel(node.detail.status.down, isWritable && summary.mode === "act", now),
+    usagePanel(node, state, now),
     signalsPanel(node, state, now),
     h("div", { class: "columns" },
-      rankingPanel(node),
+      rankingPanel(node, isWritable, state, now),
       h("div", { class: "stack" },
-        stoppedPanel(node.detail.status.down, now),
         historyPanel(node.history, now),
         eventsPanel(node.events, now),
       ),

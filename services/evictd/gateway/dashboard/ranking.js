@@ -4,12 +4,14 @@ import { badge, button, disclosure, note, panel, placeholder, table } from "./co
 import { h } from "./dom.js";
 import { formatAmount, formatCount, isStallSignal, qualifiedName } from "./format.js";
 import { signalTitle } from "./signals.js";
+import { leakBadge, sparkline } from "./usage.js";
+import { workloadButtons } from "./commands.js";
 
 const VISIBLE_ROWS = 8;
 const SIGNALS = ["memory.available", "nodefs.available", "nodefs.inodesFree", "pid.available"];
-const COLUMNS = { "#": "number", Workload: null, Priority: "number optional", Usage: "number" };
+const COLUMNS = { "#": "number", Workload: null, Priority: "number optional", Memory: "number", Usage: "number" };
 
-export function rankingPanel({ ranking: { signal, items }, detail }) {
+export function rankingPanel({ ranking: { signal, items }, detail, usage }, canWrite, state, now) {
   if (items.length === 0) {
     return panel("Eviction order", null,
       placeholder("No workloads found. ", h("code", {}, "evictd doctor"), " checks the container engine."),
@@ -18,8 +20,16 @@ export function rankingPanel({ ranking: { signal, items }, detail }) {
   const candidates = items.filter((row) => row.position !== null);
   const exempt = items.filter((row) => row.position === null);
   const first = (candidates.length > 0 ? candidates : exempt).splice(0, VISIBLE_ROWS);
-  const rows = (selection) =>
-    table(COLUMNS, selection.map((row, index) => rankingRow(row, selection[index + 1], signal)));
+  const usageByName = new Map(usage.items.map((item) => [item.workload, item]));
+  const rows = (selection) => table(COLUMNS, selection.map((row, index) => {
+    const name = qualifiedName(row.pod);
+    const item = usageByName.get(name);
+    return rankingRow(row, selection[index + 1], signal, {
+      leak: leakBadge(item),
+      trend: item && sparkline(usage, item, state, now),
+      buttons: canWrite && workloadButtons(name, detail),
+    });
+  }));
   const folded = (id, noun, selection) =>
     selection.length > 0 && disclosure(id, formatCount(selection.length, noun), () => rows(selection));
   return panel("Eviction order", signalButtons(detail, signal),
@@ -39,7 +49,7 @@ function signalButtons({ signals, ranking }, selected) {
   );
 }
 
-function rankingRow(row, following, signal) {
+function rankingRow(row, following, signal, { leak, trend, buttons }) {
   return {
     key: row.pod.uid,
     cells: [
@@ -48,10 +58,13 @@ function rankingRow(row, following, signal) {
         h("div", { class: "row" },
           h("strong", {}, qualifiedName(row.pod)),
           row.status !== "Candidate" && badge(row.status, row.status === "Next" ? "info" : "neutral"),
+          leak,
         ),
         note(row.unhelpful || (following?.unhelpful ? row.why : row.beforeNext ?? row.why)),
+        buttons,
       ],
       row.priority,
+      trend,
       formatAmount(isStallSignal(signal) ? "memory.available" : signal, row.usage),
     ],
   };

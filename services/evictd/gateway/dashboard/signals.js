@@ -1,10 +1,10 @@
 // Chart a node's signals against their thresholds.
 
 import { chart } from "./chart.js";
-import { badge, button, disclosure, note, panel, placeholder, table } from "./components.js";
+import { badge, disclosure, note, panel, placeholder, rangeButtons, table } from "./components.js";
 import { h } from "./dom.js";
-import { formatAmount, formatMinute, isStallSignal } from "./format.js";
-import { isEvicted } from "./history.js";
+import { formatAmount, isStallSignal } from "./format.js";
+import { evictionMarker, isEvicted } from "./history.js";
 
 const RANGES = { "10 min": 600, "1 h": 3600, "12 h": 43_200, "24 h": 86_400 };
 /** Samples further apart than this, plus one step, are drawn with a gap between them. */
@@ -44,20 +44,13 @@ export function signalsPanel(node, { rangeSeconds, cursor }, now) {
     ...MAIN_TITLES.map(([signal]) => signal),
     ...[...thresholds.filter(({ met }) => met), ...evictions].map(({ signal }) => signal),
   ]);
-  const markers = evictions.map(({ time, workload }) => ({
-    time: Date.parse(time),
-    label: `${workload} evicted at ${formatMinute(Date.parse(time))}`,
-  }));
+  const markers = evictions.map(evictionMarker);
   const charts = (isProminent) => h("div", { class: "charts" },
     readings
       .filter(({ signal }) => prominent.has(signal) === isProminent)
       .map((reading) => signalChart(node, reading, { start, end: now, cursor, markers })),
   );
-  const ranges = h("div", { class: "row", role: "group", "aria-label": "Time range" },
-    Object.entries(RANGES).map(([label, seconds]) =>
-      button(label, "setRange", seconds, { "aria-pressed": String(seconds === rangeSeconds) }),
-    ),
-  );
+  const ranges = rangeButtons("Time range", RANGES, "setRange", rangeSeconds);
   if (readings.length === 0) return panel("Signals", null, placeholder("This node reports no signals."));
   return panel("Signals", ranges,
     charts(true),

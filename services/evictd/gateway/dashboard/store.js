@@ -3,7 +3,7 @@
 // The stream carries node summaries and events. When it reports a change to the node on screen,
 // that node's details are fetched again.
 
-import { readStream, request } from "./api.js";
+import { nodePath, readStream, request } from "./api.js";
 
 const RECONNECT_MS = 2000;
 const REFRESH_PAUSE_MS = 500;
@@ -11,18 +11,27 @@ const SERIES_MAX_AGE_MS = 10_000;
 export const RECORDS_MAX = 500;
 
 export const state = {
-  /** "connecting", "live", "lost" or "unauthorized". */
+  /** "connecting", "live", "lost", "unauthorized" or "refused". */
   connection: "connecting",
   connectionError: "",
+  /** The header for which the gateway refuses the page: "Host" or "Origin". */
+  refusedHeader: null,
+  session: { signedIn: false, hasToken: false, allowWrites: false },
+  signInError: "",
+  /** The open dialog: `{title, build}`, where `build(now)` returns its content. */
+  dialog: null,
   brokerConnected: true,
   /** The gateway's time in its latest message. */
   updated: null,
   localNode: null,
   nodes: new Map(),
-  /** The node on screen: `{name, detail, ranking, series, history, events, error}`. */
+  /** The node on screen: `{name, detail, ranking, series, usage, history, events, error}`. */
   node: null,
 
   rangeSeconds: 3600,
+  usageSeconds: 3600,
+  /** The only workload in the usage chart, or "" for those that grew most. */
+  chartedWorkload: "",
   rankingSignal: "",
   cursor: null,
   nodeFilter: "",
@@ -67,6 +76,7 @@ export async function connect() {
   let failure = null;
   try {
     let isSnapshot = true;
+    setState({ session: await request("session") });
     for await (const { type, data } of readStream(controller)) {
       if (type === "nodes") {
         receiveNodes(data, isSnapshot);
@@ -80,9 +90,10 @@ export async function connect() {
     failure = error;
   }
   if (stream !== controller) return;
-  const connection = failure?.status === 401 ? "unauthorized" : "lost";
-  setState({ connection, connectionError: failure?.status ? failure.message : "" });
-  if (connection === "lost") reconnectTimer = setTimeout(connect, RECONNECT_MS);
+  const refusedHeader = ["Host", "Origin"].includes(failure?.field) ? failure.field : null;
+  const connection = failure?.status === 401 ? "unauthorized" : refusedHeader ? "refused" : "lost";
+  setState({ connection, refusedHeader, connectionError: failure?.status ? failure.message : "" });
+  if (connection !== "unauthorized") reconnectTimer = setTimeout(connect, RECONNECT_MS);
 }
 
 export function disconnect() {
@@ -130,7 +141,7 @@ async function refresh() {
 }
 
 async function fetchNode(name) {
-  const path = `nodes/${encodeURIComponent(name)}`;
+  const path = nodePath(name);
   const previous = state.node?.name === name ? state.node : { name };
   const isReload = needsReload || !previous.detail;
   needsReload = false;
@@ -138,13 +149,13 @@ async function fetchNode(name) {
     const detail = await request(path);
     detail.summary = onGatewayClock(detail.summary);
     const hasNewOutcome = isReload || encodeOutcomes(detail) !== encodeOutcomes(previous.detail);
-    const [ranking, series, history, events] = await Promise.all([
+    const [ranking, [series, usage], history, events] = await Promise.all([
       state.rankingSignal ? request(`${path}/ranking?signal=${state.rankingSignal}`) : detail.ranking,
-      isReload || performance.now() >= seriesExpiry ? fetchSeries(path) : previous.series,
+      isReload || performance.now() >= seriesExpiry ? fetchSeries(path) : [previous.series, previous.usage],
       hasNewOutcome ? fetchNewestFirst(`${path}/history`) : previous.history,
       isReload ? fetchNewestFirst(`${path}/events`) : previous.events,
     ]);
-    return { name, detail, ranking, series, history, events, error: null };
+    return { name, detail, ranking, series, usage, history, events, error: null };
   } catch (error) {
     return { ...previous, error: error.message };
   }
@@ -156,7 +167,10 @@ function encodeOutcomes({ evictions }) {
 
 function fetchSeries(path) {
   seriesExpiry = performance.now() + SERIES_MAX_AGE_MS;
-  return request(`${path}/signals?seconds=${state.rangeSeconds}`);
+  return Promise.all([
+    request(`${path}/signals?seconds=${state.rangeSeconds}`),
+    request(`${path}/usage?seconds=${state.usageSeconds}`),
+  ]);
 }
 
 async function fetchNewestFirst(path) {

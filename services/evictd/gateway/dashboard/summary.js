@@ -38,6 +38,8 @@ function staleHealth({ observed }, now) {
 
 function health(summary, { status, thresholds }, now) {
   const isUnrelieved = !status.next && status.leaving.length === 0;
+  const unreported = status.conditions.filter(({ message }) => message === "NoObservation");
+  const reported = status.conditions.filter((condition) => !unreported.includes(condition));
   const isRecovering = summary.health === "Pressure" && !thresholds.some(({ met }) => met);
   return [
     headline(describeHealth(summary), isRecovering ? "warning" : HEALTH_TONES[summary.health]),
@@ -45,7 +47,8 @@ function health(summary, { status, thresholds }, now) {
     (status.leaks ?? []).map((leak) => leakNote(leak, now)),
     isRecovering
       ? note("Recovering: no threshold is met now. The condition clears after its transition period.")
-      : status.conditions.map(({ message, since }) => note(omitFormulas(message), since && [" · began ", age(since, now)])),
+      : reported.map(({ message, since }) => note(omitFormulas(message), since && [" · began ", age(since, now)])),
+    unreported.length > 0 && note(`Not reported by this node: ${unreported.map(({ type }) => RESOURCES[type] ?? type).join(" and ")} signals.`),
     [summary.message, isUnrelieved && status.shortfall?.consumer, ...status.warnings].filter(Boolean).map((text) => note(text)),
   ];
 }
@@ -60,7 +63,7 @@ function leakNote({ pod, signal, before, usage, limit, expectedTime }, now) {
   );
 }
 
-function nextVictim({ status: { next, leaving, mode, holds }, ranking, thresholds }) {
+function nextVictim({ status: { next, leaving, mode, holds }, ranking, thresholds, causeGoesFirst }) {
   const running = leaving.find(({ dryRun }) => !dryRun);
   const holdNotes = holds.map((hold) => note(h("strong", {}, "Hold: "), hold));
   if (running) {
@@ -72,7 +75,8 @@ function nextVictim({ status: { next, leaving, mode, holds }, ranking, threshold
   return [
     headline(next ? qualifiedName(next) : "None"),
     note(next ? next.why : explainNoVictim(ranking.items)),
-    next && mode === "act" && !thresholds.some(({ met }) => met) && note("It keeps running unless a threshold is met. A workload that causes the pressure goes first."),
+    next && mode === "act" && !thresholds.some(({ met }) => met) && note("It keeps running unless a threshold is met."),
+    next && causeGoesFirst && note("If a workload grows and causes the pressure, that one goes first."),
     mode !== "act" && note(`Nothing is stopped in ${mode} mode. Set `, h("code", {}, "mode: act"), " to enable evictions."),
     holdNotes,
   ];

@@ -1,0 +1,123 @@
+// Chart memory by workload, with the workloads that grew most listed first.
+
+import { drawLine, findAtCursor, formatPointTime, plot } from "./chart.js";
+import { workloadButtons } from "./commands.js";
+import { badge, button, note, panel, placeholder, rangeButtons, table } from "./components.js";
+import { h } from "./dom.js";
+import { formatBytes, formatCount, formatDate, formatMinute, qualifiedName } from "./format.js";
+import { evictionMarker, isEvicted } from "./history.js";
+import { canWrite } from "./session.js";
+
+export const USAGE_SECONDS_MAX = 14 * 86_400;
+const TITLE = "Memory by workload";
+const RANGES = { "10 min": 600, "1 h": 3600, "24 h": 86_400, "7 d": 604_800, "14 d": USAGE_SECONDS_MAX };
+const LINES_MAX = 6;
+/** Smaller growth is noise, so such workloads are ordered by size. */
+const GROWTH_BYTES_MIN = 8 << 20;
+
+export function usagePanel({ name, usage, history, detail }, state, now) {
+  const ranges = rangeButtons("Usage period", RANGES, "setUsageRange", state.usageSeconds);
+  if (usage.items.length === 0) {
+    return panel(TITLE, ranges, placeholder("No workload's memory was recorded in this period."));
+  }
+  const selected = usage.items.find(({ workload }) => workload === state.chartedWorkload);
+  const lines = (selected ? [selected] : pickNotable(usage.items)).map((item, index) => (
+    { item, points: listPoints(usage, item), className: `line-${index}` }
+  ));
+  const evictions = history.filter(({ workload }) => lines.some(({ item }) => item.workload === workload));
+  const options = chartOptions(usage, lines.flatMap(({ points }) => points), evictions, state, now);
+  const inspected = state.cursor !== null && lines.map(({ points }) => findAtCursor(points, options)).find(Boolean);
+  const columns = { Workload: null, Growth: "number", [inspected ? formatPointTime(inspected, options) : "Latest"]: "number" };
+  const isRunning = selected && detail.ranking.items.some(({ pod }) => qualifiedName(pod) === selected.workload);
+  return panel(TITLE, ranges,
+    h("div", { class: selected ? "usage" : "usage several" },
+      h("figure", { class: "chart" }, plot("Usage of each listed workload", [...lines].reverse(), options)),
+      h("div", {},
+        table(columns, lines.map((line) => legendRow(line, options))),
+        selected && h("div", { class: "row" },
+          isRunning && canWrite(detail.summary) && workloadButtons(selected.workload, detail),
+          button("Show all", "chartWorkload", "", { class: "small commands end" }),
+        ),
+      ),
+    ),
+    note(
+      !selected && usage.items.length > LINES_MAX &&
+        `Showing ${LINES_MAX} of ${formatCount(usage.items.length + usage.omitted, "workload")}, by growth and size. `,
+      describeCoverage(usage, name === state.localNode),
+    ),
+  );
+}
+
+function legendRow({ item, points, className }, options) {
+  const value = options.cursor === null ? item.latest : findAtCursor(points, options)?.value;
+  const growth = measureGrowth(item);
+  return {
+    key: item.workload,
+    cells: [
+      h("div", { class: "row" }, button(item.workload, "chartWorkload", item.workload, { class: `link ${className}` }), leakBadge(item)),
+      growth >= GROWTH_BYTES_MIN ? `+${formatBytes(growth)}` : "–",
+      value === 0 ? "stopped" : formatBytes(value),
+    ],
+  };
+}
+
+/** Say where the records begin, if that is within the period on screen. */
+export function describeCoverage({ since, start }, isLocal) {
+  if (since === null || since <= start) return "";
+  const beginning = `Recorded since ${formatDate(since * 1000)}, ${formatMinute(since * 1000)}.`;
+  return isLocal ? beginning : `${beginning} For this node, the gateway has only the samples that it has received itself.`;
+}
+
+/** Return the rise from the first recorded value to the highest. */
+function measureGrowth({ values }) {
+  return Math.max(...values) - values.find(Boolean);
+}
+
+function pickNotable(items) {
+  const score = (item) => {
+    const growth = measureGrowth(item);
+    return item.leak ? Number.MAX_VALUE : growth >= GROWTH_BYTES_MIN ? growth : 0;
+  };
+  return items
+    .map((item) => [score(item), item])
+    .sort(([a], [b]) => b - a)
+    .slice(0, LINES_MAX)
+    .map(([, item]) => item);
+}
+
+export function listPoints({ start, stepSeconds }, { values }) {
+  return values
+    .map((value, index) => ({ time: (start + index * stepSeconds) * 1000, value }))
+    .filter(({ value }) => value !== null);
+}
+
+/** Return the options of a chart of `points`, with markers for the evictions among `history`. */
+export function chartOptions(usage, points, history, { cursor }, end) {
+  const start = usage.start * 1000;
+  const peak = Math.max(1, ...points.map(({ value }) => value));
+  const unit = 2 ** (Math.floor(Math.log2(peak)) - 2);
+  return {
+    start,
+    end,
+    cursor,
+    maximum: (Math.floor(peak / unit) + 1) * unit,
+    gap: 1500 * usage.stepSeconds,
+    format: formatBytes,
+    thresholds: [],
+    markers: history.filter((entry) => isEvicted(entry) && Date.parse(entry.time) >= start).map(evictionMarker),
+  };
+}
+
+export function leakBadge(item) {
+  return Boolean(item?.leak) && badge("suspected leak", "critical");
+}
+
+/** Build a small chart of the recorded part of the period, which selects the workload in the panel. */
+export function sparkline(usage, item, state, now) {
+  const points = listPoints(usage, item);
+  const options = { ...chartOptions(usage, points, [], state, now), start: Math.max(usage.start, usage.since) * 1000 };
+  return button(drawLine(points, options), "chartWorkload", item.workload, {
+    class: item.leak ? "sparkline leaking" : "sparkline",
+    "aria-label": `Chart ${item.workload}`,
+  });
+}

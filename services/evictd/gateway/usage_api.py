@@ -1,0 +1,123 @@
+"""Serve memory by workload: the evictor's saved history, continued by the gateway's own records."""
+
+import asyncio
+import math
+import time
+from pathlib import Path
+
+import structlog
+
+from evictd.core.errors import HostError
+from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.evictor.relief import usage_history
+from evictd.evictor.relief.usage_history import OUTSIDE, UsageHistory
+from evictd.evictor.service import USAGE_FILE_NAME
+from evictd.gateway.models import Usage, UsageQuery, WorkloadUsage
+from evictd.gateway.routing import NODE_PATH, Call, Route
+from evictd.gateway.usage_recorder import WORKLOADS_MAX
+from evictd.gateway.usage_steps import SteppedHistory, build_grid, list_end_times, read_peaks
+from evictd.infra.concurrency import in_thread
+from evictd.views.history import find_journal
+from evictd_schemas import topics
+
+STEPS_MAX = 240
+VALUES_MAX = 24_000
+"""Bounds a response. With more than 100 workloads, each has fewer and longer steps."""
+SLICE_SECONDS = 0.001
+"""How long to work before letting other tasks run."""
+RECHECK_SECONDS = 10.0
+READ_TIMEOUT_SECONDS = 2.0
+
+log = structlog.get_logger(__name__)
+
+
+class _SavedHistory:
+    """The evictor's file, read on demand and by at most one thread, even if the disk hangs."""
+
+    def __init__(self, file: Path) -> None:
+        self._file = file
+        self._history = UsageHistory()
+        self._version: object = None
+        self._task: asyncio.Task[None] | None = None
+        self._recheck_seconds = 0.0
+
+    async def read(self) -> UsageHistory:
+        if self._task is None or (self._task.done() and time.monotonic() >= self._recheck_seconds):
+            self._recheck_seconds = time.monotonic() + RECHECK_SECONDS
+            self._task = asyncio.create_task(self._refresh())
+        await asyncio.wait([self._task], timeout=READ_TIMEOUT_SECONDS)
+        return self._history
+
+    async def _refresh(self) -> None:
+        try:
+            await in_thread(self._load_if_changed)
+        except FileNotFoundError:
+            pass
+        except (OSError, ValueError, HostError) as error:
+            log.warning("failed to read the evictor's usage history", problem=str(error))
+
+    def _load_if_changed(self) -> None:
+        status = self._file.stat()
+        if (version := (status.st_ino, status.st_ctime_ns)) != self._version:
+            self._version = version
+            histories = usage_history.decode(self._file.read_bytes())
+            self._history = histories.get(MEMORY_AVAILABLE, UsageHistory())
+
+
+class UsageApi:
+    """The usage endpoint. It builds one response at a time, in slices."""
+
+    def __init__(self, state_directory: Path) -> None:
+        journal = find_journal(state_directory, topics.Role.EVICTOR)
+        self._saved = _SavedHistory(journal.with_name(USAGE_FILE_NAME))
+        self._building = asyncio.Lock()
+        self.route = Route("GET", f"{NODE_PATH}/usage", self.get_usage, Usage, query=UsageQuery)
+
+    async def get_usage(self, call: Call) -> Usage:
+        """Return the memory of a node's workloads over up to 14 days, with suspected leaks."""
+        saved = await self._saved.read() if call.node == call.state.local_node else UsageHistory()
+        async with self._building:
+            return await _build_usage(call, saved)
+
+
+async def _build_usage(call: Call, saved: UsageHistory) -> Usage:
+    node, query = call.node, call.query
+    recent, decision = call.state.usage.read(node), call.state.mirror.get(topics.DECISION, node)
+    leaks = {
+        qualified_name(leak.pod): leak
+        for leak in (() if decision is None else decision.leaks)
+        if leak.signal == MEMORY_AVAILABLE
+    }
+    names = {*saved.series, *recent.series} - {OUTSIDE}
+    if query.workload:
+        names &= {query.workload}
+    steps = min(STEPS_MAX, VALUES_MAX // max(1, min(len(names), WORKLOADS_MAX)))
+    grid = build_grid(time.time(), query.seconds, steps)
+    saved_start, recent_start = (
+        min(list_end_times(item), default=math.inf) for item in (saved, recent)
+    )
+    histories = (SteppedHistory(saved, grid, until=recent_start), SteppedHistory(recent, grid))
+
+    found: list[tuple[int, WorkloadUsage]] = []
+    deadline = 0.0
+    for name in sorted(names):
+        if time.monotonic() >= deadline:
+            await asyncio.sleep(0)
+            deadline = time.monotonic() + SLICE_SECONDS
+        values = read_peaks(histories, name)
+        if peak := max(filter(None, values), default=0):
+            series = (recent if recent.times else saved).series.get(name)
+            latest = 0 if series is None else int(series.usage[-1])
+            item = WorkloadUsage(workload=name, values=values, latest=latest, leak=leaks.get(name))
+            found.append((peak, item))
+    found.sort(key=lambda entry: -entry[0])
+    since = min(saved_start, recent_start)
+    return Usage(
+        start=grid.start,
+        step_seconds=grid.step,
+        since=int(since) if math.isfinite(since) else None,
+        source="evictor" if saved.times else "gateway",
+        items=tuple(item for _, item in found[:WORKLOADS_MAX]),
+        omitted=max(0, len(found) - WORKLOADS_MAX),
+    )

@@ -1,0 +1,101 @@
+"""Record each workload's memory from the observations that the gateway receives.
+
+The records have the evictor's measure and format (see `evictor/relief/usage_history.py`), so they
+continue its saved history. They take about 1.5 KiB per workload, which is too much for every node
+of a fleet: besides the local node, only the most recently viewed nodes are recorded.
+"""
+
+import heapq
+from array import array
+from collections.abc import Iterable
+from datetime import datetime
+
+from msgspec import structs
+
+from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.pods import is_active
+from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.evictor.relief.samples import usage_of
+from evictd.evictor.relief.tracking import USAGE_MAX
+from evictd.evictor.relief.usage_history import (
+    Series,
+    UsageHistory,
+    append,
+    drop_stopped,
+    find_next_time,
+)
+from evictd_schemas import Moment, Pod
+
+OTHER_NODES_MAX = 8
+WORKLOADS_MAX = 600
+"""Of more workloads than this, only the largest are recorded and served."""
+INTERVAL_SECONDS = 5.0
+"""Observations within this time share an interval, so that fast sampling adds little work."""
+
+
+class _NodeRecord:
+    """One node's history, and the peaks of the interval that is still open."""
+
+    def __init__(self) -> None:
+        self._history = UsageHistory()
+        self._peaks: dict[str, float] = {}
+        self._latest: datetime | None = None
+
+    def add(self, now: datetime, pods: Iterable[Pod]) -> None:
+        if self._latest is not None and _is_new_interval(self._latest, now):
+            self.read()
+        for pod in filter(is_active, pods):
+            if (usage := usage_of(pod, MEMORY_AVAILABLE)) is not None:
+                name = qualified_name(pod)
+                self._peaks[name] = min(max(usage, self._peaks.get(name, 0)), USAGE_MAX)
+        self._latest, closed = now, self._history.moment
+        if closed is None or _is_new_interval(closed.time, now) or len(self._peaks) > WORKLOADS_MAX:
+            self.read()
+
+    def read(self) -> UsageHistory:
+        """Close the open interval, and return the history."""
+        if self._latest is None:
+            return self._history
+        moment, earlier = Moment(time=self._latest), self._history.series
+        names = heapq.nlargest(WORKLOADS_MAX, self._peaks, key=self._peaks.__getitem__)
+        peaks = {name: self._peaks[name] for name in names}
+        series = {name: structs.replace(item, uid=None) for name, item in earlier.items()}
+        for name in peaks:
+            usage = earlier[name].usage if name in earlier else array("f")
+            series[name] = Series(uid=name, usage=usage, since_seconds=0)
+        history = structs.replace(self._history, series=drop_stopped(series))
+        self._history = append(history, moment, find_next_time(history, moment), peaks)
+        self._peaks, self._latest = {}, None
+        return self._history
+
+
+def _is_new_interval(start: datetime, now: datetime) -> bool:
+    return abs((now - start).total_seconds()) >= INTERVAL_SECONDS
+
+
+class UsageRecorder:
+    """The records of the local node and of up to `OTHER_NODES_MAX` others."""
+
+    def __init__(self, local_node: str) -> None:
+        self._local_node = local_node
+        self._local = _NodeRecord()
+        self._others: dict[str, _NodeRecord] = {}
+
+    def add(self, node: str, now: datetime, pods: Iterable[Pod]) -> None:
+        """Record an observation's workloads, unless the node is not recorded."""
+        if node == self._local_node:
+            self._local.add(now, pods)
+        elif node in self._others or len(self._others) < OTHER_NODES_MAX:
+            self._others.setdefault(node, _NodeRecord()).add(now, pods)
+
+    def read(self, node: str) -> UsageHistory:
+        """Return a node's history, and record it from now on instead of the least recently read."""
+        if node == self._local_node:
+            return self._local.read()
+        self._others[node] = self._others.pop(node, _NodeRecord())
+        if len(self._others) > OTHER_NODES_MAX:
+            del self._others[next(iter(self._others))]
+        return self._others[node].read()
+
+    def forget(self, node: str) -> None:
+        self._others.pop(node, None)

@@ -1,0 +1,65 @@
+"""Fixtures and helpers that drive Chromium. A test module lists the fixtures in `__all__`."""
+
+import shutil
+from collections.abc import Iterator
+
+import pytest
+from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
+from tests.worker_processes import TIMEOUT_SECONDS
+
+TOKEN = "0123456789abcdef" * 3
+CHROMIUM_FLAGS = [
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--no-proxy-server",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+]
+
+
+@pytest.fixture(autouse=True)
+def forbid_blocking_calls() -> None:
+    """Allow blocking calls, because Playwright's synchronous API runs inside an event loop."""
+
+
+@pytest.fixture(scope="module")
+def browser() -> Iterator[Browser]:
+    executable = shutil.which("chromium") or shutil.which("chromium-browser")
+    assert executable, "install the package chromium"
+    expect.set_options(timeout=TIMEOUT_SECONDS * 1000)
+    with sync_playwright() as playwright:
+        chromium = playwright.chromium.launch(executable_path=executable, args=CHROMIUM_FLAGS)
+        yield chromium
+        chromium.close()
+
+
+@pytest.fixture
+def expected_errors() -> list[str]:
+    """Text by which to recognize the console errors that a test causes on purpose."""
+    return []
+
+
+@pytest.fixture
+def page(browser: Browser, expected_errors: list[str]) -> Iterator[Page]:
+    """Open a tab, and fail on console errors, which include content security policy violations."""
+    errors: list[str] = []
+    with browser.new_context() as context:
+        tab = context.new_page()
+        tab.on("pageerror", lambda error: errors.append(str(error)))
+        tab.on(
+            "console", lambda entry: errors.append(entry.text) if entry.type == "error" else None
+        )
+        yield tab
+    assert [error for error in errors if not any(text in error for text in expected_errors)] == []
+
+
+def panel(page: Page, title: str) -> Locator:
+    return page.get_by_role("region", name=title, exact=True)
+
+
+def click(page: Page, label: str) -> None:
+    page.get_by_role("button", name=label).click()
+
+
+def sign_in(page: Page, token: str = TOKEN) -> None:
+    page.get_by_label("Token", exact=True).fill(token)
+    page.keyboard.press("Enter")
