@@ -40,7 +40,7 @@ export function connectionAlert({ connection, connectionError, brokerConnected, 
 export function refusalExplanation({ refusedHeader, connectionError }) {
   const [title, remedy, example] = refusedHeader === "Host"
     ? ["This host name is not allowed", "Add the name to evictd's configuration, and restart the gateway:",
-      `gateway:\n  allowedHosts: [${new URL(location).hostname}]`]
+      `gateway:\n  allowedHosts: [${location.hostname}]`]
     : ["The reverse proxy changes the Host header", "Make the proxy pass the browser's host name and port. For nginx:",
       "proxy_set_header Host $http_host;"];
   return h("section", { class: "panel stack refusal" },

@@ -19,10 +19,11 @@ export function askToEvict(workload) {
     const { reason, message } = status.conditions.find(({ type }) => type === "Failed");
     if (reason !== "DryRun") throw new Error(message || `The dry run ended with ${reason}.`);
     const target = JSON.stringify({ workload, uid: spec.target.pod.uid });
+    const responders = listResponders(status);
     return (now) => [
-      h("p", {}, message),
-      responderChain(listResponders(status).filter((responder) => responder.message), now),
-      note("This was a dry run. Nothing has been stopped yet."),
+      h("p", {}, "Nothing has been stopped yet. This is the result of a dry run:"),
+      responderChain(responders, now),
+      !responders.some((responder) => responder.message === message) && note(message),
       h("div", { class: "row" }, button("Evict now", "evict", target, { class: "danger" }), button("Cancel", "closeDialog", "")),
     ];
   });

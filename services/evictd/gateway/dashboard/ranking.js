@@ -9,7 +9,7 @@ import { workloadButtons } from "./commands.js";
 
 const VISIBLE_ROWS = 8;
 const SIGNALS = ["memory.available", "nodefs.available", "nodefs.inodesFree", "pid.available"];
-const COLUMNS = { "#": "number", Workload: null, Priority: "number optional", Memory: "number", Usage: "number" };
+const COLUMNS = { "#": "number", Workload: null, Priority: "number optional", Usage: "number" };
 
 export function rankingPanel({ ranking: { signal, items }, detail, usage }, canWrite, state, now) {
   if (items.length === 0) {
@@ -64,8 +64,7 @@ function rankingRow(row, following, signal, { leak, trend, buttons }) {
         buttons,
       ],
       row.priority,
-      trend,
-      formatAmount(isStallSignal(signal) ? "memory.available" : signal, row.usage),
+      [h("div", {}, formatAmount(isStallSignal(signal) ? "memory.available" : signal, row.usage)), trend],
     ],
   };
 }

@@ -12,6 +12,7 @@ export const USAGE_SECONDS_MAX = 14 * 86_400;
 const TITLE = "Memory by workload";
 const RANGES = { "10 min": 600, "1 h": 3600, "24 h": 86_400, "7 d": 604_800, "14 d": USAGE_SECONDS_MAX };
 const LINES_MAX = 6;
+const SPAN_MS_MIN = 120_000;
 /** Smaller growth is noise, so such workloads are ordered by size. */
 const GROWTH_BYTES_MIN = 8 << 20;
 
@@ -93,7 +94,8 @@ export function listPoints({ start, stepSeconds }, { values }) {
 
 /** Return the options of a chart of `points`, with markers for the evictions among `history`. */
 export function chartOptions(usage, points, history, { cursor }, end) {
-  const start = usage.start * 1000;
+  // Leave out the time before the records begin, so that a new installation's lines are readable.
+  const start = Math.max(usage.start * 1000, Math.min(((usage.since ?? 0) - usage.stepSeconds) * 1000, end - SPAN_MS_MIN));
   const peak = Math.max(1, ...points.map(({ value }) => value));
   const unit = 2 ** (Math.floor(Math.log2(peak)) - 2);
   return {
@@ -112,12 +114,12 @@ export function leakBadge(item) {
   return Boolean(item?.leak) && badge("suspected leak", "critical");
 }
 
-/** Build a small chart of the recorded part of the period, which selects the workload in the panel. */
+/** Build a small chart that selects the workload in the panel. */
 export function sparkline(usage, item, state, now) {
   const points = listPoints(usage, item);
-  const options = { ...chartOptions(usage, points, [], state, now), start: Math.max(usage.start, usage.since) * 1000 };
-  return button(drawLine(points, options), "chartWorkload", item.workload, {
+  return button(drawLine(points, chartOptions(usage, points, [], state, now)), "chartWorkload", item.workload, {
     class: item.leak ? "sparkline leaking" : "sparkline",
+    title: "Memory over time",
     "aria-label": `Chart ${item.workload}`,
   });
 }
