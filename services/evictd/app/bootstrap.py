@@ -143,7 +143,8 @@ class Application:
             yield WorkerSpec(role=Role.EVALUATOR, build=Evaluator)
         if Role.EVICTOR in self.roles:
             from evictd.evictor import hold_store
-            from evictd.evictor.service import USAGE_FILE_NAME, Evictor
+            from evictd.evictor.relief import usage_history
+            from evictd.evictor.service import Evictor
 
             directory = state_directory_of(self.configuration)
             yield WorkerSpec(
@@ -151,7 +152,7 @@ class Application:
                 build=partial(
                     Evictor,
                     holds_path=directory / hold_store.FILE_NAME,
-                    usage_path=directory / USAGE_FILE_NAME,
+                    usage_path=directory / usage_history.FILE_NAME,
                 ),
             )
         if Role.CONTROLLER in self.roles:

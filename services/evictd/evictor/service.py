@@ -52,7 +52,6 @@ from evictd.infra.worker_loop import ServedNodes, WorkerContext, run_steps
 from evictd_schemas import Decision, EvictionRequest, Observation, Pressure, Wish, topics
 from evictd_schemas.topics import Place, Role, Topic
 
-USAGE_FILE_NAME = "usage-history"
 HOLDS_WAIT_SECONDS = 1.0
 """How long startup, shutdown and the reply to a command wait for the file of accepted holds."""
 

@@ -12,7 +12,6 @@ from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.evictor.relief import usage_history
 from evictd.evictor.relief.usage_history import OUTSIDE, UsageHistory
-from evictd.evictor.service import USAGE_FILE_NAME
 from evictd.gateway.models import Usage, UsageQuery, WorkloadUsage
 from evictd.gateway.routing import NODE_PATH, Call, Route
 from evictd.gateway.usage_recorder import WORKLOADS_MAX
@@ -70,7 +69,7 @@ class UsageApi:
 
     def __init__(self, state_directory: Path) -> None:
         journal = find_journal(state_directory, topics.Role.EVICTOR)
-        self._saved = _SavedHistory(journal.with_name(USAGE_FILE_NAME))
+        self._saved = _SavedHistory(journal.with_name(usage_history.FILE_NAME))
         self._building = asyncio.Lock()
         self.route = Route("GET", f"{NODE_PATH}/usage", self.get_usage, Usage, query=UsageQuery)
 

@@ -29,6 +29,7 @@ STOPPED_MAX = 100
 """How many workloads keep their history while they are not running."""
 SPACING_SECONDS_MIN = 0.001
 """Keeps the times distinct if samples repeat a time, or the clock was set back."""
+FILE_NAME = "usage-history"
 FORMAT_VERSION = 1
 DECODED_BYTES_MAX = 32 << 20
 
