@@ -310,7 +310,7 @@ class ConfiguredResponder(Section, frozen=True, kw_only=True):
 
 
 class Configuration(NodeSettings, frozen=True, kw_only=True):
-    """The top level of the configuration file. Changes take effect after a restart."""
+    """The top level of the configuration file."""
 
     node: str | None = None
     """This node's name in MQTT topics. Default: the container engine's name, or the host name. Keep
