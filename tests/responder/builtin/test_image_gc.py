@@ -116,3 +116,29 @@ async def test_hold_file_pauses_collection(monkeypatch: pytest.MonkeyPatch) -> N
     node, store = build_node(10, 200)
     node.hold_file = Path("hold")
     assert (await run_for_an_hour(node), store.runs) == ([], 0)
+
+
+@pytest.mark.parametrize(
+    "change",
+    [{"mode": Mode.OBSERVE}, {"image_gc": None}, {"image_gc": ImageGCPolicy(high_percent=95)}],
+)
+async def test_reload_stops_collection(change: dict[str, Any]) -> None:
+    node, store = build_node(100)
+    async with node.run_responder():
+        await asyncio.sleep(701)
+        node.rules = structs.replace(node.rules, **change)
+        store.steps["unusedImages"].append(200)
+        await asyncio.sleep(3600)
+    assert store.steps["unusedImages"] == [200]
+
+
+@pytest.mark.parametrize("before", [{"mode": Mode.OBSERVE}, {"image_gc": None}])
+async def test_reload_starts_collection_without_a_back_off(before: dict[str, Any]) -> None:
+    node, store = build_node(100, 200)
+    acting, node.rules = node.rules, structs.replace(node.rules, **before)
+    async with node.run_responder():
+        await asyncio.sleep(700)
+        assert store.steps["unusedImages"] == [200]
+        node.rules = acting
+        await asyncio.sleep(5)
+    assert store.steps["unusedImages"] == []

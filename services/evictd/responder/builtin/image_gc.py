@@ -58,13 +58,20 @@ class ImageGarbageCollector:
 
     async def run(self) -> None:
         """Serve until cancelled. Returns at once if image removal is disabled or unsupported."""
-        rules = self._context.rules(self._context.node)
-        if rules is None or rules.image_gc is None or not self._reclaimer.supports(UNUSED_IMAGES):
+        if not self._reclaimer.supports(UNUSED_IMAGES):
             return
-        policy = rules.image_gc
         tried_percent, retry_at, delay = 0, 0.0, RETRY_SECONDS
+        settings = None
         while True:
             await anyio.sleep(POLL_SECONDS)
+            rules = self._context.rules(self._context.node)  # a reload replaces them
+            if rules is None:
+                continue
+            if settings != (rules.mode, rules.image_gc):
+                settings = (rules.mode, rules.image_gc)
+                tried_percent, self._reported = 0, None
+            if (policy := rules.image_gc) is None:
+                continue
             free = await self._disks.free_space(IMAGEFS_AVAILABLE)
             if free is None:
                 continue
