@@ -16,7 +16,7 @@ def test_eviction_settings_are_applied_and_the_rest_waits_for_a_restart():
     rules = "mode: act\nevictionHard: {memory.available: 1Gi}\nlastResort: none\n"
     running = parse("brokerPassword: old\nbroker: mqtt://a:1\n")
     loaded = parse(f"{rules}brokerPassword: new\nbroker: mqtt://a:1\ngateway: {{enabled: false}}")
-    updated = apply_reloadable(running, loaded)
+    updated = apply_reloadable(running, loaded, "edge")
     assert rules_of(updated, "edge") == rules_of(parse(rules), "edge")
     assert (updated.broker_password, updated.gateway) == ("old", running.gateway)
     assert list_pending_keys(updated, loaded) == ("brokerPassword", "gateway")
@@ -28,7 +28,8 @@ def test_eviction_settings_are_applied_and_the_rest_waits_for_a_restart():
 
 
 def test_removed_setting_returns_to_its_default():
-    assert apply_reloadable(parse("mode: act\nworkloads: {a: {}}"), parse("")) == parse("")
+    running = parse("mode: act\nworkloads: {a: {}}")
+    assert apply_reloadable(running, parse(""), "edge") == parse("")
 
 
 @pytest.mark.parametrize(
@@ -50,4 +51,34 @@ def test_kubernetes_defaults_are_not_applied_to_a_host():
     loaded = parse("mode: act\nnode: n1\nsources: {runtimes: {kubernetes: {enabled: true}}}")
     assert structs.replace(loaded, sources=running.sources, node=None) != running
     with pytest.raises(InputError, match="restart evictd"):
-        apply_reloadable(running, loaded)
+        apply_reloadable(running, loaded, "edge")
+
+
+CLEANUP = "reclaim: {unusedImages: {enabled: true, remove: [shop/*]}}"
+CLEANUP_WITH_KEEP = "reclaim: {unusedImages: {enabled: true, remove: [shop/*], keep: [shop/db]}}"
+
+
+@pytest.mark.parametrize("act", ["mode: act", "nodes: [{match: edge, mode: act}]"])
+@pytest.mark.parametrize("cleanup", [CLEANUP_WITH_KEEP, ""])
+def test_act_mode_does_not_start_with_outdated_cleanup_settings(act, cleanup):
+    with pytest.raises(InputError, match=r"previous reclaim settings.*restart evictd"):
+        apply_reloadable(parse(CLEANUP), parse(f"{act}\n{cleanup}"), "edge")
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("mode: act", "mode: observe"),
+        ("mode: act", "mode: act\nworkloads: {db: {protect: true}}"),
+        ("mode: observe", "mode: dry-run"),
+        ("mode: observe", "nodes: [{match: other, mode: act}]"),
+    ],
+)
+def test_outdated_cleanup_settings_block_no_other_change(old, new):
+    running, loaded = parse(f"{old}\n{CLEANUP}"), parse(f"{new}\n{CLEANUP_WITH_KEEP}")
+    assert apply_reloadable(running, loaded, "edge") == parse(f"{new}\n{CLEANUP}")
+
+
+def test_image_cleanup_thresholds_are_applied():
+    loaded = parse(f"{CLEANUP}\nimageGCHighThresholdPercent: 60\nimageGCLowThresholdPercent: 50")
+    assert apply_reloadable(parse(CLEANUP), loaded, "edge") == loaded

@@ -64,7 +64,7 @@ class ConfigReloader:
         running = self._live.current
         try:
             text, loaded = await in_thread(partial(self._load, request.file_version))
-            updated = apply_reloadable(running, loaded)
+            updated = apply_reloadable(running, loaded, self._live.home)
         except EvictdError as error:
             problem = _format_error(str(error))
             log.warning("failed to reload the configuration", problem=problem)

@@ -26,8 +26,8 @@ def reload_command(bus: BusOptions, output: str) -> None:
     """Apply the edited configuration file without a restart, and print what changed.
 
     The mode, thresholds, `workloads` and the other eviction settings take effect at once. Keys such
-    as `broker`, `sources`, `responders` and `gateway` need a restart. If the file is invalid, the
-    running configuration stays and the exit code is 3.
+    as `broker`, `sources`, `reclaim`, `responders` and `gateway` need a restart. If the file is
+    invalid, the running configuration stays and the exit code is 3.
     """
     version = ""
     if (file := find_active_file(bus.file)) is None:

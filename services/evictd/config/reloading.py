@@ -4,6 +4,8 @@ from collections.abc import Iterator, Mapping
 
 from msgspec import structs
 
+from evictd.config.compile import settings_of
+from evictd.core.compiled_config import Mode
 from evictd.core.errors import InputError
 from evictd_schemas.configuration import Configuration, NodeSettings, Workload
 
@@ -11,19 +13,27 @@ RELOADABLE_FIELDS = frozenset(
     (
         *NodeSettings.__struct_fields__,
         *("workloads", "budgets", "nodes", "last_resort", "last_resort_exclude"),
+        *("image_gc_high_threshold_percent", "image_gc_low_threshold_percent"),
     )
 )
 """The settings that are looked up for each decision. The others are read once, at startup."""
 
 
-def apply_reloadable(running: Configuration, loaded: Configuration) -> Configuration:
+def apply_reloadable(running: Configuration, loaded: Configuration, node: str) -> Configuration:
     """Return the running configuration with the reloadable settings of a newly loaded one.
 
-    Raises `InputError` if the new settings include the defaults of another kind of node.
+    Raises `InputError` if the new settings include the defaults of another kind of node, or if
+    `node` would start to delete data with `reclaim` settings that the file no longer has.
     """
     if running.sources.runtimes.kubernetes.enabled != loaded.sources.runtimes.kubernetes.enabled:
         raise InputError(
             "sources.runtimes.kubernetes.enabled changes the default rules; restart evictd instead"
+        )
+    starts_acting = _is_acting(loaded, node) and not _is_acting(running, node)
+    if starts_acting and running.reclaim != loaded.reclaim:
+        raise InputError(
+            "mode act would delete data with the previous reclaim settings, which a reload "
+            "cannot change; restart evictd instead"
         )
     return structs.replace(running, **{name: getattr(loaded, name) for name in RELOADABLE_FIELDS})
 
@@ -49,6 +59,10 @@ def describe_changes(old: Configuration, new: Configuration) -> Iterator[str]:
                 yield f"{field.encode_name}: {_format_scalar(before)} -> {_format_scalar(after)}"
             else:
                 yield f"{field.encode_name}: changed"
+
+
+def _is_acting(configuration: Configuration, node: str) -> bool:
+    return settings_of(configuration, node).mode == Mode.ACT
 
 
 def _describe_workloads(old: Mapping[str, Workload], new: Mapping[str, Workload]) -> Iterator[str]:
