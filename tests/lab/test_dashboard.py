@@ -230,6 +230,19 @@ def test_long_names_fit_a_phone(page: Page, evictd: WorkerProcesses) -> None:
     assert page.evaluate("document.documentElement.scrollWidth") == 340
 
 
+def test_finished_jobs_do_not_displace_a_running_workload_from_the_chart(
+    page: Page, evictd: WorkerProcesses
+) -> None:
+    observe(evictd, "demo-jobs", {f"job-{number}": 200 for number in range(6)})
+    visit(page, evictd, "node=demo-jobs")
+    expect(panel(page, "Memory by workload")).to_contain_text("shop/job-5")
+    observe(evictd, "demo-jobs", {"db": 100})
+    expect(panel(page, "Eviction order")).to_contain_text("shop/db")
+    page.reload()
+    expect(panel(page, "Memory by workload")).to_contain_text("Showing 6 of 7")
+    expect(panel(page, "Memory by workload")).to_contain_text("shop/db")
+
+
 def test_incident_shows_a_restart_and_its_failed_responder(
     page: Page, evictd: WorkerProcesses
 ) -> None:

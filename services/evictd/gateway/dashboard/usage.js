@@ -74,6 +74,7 @@ function measureGrowth({ values }) {
   return Math.max(...values) - values.find(Boolean);
 }
 
+/** Pick by growth. Ties go to running workloads, and then to the largest, which the gateway lists first. */
 function pickNotable(items) {
   const score = (item) => {
     const growth = measureGrowth(item);
@@ -81,7 +82,7 @@ function pickNotable(items) {
   };
   return items
     .map((item) => [score(item), item])
-    .sort(([a], [b]) => b - a)
+    .sort(([a, first], [b, second]) => b - a || Math.sign(second.latest) - Math.sign(first.latest))
     .slice(0, LINES_MAX)
     .map(([, item]) => item);
 }
