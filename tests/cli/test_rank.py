@@ -43,6 +43,12 @@ def test_block_lists_every_workload() -> None:
     assert sorted(proposed("mode: act", WEB, DATABASE)) == sorted(BLOCK)
 
 
+@pytest.mark.parametrize("component", sorted(OWN_COMPONENTS))
+def test_block_omits_evictds_own_containers(component: str) -> None:
+    own = Pod(namespace="evictd", name="own", uid="c", protected=True, managed_by=component)
+    assert sorted(proposed("mode: act", WEB, DATABASE, own)) == sorted(BLOCK)
+
+
 def test_no_suggestion_after_pasting_the_block() -> None:
     pasted = "\n".join(proposed("mode: act", WEB, DATABASE))
     assert proposed(f"mode: act\n{pasted}", WEB, DATABASE) == []

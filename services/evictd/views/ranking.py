@@ -266,7 +266,10 @@ def format_workloads_block(
     """Yield a YAML `workloads:` block with the current settings, for the operator to edit."""
     yield f"# Eviction order on {snapshot.rules.node} for {explanation.signal}."
     yield "# Listed workloads can be evicted, lower priority first, unless protect is true."
-    rows = filter_namespace(explanation.ranking, namespace)
+    own = {place.pod.uid for place in explanation.places if place.pod.managed_by in OWN_COMPONENTS}
+    rows = [
+        row for row in filter_namespace(explanation.ranking, namespace) if row.pod.uid not in own
+    ]
     if not rows:
         yield "workloads: {}"
         return
