@@ -14,7 +14,7 @@ from evictd.core.effects import StopResult
 from evictd.core.errors import HostError, PeerError
 from evictd.core.observations import observation_problems
 from evictd.runtimes import cgroup_runtime
-from evictd.runtimes.docker import DockerRuntime, Engine, container_to_pod, reclaim
+from evictd.runtimes.docker import DockerRuntime, Engine, container_to_pod, log_truncation
 from evictd.runtimes.settings import WorkloadSettings
 from evictd_schemas import Observation
 
@@ -141,7 +141,7 @@ def test_log_truncation_errors_are_reported(
     log.touch()
     error = OSError(code, os.strerror(code))
     with patch.object(os, call, side_effect=error), pytest.raises(HostError, match=text):
-        reclaim.truncate_log(str(tmp_path), str(log))
+        log_truncation.truncate_log(str(tmp_path), str(log))
 
 
 @pytest.mark.parametrize("name", ["my job", "a+b", "line\nbreak", "latin\udce9"])
