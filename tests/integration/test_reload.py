@@ -171,6 +171,9 @@ def test_wait_names_missing_workers_and_then_the_mode(node):
         assert (result.returncode, "not running: " in result.stderr) == (6, True)
         node.start(ROLES[-1])
         assert node.call("wait").stdout == f"evictd is ready on node {node.node} in mode observe\n"
+        edit(node, mode="act", profile="host")
+        node.call("reload")
+        assert "in mode observe, until a workload is opted in" in node.call("wait").stdout
         (node.folder / "evictd.yaml").write_text(TYPO)
         assert node.ends("wait").returncode == 3
 

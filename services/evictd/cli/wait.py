@@ -7,7 +7,9 @@ from evictd.app.host_discovery import local_node_name
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.options import find_active_file, load_config_quietly
 from evictd.client import Mirror
+from evictd.config import rules_of
 from evictd.config.listen_address import format_url, parse_listen_address
+from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.operations.reply_watcher import TimedOutError
 from evictd.views.formatting import format_list
@@ -32,6 +34,8 @@ def wait_command(bus: BusOptions) -> None:
     configuration = load_config_quietly(find_active_file(bus.file), broker=bus.broker)
     node = bus.node or local_node_name(configuration)
     mode = run_async(_wait_for_mode(bus, node))
+    if mode == Mode.OBSERVE and rules_of(configuration, node).mode is not Mode.OBSERVE:
+        mode = f"{mode}, until a workload is opted in"
     click.echo(f"evictd is ready on node {node} in mode {mode}{_describe(configuration.gateway)}")
 
 

@@ -77,7 +77,7 @@ function nextVictim({ status: { next, leaving, mode, holds }, ranking, threshold
     note(next ? next.why : explainNoVictim(ranking.items)),
     next && mode === "act" && !thresholds.some(({ met }) => met) && note("It keeps running unless a threshold is met."),
     next && causeGoesFirst && note("If a workload grows and causes the pressure, that one goes first."),
-    mode !== "act" && note(`Nothing is stopped in ${mode} mode. Set `, h("code", {}, "mode: act"), " to enable evictions."),
+    mode !== "act" && note(`Nothing is stopped in ${mode} mode. Evictions need `, h("code", {}, "mode: act"), " and a workload that is opted in."),
     holdNotes,
   ];
 }
