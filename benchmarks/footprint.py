@@ -1,10 +1,15 @@
 """Measure evictd's idle CPU and memory usage: `python -m benchmarks.footprint`, as root."""
 
+import argparse
 import ctypes
+import os
 import time
+from contextlib import suppress
 from pathlib import Path
 
 from benchmarks.deployment import build_parser, prepare_host, run_evictd
+from benchmarks.reaction import compose
+from benchmarks.workloads import Launcher
 
 SETTLE_SECONDS = 5.0
 """Delay that excludes start-up from the measurement."""
@@ -24,20 +29,70 @@ def read_cpu_seconds(pid: int) -> float:
     return time.clock_gettime(clock.value)
 
 
+def read_host_usage() -> tuple[float, float]:
+    """Return the CPU seconds and the PSS in MiB of the virtual host, except for this process.
+
+    The time includes the children that have been waited for, such as health checks.
+    """
+    ticks, mebibytes = 0, 0.0
+    for directory in Path("/proc").glob("[0-9]*"):
+        if int(directory.name) != os.getpid():
+            with suppress(OSError, KeyError):  # It has exited.
+                fields = (directory / "stat").read_text().rpartition(")")[2].split()
+                ticks += sum(map(int, fields[11:15]))
+                mebibytes += read_memory_mib(int(directory.name))["Pss"]
+    return ticks / os.sysconf("SC_CLK_TCK"), mebibytes
+
+
+def measure(pids: dict[str, list[int]], seconds: float) -> tuple[float, float, float, float]:
+    """Print the usage of named groups of processes.
+
+    Returns their total share of a core and PSS, and then the same for the whole host.
+    """
+    time.sleep(SETTLE_SECONDS)
+    before = {name: sum(map(read_cpu_seconds, group)) for name, group in pids.items()}
+    host_before, _ = read_host_usage()
+    time.sleep(seconds)
+    host_after, host_mib = read_host_usage()
+    total_share = total_mib = 0.0
+    for name, group in pids.items():
+        share = (sum(map(read_cpu_seconds, group)) - before[name]) / seconds
+        readings = [read_memory_mib(pid) for pid in group]
+        memory = {field: sum(item[field] for item in readings) for field in MEMORY_FIELDS}
+        sizes = ", ".join(f"{field} {size:.1f}" for field, size in memory.items())
+        print(f"{name:11}{share:.2%} of a core; MiB: {sizes}")
+        total_share, total_mib = total_share + share, total_mib + memory["Pss"]
+    return total_share, total_mib, (host_after - host_before) / seconds, host_mib
+
+
+def measure_stack(launcher: Launcher, options: argparse.Namespace) -> None:
+    """Measure each service, and what the host uses beyond what it did without the stack."""
+    _, _, idle_share, idle_mib = measure({}, options.seconds / 4)
+    with compose.run_stack(launcher, options) as deployment:
+        stack, pids = deployment.stack, {}
+        for service, state in sorted(stack.containers().items()):
+            if state.startswith("Up"):
+                listing = stack.engine.docker("top", state.split()[-1], "-o", "pid,args")
+                rows = (line.split() for line in listing.splitlines()[1:])
+                pids[service] = [int(row[0]) for row in rows if "health" not in row]
+        share, mebibytes, host_share, host_mib = measure(pids, options.seconds)
+    print(f"services   {share:.2%} of a core; Pss {mebibytes:.0f} MiB")
+    print(
+        f"with health checks and the engine's extra work: {host_share - idle_share:.2%} of a core; "
+        f"Pss {host_mib - idle_mib:.0f} MiB"
+    )
+
+
 def main() -> None:
     parser = build_parser(__doc__)
     parser.add_argument("--seconds", type=float, default=60, help="duration (default 60)")
-    options = parser.parse_args()
-    with run_evictd(prepare_host(options), options) as evictd:
-        pids = {name: process.pid for name, process in evictd.processes.items()}
-        time.sleep(SETTLE_SECONDS)
-        before = {pid: read_cpu_seconds(pid) for pid in pids.values()}
-        time.sleep(options.seconds)
-        for name, pid in pids.items():
-            share = (read_cpu_seconds(pid) - before[pid]) / options.seconds
-            memory = read_memory_mib(pid)
-            sizes = ", ".join(f"{field} {memory[field]:.1f}" for field in MEMORY_FIELDS)
-            print(f"{name:11}{share:.2%} of a core; MiB: {sizes}")
+    options = compose.parse_options(parser)
+    launcher = prepare_host(options)
+    if options.compose:
+        measure_stack(launcher, options)
+        return
+    with run_evictd(launcher, options) as evictd:
+        measure({name: [item.pid] for name, item in evictd.processes.items()}, options.seconds)
 
 
 if __name__ == "__main__":

@@ -5,8 +5,6 @@ from contextlib import nullcontext
 from importlib import import_module
 from pathlib import Path
 
-from tests.lab.compose_stack import FULL, SMALL
-
 from benchmarks.deployment import build_parser, prepare_host, run_evictd
 from benchmarks.reaction import compose
 from benchmarks.reaction.measurement import (
@@ -27,15 +25,7 @@ def main() -> None:
     add("--no-earlyoom", action="store_true", help="measure only evictd")
     add("--stages", action="store_true", help="print when each message follows the breach")
     add("--plot", type=Path, metavar="FILE", help="plot every run")
-    add("--compose", nargs="?", const=FULL[0], choices=FULL + SMALL, help="run a Compose file")
-    add("--images", type=Path, metavar="FILE", help="keep the Compose images here for later runs")
-    options = parser.parse_args()
-    if options.compose:
-        parser.set_defaults(runtime="docker", memory=compose.MEMORY_MIB)
-        options = parser.parse_args()
-        if options.runtime != "docker" or options.separate or options.dashboards is not None:
-            parser.error("--compose determines the runtime, the processes and the gateway")
-        compose.build_images(options.images)
+    options = compose.parse_options(parser)
     launcher = prepare_host(options)
     rates = options.rates * options.rounds
     baseline_rates = [] if options.no_earlyoom else rates

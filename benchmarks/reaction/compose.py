@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.lab.compose_stack import ROOT, TOPICS, ComposeStack, build_stack
+from tests.lab.compose_stack import FULL, ROOT, SMALL, TOPICS, ComposeStack, build_stack
 from tests.lab.conftest import (
     ENGINE_CACHE,
     ENGINE_SCRIPT,
@@ -39,7 +39,23 @@ class ComposeDeployment:
 
     subscribe_command: tuple[str, ...]
     environment: dict[str, str]
+    stack: ComposeStack
     root: str = f"{TOPICS}/{NODE}"
+
+
+def parse_options(parser: argparse.ArgumentParser) -> argparse.Namespace:
+    """Parse the command line with `--compose` and `--images`, and build the images if needed."""
+    add = parser.add_argument
+    add("--compose", nargs="?", const=FULL[0], choices=FULL + SMALL, help="run a Compose file")
+    add("--images", type=Path, metavar="FILE", help="keep the Compose images here for later runs")
+    options = parser.parse_args()
+    if options.compose:
+        parser.set_defaults(runtime="docker", memory=MEMORY_MIB)
+        options = parser.parse_args()
+        if options.runtime != "docker" or options.separate or options.dashboards is not None:
+            parser.error("--compose determines the runtime, the processes and the gateway")
+        build_images(options.images)
+    return options
 
 
 def build_images(archive: Path | None) -> None:
@@ -83,6 +99,7 @@ def run_stack(launcher: Launcher, options: argparse.Namespace) -> Iterator[Compo
         yield ComposeDeployment(
             subscribe_command=("docker", "exec", stack.inspect("bus")["Id"], "mosquitto_sub"),
             environment=engine.environment,
+            stack=stack,
         )
         if options.logs:
             print(stack.compose("logs", "--no-color"))
