@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec import structs
 
-from evictd.config.compile import settings_of
+from evictd.config.compile import rules_of
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import InputError
 from evictd_schemas.configuration import Configuration, NodeSettings, Workload
@@ -62,7 +62,7 @@ def describe_changes(old: Configuration, new: Configuration) -> Iterator[str]:
 
 
 def _is_acting(configuration: Configuration, node: str) -> bool:
-    return settings_of(configuration, node).mode == Mode.ACT
+    return rules_of(configuration, node).mode is Mode.ACT
 
 
 def _describe_workloads(old: Mapping[str, Workload], new: Mapping[str, Workload]) -> Iterator[str]:
