@@ -16,7 +16,7 @@ EXPOSURE_TENTHS_MAX = 35  # 3.5 of 10: root with few capabilities cannot get muc
 def unit(tmp_path: Path) -> Path:
     """Copy the unit, replacing its executable with one that exists on the test host."""
     copy = tmp_path / UNIT.name
-    copy.write_text(re.sub(r"(?m)^ExecStart=\S+", "ExecStart=/bin/true", UNIT.read_text()))
+    copy.write_text(re.sub(r"(?m)^(Exec\w+)=\S+", r"\1=/bin/true", UNIT.read_text()))
     return copy
 
 
