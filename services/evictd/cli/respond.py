@@ -6,9 +6,9 @@ from pathlib import Path
 
 import click
 
-from evictd.app.broker_address_and_credentials import operator_address, state_directory_of
-from evictd.app.host_discovery import engine_address, last_config_path, local_node_name
-from evictd.cli.options import config_option, load_config, load_config_quietly
+from evictd.app.broker_address_and_credentials import operator_address
+from evictd.app.host_discovery import engine_address, local_node_name
+from evictd.cli.options import config_option, find_active_file, load_config
 from evictd.cli.parameter_types import Duration
 from evictd.config.section_validation import exec_problem, webhook_problem
 from evictd.core.errors import InputError
@@ -97,7 +97,7 @@ def respond_command(
     if url is not None and (problem := webhook_problem(url)) is not None:
         raise click.BadParameter(problem, param_hint="--webhook")
     if file is None and name is None and not command and url is None:
-        file = last_config_path(state_directory_of(load_config_quietly(None)))
+        file = find_active_file(None)
     configuration = load_config(file, broker=broker).configuration
     entries, kubernetes = configuration.responders, configuration.sources.runtimes.kubernetes
     if in_container and (problem := exec_problem(configuration)) is not None:

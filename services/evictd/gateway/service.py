@@ -15,7 +15,7 @@ import structlog
 
 from evictd.app.broker_address_and_credentials import state_directory_of
 from evictd.app.live_configuration import LiveConfiguration
-from evictd.config.listen_address import parse_listen_address
+from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core.errors import EvictdError, HostError
 from evictd.gateway import demo, read_api, write_api
 from evictd.gateway.access import load_policy
@@ -108,7 +108,7 @@ class Gateway:
         with open_listener(address) as listener:
             bound = address._replace(port=listener.getsockname()[1])
             shown = parse_listen_address(settings.published) if settings.published else bound
-            self.url = f"http://{f'localhost:{shown.port}' if shown.ip.is_unspecified else shown}/"
+            self.url = format_url(shown)
             if shown.port:
                 log.info("the dashboard is ready", url=self.url)
             else:

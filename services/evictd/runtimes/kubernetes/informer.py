@@ -31,15 +31,18 @@ RETRY_SECONDS_MIN = 0.25
 RETRY_SECONDS_MAX = 10.0
 
 
-class _Metadata(Struct, frozen=True, rename="camel"):
+class ObjectMetadata(Struct, frozen=True, rename="camel"):
+    """The metadata of an object or of a page of a list."""
+
     resource_version: str
     namespace: str = ""
     name: str = ""
+    uid: str = ""
     next_page: str = field(default="", name="continue")
 
 
 class _Object(Struct, frozen=True):
-    metadata: _Metadata
+    metadata: ObjectMetadata
 
 
 class _Page(_Object, frozen=True):

@@ -3,21 +3,14 @@
 from collections.abc import AsyncIterator
 from typing import Any
 
-from msgspec import Raw, Struct, field
+from msgspec import Raw, Struct
 
 from evictd.runtimes.kubernetes.client import ApiError, Client, api_path
-from evictd.runtimes.kubernetes.informer import PAGE_SIZE
+from evictd.runtimes.kubernetes.informer import PAGE_SIZE, ObjectMetadata
 
 TAINT_KEY = "evictd.io/pressure"
 TAINT = {"key": TAINT_KEY, "effect": "NoSchedule"}
 CONFLICTS_MAX = 10
-
-
-class _Metadata(Struct, frozen=True, rename="camel"):
-    resource_version: str
-    name: str = ""
-    uid: str = ""
-    next_page: str = field(default="", name="continue")
 
 
 class _Spec(Struct, frozen=True):
@@ -27,7 +20,7 @@ class _Spec(Struct, frozen=True):
 class Node(Struct, frozen=True):
     """A Node's identity and taints. Taints stay plain JSON, so that an update keeps all fields."""
 
-    metadata: _Metadata
+    metadata: ObjectMetadata
     spec: _Spec = _Spec()
 
     @property
@@ -36,7 +29,7 @@ class Node(Struct, frozen=True):
 
 
 class _NodeList(Struct, frozen=True):
-    metadata: _Metadata
+    metadata: ObjectMetadata
     items: tuple[Node, ...] | None
 
 
