@@ -8,7 +8,7 @@ import pytest
 
 from evictd.core.effects import StartResult
 from evictd.infra.concurrency import in_thread
-from evictd.runtimes import Listing, cgroup_mounts, cgroup_runtime
+from evictd.runtimes import Listing, cgroup_mounts, cgroup_owners
 from evictd.runtimes.cgroup_runtime import CgroupPaths, CgroupRuntime
 from evictd.runtimes.settings import WorkloadSettings
 
@@ -74,15 +74,15 @@ def tree(tmp_path: Path) -> Tree:
     ],
 )
 def test_owner_is_detected_from_cgroup_name(path: str, owner: str | None) -> None:
-    assert cgroup_runtime.find_owner(path, systemd_booted=False) == owner
+    assert cgroup_owners.find_owner(path, systemd_booted=False) == owner
 
 
 def test_unit_suffix_implies_systemd_only_if_booted_with_it(tmp_path: Path) -> None:
-    assert not cgroup_runtime.is_systemd_booted(tmp_path)
-    assert cgroup_runtime.find_owner("/pods/web.service", systemd_booted=False) is None
+    assert not cgroup_owners.is_systemd_booted(tmp_path)
+    assert cgroup_owners.find_owner("/pods/web.service", systemd_booted=False) is None
     (tmp_path / "systemd" / "system").mkdir(parents=True)
-    assert cgroup_runtime.is_systemd_booted(tmp_path)
-    assert cgroup_runtime.find_owner("/pods/web.service", systemd_booted=True) == "systemd"
+    assert cgroup_owners.is_systemd_booted(tmp_path)
+    assert cgroup_owners.find_owner("/pods/web.service", systemd_booted=True) == "systemd"
 
 
 def test_each_populated_child_of_the_parent_is_a_workload(tree: Tree) -> None:

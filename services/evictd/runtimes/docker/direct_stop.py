@@ -18,7 +18,7 @@ from evictd.core.errors import HostError
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.runtimes.cgroup_mounts import try_read_text
-from evictd.runtimes.cgroup_runtime import Cgroup, kill_cgroup
+from evictd.runtimes.cgroup_processes import Cgroup, kill_cgroup
 from evictd.runtimes.docker.container_listing import ListedContainer
 from evictd.runtimes.docker.late_stops import LateStops
 from evictd.runtimes.docker.models import ContainerDetails

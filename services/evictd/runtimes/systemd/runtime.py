@@ -23,7 +23,7 @@ from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
 from evictd.infra.concurrency import RunBlocking, cancel_and_wait, in_thread
 from evictd.infra.files import split_lines
 from evictd.infra.scheduling import limit_threads
-from evictd.runtimes import cgroup_mounts, cgroup_runtime
+from evictd.runtimes import cgroup_mounts, cgroup_owners, cgroup_processes
 from evictd.runtimes.change_monitor import ChangeMonitor, wait_for_change
 from evictd.runtimes.interface import (
     Change,
@@ -467,9 +467,9 @@ class SystemdRuntime:
             return problem
         if not self._engine_listed or unit.is_slice or not unit.control_group:
             return None
-        for directory in cgroup_runtime.find_cgroup(hierarchies, unit.control_group).directories:
+        for directory in cgroup_processes.find_cgroup(hierarchies, unit.control_group).directories:
             if (
-                owner := cgroup_runtime.find_nested_owner(directory, systemd_booted=False)
+                owner := cgroup_owners.find_nested_owner(directory, systemd_booted=False)
             ) is not None:
                 return f"{unit.id} runs a container, which is listed by {owner}"
         return None
@@ -506,9 +506,11 @@ class SystemdRuntime:
 def _find_workload_paths(unit: Unit, hierarchies: cgroup_mounts.Hierarchies) -> WorkloadPaths:
     path = unit.control_group
     group = (
-        cgroup_runtime.find_cgroup(hierarchies, path) if path else cgroup_runtime.Cgroup(path=path)
+        cgroup_processes.find_cgroup(hierarchies, path)
+        if path
+        else cgroup_processes.Cgroup(path=path)
     )
-    return cgroup_runtime.build_workload_paths(group, unit.main_process_id)
+    return cgroup_processes.build_workload_paths(group, unit.main_process_id)
 
 
 def _report_protected(workloads: Iterable[Workload]) -> tuple[str, ...]:
