@@ -17,7 +17,8 @@ from evictd.app.broker_address_and_credentials import (
     client_options_directory,
     operator_address,
 )
-from evictd.cli.options import config_option, load_config
+from evictd.cli.config_loading import load_config
+from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Choice
 from evictd.core.errors import HostError, InputError
 from evictd.infra import files

@@ -16,12 +16,8 @@ from evictd.app.host_discovery import (
     node_name_for_checks,
 )
 from evictd.app.runtimes import HostSample, sample_host
-from evictd.cli.options import (
-    config_option,
-    find_active_file,
-    load_config,
-    print_warnings,
-)
+from evictd.cli.config_loading import find_active_file, load_config, print_warnings
+from evictd.cli.options import config_option
 from evictd.cli.output import output_option
 from evictd.cli.rank import print_opt_in_block
 from evictd.config import Loaded, rules_of

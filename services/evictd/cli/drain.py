@@ -14,8 +14,8 @@ import click
 from msgspec import structs
 
 from evictd.app.host_discovery import node_name_for_checks
+from evictd.cli.config_loading import load_active_config
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
-from evictd.cli.options import load_active_config
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.parameter_types import Duration
 from evictd.cli.request import expiration_option

@@ -7,8 +7,9 @@ import click
 
 from evictd.app.broker_address_and_credentials import bridge_settings
 from evictd.cli.client_config import write_private_file
+from evictd.cli.config_loading import load_config
 from evictd.cli.connection import utc_now
-from evictd.cli.options import config_option, load_config
+from evictd.cli.options import config_option
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.parameter_types import Choice
 from evictd.fleet.certificates import VALID_DAYS

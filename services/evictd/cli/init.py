@@ -13,7 +13,8 @@ from click.core import ParameterSource
 
 from evictd.app.host_discovery import node_name_for_checks
 from evictd.app.runtimes import sample_host
-from evictd.cli.options import config_option, load_config_quietly
+from evictd.cli.config_loading import load_config_quietly
+from evictd.cli.options import config_option
 from evictd.cli.output import print_notice
 from evictd.cli.ranking_input import apply_workload_settings
 from evictd.config import load, rules_of

@@ -6,8 +6,9 @@ from pathlib import Path
 import click
 
 from evictd.app.host_discovery import local_node_name
+from evictd.cli.config_loading import load_active_config
 from evictd.cli.connection import run_async
-from evictd.cli.options import config_option, load_active_config
+from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Command
 from evictd.core.errors import HostError, InputError, NotFoundError, PeerError
 from evictd.core.redaction import redact

@@ -10,7 +10,7 @@ import click
 import msgspec
 from msgspec import Raw, structs
 
-from evictd.cli.options import print_warnings
+from evictd.cli.config_loading import print_warnings
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.ranking_input import build_snapshot
 from evictd.collector.observation import build_observation

@@ -4,8 +4,9 @@ from collections.abc import Sequence
 
 import click
 
+from evictd.cli.config_loading import load_active_config
 from evictd.cli.connection import BusOptions, bus_options, run_async
-from evictd.cli.options import load_active_config, namespace_options
+from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option
 from evictd.config.section_validation import compile_budgets
 from evictd.core.compiled_config import Budget

@@ -15,8 +15,9 @@ import msgspec
 from evictd.app.broker_address_and_credentials import connect_client, operator_address
 from evictd.app.host_discovery import local_node_name
 from evictd.app.node_settings_lookup import rules_for_observation, rules_on_bus
+from evictd.cli.config_loading import load_active_config
 from evictd.cli.connection import ALL_NODES
-from evictd.cli.options import config_option, load_active_config
+from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Command, Duration
 from evictd.client import Mirror
 from evictd.core.compiled_config import Rules

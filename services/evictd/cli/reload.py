@@ -6,8 +6,8 @@ import click
 
 from evictd.app import config_files
 from evictd.app.host_discovery import local_node_name
+from evictd.cli.config_loading import find_active_file, load_config_quietly, print_warnings
 from evictd.cli.connection import BusOptions, bus_options, run_async
-from evictd.cli.options import find_active_file, load_config_quietly, print_warnings
 from evictd.cli.output import output_option, print_result
 from evictd.config import ConfigurationError
 from evictd.core.errors import InputError

@@ -5,8 +5,9 @@ from pathlib import Path
 
 import click
 
+from evictd.cli.config_loading import load_running_config
 from evictd.cli.connection import utc_now
-from evictd.cli.options import config_option, load_running_config
+from evictd.cli.options import config_option
 from evictd.cli.output import output_option, print_result
 from evictd.cli.parameter_types import Duration
 from evictd.core.errors import NotFoundError

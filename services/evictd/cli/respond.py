@@ -8,7 +8,8 @@ import click
 
 from evictd.app.broker_address_and_credentials import operator_address
 from evictd.app.host_discovery import engine_address, local_node_name
-from evictd.cli.options import config_option, find_active_file, load_config
+from evictd.cli.config_loading import find_active_file, load_config
+from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Duration
 from evictd.config.section_validation import exec_problem, webhook_problem
 from evictd.core.errors import InputError

@@ -14,7 +14,8 @@ from evictd.app.broker_address_and_credentials import (
     worker_address,
 )
 from evictd.app.host_discovery import save_config_path
-from evictd.cli.options import load_startup_config, process_options
+from evictd.cli.config_loading import load_startup_config
+from evictd.cli.options import process_options
 from evictd.cli.parameter_types import Choice
 from evictd.config import Loaded, is_owned, owned_port
 from evictd.core.errors import InputError

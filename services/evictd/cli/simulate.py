@@ -16,13 +16,8 @@ import anyio
 import click
 
 from evictd.app.broker_address_and_credentials import operator_address, worker_address
-from evictd.cli.options import (
-    config_option,
-    load_active_config,
-    load_config,
-    print_warnings,
-    process_options,
-)
+from evictd.cli.config_loading import load_active_config, load_config, print_warnings
+from evictd.cli.options import config_option, process_options
 from evictd.cli.output import output_option, print_result
 from evictd.cli.parameter_types import Duration
 from evictd.config import is_owned

@@ -13,9 +13,9 @@ from evictd.app.broker_address_and_credentials import state_directory_of
 from evictd.app.host_discovery import local_node_name, node_name_for_checks
 from evictd.app.liveness_files import runtime_directory
 from evictd.app.node_settings_lookup import rules_on_bus
+from evictd.cli.config_loading import find_active_file, load_running_config
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.offline_status import describe_stalled_workers, read_offline_status
-from evictd.cli.options import find_active_file, load_running_config
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.ranking_input import describe_unknown_node
 from evictd.core.causes import describe_cause, describe_leak

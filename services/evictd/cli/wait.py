@@ -4,8 +4,8 @@ import anyio
 import click
 
 from evictd.app.host_discovery import local_node_name
+from evictd.cli.config_loading import find_active_file, load_config_quietly
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
-from evictd.cli.options import find_active_file, load_config_quietly
 from evictd.client import Mirror
 from evictd.config import rules_of
 from evictd.config.listen_address import format_url, parse_listen_address
