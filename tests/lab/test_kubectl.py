@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 from tests.integration.conftest import free_port
 from tests.lab.control_plane import CHART, ControlPlane, Namespace
 from tests.lab.mock_kubelet import run_mock_kubelet
@@ -275,6 +276,21 @@ def test_requests_are_confined(release: Release) -> None:
     assert "Target pod not found" in release.kubectl("get", "-n", other.name, "evreq", "-owide")
     assert not release.is_terminating("secret")
     assert release.read_status("evictionrequests/remote") == {}
+
+
+def test_reload_admits_a_hard_requester(release: Release) -> None:
+    file = Path(release.environment["EVICTD_CONFIG"])
+    installed = file.read_text()
+    try:
+        settings = yaml.safe_load(installed) | {"hardRequesters": ["acme.io/admin"]}
+        file.write_text(json.dumps(settings))
+        assert "hardRequesters" in release.execute("evictd", "reload").stdout
+        release.request("urgent", release.create_pod("urgent"), type="Hard")
+        wait("the pod is evicted", lambda: release.is_terminating("urgent"))
+        release.remove_pod("urgent")
+    finally:
+        file.write_text(installed)
+        assert release.execute("evictd", "reload").returncode == 0
 
 
 def test_eviction_survives_restarts(release: Release) -> None:

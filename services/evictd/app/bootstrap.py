@@ -82,9 +82,7 @@ class Application:
             if Role.RESPONDER in self.roles and kubernetes.enabled and kubernetes.custom_resources:
                 from evictd.app.kubernetes import serve_custom_resources
 
-                await stack.enter_async_context(
-                    serve_custom_resources(self.configuration, runtimes)
-                )
+                await stack.enter_async_context(serve_custom_resources(self.live, runtimes))
             process = self._build_process(broker)
             if self.reloader is not None:
                 await self.reloader.save()

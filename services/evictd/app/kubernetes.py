@@ -9,7 +9,6 @@ from evictd.app.live_configuration import LiveConfiguration
 from evictd.collector.kubelet_collector import KubeletCollector, sample_node
 from evictd.collector.sampler import Sample
 from evictd.collector.service import SampleRequest
-from evictd.config import rules_of
 from evictd.core.compiled_config import ControllerRules, Mode
 from evictd.core.effects import BusEffect
 from evictd.infra.clock import SystemClock
@@ -46,13 +45,16 @@ def create_collector(
 
 
 def serve_custom_resources(
-    configuration: Configuration, runtimes: Sequence[Runtime]
+    live: LiveConfiguration, runtimes: Sequence[Runtime]
 ) -> AbstractAsyncContextManager[None]:
     """Run the adapter. It logs in as the operator, because it publishes for any requester."""
     (runtime,) = (item for item in runtimes if isinstance(item, KubernetesRuntime))
-    hard_requesters = rules_of(configuration, runtime.node).hard_requesters
-    rules = ControllerRules(node=runtime.node, hard_requesters=hard_requesters)
-    return run_adapter(runtime, operator_address(configuration), rules)
+
+    def get_rules() -> ControllerRules:
+        hard_requesters = live.rules_of(runtime.node).hard_requesters
+        return ControllerRules(node=runtime.node, hard_requesters=hard_requesters)
+
+    return run_adapter(runtime, operator_address(live.current), get_rules)
 
 
 def maintain_taint(

@@ -79,9 +79,11 @@ class _BusCache(Mirror):
 class Adapter:
     """Forwards requests and responders' reports to the bus, and writes the results back."""
 
-    def __init__(self, runtime: KubernetesRuntime, broker: Address, rules: ControllerRules) -> None:
+    def __init__(
+        self, runtime: KubernetesRuntime, broker: Address, get_rules: Callable[[], ControllerRules]
+    ) -> None:
         self._runtime, self._client, self._node = runtime, runtime.client, runtime.node
-        self._rules = rules
+        self._get_rules = get_rules
         self._changed = asyncio.Event()
         router = Router()
         self._link = MqttLink(router, broker)
@@ -216,7 +218,7 @@ class Adapter:
         if resources.is_settled(resource):
             return
         try:
-            request = resources.to_request(resource, self._rules)
+            request = resources.to_request(resource, self._get_rules())
         except ValueError as error:
             self._withdraw(lambda other: other == name)
             verdict = failure(ConditionReason.INVALID, str(error))
@@ -348,14 +350,14 @@ class Adapter:
 
 @asynccontextmanager
 async def run_adapter(
-    runtime: KubernetesRuntime, broker: Address, rules: ControllerRules
+    runtime: KubernetesRuntime, broker: Address, get_rules: Callable[[], ControllerRules]
 ) -> AsyncIterator[None]:
     """Run the adapter during the block. A crash restarts it and leaves the workers running."""
 
     async def supervise() -> None:
         while True:
             try:
-                await Adapter(runtime, broker, rules).run()
+                await Adapter(runtime, broker, get_rules).run()
             except Exception:
                 log.exception("the Kubernetes adapter crashed; please report this bug")
                 await anyio.sleep(RESTART_SECONDS)
