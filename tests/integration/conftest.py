@@ -6,6 +6,7 @@ import socket
 import subprocess
 import threading
 from collections.abc import Iterator
+from itertools import cycle, islice
 from pathlib import Path
 from random import SystemRandom
 
@@ -16,9 +17,19 @@ PORTS = range(20_000, 32_000)
 """Below the ephemeral range, so a reconnecting client cannot take a stopped broker's port."""
 
 
+def _shuffle_own_ports() -> list[int]:
+    """Return this pytest-xdist worker's share of `PORTS`, in an order unlike other runs'."""
+    index = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+    ports = PORTS[index :: int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))]
+    return SystemRandom().sample(ports, len(ports))
+
+
+_OWN_PORTS = cycle(_shuffle_own_ports())
+
+
 def free_port() -> int:
-    """Return an unused port, chosen at random to avoid races with parallel test processes."""
-    for port in SystemRandom().sample(PORTS, len(PORTS)):
+    """Return an unused port that no other test of this run gets, even while it is not bound."""
+    for port in islice(_OWN_PORTS, len(PORTS)):
         with socket.socket() as probe:
             try:
                 probe.bind(("127.0.0.1", port))
@@ -105,15 +116,6 @@ class Mosquitto:
             else:
                 return
         raise AssertionError((self._directory / "log").read_text())
-
-
-@pytest.fixture(scope="session")
-def shared_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mosquitto]:
-    """A broker shared by tests that do not disrupt it. Each test must use a unique node name."""
-    broker = Mosquitto(tmp_path_factory.mktemp("mosquitto"))
-    broker.start()
-    yield broker
-    broker.kill()
 
 
 @pytest.fixture

@@ -96,12 +96,12 @@ async def publish(broker: str) -> None:
 
 
 def test_a_node_on_the_bus_is_ranked_explained_and_recorded(
-    shared_broker: Mosquitto, tmp_path: Path
+    broker: Mosquitto, tmp_path: Path
 ) -> None:
     """The CLI honours an operator's hold, as the evictor does."""
     (tmp_path / "evictd.yaml").write_text(CONFIGURATION)
-    flags = ("--broker", shared_broker.url, "--node", NODE)
-    asyncio.run(publish(shared_broker.url))
+    flags = ("--broker", broker.url, "--node", NODE)
+    asyncio.run(publish(broker.url))
     ranked = evictd(tmp_path, "rank", *flags)
     assert (ranked.returncode, ranked.stderr) == (0, "")
     assert ranked.stdout.splitlines()[0] == (
@@ -153,15 +153,13 @@ async def publish_full_disk(broker: str) -> None:
         cache.publish(topics.DECISION, decision, FULL_DISK_NODE)
 
 
-def test_disk_ranking_uses_growth_measured_by_evictor(
-    shared_broker: Mosquitto, tmp_path: Path
-) -> None:
+def test_disk_ranking_uses_growth_measured_by_evictor(broker: Mosquitto, tmp_path: Path) -> None:
     """Growth cannot be derived from a single observation, so it is read from the Decision."""
     (tmp_path / "evictd.yaml").write_text("candidates: all\n")
-    asyncio.run(publish_full_disk(shared_broker.url))
+    asyncio.run(publish_full_disk(broker.url))
     flags = (
         "--broker",
-        shared_broker.url,
+        broker.url,
         "--node",
         FULL_DISK_NODE,
         "--signal",
@@ -176,9 +174,9 @@ def test_disk_ranking_uses_growth_measured_by_evictor(
     }
 
 
-def test_unobserved_node_is_not_found(shared_broker: Mosquitto, tmp_path: Path) -> None:
+def test_unobserved_node_is_not_found(broker: Mosquitto, tmp_path: Path) -> None:
     (tmp_path / "evictd.yaml").write_text(CONFIGURATION)
     for subcommand in ("rank", "status"):
-        result = evictd(tmp_path, subcommand, "--broker", shared_broker.url, "--node", "nowhere")
+        result = evictd(tmp_path, subcommand, "--broker", broker.url, "--node", "nowhere")
         assert (result.returncode, result.stdout) == (4, "")
         assert "evictd: no observation for node nowhere" in result.stderr

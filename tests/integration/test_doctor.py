@@ -152,8 +152,8 @@ def test_broker_file_option(tmp_path: Path) -> None:
     assert run_cli(tmp_path, "--broker-file", str(tmp_path / "none")).returncode == 2
 
 
-def test_anonymous_local_broker_is_noted(shared_broker: Mosquitto, tmp_path: Path) -> None:
-    findings = parse_findings(run_cli(tmp_path, "-o", "json", "--broker", shared_broker.url))
+def test_anonymous_local_broker_is_noted(broker: Mosquitto, tmp_path: Path) -> None:
+    findings = parse_findings(run_cli(tmp_path, "-o", "json", "--broker", broker.url))
     assert findings["broker"][0]["state"] == "ok"
     assert findings["broker list"][0]["state"] == "ok"
     assert findings["broker access"][0]["state"] == "ok"

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 from click.testing import CliRunner, Result
+from tests.integration.conftest import free_port
 from tests.worker_processes import until
 
 from evictd.cli.fleet import fleet_command
@@ -16,7 +17,6 @@ from evictd.core.errors import InputError
 from evictd.doctor.checks.certificates import check_certificates
 from evictd.doctor.probes.certificates import probe_certificates
 from evictd.fleet import certificates
-from evictd.infra.broker.mosquitto import find_free_port
 
 PROTECTION = "# The database must stay.\nworkloads: {shop/db: {protect: true}}  # agreed\n"
 
@@ -31,7 +31,7 @@ def run(command: str, directory: Path, *arguments: str) -> Result:
 def directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Create a fleet with the node `a`, whose certificates expire in five days."""
     monkeypatch.setattr(certificates, "VALID_DAYS", 5)
-    run("init", tmp_path, "--host", "127.0.0.1", "--port", str(find_free_port(None)))
+    run("init", tmp_path, "--host", "127.0.0.1", "--port", str(free_port()))
     run("add-node", tmp_path, "a")
     return tmp_path
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.integration.conftest import free_port
 from tests.worker_processes import TIMEOUT_SECONDS, until
 
 from evictd.app.broker_address_and_credentials import bridge_settings, broker_address
@@ -17,7 +18,6 @@ from evictd.config.credential_redaction import redact_for_display, redact_for_ex
 from evictd.core.errors import EvictdError
 from evictd.fleet.certificates import create_certificates
 from evictd.infra.broker import OwnedBroker
-from evictd.infra.broker.mosquitto import find_free_port
 from evictd.infra.bus import mqtt
 from evictd_schemas.configuration import Configuration
 
@@ -27,7 +27,7 @@ Broker = tuple[Path, int]
 
 @pytest.fixture(scope="module")
 def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
-    directory, port = tmp_path_factory.mktemp("tls"), find_free_port(None)
+    directory, port = tmp_path_factory.mktemp("tls"), free_port()
     for name, text in create_certificates("127.0.0.1").items():
         (directory / name).write_text(text)
     for command in (

@@ -6,15 +6,17 @@ import json
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any
 
+from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, DockerEngine, run_builder
 from tests.lab.observations import NODE
 from tests.worker_processes import until
 
 ROOT = Path(__file__).parents[2]
+IMAGE = "evictd:local"
 FULL = ("docker-compose.yml",)
 SMALL = ("compose.small.yml",)
 WITH_PROXY = (*FULL, "deploy/compose.socket-proxy.yml")
@@ -177,10 +179,28 @@ class ComposeStack:
 
 
 def build_stack(engine: Any) -> ComposeStack:
-    """Build the image and return the shipped stack. Only the engine's socket is configured."""
-    system = ComposeStack(engine=engine, variables={"DOCKER_SOCKET": str(engine.socket)})
-    engine.restart("host")
-    builder = replace(system, files=(*FULL, "tests/lab/engine/compose.build.yml"))
-    builder.compose("build", seconds=600)
-    engine.restart("netns")
-    return system
+    """Give the engine an up-to-date image and return the shipped stack.
+
+    Only the engine's socket is configured.
+    """
+    with run_builder() as builder:
+        engine.docker("load", f"--input={_build_archive(builder)}", seconds=PREPARATION_SECONDS)
+    return ComposeStack(engine=engine, variables={"DOCKER_SOCKET": str(engine.socket)})
+
+
+def _build_archive(builder: DockerEngine) -> Path:
+    """Build the image and return its archive, which is written only when the image changes."""
+    builder.run(str(ENGINE_SCRIPT), "images", seconds=PREPARATION_SECONDS)
+    files = (*FULL, "tests/lab/engine/compose.build.yml")
+    stack = ComposeStack(engine=builder, variables={}, files=files)
+    stack.compose("build", seconds=PREPARATION_SECONDS)
+    digest = builder.docker("image", "inspect", "--format={{.Id}}", IMAGE).strip()
+    archive = builder.socket.with_name(f"{digest.removeprefix('sha256:')}.tar")
+    if not archive.exists():
+        for outdated in archive.parent.glob("*.tar"):
+            outdated.unlink()
+        builder.docker("image", "prune", "--force")
+        builder.docker("builder", "prune", "--force", "--keep-storage=1GB")
+        # The client renames the file once it is complete.
+        builder.docker("save", f"--output={archive}", IMAGE, seconds=PREPARATION_SECONDS)
+    return archive

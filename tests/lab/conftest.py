@@ -2,6 +2,8 @@
 
 Teardown removes every engine, container, cgroup and mount. The fixtures need root. Without it the
 tests fail, because a skip would hide that nothing was tested.
+
+No fixture outlives a module, because the modules that share a process differ from run to run.
 """
 
 from __future__ import annotations
@@ -10,6 +12,7 @@ import fcntl
 import os
 import signal
 import subprocess
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -24,15 +27,18 @@ from tests.lab.timeouts import TIMEOUT_FACTOR
 ENGINE_SCRIPT = Path(__file__).parent / "engine" / "engine.sh"
 # Downloads and images persist here between runs.
 ENGINE_CACHE = Path(os.environ.get("ENGINE_CACHE", "/var/tmp/evictd-engine"))  # noqa: S108  # owned by root
-ENGINE_SLOTS = 4  # concurrent engines per host; each stores about 0.5 GB of images
+ENGINE_SLOTS = 4  # concurrent engines per host: one for each of three modules, and a second for one
 PREPARATION_SECONDS = 900  # packages and base file system from a slow mirror
 TEST_SECONDS = 60  # the default test timeout, applied without fixture time
 CGROUPS = Path("/sys/fs/cgroup")
 CAP_BYTES = 1 << 30  # fits a few workloads, yet fills quickly
+LONG_MODULES = ("test_compose_acceptance", "test_compose", "test_fresh_clone", "test_last_resort")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Exclude engine setup from the timeout of tests that use the engine."""
+    """Start long modules first, and exclude engine setup from the timeout of its tests."""
+    sizes = Counter(item.path for item in items)
+    items.sort(key=lambda item: (item.path.stem not in LONG_MODULES, -sizes[item.path]))
     for item in items:
         wants_engine = "docker_engine" in getattr(item, "fixturenames", ())
         if wants_engine and item.get_closest_marker("timeout") is None:
@@ -46,7 +52,7 @@ def until(condition: Callable[[], object], seconds: float = 10.0) -> None:
 
 @dataclass(frozen=True, kw_only=True)
 class DockerEngine:
-    """A dockerd private to this pytest run.
+    """A private dockerd.
 
     `environment` is the complete client environment, including the Compose v2 plugin. `image` is
     preloaded and contains Python and a shell. Containers run under `cgroup`, which has a memory
@@ -124,20 +130,21 @@ def _acquire_slot() -> tuple[int, IO[str]]:
             lock.close()
         else:
             return number, lock
-    pytest.fail(f"{ENGINE_SLOTS} test sessions already have an engine in {ENGINE_CACHE}")
+    pytest.fail(f"{ENGINE_SLOTS} engines are already running in {ENGINE_CACHE}")
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def docker_engine() -> Iterator[DockerEngine]:
-    """Run a network-isolated Docker Engine with the base images loaded."""
+    """Run a network-isolated Docker Engine that holds the base images and nothing else."""
     with make_engine() as engine:
-        engine.run(str(ENGINE_SCRIPT), "images", seconds=PREPARATION_SECONDS)
+        for step in ("images", "reset"):
+            engine.run(str(ENGINE_SCRIPT), step, seconds=PREPARATION_SECONDS)
         yield engine
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def control_plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
-    """Run a Kubernetes control plane. Tests keep apart by using a `Namespace` each."""
+    """Run an empty Kubernetes control plane. A module's tests use a `Namespace` each."""
     with run_control_plane(tmp_path_factory.mktemp("control-plane")) as cluster:
         yield cluster
 
@@ -146,8 +153,27 @@ def control_plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlP
 def make_engine(**extra: str) -> Iterator[DockerEngine]:
     """Run a private engine, passing `extra` to engine.sh as environment variables."""
     number, lock = _acquire_slot()
-    folder = ENGINE_CACHE / f"engine-{number}"
-    cgroup = f"evictd-lab-{number}"
+    with lock, _run_engine(str(number), "netns", extra) as engine:
+        yield engine
+
+
+@contextmanager
+def run_builder() -> Iterator[DockerEngine]:
+    """Wait for the engine that builds images, and run it on the host's network.
+
+    No test runs on it, so it keeps its build cache between modules and between runs.
+    """
+    ENGINE_CACHE.mkdir(parents=True, exist_ok=True)
+    with (ENGINE_CACHE / "engine-builder.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        with _run_engine("builder", "host", {}) as engine:
+            yield engine
+
+
+@contextmanager
+def _run_engine(slot: str, network: str, extra: dict[str, str]) -> Iterator[DockerEngine]:
+    folder = ENGINE_CACHE / f"engine-{slot}"
+    cgroup = f"evictd-lab-{slot}"
     settings = {"ENGINE_CACHE": ENGINE_CACHE, "ENGINE_FOLDER": folder, "ENGINE_CGROUP": cgroup}
     environment = {
         **os.environ,
@@ -157,13 +183,12 @@ def make_engine(**extra: str) -> Iterator[DockerEngine]:
         "DOCKER_CONFIG": str(ENGINE_CACHE / "client"),
     }
     engine = DockerEngine(socket=folder / "docker.sock", cgroup=cgroup, environment=environment)
-    with lock:
-        try:
-            for step in (("packages",), ("base",), ("start", "netns")):
-                engine.run(str(ENGINE_SCRIPT), *step, seconds=PREPARATION_SECONDS)
-            yield engine
-        finally:
-            engine.run(str(ENGINE_SCRIPT), "stop")
+    try:
+        for step in (("packages",), ("base",), ("start", network)):
+            engine.run(str(ENGINE_SCRIPT), *step, seconds=PREPARATION_SECONDS)
+        yield engine
+    finally:
+        engine.run(str(ENGINE_SCRIPT), "stop")
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -7,11 +7,10 @@ unless they call `start_scheduling`.
 import fcntl
 import json
 import secrets
-import socket
 import ssl
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import closing, contextmanager
 from http.client import HTTPException, HTTPSConnection
 from pathlib import Path
 from typing import Any
@@ -59,21 +58,12 @@ def install() -> None:
             (PREFIX / "complete").touch()
 
 
-def _find_free_ports(count: int) -> list[int]:
-    with ExitStack() as stack:
-        listeners = [
-            stack.enter_context(socket.create_server(("127.0.0.1", free_port())))
-            for _ in range(count)
-        ]
-        return [listener.getsockname()[1] for listener in listeners]
-
-
 class ControlPlane:
     """`kubeconfig` logs in as an administrator. One self-signed certificate serves all uses."""
 
     def __init__(self, directory: Path, addresses: Sequence[str] = ()) -> None:
         self.directory = directory
-        self.port, self._etcd_port, self._peer_port = _find_free_ports(3)
+        self.port, self._etcd_port, self._peer_port = free_port(), free_port(), free_port()
         self.certificate, self.key = directory / "tls.crt", directory / "tls.key"
         self.token = secrets.token_hex()
         self._processes: dict[str, subprocess.Popen[bytes]] = {}

@@ -61,6 +61,7 @@ def check_readiness(release: Release, kubelet: MockKubelet) -> None:
 
 
 def check_failed_exec(release: Release) -> None:
+    release.wait_for_responder(SAVE["name"])
     uid = release.create_pod("redis")
     release.request("redis", uid)
     wait("the Event", lambda: "ResponderFailed" in release.list_events(uid))

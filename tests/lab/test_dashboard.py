@@ -59,8 +59,9 @@ def run_evictd(directory: Path, **gateway: str) -> Iterator[WorkerProcesses]:
         yield processes
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(autouse=True)
 def evictd() -> Iterator[WorkerProcesses]:
+    """Run evictd. As an autouse fixture it outlives the page, which would log its shutdown."""
     with tempfile.TemporaryDirectory() as directory, run_evictd(Path(directory)) as processes:
         yield processes
 

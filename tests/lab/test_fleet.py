@@ -22,7 +22,7 @@ WORKLOADS = ("web", "hog", "before", "queued", "withdrawn")
 CHANGING = ("observation", "pressure", "decision", "workers", "bridge")
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
     with run_fleet(tmp_path_factory.mktemp("fleet"), workloads=WORKLOADS) as running:
         yield running
@@ -76,14 +76,11 @@ def test_central_requester_and_responder_evict_on_one_node(fleet: Fleet) -> None
     assert saved.exists()
     counts = [node.cgroups.workloads["web"].sigterm_count for node in fleet.nodes.values()]
     assert counts == [0, 1, 0]
-    for node in fleet.nodes.values():
-        assert fleet.login().publish(f"{node.root}/responders/acme.io/save", None)
 
 
 def test_partitioned_nodes_evict_locally_and_converge(fleet: Fleet) -> None:
     """During the outage the center restarts, b's broker is killed and c's evictd restarts."""
     operator, nodes = fleet.login(), fleet.nodes.values()
-    earlier = {node.node: node.log("up") for node in nodes}  # other tests publish invalid messages
     deleted = [request_centrally(fleet, node, "before") for node in nodes]
     with run_centrally(fleet, "run", "gateway"):
         for node in nodes:
@@ -121,7 +118,7 @@ def test_partitioned_nodes_evict_locally_and_converge(fleet: Fleet) -> None:
         await_stopped(node, "queued")
         until(f"{node.node} converges", partial(has_converged, fleet, node))
         assert node.cgroups.workloads["withdrawn"].sigterm_count == 0
-        log = node.log("up").removeprefix(earlier[node.node])
+        log = node.log("up")
         assert "MessageRejected" not in log
         assert "MessageIgnored" not in log
     assert not operator.retained("evictd/v1/#").keys() & {*deleted, *withdrawn, *forgotten}

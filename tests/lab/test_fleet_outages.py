@@ -18,7 +18,7 @@ pytestmark = pytest.mark.timeout(240)
 WORKLOADS = ("ended", "kept", "local", "hog", "late", "waiting", "withdrawn")
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
     with run_fleet(tmp_path_factory.mktemp("fleet"), ["a"], WORKLOADS) as running:
         yield running

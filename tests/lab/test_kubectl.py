@@ -25,6 +25,7 @@ from tests.worker_processes import until
 pytestmark = pytest.mark.timeout(600, func_only=True)
 
 DRAIN = "acme.io/drain"
+FLUSH = "acme.io/flush"
 WITH_RESPONDER = {"annotations": {"evictd.io/responders": DRAIN}}
 
 
@@ -61,6 +62,8 @@ class Release(Namespace):
             ),
             "RUNTIME_DIRECTORY": str(self.directory / "run"),
             "EVICTD_STATEFOLDER": str(self.directory / "state"),
+            # A real pod has its own loopback interface.
+            "EVICTD_GATEWAY": json.dumps({"listen": f"127.0.0.1:{free_port()}"}),
         }
         for item in self.containers["evictd"]["env"]:
             value = item.get("value") or fields[item["valueFrom"]["fieldRef"]["fieldPath"]]
@@ -132,6 +135,15 @@ class Release(Namespace):
     def wait_for(self, path: str, text: str) -> None:
         wait(f"{text} in {path}", lambda: text in json.dumps(self.read_status(path)))
 
+    def wait_for_responder(self, name: str) -> None:
+        """Wait until a configured responder has connected, because evictions skip it until then."""
+
+        def is_ready() -> bool:
+            rows = self.execute("evictd", "get", "responders").stdout.splitlines()
+            return any({name, "ready"} <= set(row.split()) for row in rows)
+
+        wait(f"{name} is ready", is_ready)
+
     def wait_for_eviction(self, pod: str, previous: str = "") -> str:
         """Return the path of a request's Eviction, once it is not `previous` and has started."""
 
@@ -173,7 +185,7 @@ def release(
 ) -> Iterator[Release]:
     created = Release(control_plane, tmp_path_factory.mktemp("release"))
     hook = {
-        "name": "acme.io/flush",
+        "name": FLUSH,
         "command": ["sh", "-c", "echo flushed; sleep 1"],
         "selector": {"matchLabels": {"app": "web"}},
         "priority": 2000,
@@ -198,6 +210,7 @@ def release(
 
 
 def test_request_passes_responders_and_a_budget(release: Release) -> None:
+    release.wait_for_responder(FLUSH)
     uid = release.create_pod("web", WITH_RESPONDER)
     budget = release.create_budget("web", 1)
     release.request("web", uid)
@@ -334,6 +347,7 @@ def test_eviction_survives_restarts(release: Release) -> None:
 
 
 def test_chart_is_healthy_and_restricted(release: Release) -> None:
+    release.wait_for_responder(FLUSH)
     cluster = release.cluster
     cluster.run("helm", "lint", "--strict", CHART)
     defaults = cluster.run("helm", "template", CHART)

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 from tests.integration.conftest import free_port
-from tests.lab.control_plane import CHART, ControlPlane, run_control_plane
+from tests.lab.control_plane import CHART, ControlPlane
 from tests.lab.mock_kubelet import MockKubelet, run_mock_kubelet
 from tests.lab.test_kubectl import WITH_RESPONDER, Release
 from tests.worker_processes import until
@@ -28,13 +28,12 @@ OTHER_TAINT = {"key": "acme.io/spot", "value": "yes", "effect": "PreferNoSchedul
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
-    """A separate control plane, because its controllers would interfere with other tests."""
-    with run_control_plane(tmp_path_factory.mktemp("scheduling")) as created:
-        created.run("kubectl", "apply", "-f", f"{CHART}/crds")
-        created.run("kubectl", "wait", "--for=condition=Established", "crd", "--all")
-        created.start_scheduling()
-        yield created
+def cluster(control_plane: ControlPlane) -> ControlPlane:
+    """Add the custom resources, the scheduler and the workload controllers."""
+    control_plane.run("kubectl", "apply", "-f", f"{CHART}/crds")
+    control_plane.run("kubectl", "wait", "--for=condition=Established", "crd", "--all")
+    control_plane.start_scheduling()
+    return control_plane
 
 
 class Node:

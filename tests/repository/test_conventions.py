@@ -53,6 +53,13 @@ def test_no_test_is_skipped_or_expected_to_fail():
     assert not [path for path in ROOT.glob("tests/**/*.py") if pattern.search(path.read_text())]
 
 
+def test_no_lab_or_integration_fixture_outlives_its_module():
+    """Which modules share a process differs from run to run."""
+    pattern = re.compile(r'scope="(session|package)"')
+    paths = [*ROOT.glob("tests/lab/**/*.py"), *ROOT.glob("tests/integration/**/*.py")]
+    assert not [path for path in paths if pattern.search(path.read_text())]
+
+
 @pytest.mark.parametrize(
     "package", ["evictd_schemas", "evictd.core.effects", "evictd.responder", "evictd.testing"]
 )

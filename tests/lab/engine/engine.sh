@@ -6,6 +6,7 @@
 #   engine.sh start host|netns   start dockerd on the host's network, or in an isolated namespace
 #   engine.sh reboot host|netns  restart dockerd but keep its containers, as a host reboot would
 #   engine.sh images             import the stand-ins for the images that the Compose files name
+#   engine.sh reset              remove everything from a running engine except the stand-ins
 #   engine.sh inside COMMAND...  run a command where published ports are (dockerd's network namespace)
 #   engine.sh beside COMMAND...  run a command that sees the engine's files (dockerd's mount namespace)
 #   engine.sh environment        print the variables that a client of this engine needs
@@ -44,6 +45,9 @@ RECENT=$ENGINE_CACHE/recent
 TRUSTED=/etc/ssl/certs/ca-certificates.crt
 # Debian's release for the stand-ins: its Python and Mosquitto are the ones nearest to the real images.
 RELEASE=trixie
+# The name of each stand-in's Dockerfile, by image.
+declare -A STAND_INS=([python:3.12-slim]=python [eclipse-mosquitto:2.1.2-alpine]=mosquitto
+  [wollomatic/socket-proxy:1.10.0]=socket-proxy)
 export DOCKER_HOST=unix://$ENGINE_FOLDER/docker.sock DOCKER_CONFIG=$ENGINE_CACHE/client
 . "$HERE/../common.sh"
 
@@ -100,9 +104,21 @@ images() {
   docker image inspect evictd-lab-base >/dev/null 2>&1 || import_base
   # BuildKit would need a network to look the base image up by name; the classic builder does not.
   export DOCKER_BUILDKIT=0
-  stand_in python:3.12-slim python
-  stand_in eclipse-mosquitto:2.1.2-alpine mosquitto
-  stand_in wollomatic/socket-proxy:1.10.0 socket-proxy
+  local image
+  for image in "${!STAND_INS[@]}"; do stand_in "$image" "${STAND_INS[$image]}"; done
+}
+
+# The data root outlives the engine, and an engine that was killed has not even removed its containers.
+reset() {
+  local image
+  docker ps --all --quiet | xargs -r docker rm --force
+  docker volume ls --quiet | xargs -r docker volume rm
+  docker network prune --force
+  for image in $(docker images --filter dangling=false --format '{{.Repository}}:{{.Tag}}'); do
+    [[ $image == evictd-lab-base:latest || -v STAND_INS[$image] ]] || docker rmi "$image"
+  done
+  docker builder prune --all --force
+  docker image prune --force
 }
 
 stand_in() {
@@ -233,12 +249,12 @@ sweep() {
 }
 
 usage() {
-  sed -n '4,14p' "$0" >&2
+  sed -n '4,15p' "$0" >&2
   exit 2
 }
 
 case ${1:-} in
-packages | base | images | stop | environment | remove | sweep) "$1" ;;
+packages | base | images | reset | stop | environment | remove | sweep) "$1" ;;
 start) start "${2:-netns}" ;;
 reboot) reboot_engine "${2:-netns}" ;;
 inside)
