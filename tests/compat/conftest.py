@@ -10,6 +10,8 @@ import pytest
 FIXTURES = Path(__file__).parents[1] / "fixtures"
 
 
-@pytest.fixture(params=["0.1.0", "dfc5592"])
-def release(request: pytest.FixtureRequest) -> Path:
-    return FIXTURES / f"release-{request.param}"
+def for_releases_with(file: str) -> pytest.MarkDecorator:
+    """Run a test with each `release` directory that has the file."""
+    directories = sorted(path.parent for path in FIXTURES.glob(f"release-*/{file}"))
+    assert directories, f"no release has {file}"
+    return pytest.mark.parametrize("release", directories, ids=lambda path: path.name)

@@ -4,10 +4,12 @@ import json
 from importlib import import_module
 
 import pytest
+from tests.compat.conftest import for_releases_with
 from tests.compat.surface import accepts_same_calls, describe
 
 
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
+@for_releases_with("api.json")
 def test_released_names_keep_their_members_and_parameters(release):
     broken = []
     for path, released in json.loads((release / "api.json").read_text()).items():

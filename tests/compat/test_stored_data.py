@@ -14,6 +14,7 @@ from typing import get_args
 import msgspec
 import pytest
 from click.testing import CliRunner
+from tests.compat.conftest import for_releases_with
 from tests.compat.surface import stored_names
 from tests.infra.test_journal_upgrade import KINDS, find_lost_fields
 
@@ -49,6 +50,7 @@ STORED_TYPES = {
 }
 
 
+@for_releases_with("stored-names.json")
 def test_stored_names_are_pinned(release):
     for subject, names in json.loads((release / "stored-names.json").read_text()).items():
         assert set(names).difference(*map(stored_names, STORED_TYPES[subject])) == set(), subject
@@ -64,6 +66,7 @@ def stored_rows(release, role, tmp_path):
 
 
 @pytest.mark.parametrize("role", KINDS)
+@for_releases_with("controller.sql")
 async def test_journal_opens_without_loss(role, stored_rows, tmp_path):
     async with SqliteJournal(tmp_path / "journal", *KINDS[role]) as journal:
         rows = {row.key: [row.state, row.effects] for row in await journal.rows()}
@@ -71,12 +74,14 @@ async def test_journal_opens_without_loss(role, stored_rows, tmp_path):
     assert list(find_lost_fields(stored_rows, json.loads(msgspec.json.encode(rows)))) == []
 
 
+@for_releases_with("image-uses")
 async def test_image_usage_file_opens(release, tmp_path):
     usage = await ImageUsageStore(release / "image-uses", tmp_path, in_thread).load()
     assert usage.unused_seconds == {"sha256:old": 86400.0}
     assert usage.last_event.container_id == "c0ffee"
 
 
+@for_releases_with("systemd-companions")
 async def test_systemd_dependents_file_opens(release):
     stopped = await DependentsStore(release / "systemd-companions", in_thread).load()
     assert stopped == {"web.service": StopRecord(uid="1", names=("web.socket",))}
@@ -86,6 +91,7 @@ def replay_bytes(content):
     return replay(parse_recording(content.splitlines(keepends=True), "recording"))
 
 
+@for_releases_with("recording.jsonl")
 def test_recording_replays_regardless_of_wording(release):
     recording = (release / "recording.jsonl").read_bytes()
     reworded = recording.replace(b'"message":"', b'"message":"x ').replace(b'"why":"', b'"why":"x ')
