@@ -1,6 +1,8 @@
 """The package, the image and the chart have the version in pyproject.toml."""
 
 import re
+import subprocess
+import sys
 import tomllib
 from pathlib import Path
 
@@ -25,3 +27,10 @@ def test_chart_has_the_version() -> None:
 def test_documented_image_tags_have_the_version() -> None:
     manual = "".join(page.read_text() for page in ROOT.glob("docs/**/*.md"))
     assert set(re.findall(r"(?:/evictd:|image\.tag=)(\d[\d.]*\d)", manual)) == {VERSION}
+
+
+def test_release_tag_must_name_the_version() -> None:
+    def check(tag: str) -> int:
+        return subprocess.call([sys.executable, ROOT / ".ci/check-tag", tag])
+
+    assert [check(tag) for tag in (f"v{VERSION}", VERSION, f"v{VERSION}1")] == [0, 1, 1]

@@ -72,7 +72,8 @@ export function selectedNode() {
 /** Follow the stream, reconnecting until `disconnect` is called or a token is needed. */
 export async function connect() {
   disconnect();
-  const controller = (stream = new AbortController());
+  const controller = new AbortController();
+  stream = controller;
   let failure = null;
   try {
     let isSnapshot = true;

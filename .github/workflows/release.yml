@@ -1,0 +1,63 @@
+# Builds the files of a tagged release and keeps them as workflow artifacts. Nothing is published.
+name: release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
+  packages:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v7
+        with:
+          python-version: "3.11"
+      - uses: azure/setup-helm@v5
+      - run: .ci/check-tag "$GITHUB_REF_NAME"
+      - name: Build the source distribution, and the wheel from it
+        run: |
+          python -m pip install build
+          python -m build
+      - name: Check that the wheel runs
+        run: |
+          python -m pip install --constraint constraints.txt dist/*.whl
+          test "$(evictd version)" = "evictd ${GITHUB_REF_NAME#v}"
+      - name: Package the chart
+        run: |
+          helm lint --strict deploy/helm/evictd
+          helm package deploy/helm/evictd --destination dist
+      - uses: actions/upload-artifact@v7
+        with:
+          name: packages
+          path: dist/
+          if-no-files-found: error
+
+  image:
+    needs: packages
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
+      - name: Build the image as an OCI archive
+        run: >-
+          docker buildx build --platform linux/amd64,linux/arm64 --tag "evictd:${GITHUB_REF_NAME#v}"
+          --output "type=oci,dest=$RUNNER_TEMP/evictd-image.tar" .
+      - uses: actions/upload-artifact@v7
+        with:
+          name: image
+          path: ${{ runner.temp }}/evictd-image.tar
+          if-no-files-found: error
