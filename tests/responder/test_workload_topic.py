@@ -298,7 +298,8 @@ async def test_unrelated_and_retained_replies_are_ignored() -> None:
         (b'{"evictionUid": "UID", "pointOfNoReturn": 1}', "Expected `bool`"),
         (b'{"evictionUid": "UID", "expectedCompletionTime": "2926-11-30T08:00:00Z"}', "ten years"),
         (b'{"evictionUid": "UID", "message": "' + b"x" * 20_000 + b'"}', "longer than 16384 bytes"),
-        (b'{"evictionUid": "UID", "x": ' + b"[" * 10_000, "nested too deeply"),
+        # Nested too deeply, or truncated for Python 3.14, which recurses until its stack is full.
+        (b'{"evictionUid": "UID", "x": ' + b"[" * 10_000, ": $: "),
     ],
 )
 async def test_invalid_reply_is_reported(payload: bytes, expected: str) -> None:
