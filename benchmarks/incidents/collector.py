@@ -9,13 +9,8 @@ from benchmarks.incidents.host import Host, Usage
 from benchmarks.incidents.patterns import MIB
 from evictd.collector import disk_usage, schedule
 from evictd.collector.sources import memory, psi
-from evictd.simulation.pipeline_and_virtual_clock import (
-    START,
-    Name,
-    PodRegistry,
-    VirtualTime,
-    build_pod,
-)
+from evictd.simulation.clock import START, VirtualTime
+from evictd.simulation.pods import Name, PodRegistry, build_pod
 from evictd_schemas import (
     ContainerStatistics,
     FileSystemStatistics,

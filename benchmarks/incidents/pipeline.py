@@ -14,7 +14,7 @@ from evictd.evictor.inputs import (
 from evictd.evictor.relief import usage_history
 from evictd.evictor.state import EvictorState
 from evictd.infra.snapshot_file import INTERVAL_SECONDS_MIN
-from evictd.simulation.pipeline_and_virtual_clock import DecisionPipeline, EffectHandler, round_trip
+from evictd.simulation.pipeline import DecisionPipeline, EffectHandler, round_trip
 from evictd_schemas import Decision, EvictionRequest
 from evictd_schemas.topics import Role
 

@@ -17,7 +17,7 @@ from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
 from evictd.core.time import Now
 from evictd.evictor.inputs import is_hard_threshold
-from evictd.simulation.pipeline_and_virtual_clock import VirtualTime
+from evictd.simulation.clock import VirtualTime
 from evictd.simulation.report import Timeline
 from evictd.simulation.runner import SimulatedExecutor
 from evictd_schemas import Decision, EvictionRequest, Order, Pressure

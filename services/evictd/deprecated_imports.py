@@ -266,10 +266,10 @@ ALIASES: dict[str, dict[str, str]] = {
         "life_uid": "evictd.runtimes.interface:instance_uid",
     },
     "runtimes.cgroup": {
-        "Places": "evictd.runtimes.cgroup_runtime:CgroupPaths",
-        "CgroupRuntime": "evictd.runtimes.cgroup_runtime:CgroupRuntime",
+        "Places": "evictd.runtimes.cgroup.runtime:CgroupPaths",
+        "CgroupRuntime": "evictd.runtimes.cgroup.runtime:CgroupRuntime",
     },
-    "runtimes.docker": {"Places": "evictd.runtimes.docker.container_listing:DockerPaths"},
+    "runtimes.docker": {"Places": "evictd.runtimes.docker.paths:DockerPaths"},
     "runtimes.docker.figures": {"Figures": "evictd.runtimes.docker.models:ContainerStats"},
     "runtimes.docker.inspection": {
         "CacheRecord": "evictd.runtimes.docker.models:CacheRecord",
@@ -366,12 +366,12 @@ ALIASES: dict[str, dict[str, str]] = {
         "Scalar": "evictd.config.parser:Scalar",
     },
     "shell.epoch": {"Epoch": "evictd.infra.revision_counter:Epoch"},
-    "shell.inbox": {"Inbox": "evictd.infra.worker_loop:Inbox"},
+    "shell.inbox": {"Inbox": "evictd.infra.worker.inbox:Inbox"},
     "shell.journal": {
         "Journal": "evictd.infra.journal.interface:Journal",
         "Row": "evictd.infra.journal.interface:Row",
     },
-    "shell.supervise": {"Outside": "evictd.infra.worker_loop:WorkerContext"},
+    "shell.supervise": {"Outside": "evictd.infra.worker.context:WorkerContext"},
     "testing.stage": {"Stage": "evictd.testing.harness:Stage"},
 }
 """Old module below `evictd`, then old name, to the current `module:name`."""

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from evictd.app.broker_address_and_credentials import CLIENTS, saved_client_address
+from evictd.app.credentials import CLIENTS, saved_client_address
 from evictd.cli.client_config import client_config_command
 from evictd.core.errors import InputError
 from evictd.infra.bus.address import Address, parse_address

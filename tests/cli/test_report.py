@@ -12,7 +12,7 @@ import msgspec
 import pytest
 from click.testing import Result
 
-from evictd.collector.failure_and_oom_events import OomKill, build_oom_event
+from evictd.collector.events import OomKill, build_oom_event
 from evictd.core.effects import emit
 from evictd.core.errors import NotFoundError
 from evictd.infra import event_log

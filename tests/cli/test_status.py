@@ -20,8 +20,8 @@ from evictd.cli import offline_status, status
 from evictd.config import rules_of
 from evictd.core.errors import HostError, PeerError
 from evictd.infra.clock import SystemClock
-from evictd.infra.health import Liveness
 from evictd.infra.journal.store import Store
+from evictd.infra.worker.health import Liveness
 from evictd.responder.builtin.policy.state import ResponderState
 from evictd.views.status import NodeStatus, build_status
 from evictd_schemas import Observation, Pod, topics
@@ -296,7 +296,7 @@ def test_old_evictions_are_omitted(host_root: Path) -> None:
 def test_unprivileged_user_is_advised_to_use_sudo(
     offline_run: Run, host_root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("evictd.app.broker_address_and_credentials.SYSTEM_STATE", host_root)
+    monkeypatch.setattr("evictd.app.credentials.SYSTEM_STATE", host_root)
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     result = offline_run("get", "nodes")
     assert isinstance(result.exception, PeerError)

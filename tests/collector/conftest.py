@@ -22,7 +22,8 @@ from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
 from evictd.infra.journal.interface import MemoryJournal
 from evictd.infra.revision_counter import Epoch
-from evictd.infra.worker_loop import Inbox, WorkerContext
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.inbox import Inbox
 from evictd.runtimes import Change, ChangeKind, Listing, Workload, WorkloadPaths
 from evictd_schemas import Event, Observation, Pod, PodReference, topics
 from evictd_schemas.sources import FileSystemSources, Sources

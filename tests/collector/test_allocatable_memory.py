@@ -8,7 +8,7 @@ from msgspec import structs
 
 from evictd.collector.sources.allocatable import AllocatableMeter
 from evictd.runtimes import Workload
-from evictd.runtimes.cgroup_mounts import locate
+from evictd.runtimes.cgroup.mounts import locate
 
 MIB = 1 << 20
 SIGNAL = "allocatableMemory.available"

@@ -22,7 +22,7 @@ from evictd.collector.sources import disk, memory, pids, psi, workloads
 from evictd.core.errors import HostError
 from evictd.core.observations import observation_problems
 from evictd.runtimes import Workload, WorkloadPaths
-from evictd.runtimes.cgroup_mounts import locate
+from evictd.runtimes.cgroup.mounts import locate
 from evictd_schemas import Observation, Pod, SignalReading
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from evictd.collector import sampler
-from evictd.collector.failure_and_oom_events import NO_PSI
+from evictd.collector.events import NO_PSI
 from evictd.collector.sampler import Sampler
 from evictd.collector.sources import disk, psi
 from evictd.infra.clock import SystemClock

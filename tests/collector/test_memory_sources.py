@@ -7,7 +7,7 @@ import pytest
 
 from evictd.collector.sources import kernel_files, memory
 from evictd.core.errors import HostError
-from evictd.runtimes.cgroup_mounts import locate
+from evictd.runtimes.cgroup.mounts import locate
 
 FIXTURES = Path(__file__).parents[1] / "fixtures"
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30

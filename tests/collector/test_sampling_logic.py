@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from evictd.collector import failure_and_oom_events, schedule
+from evictd.collector import events, schedule
 from evictd.collector import observation as collector_observation
-from evictd.collector.failure_and_oom_events import OomCounters, OomKill
+from evictd.collector.events import OomCounters, OomKill
 from evictd.collector.schedule import SamplingIntervals
 from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core.time import Now
@@ -122,55 +122,51 @@ def measured(name: str, count: int | None) -> MeasuredWorkload:
 
 
 def test_first_sample_only_sets_the_oom_baseline() -> None:
-    counters, kill = failure_and_oom_events.detect_oom_kills(OomCounters(), 5, [measured("web", 2)])
+    counters, kill = events.detect_oom_kills(OomCounters(), 5, [measured("web", 2)])
     assert (counters.host, kill) == (5, None)
 
 
 def test_oom_victim_is_the_workload_whose_counter_rose() -> None:
     workloads = [measured("web", 2), measured("db", 0)]
-    counters, _ = failure_and_oom_events.detect_oom_kills(OomCounters(), 5, workloads)
-    counters, kill = failure_and_oom_events.detect_oom_kills(
-        counters, 6, [measured("web", 3), measured("db", 0)]
-    )
+    counters, _ = events.detect_oom_kills(OomCounters(), 5, workloads)
+    counters, kill = events.detect_oom_kills(counters, 6, [measured("web", 3), measured("db", 0)])
     assert kill is not None
     assert (kill.count, [victim.name for victim in kill.victims]) == (1, ["web"])
-    assert failure_and_oom_events.detect_oom_kills(counters, 6, [measured("web", 3)])[1] is None
+    assert events.detect_oom_kills(counters, 6, [measured("web", 3)])[1] is None
 
 
 def test_oom_victim_is_found_if_its_counter_rises_before_the_host_counter() -> None:
     """The kill can happen between the reads of the two files."""
-    counters, _ = failure_and_oom_events.detect_oom_kills(OomCounters(), 5, [measured("web", 2)])
-    counters, early = failure_and_oom_events.detect_oom_kills(counters, 5, [measured("web", 3)])
-    _, kill = failure_and_oom_events.detect_oom_kills(counters, 6, [measured("web", 3)])
+    counters, _ = events.detect_oom_kills(OomCounters(), 5, [measured("web", 2)])
+    counters, early = events.detect_oom_kills(counters, 5, [measured("web", 3)])
+    _, kill = events.detect_oom_kills(counters, 6, [measured("web", 3)])
     assert early is None
     assert kill is not None
     assert [victim.name for victim in kill.victims] == ["web"]
 
 
 def test_oom_victim_is_found_if_its_counter_rises_after_the_host_counter() -> None:
-    counters, _ = failure_and_oom_events.detect_oom_kills(OomCounters(), 5, [measured("web", 2)])
-    counters, early = failure_and_oom_events.detect_oom_kills(counters, 6, [measured("web", 2)])
-    counters, kill = failure_and_oom_events.detect_oom_kills(counters, 6, [measured("web", 3)])
+    counters, _ = events.detect_oom_kills(OomCounters(), 5, [measured("web", 2)])
+    counters, early = events.detect_oom_kills(counters, 6, [measured("web", 2)])
+    counters, kill = events.detect_oom_kills(counters, 6, [measured("web", 3)])
     assert early is None
     assert kill is not None
     assert (kill.count, [victim.name for victim in kill.victims]) == (1, ["web"])
-    assert failure_and_oom_events.detect_oom_kills(counters, 6, [measured("web", 3)])[1] is None
+    assert events.detect_oom_kills(counters, 6, [measured("web", 3)])[1] is None
 
 
 def test_unattributed_oom_kill_is_reported_one_sample_later() -> None:
-    counters, _ = failure_and_oom_events.detect_oom_kills(OomCounters(), 5, [measured("web", 2)])
-    counters, early = failure_and_oom_events.detect_oom_kills(counters, 6, [measured("web", 2)])
-    counters, kill = failure_and_oom_events.detect_oom_kills(counters, 7, [measured("web", 2)])
+    counters, _ = events.detect_oom_kills(OomCounters(), 5, [measured("web", 2)])
+    counters, early = events.detect_oom_kills(counters, 6, [measured("web", 2)])
+    counters, kill = events.detect_oom_kills(counters, 7, [measured("web", 2)])
     assert early is None
     assert kill == OomKill(count=2, total=7)
-    assert failure_and_oom_events.detect_oom_kills(counters, 7, [measured("web", 2)])[1] is None
+    assert events.detect_oom_kills(counters, 7, [measured("web", 2)])[1] is None
 
 
 def test_exited_workload_is_only_a_possible_oom_victim() -> None:
-    counters, _ = failure_and_oom_events.detect_oom_kills(
-        OomCounters(), 5, [measured("web", 0), measured("db", 0)]
-    )
-    _, kill = failure_and_oom_events.detect_oom_kills(counters, 7, [measured("db", 0)])
+    counters, _ = events.detect_oom_kills(OomCounters(), 5, [measured("web", 0), measured("db", 0)])
+    _, kill = events.detect_oom_kills(counters, 7, [measured("db", 0)])
     assert kill is not None
     assert ([p.name for p in kill.victims], [p.name for p in kill.gone]) == ([], ["web"])
 
@@ -187,9 +183,9 @@ def test_exited_workload_is_only_a_possible_oom_victim() -> None:
     ],
 )
 def test_oom_event_names_known_victims(kill: OomKill, sentence: str) -> None:
-    event = failure_and_oom_events.build_oom_event(kill, "edge", "boot", TIME).event
+    event = events.build_oom_event(kill, "edge", "boot", TIME).event
     assert sentence in event.data["message"]
-    assert event.id == failure_and_oom_events.build_oom_event(kill, "edge", "boot", TIME).event.id
+    assert event.id == events.build_oom_event(kill, "edge", "boot", TIME).event.id
 
 
 def observation(pods: tuple[Pod, ...]) -> Observation:
@@ -241,7 +237,7 @@ def test_duplicate_pod_name_is_dropped_with_a_warning() -> None:
 
 
 def test_source_failure_is_reported_once_until_it_recovers() -> None:
-    build: Callable[..., tuple[Any, ...]] = failure_and_oom_events.build_failure_events
+    build: Callable[..., tuple[Any, ...]] = events.build_failure_events
     first = build({}, {"memory": "odd"}, "edge", TIME)
     assert [effect.event.data["message"] for effect in first] == ["memory cannot be read: odd"]
     assert build({"memory": "odd"}, {"memory": "odder"}, "edge", TIME) == ()

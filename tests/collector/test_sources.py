@@ -13,7 +13,7 @@ from evictd.collector.sources import disk, pids, psi, workloads
 from evictd.core.errors import HostError
 from evictd.core.signals import filesystems
 from evictd.runtimes import Workload, WorkloadPaths
-from evictd.runtimes.cgroup_mounts import locate
+from evictd.runtimes.cgroup.mounts import locate
 from evictd_schemas.sources import FileSystemSources
 
 FIXTURES = Path(__file__).parents[1] / "fixtures"

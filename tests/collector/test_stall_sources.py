@@ -6,7 +6,7 @@ import pytest
 
 from evictd.collector.sources import memory, psi, workloads
 from evictd.runtimes import WorkloadPaths
-from evictd.runtimes.cgroup_mounts import locate
+from evictd.runtimes.cgroup.mounts import locate
 
 STALLED = "full avg10=40.00 avg60=0.00 avg300=0.00 total=2500000\n"
 

@@ -14,7 +14,7 @@ from evictd.collector.sampler import Sampler
 from evictd.collector.sources import kernel_files, memory
 from evictd.collector.sources.memory_gauge import MemoryGauge
 from evictd.runtimes import Workload
-from evictd.runtimes.cgroup_mounts import locate
+from evictd.runtimes.cgroup.mounts import locate
 from evictd_schemas import Observation, Pressure, ThresholdStatus, topics
 
 pytestmark = pytest.mark.looptime

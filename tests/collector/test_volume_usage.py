@@ -9,9 +9,10 @@ import pytest
 
 from evictd.collector.disk_usage import DiskScanner
 from evictd.collector.sources import disk
-from evictd.runtimes import Workload, WorkloadPaths, cgroup_mounts
-from evictd.runtimes.docker.container_listing import find_workload_paths
+from evictd.runtimes import Workload, WorkloadPaths
+from evictd.runtimes.cgroup.mounts import locate
 from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.paths import find_workload_paths
 from evictd.runtimes.interface import WritableMount
 from evictd_schemas import Pod, PodStatistics
 
@@ -175,7 +176,7 @@ def test_only_writable_mounts_are_listed(tmp_path: Path) -> None:
         {"Type": "tmpfs", "Source": "", "Destination": "/run", "RW": True},
     ]
     container = msgspec.convert({"Id": "a" * 64, "State": {}, "Mounts": mounts}, ContainerDetails)
-    paths = find_workload_paths(container, "cgroupfs", cgroup_mounts.locate(tmp_path), tmp_path)
+    paths = find_workload_paths(container, "cgroupfs", locate(tmp_path), tmp_path)
     assert [(item.destination, item.is_bind) for item in paths.mounts] == [
         ("/write", True),
         ("/data", False),

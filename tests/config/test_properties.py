@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from evictd.config import ConfigurationError, load_text, rules_of
-from evictd.config.kubelet_flags import SEPARATORS
+from evictd.config.kubelet.flags import SEPARATORS
 from evictd.config.parser import signal_names
 
 WORDS = st.sampled_from(

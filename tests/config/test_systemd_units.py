@@ -3,7 +3,7 @@
 import pytest
 
 from evictd.config import ConfigurationError, load_text
-from evictd.config.section_validation import unit_patterns
+from evictd.config.validation.units import unit_patterns
 from evictd_schemas.sources import SystemdSource
 
 

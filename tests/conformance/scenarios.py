@@ -28,7 +28,7 @@ from evictd.core.signals.names import ConditionType
 from evictd.core.time import Now
 from evictd.evictor.disk.reclaim import RECHECK_SECONDS
 from evictd.evictor.inputs import OrderStatusUpdate, RequestStatusUpdate
-from evictd.simulation.pipeline_and_virtual_clock import DecisionPipeline, round_trip
+from evictd.simulation.pipeline import DecisionPipeline, round_trip
 from evictd_schemas import (
     Condition,
     EvictionRequest,

@@ -20,7 +20,9 @@ from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
 from evictd.infra.journal.interface import MemoryJournal
 from evictd.infra.revision_counter import Epoch
-from evictd.infra.worker_loop import NODES_MAX, Inbox, WorkerContext
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.inbox import Inbox
+from evictd.infra.worker.node_ownership import NODES_MAX
 from evictd_schemas import Pressure, topics
 
 pytestmark = pytest.mark.looptime

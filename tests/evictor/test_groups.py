@@ -10,7 +10,7 @@ from tests.evictor.stage import NODE, START, Stage, StepResult, pod_of, rules_of
 from tests.evictor.test_disk_victim_selection import DISK, observe_second_writer, writer
 
 from evictd.core.compiled_config import Candidates, Mode
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.pods import pod_reference
 from evictd.evictor.inputs import (
     CommandUpdate,

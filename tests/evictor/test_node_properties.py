@@ -11,8 +11,9 @@ from tests.evictor.restore_stage import HARD, SOFT, RestoreStage
 from tests.evictor.stage import StepResult, amount, round_trip, rules_of, uid_of
 
 from evictd.core.effects import Tick
-from evictd.core.name_and_threshold_formatting import qualified_name
-from evictd.core.reclaim_restore_and_pause_types import allows_restart, find_hold
+from evictd.core.formatting import qualified_name
+from evictd.core.holds import find_hold
+from evictd.core.workload_policy import allows_restart
 from evictd.evictor.inputs import (
     CommandUpdate,
     EvictorInput,

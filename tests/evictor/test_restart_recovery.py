@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from tests.evictor.restore_stage import HARD, RestoreStage, restore_stage
 from tests.evictor.stage import START, Stage, StepResult, round_trip, rules_of, uid_of
 
-from evictd.core.reclaim_restore_and_pause_types import ACTION_ANNOTATION
 from evictd.core.time import Now
+from evictd.core.workload_policy import ACTION_ANNOTATION
 from evictd.evictor.inputs import RecoveredState
 from evictd.evictor.requests.failures import (
     SKIP_SECONDS,

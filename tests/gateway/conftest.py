@@ -18,7 +18,8 @@ from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.infra.journal.interface import MemoryJournal
 from evictd.infra.revision_counter import Epoch
-from evictd.infra.worker_loop import Inbox, WorkerContext
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.inbox import Inbox
 from evictd_schemas import integrations
 from evictd_schemas.configuration import Configuration
 

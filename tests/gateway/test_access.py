@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 from aiohttp.test_utils import make_mocked_request
 
-from evictd.config.integration_validation import validate_gateway
+from evictd.config.validation.integrations import validate_gateway
 from evictd.core.errors import InputError
 from evictd.gateway.access import load_policy
 from evictd.gateway.routing import Access, ApiError

@@ -18,7 +18,7 @@ from evictd.collector.sources import memory
 from evictd.collector.sources.workloads import read_memory_statistics
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes import WorkloadPaths
-from evictd.runtimes.cgroup_mounts import locate
+from evictd.runtimes.cgroup.mounts import locate
 
 PROC = Path("/proc")
 CGROUPS = Path("/sys/fs/cgroup")

@@ -4,13 +4,13 @@ import asyncio
 
 import msgspec
 import pytest
-from tests.infra.test_publish_and_decode import NODE, WISH, MessagingHarness
+from tests.infra.test_messaging import NODE, WISH, MessagingHarness
 
 from evictd.infra.bus import Delivery
 from evictd.infra.bus.unknown_topic_monitor import TopicMonitor
 from evictd.infra.clock import LoopClock
 from evictd.infra.ignored_message_events import NOTICES_PER_WINDOW_MAX, WINDOW_SECONDS, Notices
-from evictd.infra.publish_and_decode import LIVE_REPEAT_SECONDS
+from evictd.infra.worker.decoder import LIVE_REPEAT_SECONDS
 from evictd_schemas import WorkerStatus
 from evictd_schemas.topics import ROOT, Role
 

@@ -6,7 +6,7 @@ import pytest
 
 from evictd.core.effects import Tick
 from evictd.infra.clock import LoopClock
-from evictd.infra.worker_loop import BATCH_KEYS_MAX, TIMER_RECHECK_SECONDS, Inbox
+from evictd.infra.worker.inbox import BATCH_KEYS_MAX, TIMER_RECHECK_SECONDS, Inbox
 
 pytestmark = pytest.mark.looptime
 

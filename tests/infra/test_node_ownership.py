@@ -5,7 +5,7 @@ import pytest
 
 from evictd.core.compiled_config import Rules
 from evictd.infra.bus import Delivery
-from evictd.infra.worker_loop import NodeOwnership
+from evictd.infra.worker.node_ownership import NodeOwnership
 from evictd_schemas import WorkerStatus, topics
 from evictd_schemas.topics import Role
 

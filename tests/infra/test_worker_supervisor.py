@@ -24,15 +24,19 @@ from evictd.core.compiled_config import Rules
 from evictd.core.effects import Publish, Tick, WakeAt
 from evictd.core.errors import Bug, HostError
 from evictd.core.time import Now
-from evictd.infra import concurrency, health, logs
+from evictd.infra import concurrency, logs
 from evictd.infra.bus import Delivery, RetainedSnapshot
 from evictd.infra.bus.presence import read_status
 from evictd.infra.clock import SystemClock
-from evictd.infra.health import Liveness, SystemdNotifier
-from evictd.infra.publish_and_decode import Publisher
 from evictd.infra.revision_counter import Epoch, first_epoch
-from evictd.infra.worker_loop import Inbox, NodeOwnership, WorkerContext, run_steps
-from evictd.infra.worker_supervisor import Process, WorkerSpec, run_workers
+from evictd.infra.worker import health
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.health import Liveness, SystemdNotifier
+from evictd.infra.worker.inbox import Inbox
+from evictd.infra.worker.loop import run_steps
+from evictd.infra.worker.node_ownership import NodeOwnership
+from evictd.infra.worker.publisher import Publisher
+from evictd.infra.worker.supervisor import Process, WorkerSpec, run_workers
 from evictd_schemas import Decision, WorkerStatus, topics
 from evictd_schemas.topics import Role
 

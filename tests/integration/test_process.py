@@ -30,9 +30,9 @@ from evictd.core.effects import Publish, Retract
 from evictd.core.errors import EvictdError
 from evictd.infra import logs
 from evictd.infra.bus.address import parse_address
-from evictd.infra.worker_supervisor import Process, WorkerSpec, run_workers
-from evictd.infra.publish_and_decode import Publisher
-from evictd.infra.worker_loop import run_steps
+from evictd.infra.worker.supervisor import Process, WorkerSpec, run_workers
+from evictd.infra.worker.decoder import Publisher
+from evictd.infra.worker.loop import run_steps
 from evictd_schemas import Eviction, topics
 from evictd_schemas.topics import Role
 

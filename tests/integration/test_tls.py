@@ -11,7 +11,7 @@ import pytest
 from tests.integration.conftest import free_port
 from tests.worker_processes import TIMEOUT_SECONDS, until
 
-from evictd.app.broker_address_and_credentials import bridge_settings, broker_address
+from evictd.app.credentials import bridge_settings, broker_address
 from evictd.client import connect
 from evictd.config import load
 from evictd.config.credential_redaction import redact_for_display, redact_for_export

@@ -20,8 +20,9 @@ from tests.waiting import until
 
 from evictd.infra.concurrency import in_thread
 from evictd.responder.builtin.runtime_executor import RuntimeExecutor
-from evictd.runtimes import cgroup_mounts, cgroup_runtime
-from evictd.runtimes.cgroup_cache import CgroupCache
+from evictd.runtimes.cgroup import mounts
+from evictd.runtimes.cgroup import runtime as cgroup_runtime
+from evictd.runtimes.cgroup.cache import CgroupCache
 
 
 def limit_memory(directory: Path) -> None:
@@ -53,7 +54,7 @@ async def test_only_changed_cgroups_are_read(
 
 def test_population_change_is_noticed_without_a_write_to_the_cgroup() -> None:
     """This is also all that the kernel reports for a process started with CLONE_INTO_CGROUP."""
-    root = cgroup_mounts.locate(Path("/sys/fs/cgroup")).unified
+    root = mounts.locate(Path("/sys/fs/cgroup")).unified
     assert root is not None
     parent, cache = root / f"evictd-test-{uuid4().hex}", CgroupCache()
     with ExitStack() as cleanup:

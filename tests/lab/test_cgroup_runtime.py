@@ -16,7 +16,7 @@ import pytest
 from tests.runtimes.runtime_contract import RuntimeContract, killed_after, listed, running
 
 from evictd.core.effects import StopResult
-from evictd.runtimes.cgroup_runtime import CgroupPaths, CgroupRuntime
+from evictd.runtimes.cgroup.runtime import CgroupPaths, CgroupRuntime
 from evictd.runtimes.settings import WorkloadSettings
 from evictd_schemas import PodReference
 

@@ -23,8 +23,9 @@ from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.infra.journal.interface import MemoryJournal
 from evictd.infra.revision_counter import Epoch
-from evictd.infra.worker_loop import Inbox, WorkerContext
-from evictd.runtimes.cgroup_runtime import CgroupRuntime
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.inbox import Inbox
+from evictd.runtimes.cgroup.runtime import CgroupRuntime
 from evictd_schemas import Event, Observation, Pod, topics
 from evictd_schemas.sources import MemorySource, PidSource, Sources
 

@@ -18,7 +18,7 @@ import pytest
 from tests.lab.conftest import CGROUPS, ENGINE_SCRIPT, make_engine
 from tests.lab.node import Node
 
-from evictd.core.reclaim_restore_and_pause_types import HOST_RECLAIM_STEPS, OPT_IN_RECLAIM_STEPS
+from evictd.core.orders import HOST_RECLAIM_STEPS, OPT_IN_RECLAIM_STEPS
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.settings import ReclaimOptions, UnusedImages
 

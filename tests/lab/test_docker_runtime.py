@@ -19,8 +19,8 @@ from tests.waiting import until
 
 from evictd.core.effects import StartResult, StopResult
 from evictd.runtimes.docker import DockerRuntime, Engine
-from evictd.runtimes.docker.container_listing import find_writable_layer
 from evictd.runtimes.docker.models import ContainerDetails, ContainerState
+from evictd.runtimes.docker.paths import find_writable_layer
 from evictd_schemas import Order, OrderStatus, PodReference, Report, Stopped, topics
 
 pytestmark = pytest.mark.timeout(900)  # the first run makes the base image

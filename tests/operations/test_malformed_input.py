@@ -6,11 +6,11 @@ from typing import Any
 import pytest
 from tests.views.bus import NODE, NOW, FakeBus
 
-from evictd.app import broker_address_and_credentials
-from evictd.app.broker_address_and_credentials import SIGNATURE
+from evictd.app import credentials
+from evictd.app.credentials import SIGNATURE
 from evictd.cli.ranking_input import read_observation
 from evictd.core.errors import InputError
-from evictd.core.reclaim_restore_and_pause_types import CommandVerb
+from evictd.core.holds import CommandVerb
 from evictd.operations.eviction_requests import RequestHandle, RequestWatcher
 from evictd.operations.operator_commands import ANSWERED_REASON, OperatorCommand, ReplyWatcher
 from evictd.simulation.recording import read_recording
@@ -78,7 +78,7 @@ def test_saved_options_with_invalid_port_are_ignored(
 ) -> None:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     (tmp_path / "mosquitto_pub").write_text(f"{SIGNATURE}-h localhost\n-p {port}\n")
-    assert broker_address_and_credentials.saved_client_address() is None
+    assert credentials.saved_client_address() is None
 
 
 @pytest.mark.parametrize("content", [b"", b"[" * 100_000, b'{"node":"\xff"}', b'{"a":' * 100_000])

@@ -10,7 +10,7 @@ import anyio
 from tests.lab.timeouts import TIMEOUT_FACTOR
 
 from evictd.core.effects import StartResult, StopOutcome, StopResult
-from evictd.core.reclaim_restore_and_pause_types import EvictionAction, RestorePolicy
+from evictd.core.workload_policy import EvictionAction, RestorePolicy
 from evictd.runtimes import Change, ChangeKind, Runtime, Workload
 from evictd_schemas import PodReference
 

@@ -8,8 +8,9 @@ import pytest
 
 from evictd.core.effects import StartResult
 from evictd.infra.concurrency import in_thread
-from evictd.runtimes import Listing, cgroup_mounts, cgroup_owners
-from evictd.runtimes.cgroup_runtime import CgroupPaths, CgroupRuntime
+from evictd.runtimes import Listing
+from evictd.runtimes.cgroup import mounts, owners
+from evictd.runtimes.cgroup.runtime import CgroupPaths, CgroupRuntime
 from evictd.runtimes.settings import WorkloadSettings
 
 STAT = "{pid} (a ) name) S 1 1 1 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 {ticks} 0 0"
@@ -74,15 +75,15 @@ def tree(tmp_path: Path) -> Tree:
     ],
 )
 def test_owner_is_detected_from_cgroup_name(path: str, owner: str | None) -> None:
-    assert cgroup_owners.find_owner(path, systemd_booted=False) == owner
+    assert owners.find_owner(path, systemd_booted=False) == owner
 
 
 def test_unit_suffix_implies_systemd_only_if_booted_with_it(tmp_path: Path) -> None:
-    assert not cgroup_owners.is_systemd_booted(tmp_path)
-    assert cgroup_owners.find_owner("/pods/web.service", systemd_booted=False) is None
+    assert not owners.is_systemd_booted(tmp_path)
+    assert owners.find_owner("/pods/web.service", systemd_booted=False) is None
     (tmp_path / "systemd" / "system").mkdir(parents=True)
-    assert cgroup_owners.is_systemd_booted(tmp_path)
-    assert cgroup_owners.find_owner("/pods/web.service", systemd_booted=True) == "systemd"
+    assert owners.is_systemd_booted(tmp_path)
+    assert owners.find_owner("/pods/web.service", systemd_booted=True) == "systemd"
 
 
 def test_each_populated_child_of_the_parent_is_a_workload(tree: Tree) -> None:
@@ -191,9 +192,9 @@ def test_v1_v2_and_hybrid_hierarchies_are_located(tmp_path: Path) -> None:
         root.mkdir(parents=True)
     (v2 / "cgroup.controllers").write_text("cpu memory pids")
     (hybrid / "unified" / "cgroup.controllers").write_text("hugetlb")
-    assert cgroup_mounts.locate(v2).roots == (v2,)
-    assert cgroup_mounts.locate(v1).roots == (v1 / "memory", v1 / "pids")
-    assert cgroup_mounts.locate(hybrid).roots == (
+    assert mounts.locate(v2).roots == (v2,)
+    assert mounts.locate(v1).roots == (v1 / "memory", v1 / "pids")
+    assert mounts.locate(hybrid).roots == (
         hybrid / "memory",
         hybrid / "pids",
         hybrid / "unified",

@@ -16,9 +16,11 @@ from tests.corruption import FileWriter, random_corruptions, single_corruptions,
 from evictd.core.effects import StopResult
 from evictd.core.errors import EvictdError, HostError
 from evictd.infra.concurrency import in_thread
-from evictd.runtimes import Listing, cgroup_processes, cgroup_runtime
-from evictd.runtimes.cgroup_processes import Cgroup
-from evictd.runtimes.cgroup_runtime import CgroupPaths, CgroupRuntime
+from evictd.runtimes import Listing
+from evictd.runtimes.cgroup import processes
+from evictd.runtimes.cgroup import runtime as cgroup_runtime
+from evictd.runtimes.cgroup.processes import Cgroup
+from evictd.runtimes.cgroup.runtime import CgroupPaths, CgroupRuntime
 from evictd.runtimes.systemd import units
 from evictd.runtimes.systemd.dependents import DependentsStore
 from evictd.runtimes.systemd.systemctl_client import Systemctl, UnitStop
@@ -142,7 +144,7 @@ async def test_stop_of_unreadable_cgroup_fails_with_reason(
 def test_cgroup_removed_during_listing_is_omitted(
     runtime: CgroupRuntime, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    oldest = cgroup_runtime.find_oldest_process
+    oldest = runtime.find_oldest_process
 
     def slow(*arguments: Any) -> Any:
         process = oldest(*arguments)
@@ -174,7 +176,7 @@ def test_all_processes_are_signalled_despite_descriptor_limit(
     monkeypatch.setattr(signal, "pidfd_send_signal", lambda one, _: signalled.append(one))
     pids = list(range(100_000, 101_100))
     (tmp_path / "cgroup.procs").write_text("".join(f"{process}\n" for process in pids))
-    cgroup_processes.signal_cgroup(Cgroup(path="/pods/web", unified=tmp_path), signal.SIGTERM)
+    processes.signal_cgroup(Cgroup(path="/pods/web", unified=tmp_path), signal.SIGTERM)
     monkeypatch.undo()
     assert sorted(signalled) == pids
     assert not held
@@ -195,7 +197,7 @@ def test_signal_failure_is_raised_after_signalling_the_rest(
     monkeypatch.setattr(signal, "pidfd_send_signal", send)
     (tmp_path / "cgroup.procs").write_text("100000\n100001\n100002\n")
     with pytest.raises(HostError, match="cannot signal process 100001: "):
-        cgroup_processes.signal_cgroup(Cgroup(path="/pods/web", unified=tmp_path), signal.SIGTERM)
+        processes.signal_cgroup(Cgroup(path="/pods/web", unified=tmp_path), signal.SIGTERM)
     monkeypatch.undo()
     assert signalled == [100_000, 100_002]
 

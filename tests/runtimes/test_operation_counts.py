@@ -17,8 +17,10 @@ from tests.waiting import until
 from evictd.core.effects import StopResult
 from evictd.infra.concurrency import cancel_and_wait, in_thread
 from evictd.responder.builtin.runtime_executor import RuntimeExecutor
-from evictd.runtimes import Change, Runtime, cgroup_runtime
-from evictd.runtimes.docker import DockerRuntime, Engine, container_listing
+from evictd.runtimes import Change, Runtime
+from evictd.runtimes.cgroup import runtime as cgroup_runtime
+from evictd.runtimes.docker import DockerRuntime, Engine
+from evictd.runtimes.docker import listing as docker_listing
 from evictd.runtimes.systemd import systemctl_client
 
 
@@ -71,7 +73,7 @@ async def test_container_stop_touches_only_its_target(
 async def test_only_changed_containers_are_inspected(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(container_listing, "SUBSCRIBE_SECONDS", 0.0)
+    monkeypatch.setattr(docker_listing, "SUBSCRIBE_SECONDS", 0.0)
     async with LifecycleEngine(tmp_path / "docker.sock") as engine:
         for number in range(50):
             engine.run(f"idle-{number}")

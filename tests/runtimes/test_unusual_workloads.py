@@ -13,7 +13,7 @@ from tests.runtimes.docker.engine_double import EngineDouble
 from evictd.core.effects import StopResult
 from evictd.core.errors import HostError, PeerError
 from evictd.core.observations import observation_problems
-from evictd.runtimes import cgroup_runtime
+from evictd.runtimes.cgroup import runtime
 from evictd.runtimes.docker import DockerRuntime, Engine, container_to_pod, log_truncation
 from evictd.runtimes.settings import WorkloadSettings
 from evictd_schemas import Observation
@@ -148,8 +148,8 @@ def test_log_truncation_errors_are_reported(
 def test_cgroup_with_an_unusable_name_is_reported(tmp_path: Path, name: str) -> None:
     (tmp_path / "cgroup.controllers").write_text("memory pids\n")
     (tmp_path / "jobs" / name).mkdir(parents=True)
-    paths = cgroup_runtime.CgroupPaths(cgroup=tmp_path, proc=tmp_path, run=tmp_path)
-    listing = anyio.run(cgroup_runtime.CgroupRuntime("/jobs", own_process_id=1, places=paths).list)
+    paths = runtime.CgroupPaths(cgroup=tmp_path, proc=tmp_path, run=tmp_path)
+    listing = anyio.run(runtime.CgroupRuntime("/jobs", own_process_id=1, places=paths).list)
     (problem,) = listing.problems
     assert repr(name) in problem
     assert problem.isprintable()

@@ -6,8 +6,9 @@ from typing import Any
 import jsonschema
 import pytest
 
+from evictd.core.holds import CommandVerb
+from evictd.core.orders import OrderKind, OrderState
 from evictd.core.protocol.constants import Intent, PresenceStatus, RequestType
-from evictd.core.reclaim_restore_and_pause_types import CommandVerb, OrderKind, OrderState
 from evictd_schemas import (
     EvictionRequest,
     Observation,

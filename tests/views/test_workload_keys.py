@@ -11,7 +11,7 @@ from tests.views.bus import NODE, ago
 
 from evictd.cli.rank import rank_command
 from evictd.config import load_text
-from evictd.config.workload_pattern_warnings import match_warnings
+from evictd.config.validation.patterns import match_warnings
 from evictd.views.ranking import format_workload_key
 from evictd_schemas import Observation, Pod
 

@@ -10,7 +10,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import boot_id, engine_address, host_identity, local_node_name
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.app.liveness_files import runtime_directory
@@ -24,8 +24,8 @@ from evictd.infra import logs
 from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import in_thread
 from evictd.infra.process_protection import name_process, protect_process
-from evictd.infra.worker_loop import WorkerContext
-from evictd.infra.worker_supervisor import Process, Worker, WorkerSpec, run_workers
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.supervisor import Process, Worker, WorkerSpec, run_workers
 from evictd.runtimes import Runtime
 from evictd.runtimes.interface import SettingsCache
 from evictd_schemas.configuration import Configuration

@@ -16,7 +16,7 @@ import msgspec
 import structlog
 from msgspec import Struct, structs
 
-from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.app.credentials import state_directory_of
 from evictd.config import ConfigurationError, Loaded, load
 from evictd.config.loader import load_valid_sections
 from evictd.config.parser import read_file

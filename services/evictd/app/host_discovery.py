@@ -19,7 +19,7 @@ from msgspec import Struct
 from evictd.core.errors import HostError, InputError
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.kernel_values import read_boot_id
-from evictd.runtimes import cgroup_mounts
+from evictd.runtimes.cgroup import mounts
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.sources import DockerSource
 from evictd_schemas.topics import segment_problem
@@ -184,7 +184,7 @@ def engine_name(address: str | None) -> str | None:
 
 def host_identity() -> str:
     """Return a hash that distinguishes hosts with the same name without exposing the machine ID."""
-    texts = ((cgroup_mounts.try_read_text(path) or "").strip() for path in MACHINE_ID_PATHS)
+    texts = ((mounts.try_read_text(path) or "").strip() for path in MACHINE_ID_PATHS)
     text = next(filter(None, texts), os.uname().nodename)
     return blake2b(f"evictd {text}".encode(), digest_size=8).hexdigest()
 

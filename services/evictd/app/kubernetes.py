@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager
 
-from evictd.app.broker_address_and_credentials import operator_address
+from evictd.app.credentials import operator_address
 from evictd.app.host_discovery import local_node_name
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.collector.kubelet_collector import KubeletCollector, sample_node
@@ -13,7 +13,7 @@ from evictd.core.compiled_config import ControllerRules, Mode
 from evictd.core.effects import BusEffect
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
-from evictd.infra.worker_loop import WorkerContext
+from evictd.infra.worker.context import WorkerContext
 from evictd.kubernetes_adapter.service import run_adapter
 from evictd.kubernetes_adapter.taint import NodeTaint
 from evictd.runtimes import Runtime

@@ -6,7 +6,7 @@ from functools import lru_cache, partial
 from evictd.config import rules_for, rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind
-from evictd.infra.worker_loop import NODES_MAX
+from evictd.infra.worker.node_ownership import NODES_MAX
 from evictd.runtimes.settings import WorkloadSettings, build_settings_lookup
 from evictd_schemas.configuration import Configuration
 

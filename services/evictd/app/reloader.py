@@ -9,8 +9,8 @@ import structlog
 from msgspec import structs
 
 from evictd.app import config_files
-from evictd.app.broker_address_and_credentials import state_directory_of
 from evictd.app.config_files import ConfigText
+from evictd.app.credentials import state_directory_of
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.config.reloading import apply_reloadable, describe_changes, list_pending_keys
 from evictd.core.errors import EvictdError, InputError

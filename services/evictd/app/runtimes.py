@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 import anyio
 from msgspec import structs
 
-from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import engine_address
 from evictd.collector.observation import build_observation, drop_invalid_pods
 from evictd.collector.sampler import Sample, Sampler
@@ -28,7 +28,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Runtime
-from evictd.runtimes.cgroup_runtime import CgroupPaths, CgroupRuntime
+from evictd.runtimes.cgroup.runtime import CgroupPaths, CgroupRuntime
 from evictd.runtimes.settings import SettingsFor, build_settings_lookup, compile_reclaim_settings
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration

@@ -3,7 +3,7 @@
 from datetime import datetime
 from pathlib import Path
 
-from evictd.core.reclaim_restore_and_pause_types import is_hold_active
+from evictd.core.holds import is_hold_active
 from evictd.evictor import hold_store
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd_schemas import AcceptedHolds, Wish

@@ -10,7 +10,7 @@ from functools import cache
 import click
 from msgspec import structs
 
-from evictd.app.broker_address_and_credentials import broker_address, connect_client
+from evictd.app.credentials import broker_address, connect_client
 from evictd.app.host_discovery import node_name_for_checks
 from evictd.app.node_settings_lookup import rules_on_bus
 from evictd.app.runtimes import sample_host

@@ -10,7 +10,7 @@ from urllib.parse import quote
 import click
 from msgspec import structs
 
-from evictd.app.broker_address_and_credentials import (
+from evictd.app.credentials import (
     CLIENTS,
     SIGNATURE,
     TLS_FLAGS,

@@ -9,7 +9,7 @@ from uuid import uuid4
 import click
 import msgspec
 
-from evictd.app.broker_address_and_credentials import topic_responders
+from evictd.app.credentials import topic_responders
 from evictd.app.host_discovery import (
     SHARED_IDENTITY,
     local_node_name,
@@ -21,7 +21,7 @@ from evictd.cli.options import config_option
 from evictd.cli.output import output_option
 from evictd.cli.rank import print_opt_in_block
 from evictd.config import Loaded, rules_of
-from evictd.config.validation import locate_problem
+from evictd.config.validation.settings import locate_problem
 from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.errors import HostError

@@ -7,8 +7,8 @@ from pathlib import Path
 import click
 
 from evictd.app import config_files
-from evictd.app.broker_address_and_credentials import state_directory_of
 from evictd.app.config_files import ConfigText
+from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import last_config_path
 from evictd.app.reloader import StartupConfig
 from evictd.config import ConfigurationError, Loaded, Problem, load

@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 
 import click
 
-from evictd.app.broker_address_and_credentials import broker_address, connect_client
+from evictd.app.credentials import broker_address, connect_client
 from evictd.cli.config_loading import load_running_config
 from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Command, Duration

@@ -23,10 +23,10 @@ from evictd.client import Mirror
 from evictd.config import rules_of
 from evictd.core.compiled_config import Candidates, Rules
 from evictd.core.errors import HostError, NotFoundError
-from evictd.core.name_and_threshold_formatting import sanitize_text
+from evictd.core.formatting import sanitize_text
 from evictd.core.pods import KUBERNETES_RUNTIME, pod_reference
 from evictd.core.protocol.constants import RequestType
-from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
+from evictd.core.workload_policy import RestorePolicy
 from evictd.operations.drain import Drain, explain_undrainable
 from evictd.operations.drain_plan import (
     LOSS_DESCRIPTIONS,

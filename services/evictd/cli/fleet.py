@@ -5,7 +5,7 @@ from pathlib import Path
 
 import click
 
-from evictd.app.broker_address_and_credentials import bridge_settings
+from evictd.app.credentials import bridge_settings
 from evictd.cli.client_config import write_private_file
 from evictd.cli.config_loading import load_config
 from evictd.cli.connection import utc_now

@@ -12,7 +12,7 @@ from pathlib import Path
 import click
 
 from evictd.app import hold_file
-from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import local_node_name
 from evictd.app.stored_holds import read_stored_holds
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
@@ -21,8 +21,8 @@ from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.restore import print_reply
 from evictd.client import Mirror
 from evictd.core.errors import HostError, InputError, NotFoundError, PeerError
+from evictd.core.holds import CommandVerb
 from evictd.core.protocol.constants import CENTRAL_NODE
-from evictd.core.reclaim_restore_and_pause_types import CommandVerb
 from evictd.core.signals.quantities import DurationError, DurationRangeError, parse_duration
 from evictd.evictor.operator_commands import describe_hold
 from evictd.infra.concurrency import in_thread

@@ -17,7 +17,7 @@ from evictd.collector.observation import build_observation
 from evictd.collector.sources.kubelet import SUMMARY_ENDPOINT, SummaryResponse, build_readings
 from evictd.config.loader import load_kubelet_thresholds
 from evictd.core.errors import InputError, NotFoundError, PeerError
-from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
+from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.pods import is_active, is_critical
 from evictd.evictor.selection.explanation import NodeSnapshot
 from evictd.infra.clock import SystemClock

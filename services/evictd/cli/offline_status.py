@@ -11,7 +11,7 @@ from pathlib import Path
 
 from msgspec import structs
 
-from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.app.credentials import state_directory_of
 from evictd.app.liveness_files import has_exited, liveness_files, runtime_directory
 from evictd.app.runtimes import HostSample, sample_host
 from evictd.app.stored_holds import read_stored_holds
@@ -21,7 +21,7 @@ from evictd.config import rules_of
 from evictd.core.errors import HostError
 from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import ConditionType
-from evictd.core.reclaim_restore_and_pause_types import is_auto_restorable
+from evictd.core.workload_policy import is_auto_restorable
 from evictd.evictor.operator_commands import describe_hold
 from evictd.evictor.selection.explanation import explain_ranking
 from evictd.views import history, workloads

@@ -8,7 +8,7 @@ from evictd.cli.config_loading import load_active_config
 from evictd.cli.connection import BusOptions, bus_options, run_async
 from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option
-from evictd.config.section_validation import compile_budgets
+from evictd.config.validation.budgets import compile_budgets
 from evictd.core.compiled_config import Budget
 from evictd.operations.name_lookup import find_running_pod
 from evictd.views.eviction_plan import EvictionPlan, build_plan, build_plan_document, format_plan

@@ -10,7 +10,7 @@ from evictd.cli.output import output_option
 from evictd.cli.ranking_input import build_snapshot, load_snapshot, snapshot_options
 from evictd.config import rules_of
 from evictd.core.errors import NotFoundError
-from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
+from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.evictor.selection.candidates import is_evictable
 from evictd.evictor.selection.explanation import Explanation, explain_ranking
 from evictd.operations.name_lookup import find_one, pod_names, resolve_container

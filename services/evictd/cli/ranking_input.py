@@ -12,7 +12,7 @@ from typing import Any
 import click
 import msgspec
 
-from evictd.app.broker_address_and_credentials import connect_client, operator_address
+from evictd.app.credentials import connect_client, operator_address
 from evictd.app.host_discovery import local_node_name
 from evictd.app.node_settings_lookup import rules_for_observation, rules_on_bus
 from evictd.cli.config_loading import load_active_config

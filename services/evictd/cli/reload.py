@@ -11,7 +11,7 @@ from evictd.cli.connection import BusOptions, bus_options, run_async
 from evictd.cli.output import output_option, print_result
 from evictd.config import ConfigurationError
 from evictd.core.errors import InputError
-from evictd.core.name_and_threshold_formatting import sanitize_text
+from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.operations.reload import ReloadResult, reload_node
 from evictd.views.formatting import STRUCTURED, Output, format_list

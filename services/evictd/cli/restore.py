@@ -13,8 +13,8 @@ from evictd.cli.output import output_option, print_notice, print_result
 from evictd.client import Mirror
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError
-from evictd.core.name_and_threshold_formatting import qualified_name
-from evictd.core.reclaim_restore_and_pause_types import CommandVerb
+from evictd.core.formatting import qualified_name
+from evictd.core.holds import CommandVerb
 from evictd.operations.name_lookup import (
     NO_STOPPED_WORKLOADS,
     find_stopped_pod,

@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from evictd.app.bootstrap import Application, build_application, ensure_state_directory
-from evictd.app.broker_address_and_credentials import (
+from evictd.app.credentials import (
     bridge_settings,
     operator_address,
     topic_responders,

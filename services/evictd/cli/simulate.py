@@ -15,7 +15,7 @@ from typing import BinaryIO
 import anyio
 import click
 
-from evictd.app.broker_address_and_credentials import operator_address, worker_address
+from evictd.app.credentials import operator_address, worker_address
 from evictd.cli.config_loading import load_active_config, load_config, print_warnings
 from evictd.cli.options import config_option, process_options
 from evictd.cli.output import output_option, print_result

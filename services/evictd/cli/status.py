@@ -9,7 +9,7 @@ from typing import Any
 import click
 from msgspec import structs
 
-from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import local_node_name, node_name_for_checks
 from evictd.app.liveness_files import runtime_directory
 from evictd.app.node_settings_lookup import rules_on_bus
@@ -21,7 +21,7 @@ from evictd.cli.ranking_input import describe_unknown_node
 from evictd.core.causes import describe_cause, describe_leak
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError, PeerError
-from evictd.core.name_and_threshold_formatting import sanitize_text
+from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import CENTRAL_NODE, ConditionStatus
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.infra.concurrency import in_thread

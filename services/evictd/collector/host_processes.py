@@ -17,7 +17,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, Resource,
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes import Workload
-from evictd.runtimes.cgroup_mounts import locate
+from evictd.runtimes.cgroup.mounts import locate
 from evictd_schemas import HostProcess, Pressure, ThresholdStatus, TrackedProcess
 from evictd_schemas.sources import Sources
 

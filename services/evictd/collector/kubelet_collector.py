@@ -13,7 +13,7 @@ from evictd.core.errors import PeerError
 from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.signals.kubelet_summary import NodeSummary
 from evictd.infra.clock import Clock
-from evictd.infra.worker_loop import WorkerContext
+from evictd.infra.worker.context import WorkerContext
 from evictd.runtimes import Listing
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
 from evictd_schemas.sources import Sources

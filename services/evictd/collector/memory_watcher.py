@@ -23,7 +23,7 @@ from evictd.core.errors import EvictdError, HostError
 from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
 from evictd.infra.clock import Clock, SystemClock
 from evictd.infra.concurrency import RunBlocking, in_thread
-from evictd.runtimes.cgroup_mounts import locate
+from evictd.runtimes.cgroup.mounts import locate
 from evictd_schemas import Pressure, SignalReading
 from evictd_schemas.sources import Sources
 

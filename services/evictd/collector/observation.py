@@ -8,7 +8,7 @@ import msgspec
 from msgspec import Struct, structs
 
 from evictd.core import observations
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.observations import PODS_MAX
 from evictd.core.pods import is_active, memory_bytes
 from evictd.core.time import Now

@@ -14,7 +14,7 @@ import anyio
 from anyio.abc import TaskGroup
 from msgspec import Struct, structs
 
-from evictd.collector import failure_and_oom_events, observation, partial_sample
+from evictd.collector import events, observation, partial_sample
 from evictd.collector.background_reader import DEADLINE_SECONDS, Probe
 from evictd.collector.disk_usage import DiskScanner, LayerSizes
 from evictd.collector.observation import Readings
@@ -30,7 +30,7 @@ from evictd.core.time import Now
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes import Listing, Runtime, Workload
-from evictd.runtimes.cgroup_mounts import Hierarchies, locate
+from evictd.runtimes.cgroup.mounts import Hierarchies, locate
 from evictd_schemas import Layout, MemoryStatistics, Pod, SignalReading
 from evictd_schemas.sources import Sources
 
@@ -319,7 +319,7 @@ class Sampler:
             kill_count=self._kills.value,
             failures=self._failures(),
             problems=(
-                *failure_and_oom_events.describe_missing_features(
+                *events.describe_missing_features(
                     self._psi.value, self._measured, accounted=self._accounted
                 ),
                 *problems,

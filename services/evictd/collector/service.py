@@ -13,8 +13,8 @@ import structlog
 from anyio.abc import TaskGroup
 from msgspec import Struct, structs
 
-from evictd.collector import failure_and_oom_events, observation, schedule
-from evictd.collector.failure_and_oom_events import OomCounters
+from evictd.collector import events, observation, schedule
+from evictd.collector.events import OomCounters
 from evictd.collector.host_processes import ProcessScanner
 from evictd.collector.memory_watcher import MemoryWatcher
 from evictd.collector.sampler import Sample, Sampler, TerminationTracker
@@ -25,12 +25,13 @@ from evictd.core import observations
 from evictd.core.effects import BusEffect
 from evictd.core.errors import EvictdError, HostError
 from evictd.core.host_processes import process_pod
-from evictd.core.reclaim_restore_and_pause_types import OrderState
+from evictd.core.orders import OrderState
 from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.limits import TokenBucket
-from evictd.infra.publish_and_decode import MessageDecoder, Publisher
-from evictd.infra.worker_loop import WorkerContext
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.decoder import MessageDecoder
+from evictd.infra.worker.publisher import Publisher
 from evictd.runtimes import Change, Runtime
 from evictd_schemas import Observation, OrderStatus, Pressure, topics
 from evictd_schemas.sources import Sources
@@ -300,18 +301,16 @@ class Collector:
         processes = (
             MeasuredWorkload(pod=process_pod(process)) for process in self._processes.tracked or ()
         )
-        self._oom_counters, kill = failure_and_oom_events.detect_oom_kills(
+        self._oom_counters, kill = events.detect_oom_kills(
             self._oom_counters, sample.kill_count, (*sample.measured, *processes)
         )
-        problems = (*problems, *sample.problems)[: failure_and_oom_events.PROBLEMS_MAX]
+        problems = (*problems, *sample.problems)[: events.PROBLEMS_MAX]
         effects = [
-            *failure_and_oom_events.build_failure_events(
-                self._failures, sample.failures, node, time
-            ),
-            *failure_and_oom_events.build_degraded_events(self._problems, problems, node, time),
+            *events.build_failure_events(self._failures, sample.failures, node, time),
+            *events.build_degraded_events(self._problems, problems, node, time),
         ]
         if kill is not None:
-            effects.append(failure_and_oom_events.build_oom_event(kill, node, self._boot_id, time))
+            effects.append(events.build_oom_event(kill, node, self._boot_id, time))
         self._failures, self._problems = sample.failures, problems
         for effect in effects:
             self.publisher.emit(effect.topic, effect.event)

@@ -10,7 +10,6 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from evictd.config import section_validation
 from evictd.config.image_cleanup import compile_image_gc
 from evictd.config.profiles import (
     DEFAULT_SERVED_PATTERNS,
@@ -22,9 +21,10 @@ from evictd.config.profiles import (
     seconds_of,
     with_defaults,
 )
+from evictd.config.validation.budgets import compile_budgets
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Profile, Rules
 from evictd.core.demo_node_detection import DEMO_PATTERN, NodeKind, node_kind
-from evictd.core.reclaim_restore_and_pause_types import OPT_IN_RECLAIM_STEPS
+from evictd.core.orders import OPT_IN_RECLAIM_STEPS
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings
 
 DEFAULT_TRANSITION_SECONDS = 300.0
@@ -143,7 +143,7 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
         reclaim_steps=() if simulated else _compile_reclaim_steps(configuration, settings),
         image_gc=None if simulated else compile_image_gc(configuration),
         hard_requesters=settings.hard_requesters or (),
-        budgets=section_validation.compile_budgets(configuration),
+        budgets=compile_budgets(configuration),
         simulated=simulated,
         restores_causes_early=configured.eviction_pressure_transition_period is None,
         last_resort=last_resort

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from evictd.config.kubelet_flags import Entry
+from evictd.config.kubelet.flags import Entry
 from evictd.config.parser import Mapping, Node, Scalar
 
 

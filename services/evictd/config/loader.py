@@ -8,9 +8,7 @@ from pathlib import Path
 import msgspec
 from msgspec import inspect
 
-from evictd.config import validation
 from evictd.config.connections import resolve_tls_paths
-from evictd.config.env_and_flag_overrides import parse_environment, parse_flags
 from evictd.config.errors import (
     ConfigurationError,
     KeyPath,
@@ -19,10 +17,12 @@ from evictd.config.errors import (
     drop_follow_on_problems,
     sort_problems,
 )
-from evictd.config.kubelet_flags import SEPARATORS, signal_map
-from evictd.config.kubelet_formats import NormalizedTree, normalize_text, normalize_tree
+from evictd.config.kubelet.flags import SEPARATORS, signal_map
+from evictd.config.kubelet.formats import NormalizedTree, normalize_text, normalize_tree
 from evictd.config.kubernetes import with_kubernetes_defaults
+from evictd.config.overrides import parse_environment, parse_flags
 from evictd.config.parser import Mapping, Node, Scalar, TreeReader, parse_document, read_file
+from evictd.config.validation import settings
 from evictd_schemas.configuration import Configuration
 
 NO_OVERRIDES: abc.Mapping[str, str] = {}
@@ -126,7 +126,7 @@ def _load_normalized(
     if values is msgspec.UNSET:
         raise ConfigurationError(sort_problems(reader.problems))
     configuration = with_kubernetes_defaults(msgspec.convert(values, Configuration))
-    findings = validation.validate_configuration(
+    findings = settings.validate_configuration(
         configuration, reader.places, kubelet=normalized.is_kubelet
     )
     errors = sort_problems(

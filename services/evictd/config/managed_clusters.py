@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from evictd.config.entry_merging import override, patch
 from evictd.config.errors import ConfigurationError, Problem, SourceLocation
-from evictd.config.kubelet_flags import Entry, as_sequence
+from evictd.config.kubelet.flags import Entry, as_sequence
 from evictd.config.parser import Items, Mapping, Node, Scalar, parse_document
 from evictd.core.signals import names
 

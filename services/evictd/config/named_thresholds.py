@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from evictd.config.errors import KeyPath, Note, did_you_mean
-from evictd.config.threshold_errors import describe_fault
+from evictd.config.validation.quantities import describe_fault
 from evictd.core.signals.names import SIGNALS
 from evictd.core.signals.threshold_settings import Fault, parse_grace_period, parse_host_threshold
 from evictd.core.signals.thresholds import Part, Threshold, Value

@@ -15,11 +15,11 @@ from msgspec import Struct, structs
 from evictd.config.default_thresholds import ANTICIPATES, HOST_THRESHOLDS
 from evictd.config.errors import KeyPath
 from evictd.config.named_thresholds import compile_named_thresholds
-from evictd.config.threshold_errors import describe_fault
+from evictd.config.validation.quantities import describe_fault
 from evictd.core.compiled_config import HOST, KUBELET, Profile
 from evictd.core.demo_node_detection import DEMO_PATTERN
+from evictd.core.orders import HOST_RECLAIM_STEPS
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
-from evictd.core.reclaim_restore_and_pause_types import HOST_RECLAIM_STEPS
 from evictd.core.signals import quantities
 from evictd.core.signals.filesystems import CONTAINERFS_SIGNALS, IMAGEFS_SIGNALS
 from evictd.core.signals.threshold_settings import Fault, parse_minimum_reclaim, parse_thresholds

@@ -48,7 +48,7 @@ from evictd.core.validation.messages import (
 )
 from evictd.core.validation_problem import Problem
 from evictd.infra.limits import REGISTRATION_BYTES_MAX, ByteBudget
-from evictd.infra.publish_and_decode import DecodedMessage
+from evictd.infra.worker.decoder import DecodedMessage
 from evictd_schemas import (
     Eviction,
     EvictionRequest,

@@ -29,8 +29,8 @@ from evictd.controller.state import (
 )
 from evictd.core import pods
 from evictd.core.compiled_config import ControllerRules
+from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
-from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.protocol import targets
 from evictd.core.protocol.conditions import (
     NEVER,

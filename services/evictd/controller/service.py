@@ -33,13 +33,12 @@ from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.ignored_message_events import Notices
 from evictd.infra.limits import ByteBudget
-from evictd.infra.publish_and_decode import (
-    DecodedMessage,
-    MessageDecoder,
-    Publisher,
-    RevisionTracker,
-)
-from evictd.infra.worker_loop import Inbox, ServedNodes, WorkerContext, run_steps
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.decoder import DecodedMessage, MessageDecoder, RevisionTracker
+from evictd.infra.worker.inbox import Inbox
+from evictd.infra.worker.loop import run_steps
+from evictd.infra.worker.node_ownership import ServedNodes
+from evictd.infra.worker.publisher import Publisher
 from evictd_schemas import Eviction, RequestStatus, topics
 from evictd_schemas.topics import ParsedTopic, Role, Topic
 

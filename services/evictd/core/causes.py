@@ -2,7 +2,7 @@
 
 from datetime import datetime
 
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
 from evictd_schemas import Cause, Reason, SuspectedLeak

@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.core.validation import fields

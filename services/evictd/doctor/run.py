@@ -7,7 +7,7 @@ from pathlib import Path
 
 from msgspec import structs
 
-from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import host_identity, node_name_for_checks
 from evictd.config import rules_of
 from evictd.core.protocol.constants import ONLINE_STATUSES
@@ -25,11 +25,17 @@ from evictd.doctor.checks.kubernetes import KubernetesFacts, check_kubernetes
 from evictd.doctor.checks.last_resort import LastResortFacts, check_last_resort
 from evictd.doctor.checks.oom import OomKiller, ProtectionFacts
 from evictd.doctor.checks.running_workers import StackFacts
-from evictd.doctor.probes import broker_and_engine, config, host, processes
+from evictd.doctor.probes import config, host, processes
 from evictd.doctor.probes.bridge import probe_bridge
-from evictd.doctor.probes.broker_and_engine import read_stack
+from evictd.doctor.probes.broker import gather_broker_facts, read_broker_config, read_stack
 from evictd.doctor.probes.certificates import probe_certificates
 from evictd.doctor.probes.config import ConfigProbe
+from evictd.doctor.probes.engine import (
+    list_containers,
+    locate_engine,
+    needs_host_access,
+    query_engine,
+)
 from evictd.doctor.probes.kubernetes import probe_kubernetes
 from evictd.doctor.probes.processes import Process
 from evictd.runtimes import Listing
@@ -78,8 +84,8 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
     proc, cgroup = Path(sources.proc_path), Path(sources.cgroup_path)
     running = processes.list_processes(proc)
     surroundings = host.probe_environment(sources)
-    monitors_host = broker_and_engine.needs_host_access(configuration, surroundings.container)
-    engine_settings = broker_and_engine.locate_engine(
+    monitors_host = needs_host_access(configuration, surroundings.container)
+    engine_settings = locate_engine(
         configuration, rules_of(configuration, node), surroundings.container
     )
     engine_facts, listing, broker_facts = asyncio.run(
@@ -104,7 +110,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
         engine=engine_facts,
         label_problems=tuple(text for text in problems if "label" in text),
         broker=broker_facts,
-        broker_file=broker_and_engine.read_broker_config(configuration, mosquitto, running),
+        broker_file=read_broker_config(configuration, mosquitto, running),
         state=host.probe_state_directory(state_directory_of(configuration), proc),
         images=host.probe_image_storage(
             sources,
@@ -137,9 +143,9 @@ async def _probe_services(
 ) -> tuple[EngineFacts, Listing | None, BrokerFacts]:
     """Probe the engine and broker concurrently, so that their timeouts do not add up."""
     return await asyncio.gather(
-        broker_and_engine.query_engine(engine_settings),
-        broker_and_engine.list_containers(configuration),
-        broker_and_engine.gather_broker_facts(configuration, running),
+        query_engine(engine_settings),
+        list_containers(configuration),
+        gather_broker_facts(configuration, running),
     )
 
 

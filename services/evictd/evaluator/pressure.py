@@ -7,11 +7,7 @@ import msgspec
 
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit, emit
-from evictd.core.name_and_threshold_formatting import (
-    describe_breach,
-    format_threshold,
-    threshold_kind,
-)
+from evictd.core.formatting import describe_breach, format_threshold, threshold_kind
 from evictd.core.observations import GAP_INTERVALS, sequence_of
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.names import ConditionType, condition_of

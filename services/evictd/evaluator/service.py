@@ -27,8 +27,11 @@ from evictd.evaluator.state import (
 from evictd.evaluator.step import evaluate, forget_node, is_node_expired
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.ignored_message_events import Notices
-from evictd.infra.publish_and_decode import DecodedMessage, MessageDecoder, Publisher
-from evictd.infra.worker_loop import ServedNodes, WorkerContext, run_steps
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.decoder import DecodedMessage, MessageDecoder
+from evictd.infra.worker.loop import run_steps
+from evictd.infra.worker.node_ownership import ServedNodes
+from evictd.infra.worker.publisher import Publisher
 from evictd_schemas import Observation, Pressure, topics
 from evictd_schemas.topics import Place, Role
 

@@ -11,7 +11,7 @@ import msgspec
 from evictd.core.compiled_config import Rules, is_layout_unsupported
 from evictd.core.effects import BusEffects, Publish, Retract, Tick, WakeAt
 from evictd.core.observations import GAP_INTERVALS, NODE_EXPIRY_SECONDS, sequence_of
-from evictd.core.reclaim_restore_and_pause_types import OrderState
+from evictd.core.orders import OrderState
 from evictd.core.time import Now, is_later_in_boot, observation_moment
 from evictd.evaluator.pressure import (
     build_pressure,

@@ -7,7 +7,7 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Publish
-from evictd.core.name_and_threshold_formatting import describe_breach, format_limit
+from evictd.core.formatting import describe_breach, format_limit
 from evictd.core.observations import active_conditions, all_conditions_unknown
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded

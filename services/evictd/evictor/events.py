@@ -8,11 +8,7 @@ from msgspec import structs, to_builtins
 from evictd.core.causes import describe_leak
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Emit, EventDetails, emit
-from evictd.core.name_and_threshold_formatting import (
-    describe_breach,
-    qualified_name,
-    threshold_kind,
-)
+from evictd.core.formatting import describe_breach, qualified_name, threshold_kind
 from evictd.core.pods import pod_reference
 from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed
 from evictd.core.signals.names import resource_of

@@ -14,11 +14,11 @@ from msgspec import structs, to_builtins
 from evictd.core.causes import CAUSE_ANNOTATION, GROWTH_ANNOTATION, describe_cause
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import BusEffect, WakeAt
-from evictd.core.name_and_threshold_formatting import describe_breach, qualified_name
+from evictd.core.formatting import describe_breach, qualified_name
 from evictd.core.observations import active_conditions
 from evictd.core.pods import is_critical, pod_reference, priority
-from evictd.core.reclaim_restore_and_pause_types import ACTION_ANNOTATION, EvictionAction
 from evictd.core.signals.names import Resource, resource_of
+from evictd.core.workload_policy import ACTION_ANNOTATION, EvictionAction
 from evictd.evictor import decision as decision_message
 from evictd.evictor import events
 from evictd.evictor.decision import Action

@@ -17,11 +17,11 @@ import anyio
 import msgspec
 import structlog
 
-from evictd.core.reclaim_restore_and_pause_types import is_hold_active
+from evictd.core.holds import is_hold_active
 from evictd.evictor.hold_store import HoldStore, build_topic
 from evictd.evictor.state import keep_newest
-from evictd.infra.publish_and_decode import DecodedMessage
-from evictd.infra.worker_loop import WorkerContext
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.decoder import DecodedMessage
 from evictd_schemas import AcceptedHolds, Wish, topics
 
 HOLDS_MAX = 500

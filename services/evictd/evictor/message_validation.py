@@ -4,7 +4,8 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from evictd.core.reclaim_restore_and_pause_types import CommandVerb, OrderState
+from evictd.core.holds import CommandVerb
+from evictd.core.orders import OrderState
 from evictd.core.validation import fields
 from evictd.core.validation.fields import invalid, too_many
 from evictd.core.validation.messages import enum_problems

@@ -11,7 +11,7 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect
-from evictd.core.reclaim_restore_and_pause_types import CommandVerb, format_hold_expiry
+from evictd.core.holds import CommandVerb, format_hold_expiry
 from evictd.core.time import Now, in_utc
 from evictd.evictor import events
 from evictd.evictor.restore.conditions import RestoreOverrides, depends_on

@@ -9,7 +9,7 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, WakeAt
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.time import Now, add_seconds, past_boot_seconds
 from evictd.evictor import operator_commands
 from evictd.evictor.decision import ROWS_MAX

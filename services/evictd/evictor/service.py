@@ -46,9 +46,12 @@ from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.limits import REGISTRATION_BYTES_MAX, ByteBudget
-from evictd.infra.publish_and_decode import DecodedMessage, MessageDecoder, Publisher
 from evictd.infra.snapshot_file import SnapshotFile
-from evictd.infra.worker_loop import ServedNodes, WorkerContext, run_steps
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.decoder import DecodedMessage, MessageDecoder
+from evictd.infra.worker.loop import run_steps
+from evictd.infra.worker.node_ownership import ServedNodes
+from evictd.infra.worker.publisher import Publisher
 from evictd_schemas import Decision, EvictionRequest, Observation, Pressure, Wish, topics
 from evictd_schemas.topics import Place, Role, Topic
 

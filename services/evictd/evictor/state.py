@@ -12,9 +12,9 @@ from typing import TypeAlias, TypeVar
 from msgspec import Struct, structs
 
 from evictd.core.effects import BusEffect
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
+from evictd.core.holds import find_hold
 from evictd.core.protocol.constants import Intent, RequestType
-from evictd.core.reclaim_restore_and_pause_types import find_hold
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import Now
 from evictd.evictor.disk.growth import GrowthTracker

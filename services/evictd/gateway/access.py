@@ -18,9 +18,9 @@ from pathlib import Path
 
 from aiohttp import web
 
-from evictd.config.env_and_flag_overrides import SECRET_BYTES_MAX
-from evictd.config.integration_validation import TOKEN, TOKEN_RULE
 from evictd.config.listen_address import parse_listen_address
+from evictd.config.overrides import SECRET_BYTES_MAX
+from evictd.config.validation.integrations import TOKEN, TOKEN_RULE
 from evictd.core.errors import InputError
 from evictd.gateway.routing import Access, ApiError
 from evictd.gateway.sessions import Sessions

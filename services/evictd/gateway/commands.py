@@ -3,8 +3,8 @@
 from datetime import UTC, datetime, timedelta
 
 from evictd.client import Change, Mirror
+from evictd.core.holds import CommandVerb
 from evictd.core.protocol.conditions import is_request_finished
-from evictd.core.reclaim_restore_and_pause_types import CommandVerb
 from evictd.evictor.operator_commands import FINAL_COMMAND_STATES
 from evictd.infra.broker.acl import GATEWAY
 from evictd.operations.holds import clear_holds, find_retained_holds, find_unretained_holds

@@ -13,7 +13,7 @@ from typing import Any
 import anyio
 import structlog
 
-from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.app.credentials import state_directory_of
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core.errors import EvictdError, HostError
@@ -36,7 +36,7 @@ from evictd.gateway.usage_api import UsageApi
 from evictd.gateway.web_app import build_app
 from evictd.infra.concurrency import BackOff, in_thread
 from evictd.infra.files import write_atomically
-from evictd.infra.worker_loop import WorkerContext
+from evictd.infra.worker.context import WorkerContext
 
 SAVE_SECONDS = 600.0
 """How often the local node's signals and reliefs are saved; rarely, to spare SD cards."""

@@ -8,7 +8,7 @@ from pathlib import Path
 import structlog
 
 from evictd.core.errors import HostError
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.evictor.relief import usage_history
 from evictd.evictor.relief.usage_history import OUTSIDE, UsageHistory

@@ -12,7 +12,7 @@ from datetime import datetime
 
 from msgspec import structs
 
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.evictor.relief.samples import usage_of

@@ -7,8 +7,8 @@ from typing import Any
 import structlog
 
 from evictd.app.bootstrap import Application
-from evictd.infra.worker_loop import WorkerContext
-from evictd.infra.worker_supervisor import WorkerSpec
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.supervisor import WorkerSpec
 from evictd_schemas.topics import Role
 
 log = structlog.get_logger(__name__)

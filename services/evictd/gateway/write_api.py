@@ -5,9 +5,9 @@ from functools import partial
 from http import HTTPStatus
 
 from evictd.core.compiled_config import Mode
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
+from evictd.core.holds import CommandVerb
 from evictd.core.protocol.constants import RequestType
-from evictd.core.reclaim_restore_and_pause_types import CommandVerb
 from evictd.gateway.commands import build_command, end_holds
 from evictd.gateway.models import (
     AcceptedRequest,

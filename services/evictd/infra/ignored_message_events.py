@@ -4,7 +4,7 @@ from msgspec import structs
 
 from evictd.core.effects import emit
 from evictd.infra.clock import Clock
-from evictd.infra.publish_and_decode import Publisher
+from evictd.infra.worker.publisher import Publisher
 from evictd_schemas.topics import ROOT, Role, segment_problem
 
 REASON = "MessageIgnored"

@@ -19,7 +19,7 @@ import msgspec
 from msgspec import Struct, structs
 
 from evictd.core.compiled_config import Mode
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import ConditionType, condition_of
 from evictd.core.time import in_utc
 from evictd.infra.bus import Delivery, RetainedSnapshot

@@ -10,7 +10,7 @@ from msgspec import structs
 
 from evictd.client import Mirror
 from evictd.core.compiled_config import Mode
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active, pod_reference
 from evictd.core.protocol.constants import RetryCause
 from evictd.core.protocol.responders import active_responder_status

@@ -8,9 +8,9 @@ from enum import StrEnum
 from msgspec import structs
 
 from evictd.core.compiled_config import Budget, Rules
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
+from evictd.core.holds import find_hold, format_hold_expiry
 from evictd.core.pods import KUBERNETES_RUNTIME, is_active, is_critical, is_never_evicted
-from evictd.core.reclaim_restore_and_pause_types import find_hold, format_hold_expiry
 from evictd.evictor.selection.candidates import find_exemption
 from evictd.evictor.selection.groups import sort_dependents_first
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads, first_violation

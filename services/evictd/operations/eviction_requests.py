@@ -11,7 +11,7 @@ from typing import Any
 
 from evictd.client import Found, Mirror
 from evictd.core.errors import InputError
-from evictd.core.name_and_threshold_formatting import sanitize_text
+from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.conditions import (
     failure_reason,
     find_condition,

@@ -7,7 +7,7 @@ import anyio
 
 from evictd.app.hold_file import matches_target
 from evictd.client import Mirror
-from evictd.core.reclaim_restore_and_pause_types import CommandVerb
+from evictd.core.holds import CommandVerb
 from evictd.operations.operator_commands import OperatorCommand, list_own_commands
 from evictd.views.holds import get_file_holds, list_file_holds, list_holds_in_force
 from evictd.views.node_health import explain_unresponsive

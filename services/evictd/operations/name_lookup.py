@@ -6,7 +6,7 @@ from typing import TypeVar
 
 from evictd.client import Found, Mirror
 from evictd.core.errors import NotFoundError
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.protocol.targets import is_terminal
 from evictd.views.evictions import target_of
 from evictd.views.spelling_suggestions import suggest

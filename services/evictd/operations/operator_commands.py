@@ -12,7 +12,7 @@ from uuid import NAMESPACE_URL, uuid5
 import msgspec
 
 from evictd.client import Change, Found, Mirror
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.evictor.operator_commands import FINAL_COMMAND_STATES, CommandState
 from evictd.operations.name_lookup import (
     find_one,

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from functools import partial
 
-from evictd.config.section_validation import responder_topics
+from evictd.config.validation.responders import responder_topics
 from evictd.core.protocol.responders import DEFAULT_DEADLINE_SECONDS
 from evictd.responder.api import TIMEOUT_SECONDS, Responder
 from evictd.responder.command_hook import Command, CommandSlots

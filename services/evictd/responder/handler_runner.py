@@ -16,16 +16,17 @@ import structlog
 from anyio.abc import TaskGroup, TaskStatus
 
 from evictd.core.effects import Assigned, Tick
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import EXPECTED_MAX
 from evictd.core.protocol.responders import FAILURE_PREFIX
 from evictd.core.redaction import redact
 from evictd.infra.bus import Bus, Delivery, RetainedSnapshot
 from evictd.infra.bus.workload_topics import ExternalTopics
 from evictd.infra.clock import Clock
-from evictd.infra.publish_and_decode import DecodedMessage, MessageDecoder, Publisher
 from evictd.infra.revision_counter import Epoch
-from evictd.infra.worker_loop import Inbox
+from evictd.infra.worker.decoder import DecodedMessage, MessageDecoder
+from evictd.infra.worker.inbox import Inbox
+from evictd.infra.worker.publisher import Publisher
 from evictd.responder.api import Expected, Responder, Work
 from evictd.responder.handler_state_machine import (
     ActivationEffect,

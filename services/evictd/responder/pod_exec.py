@@ -7,7 +7,7 @@ import anyio
 import structlog
 
 from evictd.core.errors import HostError
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.infra.concurrency import in_thread
 from evictd.responder.api import Work
 from evictd.responder.command_hook import (

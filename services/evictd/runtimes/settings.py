@@ -14,12 +14,8 @@ from msgspec import Struct, structs
 
 from evictd.config import bytes_of, seconds_of
 from evictd.core.protocol.responders import REGISTERED_PRIORITY
-from evictd.core.reclaim_restore_and_pause_types import (
-    EvictionAction,
-    parse_priority,
-    qualify_names,
-)
 from evictd.core.validation.messages import declared_responder_problems
+from evictd.core.workload_policy import EvictionAction, parse_priority, qualify_names
 from evictd_schemas import DeclaredResponder, Pod, Resources
 from evictd_schemas.configuration import Configuration, Requests, Workload
 from evictd_schemas.reclaim import UnusedImages as UnusedImagesSection

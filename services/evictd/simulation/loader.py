@@ -42,7 +42,7 @@ from evictd.config.parser import (
     read_file,
 )
 from evictd.config.profiles import seconds_of
-from evictd.config.threshold_errors import describe_invalid_duration, suggest_quantity
+from evictd.config.validation.quantities import describe_invalid_duration, suggest_quantity
 from evictd.core.demo_node_detection import SIMULATED_MACHINE, NodeKind, node_kind
 from evictd.core.errors import EvictdError, InputError
 from evictd.core.signals.names import STALL_SIGNALS
@@ -52,7 +52,7 @@ from evictd.core.signals.quantities import (
     fractional_bytes_problem,
     parse_quantity,
 )
-from evictd.runtimes.cgroup_mounts import Hierarchies
+from evictd.runtimes.cgroup.mounts import Hierarchies
 from evictd.runtimes.settings import build_settings_lookup
 from evictd.simulation.scenario import (
     DEFAULT_NODE,

@@ -32,8 +32,9 @@ from evictd.infra.clock import Clock, SystemClock
 from evictd.infra.concurrency import DECODE_ERRORS, inline, wait_for_stop_signal
 from evictd.infra.journal.interface import Journal, MemoryJournal
 from evictd.infra.revision_counter import Epoch
-from evictd.infra.worker_loop import Inbox, WorkerContext
-from evictd.infra.worker_supervisor import Process, WorkerSpec, run_workers
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.inbox import Inbox
+from evictd.infra.worker.supervisor import Process, WorkerSpec, run_workers
 from evictd.responder.builtin.policy.state import ResponderEffect, ResponderState
 from evictd.responder.builtin.service import DefaultResponder
 from evictd.runtimes import Change, ChangeKind, Listing, Workload

@@ -8,13 +8,14 @@ from msgspec import Struct
 
 from evictd.core.compiled_config import Rules
 from evictd.core.observations import conditions_with_status
+from evictd.core.orders import OrderKind
 from evictd.core.protocol.constants import ConditionStatus, Intent, RequestType
-from evictd.core.reclaim_restore_and_pause_types import OrderKind
 from evictd.core.signals.names import SIGNALS
 from evictd.core.signals.quantities import Format, format_canonical, format_reading
 from evictd.evictor.decision import Action
 from evictd.evictor.selection.candidates import Verdict
-from evictd.simulation.pipeline_and_virtual_clock import DecisionPipeline, display_name
+from evictd.simulation.pipeline import DecisionPipeline
+from evictd.simulation.pods import display_name
 from evictd.simulation.scenario import Scenario
 from evictd_schemas import Decision, Event, EvictionRequest, Number, Order, PodReference, Pressure
 

@@ -18,6 +18,7 @@ from evictd.config import ConfigurationError, Problem
 from evictd.core.admission import is_admitted
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
 from evictd.core.observations import observation_problems
+from evictd.core.orders import OrderKind, OrderState
 from evictd.core.pods import (
     DEFAULT_GRACE_SECONDS,
     restore_memory_bytes,
@@ -25,14 +26,9 @@ from evictd.core.pods import (
 )
 from evictd.core.protocol.constants import ConditionReason, ConditionStatus, Intent
 from evictd.core.protocol.constants import ConditionType as RequestConditionType
-from evictd.core.reclaim_restore_and_pause_types import (
-    EvictionAction,
-    OrderKind,
-    OrderState,
-    allows_restart,
-)
 from evictd.core.signals.names import ConditionType, Resource, resource_of
 from evictd.core.time import Now
+from evictd.core.workload_policy import EvictionAction, allows_restart
 from evictd.evictor.disk.reclaim import RECLAIM_ORDER_NAME
 from evictd.evictor.inputs import (
     CommandUpdate,
@@ -41,14 +37,9 @@ from evictd.evictor.inputs import (
     StoppedUpdate,
 )
 from evictd.evictor.restore.orders import FORGET_ORDER_NAME, RESTORE_ORDER_NAME
-from evictd.simulation.pipeline_and_virtual_clock import (
-    DecisionPipeline,
-    PodRegistry,
-    VirtualTime,
-    build_pod,
-    display_name,
-    round_trip,
-)
+from evictd.simulation.clock import VirtualTime
+from evictd.simulation.pipeline import DecisionPipeline, round_trip
+from evictd.simulation.pods import PodRegistry, build_pod, display_name
 from evictd.simulation.report import Timeline, TimelineEntry
 from evictd.simulation.scenario import (
     PodForm,

@@ -26,7 +26,8 @@ from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
 from evictd.infra.journal.interface import MemoryJournal
 from evictd.infra.revision_counter import Epoch
-from evictd.infra.worker_loop import Inbox, WorkerContext
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.inbox import Inbox
 from evictd.responder.api import Responder
 from evictd.responder.broker_connection import ResponderIdentity, ResponderPresence
 from evictd.responder.handler_runner import ResponderRunner

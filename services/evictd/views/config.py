@@ -24,10 +24,14 @@ from evictd.config.profiles import (
     uses_default_thresholds,
     with_defaults,
 )
-from evictd.config.setting_warnings import DERIVED_SIGNALS, NEVER_CLEARED
-from evictd.config.threshold_warnings import COUNT_SIGNALS, PLAUSIBLE_COUNT_MAX, PLAUSIBLE_COUNT_MIN
-from evictd.config.validation import locate_problem, setting_path
-from evictd.config.workload_pattern_warnings import match_warnings
+from evictd.config.validation.ineffective import DERIVED_SIGNALS, NEVER_CLEARED
+from evictd.config.validation.patterns import match_warnings
+from evictd.config.validation.settings import locate_problem, setting_path
+from evictd.config.validation.thresholds import (
+    COUNT_SIGNALS,
+    PLAUSIBLE_COUNT_MAX,
+    PLAUSIBLE_COUNT_MIN,
+)
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
 from evictd.core.demo_node_detection import NodeKind
 from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, SWAP_AVAILABLE

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
 from evictd.client import Found, Mirror
-from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
+from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.protocol.responders import active_responder
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import format_time

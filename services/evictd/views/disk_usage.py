@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from evictd.core.name_and_threshold_formatting import sanitize_text
+from evictd.core.formatting import sanitize_text
 from evictd.core.reclaim_descriptions import format_kept, format_reclaimed, unit_of
 from evictd.core.signals.names import DISK_RESOURCES, NODEFS_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit

@@ -7,9 +7,9 @@ from typing import Any
 from evictd.client import Mirror
 from evictd.controller.responder_chain_preview import ChainPreview, PlannedResponder, preview_chain
 from evictd.core.compiled_config import Budget
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import EVICTD
-from evictd.core.reclaim_restore_and_pause_types import EvictionAction
+from evictd.core.workload_policy import EvictionAction
 from evictd.responder.builtin.policy.disruption_budgets import (
     NodeWorkloads,
     check_budgets,

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 import msgspec.yaml
 
-from evictd.core.name_and_threshold_formatting import sanitize_text
+from evictd.core.formatting import sanitize_text
 from evictd.core.signals.quantities import format_reading
 from evictd_schemas import Number
 

@@ -6,7 +6,7 @@ Used by `evictd status`, `evictd rank` and `evictd explain`.
 from collections.abc import Iterator, Sequence
 
 from evictd.core.causes import describe_cause
-from evictd.core.name_and_threshold_formatting import sanitize_text
+from evictd.core.formatting import sanitize_text
 from evictd.evictor.relief.shortfall import describe_shortfall
 from evictd.evictor.relief.verification import describe_relief
 from evictd_schemas import Relief, Shortfall

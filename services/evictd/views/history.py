@@ -11,14 +11,14 @@ from pathlib import Path
 
 import msgspec
 
-from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.app.credentials import state_directory_of
 from evictd.controller import demo_responder
 from evictd.controller.events import last_started_responder, was_oom_killed
 from evictd.controller.state import TargetState
 from evictd.core.errors import HostError, NotFoundError
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
 from evictd.core.protocol.responders import failure_suffix
-from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
+from evictd.core.workload_policy import RestorePolicy
 from evictd.infra.event_log import read_events
 from evictd.infra.files import find_quarantined
 from evictd.infra.journal.store import read_events as read_journal_events

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from evictd.client import Mirror
-from evictd.core.reclaim_restore_and_pause_types import CommandVerb, is_hold_active
+from evictd.core.holds import CommandVerb, is_hold_active
 from evictd.evictor.operator_commands import CommandState, describe_hold, is_answer_to
 from evictd.views.node_health import explain_unreachable
 from evictd_schemas import Wish, topics

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from msgspec import structs
 
 from evictd.core.compiled_config import Mode
-from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
+from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.evictor.decision import Action
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
 from evictd.evictor.step import decide

@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from evictd.client import Found, Mirror
-from evictd.core.name_and_threshold_formatting import format_limit
+from evictd.core.formatting import format_limit
 from evictd.core.observations import active_conditions, all_conditions_unknown
 from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
 from evictd.core.signals.names import SIGNALS as KNOWN_SIGNALS

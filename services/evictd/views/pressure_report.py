@@ -8,7 +8,7 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.core.demo_node_detection import NodeKind, node_kind
-from evictd.core.name_and_threshold_formatting import sanitize_text
+from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.infra.pressure_log import (
     EVICTED,

@@ -9,7 +9,7 @@ import msgspec
 
 from evictd.core.causes import format_amount
 from evictd.core.compiled_config import LastResort
-from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
+from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict, find_last_resort

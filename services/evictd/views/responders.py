@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
 from evictd.client import Found, Mirror
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import (
     DEFAULT_PRIORITY,
     DEFAULT_RESPONDER,

@@ -9,8 +9,8 @@ import msgspec
 from evictd.config import Loaded
 from evictd.config.errors import KeyPath
 from evictd.config.file_editing import add_entries
-from evictd.config.workload_pattern_warnings import has_entry
-from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
+from evictd.config.validation.patterns import has_entry
+from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.pods import is_active, is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded

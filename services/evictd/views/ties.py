@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Sequence
 
 from evictd.config.errors import Note
-from evictd.config.workload_pattern_warnings import find_entry
+from evictd.config.validation.patterns import find_entry
 from evictd.core.compiled_config import Rules
-from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
-from evictd.core.reclaim_restore_and_pause_types import qualify_names
+from evictd.core.formatting import qualified_name, sanitize_text
+from evictd.core.workload_policy import qualify_names
 from evictd.evictor.selection.ties import find_ties
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration

@@ -9,13 +9,10 @@ import msgspec
 from evictd.app import hold_file
 from evictd.client import Found, Mirror
 from evictd.core.errors import HostError
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.pods import MEMORY, is_active
-from evictd.core.reclaim_restore_and_pause_types import (
-    RestorePolicy,
-    is_auto_restorable,
-)
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
 from evictd.evictor.operator_commands import describe_hold
 from evictd.evictor.selection.groups import ONLY_AS_CAUSE
 from evictd.views.disk_usage import WRITES_COLUMN, format_disk_usage, format_write_rates

@@ -18,7 +18,8 @@ from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
 from evictd.infra.journal.interface import MemoryJournal, Row
 from evictd.infra.revision_counter import Epoch
-from evictd.infra.worker_loop import Inbox, WorkerContext
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.inbox import Inbox
 from evictd_schemas import Eviction, RequestStatus, topics
 
 START = datetime(2026, 1, 1, tzinfo=UTC)

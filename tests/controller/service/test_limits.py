@@ -4,7 +4,7 @@ import pytest
 from tests.controller.service.harness import DEFAULT, ControllerHarness, request_topic
 
 from evictd.controller import message_routing, service
-from evictd.infra.publish_and_decode import REJECTIONS_BURST
+from evictd.infra.worker.decoder import REJECTIONS_BURST
 
 pytestmark = pytest.mark.looptime
 

@@ -16,7 +16,7 @@ from tests.controller.service.harness import (
 )
 
 from evictd.core.protocol.constants import SUCCESS_KEPT_SECONDS
-from evictd.infra.worker_loop import BATCH_KEYS_MAX
+from evictd.infra.worker.inbox import BATCH_KEYS_MAX
 
 pytestmark = pytest.mark.looptime
 

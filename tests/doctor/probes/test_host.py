@@ -13,7 +13,7 @@ from evictd.collector.schedule import WINDOWS_MICROSECONDS
 from evictd.doctor.checks.engine import EngineFacts, check_engine
 from evictd.doctor.checks.host import check_psi
 from evictd.doctor.checks.oom import OomKiller
-from evictd.doctor.probes import broker_and_engine, config, host, processes
+from evictd.doctor.probes import config, engine, host, processes
 from evictd.infra.journal.store import Store
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.sources import FileSystemSources, MemorySource, Sources
@@ -319,8 +319,8 @@ def test_broker_username_determines_required_access_in_a_container(
 ) -> None:
     configuration = Configuration(broker_user=login)
     needed = (
-        broker_and_engine.needs_stop_permission(configuration, container),
-        broker_and_engine.needs_host_access(configuration, container),
+        engine.needs_stop_permission(configuration, container),
+        engine.needs_host_access(configuration, container),
     )
     assert needed == expected
 

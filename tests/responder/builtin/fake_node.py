@@ -16,7 +16,8 @@ from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
 from evictd.infra.journal.interface import MemoryJournal
 from evictd.infra.revision_counter import Epoch
-from evictd.infra.worker_loop import Inbox, WorkerContext
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.inbox import Inbox
 from evictd.responder.builtin.disk_reclaim import Disks
 from evictd.responder.builtin.policy.state import ResponderEffect, ResponderInput, ResponderState
 from evictd.responder.builtin.service import DefaultResponder

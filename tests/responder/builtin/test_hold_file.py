@@ -9,11 +9,7 @@ from typing import TypeVar
 
 import pytest
 
-from evictd.core.reclaim_restore_and_pause_types import (
-    FILE_HOLD_SECONDS_MAX,
-    find_hold,
-    parse_hold_file,
-)
+from evictd.core.holds import FILE_HOLD_SECONDS_MAX, find_hold, parse_hold_file
 from evictd.core.time import add_seconds
 from evictd.infra import files
 from evictd.infra.clock import SystemClock

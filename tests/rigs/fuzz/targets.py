@@ -23,7 +23,7 @@ from evictd.core.validation_problem import Problem
 from evictd.evictor.message_validation import validate_message as validate_for_evictor
 from evictd.infra.bus import Delivery
 from evictd.infra.bus.retained_loss_detection import read_revision
-from evictd.infra.publish_and_decode import MessageDecoder
+from evictd.infra.worker.decoder import MessageDecoder
 from evictd.responder.builtin.service import validate_message as validate_for_responder
 from evictd_schemas import Event, Observation, topics
 

@@ -12,7 +12,7 @@ from tests.runtimes.docker.engine_double import EngineDouble
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.docker.api_access_probe import probe_engine
-from evictd.runtimes.docker.runtime import StatsReader
+from evictd.runtimes.docker.stats import StatsReader
 
 pytestmark = pytest.mark.slow
 

@@ -15,15 +15,9 @@ from tests.runtimes.systemd.systemd_double import SystemdDouble
 from evictd.core.effects import StartResult, StopResult
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes import StoppedLister
-from evictd.runtimes.docker import (
-    DockerRuntime,
-    Engine,
-    naming_and_protection,
-    runtime,
-    systemd_units,
-)
+from evictd.runtimes.docker import DockerRuntime, Engine, protection, runtime, systemd_units
 from evictd.runtimes.docker.models import ContainerDetails
-from evictd.runtimes.docker.naming_and_protection import WorkloadName
+from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits
 from evictd.runtimes.settings import ReclaimOptions, UnusedImages
 from evictd_schemas import Pod
@@ -357,13 +351,8 @@ def test_socket_proxy_is_recognized_by_address(address: str, owner: str | None) 
         },
         ContainerDetails,
     )
-    engine = naming_and_protection.mark_if_local(
-        naming_and_protection.parse_address(address), "nas"
-    )
+    engine = protection.mark_if_local(protection.parse_address(address), "nas")
     name = WorkloadName(namespace="_", name="door")
     assert (
-        naming_and_protection.find_manager(
-            proxy, name, None, naming_and_protection.OwnComponents(engine=engine)
-        )
-        == owner
+        protection.find_manager(proxy, name, None, protection.OwnComponents(engine=engine)) == owner
     )

@@ -9,7 +9,7 @@ from tests.waiting import until
 
 from evictd.core.effects import StartResult
 from evictd.runtimes import DetachedWorkloads, NetworkSharer, StoppedLister
-from evictd.runtimes.docker import DockerRuntime, runtime
+from evictd.runtimes.docker import DockerRuntime, networks, runtime
 
 LATER = {**RUNNING, "StartedAt": "2026-11-30T09:00:00Z"}
 EXITED = {**RUNNING, "Running": False, "Status": "exited"}
@@ -150,7 +150,7 @@ async def test_zero_stop_timeout_of_sharer_means_unset_only_on_podman(
 async def test_sharers_beyond_limit_are_reported(
     double: EngineDouble, docker: DockerRuntime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(runtime, "NETWORK_RESTARTS_MAX", 1)
+    monkeypatch.setattr(networks, "NETWORK_RESTARTS_MAX", 1)
     vpn = double.add("1", "vpn")
     double.inspections[vpn]["State"] = dict(LATER)
     add_with_network_mode(double, "2", "a", f"container:{vpn}")

@@ -9,7 +9,7 @@ from evictd.core.errors import HostError
 from evictd.core.pods import is_critical
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE
 from evictd.runtimes import Workload
-from evictd.runtimes.cgroup_mounts import Hierarchies
+from evictd.runtimes.cgroup.mounts import Hierarchies
 from evictd_schemas import SignalReading
 
 

@@ -15,7 +15,7 @@ from msgspec import Struct, structs
 from evictd.collector.sources import kernel_files
 from evictd.collector.sources.mounts import find_mount, parse_mounts, read_mounts
 from evictd.core.errors import HostError
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX
 from evictd.core.signals.filesystems import CONTAINERFS, IMAGEFS, NODEFS
 from evictd.runtimes import Workload

@@ -15,7 +15,7 @@ from msgspec import structs
 from evictd.collector.sources import kernel_files
 from evictd.collector.sources.workloads import list_pids
 from evictd.core.errors import HostError
-from evictd.core.name_and_threshold_formatting import sanitize_text
+from evictd.core.formatting import sanitize_text
 from evictd.core.observations import TRACKED_PROCESSES_MAX
 from evictd.core.time import Now
 from evictd.infra.files import parse_number

@@ -12,7 +12,7 @@ from pathlib import Path
 from evictd.core.errors import HostError
 from evictd.core.observations import AMOUNT_MAX
 from evictd.infra.files import COUNTER_MAX, parse_number, printable_path, split_lines
-from evictd.runtimes.cgroup_mounts import LIMIT_MAX
+from evictd.runtimes.cgroup.mounts import LIMIT_MAX
 
 ABSENT_ERRNOS = frozenset(
     {errno.ENOENT, errno.ENOTDIR, errno.ESRCH, errno.ENODEV, errno.EOPNOTSUPP}

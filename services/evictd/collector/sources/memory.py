@@ -20,7 +20,7 @@ from evictd.core.errors import HostError
 from evictd.core.observations import AMOUNT_MAX
 from evictd.core.signals.names import WITH_SWAP_CACHE
 from evictd.infra.files import parse_number, split_lines
-from evictd.runtimes.cgroup_mounts import Hierarchies
+from evictd.runtimes.cgroup.mounts import Hierarchies
 from evictd_schemas import Number, SignalReading
 
 KIBIBYTE = 1024

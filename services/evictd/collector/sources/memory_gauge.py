@@ -11,7 +11,7 @@ from pathlib import Path
 from evictd.collector.sources import kernel_files, memory
 from evictd.core.errors import HostError
 from evictd.infra.files import parse_number
-from evictd.runtimes.cgroup_mounts import Hierarchies
+from evictd.runtimes.cgroup.mounts import Hierarchies
 from evictd_schemas import SignalReading
 
 FILE_BYTES_MAX = 32 * 1024

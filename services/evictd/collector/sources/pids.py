@@ -9,7 +9,7 @@ from pathlib import Path
 from evictd.collector.sources import kernel_files
 from evictd.core.errors import HostError
 from evictd.infra.files import parse_number
-from evictd.runtimes.cgroup_mounts import Hierarchies, try_read_text
+from evictd.runtimes.cgroup.mounts import Hierarchies, try_read_text
 from evictd_schemas import SignalReading
 
 PIDS = "pid.available"

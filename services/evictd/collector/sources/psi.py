@@ -11,7 +11,7 @@ from pathlib import Path
 from evictd.collector.sources import kernel_files, memory
 from evictd.core.errors import HostError
 from evictd.infra.files import split_lines
-from evictd.runtimes.cgroup_mounts import Hierarchies
+from evictd.runtimes.cgroup.mounts import Hierarchies
 from evictd_schemas import SignalReading
 
 CAPACITY = 100

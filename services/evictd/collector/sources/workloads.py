@@ -12,7 +12,7 @@ from msgspec import Struct, structs
 from evictd.collector.sources import kernel_files, psi
 from evictd.collector.sources.memory import KIBIBYTE, MEMORY_MAX_BYTES, read_cgroup_usage
 from evictd.core.errors import HostError
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX
 from evictd.infra.files import parse_number, parse_pid, split_lines
 from evictd.runtimes import Workload, WorkloadPaths

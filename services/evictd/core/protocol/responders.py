@@ -15,7 +15,7 @@ from typing import TypeAlias
 
 from msgspec import Struct, structs
 
-from evictd.core.name_and_threshold_formatting import sanitize_text
+from evictd.core.formatting import sanitize_text
 from evictd.core.protocol import targets
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,

@@ -21,7 +21,7 @@ from evictd.runtimes.docker.api_access_probe import (
     environment,
 )
 from evictd.runtimes.docker.container_to_pod import KNOWN_LABELS
-from evictd.runtimes.docker.naming_and_protection import PROJECT
+from evictd.runtimes.docker.naming import PROJECT
 
 RESTART_TOOLS: Mapping[str, tuple[str, str]] = {
     "autoheal": (

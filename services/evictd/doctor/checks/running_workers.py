@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.views.node_health import REQUIRED_ROLES

@@ -1,6 +1,6 @@
 """Log in to the central broker with the bridge's settings, since Mosquitto's log names no cause."""
 
-from evictd.app.broker_address_and_credentials import bridge_settings
+from evictd.app.credentials import bridge_settings
 from evictd.client import connect
 from evictd.core.errors import PeerError
 from evictd.doctor.checks.bridge import BridgeFacts

@@ -7,7 +7,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
-from evictd.app.broker_address_and_credentials import bridge_settings, broker_address
+from evictd.app.credentials import bridge_settings, broker_address
 from evictd.core.errors import EvictdError
 from evictd.doctor.checks.certificates import CertificateFacts, CertificateRole
 from evictd.infra.bus.address import Address

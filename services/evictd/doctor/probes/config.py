@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from evictd.app.broker_address_and_credentials import state_directory_of
+from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import last_config_path
 from evictd.app.runtimes import HostSample, sample_host
 from evictd.config import ConfigurationError, Loaded, load, rules_of

@@ -30,8 +30,7 @@ from evictd.infra.broker.mosquitto import BrokerDirectory
 from evictd.infra.files import find_quarantined, modification_time, split_lines, try_parse_number
 from evictd.infra.journal import store
 from evictd.responder.builtin.policy.state import ResponderState
-from evictd.runtimes import cgroup_mounts
-from evictd.runtimes.cgroup_mounts import Hierarchies, exists, try_read_text
+from evictd.runtimes.cgroup.mounts import Hierarchies, exists, locate, read_text, try_read_text
 from evictd.views.config import ThresholdRow
 from evictd.views.history import find_journal
 from evictd_schemas import Observation
@@ -201,7 +200,7 @@ def probe_filesystems(
 def probe_cgroups(sources: Sources, directory: Path = Path("/")) -> CgroupFacts:
     """Detect the cgroup version and controllers. Boot files are looked up under `directory`."""
     root, proc = Path(sources.cgroup_path), Path(sources.proc_path)
-    hierarchies = cgroup_mounts.locate(root)
+    hierarchies = locate(root)
     roots = hierarchies.roots
     boot_file = next((name for name in BOOT_FILES if exists(directory / name[1:])), None)
     return CgroupFacts(
@@ -313,7 +312,7 @@ def _find_psi_file(proc: Path, root: Path, group: str | None) -> Path:
     """Return the path of the monitored cgroup's memory PSI file, defaulting to the host's."""
     host_file = proc / "pressure/memory"
     try:
-        paths = psi.pressure_files(proc, cgroup_mounts.locate(root), group)
+        paths = psi.pressure_files(proc, locate(root), group)
     except HostError:
         return host_file
     return paths.get("memory", host_file)
@@ -321,7 +320,7 @@ def _find_psi_file(proc: Path, root: Path, group: str | None) -> Path:
 
 def _reading_error(path: Path) -> str | None:
     try:
-        cgroup_mounts.read_text(path)
+        read_text(path)
     except OSError as error:
         return error.strerror
     return None

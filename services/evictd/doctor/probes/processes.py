@@ -18,7 +18,7 @@ from evictd.doctor.checks.last_resort import ResponderRights
 from evictd.doctor.checks.oom import KILLER_CHECKS, EssentialProcess, OomKiller
 from evictd.infra.files import PROCESS_ID_MAX, split_lines, try_parse_number
 from evictd.infra.kernel_values import read_kernel_value
-from evictd.runtimes.cgroup_mounts import exists, locate, try_read_text
+from evictd.runtimes.cgroup.mounts import exists, locate, try_read_text
 from evictd.runtimes.processes import CONTAINER_ID
 
 FILE_BYTES_MAX = 1 << 20

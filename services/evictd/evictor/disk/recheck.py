@@ -9,7 +9,7 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Emit, WakeAt
-from evictd.core.reclaim_restore_and_pause_types import OrderState
+from evictd.core.orders import OrderState
 from evictd.core.time import Now
 from evictd.evictor import decision as decision_message
 from evictd.evictor import events

@@ -8,7 +8,7 @@ from uuid import NAMESPACE_URL, uuid5
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish, Retract
-from evictd.core.reclaim_restore_and_pause_types import OrderKind, OrderState
+from evictd.core.orders import OrderKind, OrderState
 from evictd.core.signals import quantities
 from evictd.core.signals.filesystems import NODEFS_SIGNALS, reclaim_steps
 from evictd.core.signals.names import DISK_RESOURCES, resource_of

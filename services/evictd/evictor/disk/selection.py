@@ -6,7 +6,7 @@ from msgspec import structs, to_builtins
 
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import EventDetails
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.reclaim_descriptions import describe_kept, list_releasable
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.signals.names import DISK_RESOURCES, resource_of

@@ -4,8 +4,8 @@ from collections.abc import Collection, Sequence
 
 from evictd.core.causes import format_amount
 from evictd.core.compiled_config import LastResort, Rules
+from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.host_processes import is_host_process
-from evictd.core.name_and_threshold_formatting import qualified_name, sanitize_text
 from evictd.core.pods import is_critical
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.evictor.relief.samples import UsageSample

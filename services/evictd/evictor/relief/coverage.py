@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec import structs
 
 from evictd.core.causes import format_amount
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import resource_of
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.relief.rules import MARGIN_FRACTION

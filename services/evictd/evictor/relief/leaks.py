@@ -9,7 +9,7 @@ from functools import cache
 from msgspec import Struct, structs
 
 from evictd.core.compiled_config import Rules
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.pods import MEMORY, is_active, pod_reference
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, add_seconds

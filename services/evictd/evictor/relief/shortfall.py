@@ -13,8 +13,8 @@ from msgspec import structs
 
 from evictd.core.causes import describe_cause, format_amount
 from evictd.core.compiled_config import LastResort
+from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
-from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import is_critical, priority
 from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_MEMORY_FULL, STALL_SIGNALS
 from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION

@@ -8,8 +8,8 @@ import math
 
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.responders import handles_pod
-from evictd.core.reclaim_restore_and_pause_types import EvictionAction
 from evictd.core.signals.names import SWAP_AVAILABLE
+from evictd.core.workload_policy import EvictionAction
 from evictd.evictor.requests.grace import pressure_grace_seconds
 from evictd.evictor.selection.victim import Selection
 from evictd.evictor.state import EvictorState

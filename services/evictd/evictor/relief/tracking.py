@@ -5,8 +5,8 @@ from collections.abc import Mapping
 
 from msgspec import structs
 
+from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import process_pods
-from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.time import elapsed_seconds
 from evictd.evictor.relief.growth import Peaks, Shape

@@ -11,7 +11,7 @@ from msgspec import structs
 
 from evictd.core.causes import format_amount
 from evictd.core.compiled_config import Rules
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import STALL_SIGNALS
 from evictd.core.time import elapsed_seconds, has_rebooted
 from evictd.evictor.relief.growth import Peaks

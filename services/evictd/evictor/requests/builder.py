@@ -10,7 +10,7 @@ from msgspec import Struct, structs
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish
-from evictd.core.name_and_threshold_formatting import format_kubelet_threshold
+from evictd.core.formatting import format_kubelet_threshold
 from evictd.core.pods import MEMORY, container_request, memory_bytes, pod_reference
 from evictd.core.protocol.conditions import failure_reason, is_condition_true
 from evictd.core.protocol.constants import (

@@ -5,15 +5,15 @@ from typing import TypeAlias
 
 from msgspec import Struct, structs
 
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active
-from evictd.core.reclaim_restore_and_pause_types import EvictionAction
 from evictd.core.time import (
     BACK_OFF_SECONDS_MAX,
     Now,
     add_seconds,
     boot_seconds_of,
 )
+from evictd.core.workload_policy import EvictionAction
 from evictd.evictor.restore.state import NAMES_MAX, RestoreState
 from evictd_schemas import PassedOver, Pod, PodReference
 

@@ -9,9 +9,9 @@ from datetime import datetime
 
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit
-from evictd.core.name_and_threshold_formatting import qualified_name
-from evictd.core.reclaim_restore_and_pause_types import EvictionAction
+from evictd.core.formatting import qualified_name
 from evictd.core.time import Now, back_off_seconds
+from evictd.core.workload_policy import EvictionAction
 from evictd.evictor.events import eviction_loop
 from evictd.evictor.requests.history import (
     EvictionHistory,

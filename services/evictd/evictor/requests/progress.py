@@ -12,8 +12,8 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
+from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import process_uids
-from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.protocol.conditions import is_condition_true, is_eviction_finished
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
@@ -23,9 +23,9 @@ from evictd.core.protocol.constants import (
     RequestType,
     RetryCause,
 )
-from evictd.core.reclaim_restore_and_pause_types import allows_restart
 from evictd.core.signals.names import condition_of, resource_of
 from evictd.core.time import Now, elapsed_seconds, has_rebooted, observation_moment
+from evictd.core.workload_policy import allows_restart
 from evictd.evictor.disk import growth as disk_growth
 from evictd.evictor.inputs import (
     EvictionUpdate,

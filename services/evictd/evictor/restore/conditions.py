@@ -13,15 +13,10 @@ from msgspec import Struct
 
 from evictd.core.causes import format_period
 from evictd.core.compiled_config import Mode, Rules
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
+from evictd.core.holds import find_hold, format_hold_expiry
 from evictd.core.pods import is_active
 from evictd.core.protocol.constants import ConditionStatus
-from evictd.core.reclaim_restore_and_pause_types import (
-    RestorePolicy,
-    find_hold,
-    format_hold_expiry,
-    is_auto_restorable,
-)
 from evictd.core.signals.names import (
     DISK_RESOURCES,
     MEMORY_AVAILABLE,
@@ -38,6 +33,7 @@ from evictd.core.time import (
     elapsed_seconds,
     observation_moment,
 )
+from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.restore.headroom import (
     estimate_usage,

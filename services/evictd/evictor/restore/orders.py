@@ -16,7 +16,7 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, Retract
-from evictd.core.reclaim_restore_and_pause_types import OrderKind, OrderState
+from evictd.core.orders import OrderKind, OrderState
 from evictd.core.time import Now, past_boot_seconds
 from evictd.evictor import events
 from evictd.evictor.disk.reclaim import is_order_done

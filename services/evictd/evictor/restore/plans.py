@@ -9,9 +9,9 @@ from collections.abc import Iterator, Sequence
 from msgspec import structs
 
 from evictd.core.compiled_config import Rules
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.pods import pod_reference
-from evictd.core.reclaim_restore_and_pause_types import EvictionAction, is_auto_restorable
+from evictd.core.workload_policy import EvictionAction, is_auto_restorable
 from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.relief.shortfall import Rule

@@ -7,9 +7,9 @@ from fnmatch import fnmatchcase
 from msgspec import structs
 
 from evictd.core.compiled_config import Candidates, LastResort, Rules
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
+from evictd.core.holds import format_hold_expiry
 from evictd.core.pods import is_critical, pod_reference
-from evictd.core.reclaim_restore_and_pause_types import format_hold_expiry
 from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.time import Now

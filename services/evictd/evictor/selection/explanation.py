@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from msgspec import Struct, structs
 
 from evictd.core.compiled_config import Rules
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.pods import MEMORY, STORAGE, priority
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of

@@ -16,10 +16,10 @@ from msgspec import structs
 from evictd.core.causes import GROWTH_ANNOTATION, cause_annotations
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active
-from evictd.core.reclaim_restore_and_pause_types import ACTION_ANNOTATION, EvictionAction
 from evictd.core.time import Now
+from evictd.core.workload_policy import ACTION_ANNOTATION, EvictionAction
 from evictd.evictor.disk.selection import describe_disk_victim, victim_growth
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.requests.builder import build_pressure_request, publish_request

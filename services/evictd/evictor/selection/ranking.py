@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from evictd.core import pods
 from evictd.core.compiled_config import Profile, Rules
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.pods import MEMORY, STORAGE, effective_request, priority
 from evictd.core.signals.filesystems import DiskPart, parts_measured
 from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from evictd.core.compiled_config import Rules
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active
 from evictd.evictor.selection.candidates import is_evictable
 from evictd.evictor.selection.groups import Relations, detach_inferred

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from evictd.core.name_and_threshold_formatting import qualified_name, threshold_kind
+from evictd.core.formatting import qualified_name, threshold_kind
 from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
 from evictd.core.signals.names import SIGNALS, STALL_SIGNALS, is_byte_signal
 from evictd.gateway.state import GatewayState

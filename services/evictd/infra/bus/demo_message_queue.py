@@ -23,7 +23,7 @@ import structlog
 from evictd.core.compiled_config import Rules
 from evictd.infra.bus import Delivery, RetainedSnapshot, Router
 from evictd.infra.concurrency import DECODE_ERRORS
-from evictd.infra.worker_loop import NODES_MAX
+from evictd.infra.worker.node_ownership import NODES_MAX
 from evictd_schemas import Decision, Timestamp, topics
 
 RESULT_TIMEOUT_SECONDS = 5.0

@@ -16,15 +16,15 @@ from anyio.abc import TaskGroup
 from msgspec import structs
 
 from evictd.core.effects import StartOutcome, StartResult, Stop, StopOutcome, StopResult
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
+from evictd.core.orders import OrderKind
 from evictd.core.pods import pod_reference
-from evictd.core.reclaim_restore_and_pause_types import OrderKind
-from evictd.infra.publish_and_decode import Publisher
 from evictd.infra.scheduling import URGENCY, Urgency
-from evictd.infra.worker_loop import WorkerContext
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.disk_reclaim import ReclaimExecutor
 from evictd.responder.builtin.hold_file import WHOLE_NODE, HoldFile
-from evictd.responder.builtin.policy import order_validation_and_replies
+from evictd.responder.builtin.policy import orders
 from evictd.responder.builtin.policy.disruption_budgets import is_for_node_pressure
 from evictd.responder.builtin.policy.eviction_actions import is_hard
 from evictd.responder.builtin.policy.state import (
@@ -106,9 +106,7 @@ class OrderTasks:
         if order is None:
             if status is not None:
                 self._publisher.retract(topic)
-        elif not order_validation_and_replies.is_finished(
-            order, status if isinstance(status, OrderStatus) else None
-        ):
+        elif not orders.is_finished(order, status if isinstance(status, OrderStatus) else None):
             self._start_order(name, topic, order, tasks)
 
     def _start_order(self, name: str, topic: str, order: Order, tasks: TaskGroup) -> None:
@@ -116,16 +114,12 @@ class OrderTasks:
         reason = (
             "this node is not managed by this worker"
             if rules is None
-            else order_validation_and_replies.refusal_reason(rules, order)
+            else orders.refusal_reason(rules, order)
         )
         if reason is None and len(self._scopes) >= ORDERS_MAX:
             reason = f"too many concurrent orders (limit {ORDERS_MAX})"
-        if reason is not None and (
-            rules is None or not order_validation_and_replies.is_estimate(order)
-        ):
-            self._publisher.publish(
-                topic, order_validation_and_replies.refused_status(order, reason, self.moment())
-            )
+        if reason is not None and (rules is None or not orders.is_estimate(order)):
+            self._publisher.publish(topic, orders.refused_status(order, reason, self.moment()))
             return
         scope = anyio.CancelScope()
         self._scopes[name] = (order.uid, scope)
@@ -134,28 +128,24 @@ class OrderTasks:
     async def _run_order(
         self, name: str, topic: str, order: Order, scope: anyio.CancelScope
     ) -> None:
-        self._publisher.publish(topic, order_validation_and_replies.running_status(order))
+        self._publisher.publish(topic, orders.running_status(order))
         with scope:
             self._publisher.publish(topic, await self._execute(order))
         if self._scopes.get(name, ("", None))[1] is scope:
             del self._scopes[name]
 
     async def _execute(self, order: Order) -> OrderStatus:
-        if order_validation_and_replies.is_estimate(order):
+        if orders.is_estimate(order):
             steps = await self._reclaimer.estimate(order)
-            return order_validation_and_replies.refused_status(
-                order, "the order is a dry run", self.moment(), steps
-            )
+            return orders.refused_status(order, "the order is a dry run", self.moment(), steps)
         target = order.target
         if order.kind == OrderKind.FORGET and target is not None:
             return await self.restorer.forget(order, target)
         if (reason := await self._hold_reason(order)) is not None:
-            return order_validation_and_replies.refused_status(order, reason, self.moment())
+            return orders.refused_status(order, reason, self.moment())
         if order.kind == OrderKind.RESTORE and target is not None:
             return await self.restorer.execute(order, target)
-        return order_validation_and_replies.finished_status(
-            order, await self._reclaimer.execute(order), self.moment()
-        )
+        return orders.finished_status(order, await self._reclaimer.execute(order), self.moment())
 
     async def _hold_reason(self, order: Order) -> str | None:
         """Return why an operator's pause on evictions blocks this restore or disk cleanup, or None.

@@ -18,7 +18,7 @@ from evictd.core.observations import AMOUNT_MAX
 from evictd.core.signals.filesystems import path_for_signal
 from evictd.core.signals.names import Resource, resource_of
 from evictd.infra.concurrency import RunBlocking, in_thread
-from evictd.responder.builtin.policy import order_validation_and_replies
+from evictd.responder.builtin.policy import orders
 from evictd.runtimes import Reclaimer, Runtime
 from evictd_schemas import Number, Order, StepOutcome
 
@@ -208,9 +208,7 @@ class ReclaimExecutor:
         )
 
     def _unsupported(self, step: str) -> StepOutcome:
-        return order_validation_and_replies.unsupported_step(
-            step, [runtime.name for runtime in self._runtimes]
-        )
+        return orders.unsupported_step(step, [runtime.name for runtime in self._runtimes])
 
 
 class StepProgress:

@@ -10,12 +10,7 @@ import structlog
 from msgspec import structs
 
 from evictd.core.errors import HostError
-from evictd.core.reclaim_restore_and_pause_types import (
-    find_hold,
-    format_hold_expiry,
-    is_hold_active,
-    parse_hold_file,
-)
+from evictd.core.holds import find_hold, format_hold_expiry, is_hold_active, parse_hold_file
 from evictd.core.time import in_utc
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking

@@ -13,16 +13,11 @@ from msgspec import to_builtins
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import emit
 from evictd.core.image_gc import ImageGCPolicy, usage_percent
+from evictd.core.orders import BUILD_CACHE, DANGLING_IMAGES, UNUSED_IMAGES, OrderKind
 from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed, describe_kept
-from evictd.core.reclaim_restore_and_pause_types import (
-    BUILD_CACHE,
-    DANGLING_IMAGES,
-    UNUSED_IMAGES,
-    OrderKind,
-)
 from evictd.core.signals.names import IMAGEFS_AVAILABLE
-from evictd.infra.publish_and_decode import Publisher
-from evictd.infra.worker_loop import WorkerContext
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.disk_reclaim import Disks, FreeSpace, ReclaimExecutor
 from evictd.responder.builtin.hold_file import WHOLE_NODE, HoldFile
 from evictd_schemas import Order, StepOutcome

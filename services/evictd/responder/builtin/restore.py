@@ -12,9 +12,9 @@ from anyio.abc import TaskGroup
 from msgspec import structs
 
 from evictd.core.effects import StartOutcome, StartResult
-from evictd.infra.publish_and_decode import Publisher
-from evictd.infra.worker_loop import WorkerContext
-from evictd.responder.builtin.policy import order_validation_and_replies
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.publisher import Publisher
+from evictd.responder.builtin.policy import orders
 from evictd.responder.builtin.runtime_executor import NetworkReattacher, append_restart_summary
 from evictd_schemas import (
     Moment,
@@ -66,9 +66,7 @@ class RestoreExecutor:
             pods_by_name.setdefault(pod.name, []).append(pod)
         for topic, target, record in records:
             for pod in pods_by_name.get(target.name, ()):
-                if order_validation_and_replies.is_running_again(
-                    record, target.namespace, target.name, (pod,)
-                ):
+                if orders.is_running_again(record, target.namespace, target.name, (pod,)):
                     # The evictor takes any instance but the recorded one for a restore.
                     is_unwanted = self._executor.is_unwanted_restart(pod)
                     updated = structs.replace(record, uid=pod.uid) if is_unwanted else None
@@ -85,13 +83,10 @@ class RestoreExecutor:
         """
         topic = self._topic(target)
         current = self._publisher.published.get(topic)
-        if (
-            isinstance(current, Stopped)
-            and order_validation_and_replies.check_stopped_record(target, current) is None
-        ):
+        if isinstance(current, Stopped) and orders.check_stopped_record(target, current) is None:
             self._publisher.retract(topic)
             await self._flush_journal()
-        return order_validation_and_replies.finished_status(order, (), self._moment())
+        return orders.finished_status(order, (), self._moment())
 
     async def execute(self, order: Order, target: PodReference) -> OrderStatus:
         """Start the workload identified by the target's `Stopped` record.
@@ -102,13 +97,11 @@ class RestoreExecutor:
         topic = self._topic(target)
         current = self._publisher.published.get(topic)
         record = current if isinstance(current, Stopped) else None
-        reason = order_validation_and_replies.check_stopped_record(target, record)
+        reason = orders.check_stopped_record(target, record)
         if record is None or reason is not None:
-            return order_validation_and_replies.refused_status(order, reason or "", self._moment())
+            return orders.refused_status(order, reason or "", self._moment())
         outcome = await self._start(order, target, record)
-        status, updated = order_validation_and_replies.restore_result(
-            order, record, outcome, self._moment()
-        )
+        status, updated = orders.restore_result(order, record, outcome, self._moment())
         self._update_record(topic, record, updated)
         await self._flush_journal()
         return status

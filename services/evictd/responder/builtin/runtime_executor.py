@@ -19,10 +19,10 @@ from msgspec import structs
 
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult, Tick
 from evictd.core.errors import EvictdError
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.pods import pod_reference
 from evictd.infra.scheduling import SharedRead, Throttle
-from evictd.infra.worker_loop import WorkerContext
+from evictd.infra.worker.context import WorkerContext
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads
 from evictd.responder.builtin.policy.state import (
     ReattachNetwork,

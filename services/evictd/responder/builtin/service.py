@@ -21,9 +21,11 @@ from evictd.core.validation import fields
 from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery, RetainedSnapshot
 from evictd.infra.journal.interface import Row
-from evictd.infra.publish_and_decode import DecodedMessage, MessageDecoder, Publisher
 from evictd.infra.scheduling import Urgency
-from evictd.infra.worker_loop import WorkerContext, run_steps
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.decoder import DecodedMessage, MessageDecoder
+from evictd.infra.worker.loop import run_steps
+from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.background_tasks import OrderTasks, RuntimeTasks, urgency_of
 from evictd.responder.builtin.disk_reclaim import Disks, ReclaimExecutor
 from evictd.responder.builtin.hold_file import HoldFile

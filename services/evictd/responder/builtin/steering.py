@@ -16,13 +16,13 @@ from evictd.core.causes import describe_cause
 from evictd.core.compiled_config import LastResort, Mode, Rules
 from evictd.core.effects import emit
 from evictd.core.errors import HostError
+from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process, process_pods
-from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.infra.kernel_values import read_boot_id
-from evictd.infra.publish_and_decode import Publisher
-from evictd.infra.worker_loop import WorkerContext
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.hold_file import HoldFile
 from evictd.runtimes.oom_scores import RaisedScore, plan_scores, raise_scores, restore_scores
 from evictd.runtimes.processes import OWN_PROC

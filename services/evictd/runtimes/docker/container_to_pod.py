@@ -12,21 +12,22 @@ from difflib import get_close_matches
 from msgspec import Struct, structs
 
 from evictd.core.observations import PRIORITY_MAX
-from evictd.core.reclaim_restore_and_pause_types import (
+from evictd.core.workload_policy import (
     PRIORITIES,
     EvictionAction,
     RestorePolicy,
     parse_priority,
     qualify_names,
 )
-from evictd.runtimes.cgroup_mounts import normalize_limit
-from evictd.runtimes.docker import naming_and_protection
+from evictd.runtimes.cgroup.mounts import normalize_limit
+from evictd.runtimes.docker import naming, protection
 from evictd.runtimes.docker.models import ContainerDetails, HostConfig, parse_timestamp
-from evictd.runtimes.docker.naming_and_protection import OwnComponents, Replicas, WorkloadName
+from evictd.runtimes.docker.naming import Replicas, WorkloadName
+from evictd.runtimes.docker.protection import OwnComponents
 from evictd.runtimes.docker.systemd_units import ContainerUnit
 from evictd.runtimes.interface import instance_uid
 from evictd.runtimes.settings import SettingsFor, WorkloadSettings, apply_settings, parse_responders
-from evictd_schemas import DeclaredResponder, Pod, Resources
+from evictd_schemas import DeclaredResponder, Pod, PodReference, Resources
 
 PREFIX = "evictd."
 ENABLE = "evictd.enable"
@@ -248,9 +249,7 @@ def build_pod(
     )
     inferred: tuple[str, ...] = ()
     if label_settings.depends_on is None:
-        inferred = naming_and_protection.parse_compose_dependencies(
-            container.labels, name.namespace
-        )
+        inferred = naming.parse_compose_dependencies(container.labels, name.namespace)
     result = Pod(
         namespace=name.namespace,
         name=name.name,
@@ -268,9 +267,9 @@ def build_pod(
         labels=container.labels,
         group=label_settings.group,
         depends_on=label_settings.depends_on or inferred,
-        inferred_dependencies=naming_and_protection.expand_replicas(inferred, replicas or {}),
+        inferred_dependencies=naming.expand_replicas(inferred, replicas or {}),
         restore=RestorePolicy.NEVER
-        if naming_and_protection.is_one_off(container.labels)
+        if naming.is_one_off(container.labels)
         else label_settings.restore,
         requests=_build_requests(container.host_config),
         limits=_build_limits(container.host_config),
@@ -278,15 +277,11 @@ def build_pod(
     )
     result = apply_settings(result, settings)
     result = structs.replace(
-        result, depends_on=naming_and_protection.expand_replicas(result.depends_on, replicas or {})
+        result, depends_on=naming.expand_replicas(result.depends_on, replicas or {})
     )
-    manager = naming_and_protection.find_manager(container, name, label_settings.role, components)
-    if (
-        manager is None
-        and product == PODMAN
-        and naming_and_protection.is_imageless_infra(container)
-    ):
-        manager = naming_and_protection.PODMAN_POD
+    manager = protection.find_manager(container, name, label_settings.role, components)
+    if manager is None and product == PODMAN and protection.is_imageless_infra(container):
+        manager = protection.PODMAN_POD
     if manager is None and unit is not None:
         if unit.is_stoppable:  # stopped and restored through its unit
             return structs.replace(result, managed_by=unit.manager, runtime_id=unit.name)
@@ -333,3 +328,8 @@ def _parse_start_time(text: str) -> datetime | None:
     """Parse an engine timestamp to whole seconds, or return None if it is invalid."""
     parsed = parse_timestamp(text)
     return None if parsed is None else parsed.replace(microsecond=0)
+
+
+def is_instance_running(pod: PodReference, container: ContainerDetails | None) -> bool:
+    """Return whether the container is running, and has not been restarted since `pod` was read."""
+    return container is not None and container.state.running and container_uid(container) == pod.uid

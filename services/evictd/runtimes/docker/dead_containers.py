@@ -5,10 +5,10 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from datetime import UTC, datetime
 
 from evictd.core.errors import PeerError
-from evictd.runtimes.docker import naming_and_protection
+from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.models import ContainerDetails, parse_timestamp
-from evictd.runtimes.docker.naming_and_protection import WorkloadName
+from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.reclaim_step import ReclaimItem, ReclaimStep
 from evictd.runtimes.settings import DeadContainers
 
@@ -44,7 +44,7 @@ class DeadContainersStep(ReclaimStep):
                 "the list of workloads stopped by evictd has not arrived from the broker yet"
             )
         summaries = await self._engine.containers()
-        names = naming_and_protection.assign_names(summaries)
+        names = naming.assign_names(summaries)
         candidates: list[tuple[datetime, ReclaimItem]] = []
         for summary in summaries:
             if summary.state != "exited" or summary.id in stopped:
@@ -73,11 +73,7 @@ class DeadContainersStep(ReclaimStep):
     ) -> datetime | None:
         """Return the container's exit time if it may be removed, otherwise None."""
         exit_time = parse_timestamp(container.state.finished_at)
-        if (
-            exit_time is None
-            or container.state.running
-            or naming_and_protection.PROJECT in container.labels
-        ):
+        if exit_time is None or container.state.running or naming.PROJECT in container.labels:
             return None
         if (datetime.now(UTC) - exit_time).total_seconds() < self._settings.exited_seconds:
             return None

@@ -17,10 +17,10 @@ from evictd.core.effects import StopOutcome, StopResult
 from evictd.core.errors import HostError
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.scheduling import URGENCY, Urgency
-from evictd.runtimes.cgroup_mounts import try_read_text
-from evictd.runtimes.cgroup_processes import Cgroup, kill_cgroup
-from evictd.runtimes.docker.container_listing import ListedContainer
+from evictd.runtimes.cgroup.mounts import try_read_text
+from evictd.runtimes.cgroup.processes import Cgroup, kill_cgroup
 from evictd.runtimes.docker.late_stops import LateStops
+from evictd.runtimes.docker.listing import ListedContainer
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.interface import KILL_SECONDS
 

@@ -12,7 +12,7 @@ import anyio
 import msgspec
 
 from evictd.core.errors import PeerError
-from evictd.runtimes.docker import container_to_pod, naming_and_protection
+from evictd.runtimes.docker import container_to_pod, naming
 from evictd.runtimes.docker.client import LIST_SECONDS, Engine
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd_schemas import PodReference
@@ -46,7 +46,7 @@ class ExecEngine(Engine):
         running = {item.id for item in containers if item.state in ("running", "paused")}
         candidates = sorted(
             (name.name != pod.name, container_id)
-            for container_id, name in naming_and_protection.assign_names(containers).items()
+            for container_id, name in naming.assign_names(containers).items()
             if name.namespace == pod.namespace and container_id in running
         )
         first_error: PeerError | None = None

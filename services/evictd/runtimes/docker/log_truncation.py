@@ -10,7 +10,7 @@ from pathlib import PurePosixPath
 
 from evictd.core.errors import HostError, PeerError
 from evictd.infra.concurrency import RunBlocking
-from evictd.runtimes.docker import naming_and_protection
+from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.docker.reclaim_step import ReclaimItem, ReclaimStep
@@ -46,7 +46,7 @@ class TruncateLogsStep(ReclaimStep):
         if not await self._run_blocking(partial(os.path.isdir, root)):
             raise PeerError(f"the engine's data root {root} is not accessible to evictd")
         summaries = await self._engine.containers()
-        names = naming_and_protection.assign_names(summaries)
+        names = naming.assign_names(summaries)
         candidates: list[ReclaimItem] = []
         for summary in summaries:
             name = names[summary.id]

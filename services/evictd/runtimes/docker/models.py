@@ -10,7 +10,7 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from evictd.runtimes.cgroup_mounts import normalize_limit
+from evictd.runtimes.cgroup.mounts import normalize_limit
 from evictd_schemas import MemoryStatistics
 
 NANOSECONDS = re.compile(r"(\.\d{6})\d+")

@@ -11,7 +11,7 @@ from contextlib import suppress
 import anyio
 
 from evictd.core.errors import EvictdError
-from evictd.core.reclaim_restore_and_pause_types import (
+from evictd.core.orders import (
     BUILD_CACHE,
     DANGLING_IMAGES,
     DEAD_CONTAINERS,

@@ -1,18 +1,9 @@
-"""The `Runtime` implementation for Docker and Podman containers.
+"""Implement `Runtime` for Docker and Podman containers."""
 
-Besides stopping and starting containers, it finds containers that lost a shared network namespace.
-It also queries the engine's slow stats endpoint for containers whose cgroups and processes are not
-visible on this host.
-"""
-
-import re
 from collections.abc import (
     AsyncIterator,
-    Awaitable,
-    Callable,
     Collection,
     Iterable,
-    Mapping,
     Sequence,
 )
 from contextlib import suppress
@@ -21,58 +12,46 @@ from functools import partial
 from pathlib import Path
 
 import anyio
-from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError, PeerError
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.scheduling import Throttle, limit_threads
-from evictd.runtimes.docker import container_to_pod, naming_and_protection
+from evictd.runtimes.docker import container_to_pod
 from evictd.runtimes.docker.client import Engine
-from evictd.runtimes.docker.container_listing import (
-    CONCURRENT_INSPECTIONS,
-    ComponentSettings,
-    ContainerDiscovery,
-    DockerPaths,
-    EngineCache,
-)
+from evictd.runtimes.docker.container_to_pod import is_instance_running
 from evictd.runtimes.docker.direct_stop import DirectStop, open_main_process
 from evictd.runtimes.docker.image_usage_file import ImageUsageStore
 from evictd.runtimes.docker.late_stops import LateStops
+from evictd.runtimes.docker.listing import (
+    CONCURRENT_INSPECTIONS,
+    ComponentSettings,
+    ContainerDiscovery,
+    EngineCache,
+)
 from evictd.runtimes.docker.models import (
     ContainerDetails,
-    ContainerSummary,
-    EngineInfo,
     parse_timestamp,
-    to_memory_statistics,
 )
-from evictd.runtimes.docker.naming_and_protection import WorkloadName
+from evictd.runtimes.docker.naming import WorkloadName
+from evictd.runtimes.docker.networks import SharedNetworks
+from evictd.runtimes.docker.paths import DockerPaths
 from evictd.runtimes.docker.reclaim import EngineReclaimer
+from evictd.runtimes.docker.start import (
+    ContainerStarter,
+    find_by_name,
+)
+from evictd.runtimes.docker.stats import StatsReader
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits, is_unit
 from evictd.runtimes.interface import Change, ChangeKind, DetachedWorkloads, Listing, ShouldContinue
 from evictd.runtimes.settings import ReclaimOptions, SettingsFor, no_settings
 from evictd.runtimes.systemd import Manager
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome
 
-CONFIG_HASH_LABEL = "com.docker.compose.config-hash"
-"""The label that Compose sets on every container it creates from a Compose file."""
-
-_CONTAINER_ID = re.compile(r"[0-9a-f]{64}")
-
-CONCURRENT_STATS_CALLS = 4
-"""Kept low because each stats call holds an engine connection for one to two seconds."""
-
-NETWORK_RESTARTS_MAX = 20
-"""Maximum containers restarted to rejoin one network namespace. Any others are reported."""
-
-ProtectionCheck = Callable[[PodReference, ContainerDetails], Awaitable[str | None]]
-"""Returns the reason a container must not be stopped, even briefly, or None if it may be."""
-
-__all__ = ["DockerRuntime", "DockerPaths"]
-
 CONFIRM_SECONDS = 5.0
 """Timeout for confirming a state change. The engine normally lags by only milliseconds."""
 CONFIRM_POLL_SECONDS = 0.05
+
 RECONNECT_SECONDS = (1.0, 2.0, 5.0, 10.0, 30.0)
 """Backoff delays for reopening the event stream. The last one repeats."""
 
@@ -86,249 +65,6 @@ CHANGE_KINDS = {
     "die": ChangeKind.ENDED,
     "oom": ChangeKind.OUT_OF_MEMORY,
 }
-
-
-class ContainerStarter:
-    """Starts containers that evictd stopped."""
-
-    def __init__(self, engine: Engine) -> None:
-        self._engine = engine
-
-    async def start(self, name: WorkloadName, container_id: str) -> StartOutcome:
-        """Start the stopped container, or the replacement that Compose has created for it.
-
-        Any other container with the same name is left alone. Errors are returned in the outcome.
-        """
-        try:
-            container = await self._engine.inspect(container_id) if container_id else None
-        except PeerError as error:
-            return StartOutcome(result=StartResult.UNASKED, why=str(error))
-        try:
-            if container is None:
-                return await self._start_replacement(name)
-            return await self._wait_until_running(container)
-        except PeerError as error:
-            return StartOutcome(result=StartResult.FAILED, why=str(error))
-
-    async def exists(self, name: WorkloadName, container_id: str) -> bool | None:
-        """Return whether the container or a replacement exists, or None if that is unknown."""
-        if _CONTAINER_ID.fullmatch(container_id) is None:
-            return None  # the ID belongs to another runtime
-        try:
-            if await self._engine.inspect(container_id) is not None:
-                return True
-            replacement = await find_by_name(self._engine, name)
-        except PeerError:
-            return None
-        return replacement is not None and (
-            replacement.state.running or _is_unstarted_replacement(replacement)
-        )
-
-    async def _start_replacement(self, name: WorkloadName) -> StartOutcome:
-        """Start the container that Compose created under the same name as a removed one.
-
-        One that is already running counts as success. One that has run and exited is left stopped.
-        """
-        replacement = await find_by_name(self._engine, name)
-        if replacement is not None and (
-            replacement.state.running or _is_unstarted_replacement(replacement)
-        ):
-            return await self._wait_until_running(replacement)
-        return StartOutcome(result=StartResult.NOT_FOUND, why="the container was removed")
-
-    async def _wait_until_running(self, container: ContainerDetails) -> StartOutcome:
-        if container.state.running:
-            return StartOutcome(result=StartResult.RUNNING)
-        await self._engine.start(container.id)
-        started = await self._engine.inspect(container.id)
-        if started is not None and started.state.running:
-            return StartOutcome(result=StartResult.STARTED)
-        detail = "removed" if started is None else f"exit code {started.state.exit_code}"
-        return StartOutcome(
-            result=StartResult.FAILED,
-            why=f"the container exited immediately after starting: {detail}",
-        )
-
-
-async def find_by_name(engine: Engine, workload_name: WorkloadName) -> ContainerDetails | None:
-    """Inspect the container that currently has this workload name, or return None."""
-    names = naming_and_protection.assign_names(await engine.containers())
-    container_id = next(
-        (listed_id for listed_id, name in names.items() if name == workload_name), None
-    )
-    return None if container_id is None else await engine.inspect(container_id)
-
-
-def _is_unstarted_replacement(container: ContainerDetails) -> bool:
-    """Return whether Compose created the container as a service and it has never run.
-
-    A replacement that has already run was stopped on purpose and must stay stopped.
-    """
-    labels = container.labels
-    from_compose = all(
-        label in labels
-        for label in (
-            naming_and_protection.PROJECT,
-            naming_and_protection.SERVICE,
-            CONFIG_HASH_LABEL,
-        )
-    )
-    return (
-        from_compose
-        and not naming_and_protection.is_one_off(labels)
-        and container.state.has_never_run
-    )
-
-
-class StatsReader(Struct, frozen=True, kw_only=True):
-    """Reads container memory usage from the engine's stats endpoint."""
-
-    engine: Engine
-
-    async def usage(
-        self, container_ids: Mapping[str, str], information: EngineInfo, time: datetime
-    ) -> dict[str, MemoryStatistics]:
-        """Return memory statistics under the keys of `container_ids`, omitting any without data."""
-        if information.shares_groups:
-            return {}
-        limit = anyio.CapacityLimiter(CONCURRENT_STATS_CALLS)
-        statistics: dict[str, MemoryStatistics] = {}
-
-        async def fetch(key: str, container_id: str) -> None:
-            async with limit:
-                try:
-                    stats = await self.engine.statistics(container_id)
-                except PeerError:  # the workload is reported without statistics
-                    return
-            if stats is not None:
-                memory = to_memory_statistics(stats, information, time)
-                statistics.update({} if memory is None else {key: memory})
-
-        async with anyio.create_task_group() as tasks:
-            for key, container_id in container_ids.items():
-                tasks.start_soon(fetch, key, container_id)
-        return statistics
-
-
-class SharedNetworks:
-    """Finds containers that must restart to rejoin another container's network namespace."""
-
-    def __init__(
-        self, engine: Engine, cache: EngineCache, check_protection: ProtectionCheck
-    ) -> None:
-        self._engine = engine
-        self._cache = cache
-        self._check_protection = check_protection
-
-    async def find_detached(self, name: WorkloadName, container_id: str) -> DetachedWorkloads:
-        """Find containers left in the old network namespace of a restarted or replaced
-        container.
-        """
-        try:
-            network_owner = await self._engine.inspect(container_id) if container_id else None
-            network_owner = network_owner or await find_by_name(self._engine, name)
-            if network_owner is None or not network_owner.state.running:
-                return DetachedWorkloads()
-            summaries = await self._engine.containers()
-            names = naming_and_protection.assign_names(summaries)
-            return await self._select_for_restart(
-                network_owner, await self._find_sharers(network_owner, summaries, names)
-            )
-        except EvictdError as error:
-            return DetachedWorkloads(
-                problems=(f"cannot list the containers that share its network: {error}",)
-            )
-
-    async def _find_sharers(
-        self,
-        network_owner: ContainerDetails,
-        summaries: Sequence[ContainerSummary],
-        names: dict[str, WorkloadName],
-    ) -> dict[WorkloadName, str]:
-        """Return the names and IDs of running containers that use the owner's network namespace."""
-        running = [item for item in summaries if item.state in ("running", "restarting")]
-        return {
-            names[item.id]: item.id
-            for item in running
-            if network_owner.lends_network(await self._network_mode(item))
-        }
-
-    async def _network_mode(self, item: ContainerSummary) -> str:
-        """Return a container's network mode. Podman's list omits it, so inspect if necessary."""
-        if item.host_config is not None:
-            return item.host_config.network_mode
-        try:
-            container = await self._engine.inspect(item.id)
-        except PeerError:
-            return ""
-        return "" if container is None else container.host_config.network_mode
-
-    async def _select_for_restart(
-        self, network_owner: ContainerDetails, sharers: dict[WorkloadName, str]
-    ) -> DetachedWorkloads:
-        """Choose which containers to restart because their shared network namespace was recreated.
-
-        The result also explains why any others are skipped.
-        """
-        selected: list[Pod] = []
-        problems: list[str] = []
-        for name, container_id in sharers.items():
-            try:
-                container = await self._engine.inspect(container_id)
-            except PeerError as error:
-                problems.append(_format_not_restarted(name, str(error)))
-                continue
-            if container is None or not _is_detached(container, network_owner):
-                continue
-            pod = await self._build_pod(name, container)
-            reference = PodReference(namespace=pod.namespace, name=pod.name, uid=pod.uid)
-            if (why := await self._check_protection(reference, container)) is not None:
-                problems.append(_format_not_restarted(name, why))
-            elif len(selected) >= NETWORK_RESTARTS_MAX:
-                problems.append(
-                    _format_not_restarted(name, f"limit of {NETWORK_RESTARTS_MAX} restarts reached")
-                )
-            else:
-                selected.append(pod)
-        return DetachedWorkloads(pods=tuple(selected), problems=tuple(problems))
-
-    async def _build_pod(self, name: WorkloadName, container: ContainerDetails) -> Pod:
-        """Build a `Pod` with only the fields needed to restart the container."""
-        product = await self._cache.product()
-        return Pod(
-            namespace=name.namespace,
-            name=name.name,
-            uid=container_to_pod.container_uid(container),
-            runtime=product,
-            runtime_id=container.id,
-            termination_grace_period_seconds=container_to_pod.grace_seconds(container, product),
-        )
-
-
-def _is_detached(container: ContainerDetails, network_owner: ContainerDetails) -> bool:
-    """Return whether a running container is stuck in another container's old network namespace.
-
-    This is the case if it started before the latest start of `network_owner`.
-    """
-    if not container.state.running:
-        return False
-    started, owner_started = (
-        parse_timestamp(container.state.started_at),
-        parse_timestamp(network_owner.state.started_at),
-    )
-    return started is None or owner_started is None or started < owner_started
-
-
-def _is_running(pod: PodReference, container: ContainerDetails | None) -> bool:
-    return (
-        container is not None
-        and container.state.running
-        and container_to_pod.container_uid(container) == pod.uid
-    )
-
-
-def _format_not_restarted(name: WorkloadName, why: str) -> str:
-    return f"{'/'.join(name.key)} shares its network and was not restarted: {why}"
 
 
 class DockerRuntime:
@@ -413,7 +149,7 @@ class DockerRuntime:
         container = await self._engine.inspect_for_stop(listed.container.id)
         if container is not None and container.name != listed.container.name:
             raise NotFoundError("the container was renamed")
-        return listed.workload.pod if _is_running(pod, container) else None
+        return listed.workload.pod if is_instance_running(pod, container) else None
 
     async def was_oom_killed(self, pod: PodReference) -> bool:
         """Return whether the container exited because of an OOM kill.
@@ -666,7 +402,7 @@ class DockerRuntime:
             container = await self._engine.inspect_for_stop(container_id)
             if container is None:
                 return StopOutcome(result=StopResult.GONE, why="stopped and removed")
-            if not _is_running(pod, container):
+            if not is_instance_running(pod, container):
                 why = f"exit code {container.state.exit_code}"
                 return StopOutcome(result=StopResult.GONE, why=why)
             await anyio.sleep(CONFIRM_POLL_SECONDS)

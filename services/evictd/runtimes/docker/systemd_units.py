@@ -18,7 +18,7 @@ from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResu
 from evictd.core.errors import EvictdError
 from evictd.infra import files
 from evictd.infra.concurrency import RunBlocking
-from evictd.runtimes import cgroup_mounts
+from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.systemd import Manager, protected_units
 from evictd.runtimes.systemd.systemctl_client import wait_until_stopping
@@ -162,7 +162,7 @@ class ContainerUnits:
         """Return the container's unit from its Podman label, or else from its parent cgroup."""
         if (label := container.labels.get(LABEL)) is not None:
             return label
-        text = cgroup_mounts.try_read_text(self._proc / str(container.state.pid) / "cgroup") or ""
+        text = mounts.try_read_text(self._proc / str(container.state.pid) / "cgroup") or ""
         paths = (line.split(":", 2)[-1] for line in files.split_lines(text))
         levels = next((path.split("/") for path in paths if container.id in path), [])
         parent = next((before for before, level in pairwise(levels) if container.id in level), "")

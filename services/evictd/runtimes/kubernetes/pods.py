@@ -8,11 +8,11 @@ from uuid import UUID
 import msgspec
 from msgspec import Struct, structs
 
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX
 from evictd.core.pods import KUBERNETES_RUNTIME, MIRROR_ANNOTATION, SOURCE_ANNOTATION
-from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
 from evictd.core.signals.quantities import QuantityError, parse_quantity, round_away
+from evictd.core.workload_policy import RestorePolicy
 from evictd.runtimes.settings import SettingsFor, apply_settings, parse_responders
 from evictd_schemas import Container, DeclaredResponder, Pod, PodResources, Resources, Volume
 

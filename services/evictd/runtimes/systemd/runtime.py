@@ -16,14 +16,14 @@ from pathlib import Path
 import anyio
 from msgspec import Struct, structs
 
-from evictd.config.section_validation import unit_patterns
+from evictd.config.validation.units import unit_patterns
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError
-from evictd.core.reclaim_restore_and_pause_types import RestorePolicy
+from evictd.core.workload_policy import RestorePolicy
 from evictd.infra.concurrency import RunBlocking, cancel_and_wait, in_thread
 from evictd.infra.files import split_lines
 from evictd.infra.scheduling import limit_threads
-from evictd.runtimes import cgroup_mounts, cgroup_owners, cgroup_processes
+from evictd.runtimes.cgroup import mounts, owners, processes
 from evictd.runtimes.change_monitor import ChangeMonitor, wait_for_change
 from evictd.runtimes.interface import (
     Change,
@@ -428,7 +428,7 @@ class SystemdRuntime:
 
     def _build_listing(self, listed: StopSets) -> Listing:
         """Convert units to workloads. Blocks on file reads."""
-        hierarchies = cgroup_mounts.locate(self._paths.cgroup)
+        hierarchies = mounts.locate(self._paths.cgroup)
         rules = self._read_stop_rules()
         running = [
             stop_set
@@ -459,7 +459,7 @@ class SystemdRuntime:
         )
         return Listing(workloads=workloads, complete=not listed.cut, problems=problems)
 
-    def _check_exclusion(self, unit: Unit, hierarchies: cgroup_mounts.Hierarchies) -> str | None:
+    def _check_exclusion(self, unit: Unit, hierarchies: mounts.Hierarchies) -> str | None:
         """Return the reason a running unit is not a workload (invalid name or container),
         or None.
         """
@@ -467,15 +467,13 @@ class SystemdRuntime:
             return problem
         if not self._engine_listed or unit.is_slice or not unit.control_group:
             return None
-        for directory in cgroup_processes.find_cgroup(hierarchies, unit.control_group).directories:
-            if (
-                owner := cgroup_owners.find_nested_owner(directory, systemd_booted=False)
-            ) is not None:
+        for directory in processes.find_cgroup(hierarchies, unit.control_group).directories:
+            if (owner := owners.find_nested_owner(directory, systemd_booted=False)) is not None:
                 return f"{unit.id} runs a container, which is listed by {owner}"
         return None
 
     def _read_stop_rules(self) -> StopRules:
-        lines = split_lines(cgroup_mounts.try_read_text(self._paths.own_process / "cgroup") or "")
+        lines = split_lines(mounts.try_read_text(self._paths.own_process / "cgroup") or "")
         paths = {line.split(":", 2)[2] for line in lines if line.count(":") >= 2}
         return StopRules(
             covers=self._selection.covers,
@@ -503,14 +501,10 @@ class SystemdRuntime:
         return None
 
 
-def _find_workload_paths(unit: Unit, hierarchies: cgroup_mounts.Hierarchies) -> WorkloadPaths:
+def _find_workload_paths(unit: Unit, hierarchies: mounts.Hierarchies) -> WorkloadPaths:
     path = unit.control_group
-    group = (
-        cgroup_processes.find_cgroup(hierarchies, path)
-        if path
-        else cgroup_processes.Cgroup(path=path)
-    )
-    return cgroup_processes.build_workload_paths(group, unit.main_process_id)
+    group = processes.find_cgroup(hierarchies, path) if path else processes.Cgroup(path=path)
+    return processes.build_workload_paths(group, unit.main_process_id)
 
 
 def _report_protected(workloads: Iterable[Workload]) -> tuple[str, ...]:

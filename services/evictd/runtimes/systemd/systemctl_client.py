@@ -22,7 +22,7 @@ from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResu
 from evictd.core.errors import EvictdError, HostError, PeerError
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.scheduling import SharedRead, Throttle
-from evictd.runtimes.cgroup_owners import is_systemd_booted
+from evictd.runtimes.cgroup.owners import is_systemd_booted
 from evictd.runtimes.interface import KILL_SECONDS, StopOperation
 from evictd.runtimes.systemd import protected_units, units
 from evictd.runtimes.systemd.units import (

@@ -12,7 +12,7 @@ from typing import TypeAlias
 from msgspec import Struct
 
 from evictd.infra.files import PROCESS_ID_MAX, split_lines, try_parse_number
-from evictd.runtimes.cgroup_mounts import normalize_limit
+from evictd.runtimes.cgroup.mounts import normalize_limit
 from evictd.runtimes.interface import instance_uid
 
 SUFFIXES = (".service", ".scope", ".slice")

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from evictd.core.compiled_config import Budget, Rules
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.pods import FINAL_PHASES
 from evictd.core.protocol.constants import NODE_PRESSURE, Intent
 from evictd_schemas import Eviction, Pod, Stopped

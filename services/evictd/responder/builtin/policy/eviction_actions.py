@@ -6,10 +6,10 @@ A hard eviction never waits for a webhook, because a host under pressure cannot 
 from msgspec import structs
 
 from evictd.core.effects import StopOutcome, StopResult
-from evictd.core.name_and_threshold_formatting import qualified_name
+from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import RequestType
-from evictd.core.reclaim_restore_and_pause_types import EvictionAction, allows_restart
 from evictd.core.time import Now
+from evictd.core.workload_policy import EvictionAction, allows_restart
 from evictd.responder.builtin.policy import progress_reports
 from evictd.responder.builtin.policy.state import ResponderState
 from evictd_schemas import Eviction, Pod

@@ -10,13 +10,13 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Publish, Retract, StopOutcome, StopResult
+from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
-from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import restore_memory_bytes, restore_process_count
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, HEARTBEAT_SECONDS, RetryCause
 from evictd.core.protocol.metadata import report_topic
-from evictd.core.reclaim_restore_and_pause_types import RestorePolicy, is_auto_restorable
 from evictd.core.time import Now, truncate_to_second
+from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
 from evictd.responder.builtin.policy.kubernetes_default_responder import (
     MESSAGE_BYTES_MAX,
     PAUSE_BASE_SECONDS,

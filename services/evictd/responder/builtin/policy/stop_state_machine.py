@@ -23,8 +23,8 @@ from evictd.core.effects import (
     Tick,
     WakeAt,
 )
+from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
-from evictd.core.name_and_threshold_formatting import qualified_name
 from evictd.core.pods import is_critical, is_never_evicted
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS, RetryCause
 from evictd.core.time import Now, truncate_to_second

@@ -1,0 +1,1 @@
+"""Read eviction settings from the kubelet's flags and files."""

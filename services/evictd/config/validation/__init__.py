@@ -1,0 +1,1 @@
+"""Find errors and probable mistakes in a type-checked configuration."""

@@ -1,0 +1,267 @@
+"""Warn about valid settings that have no effect, or that contradict each other."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from fnmatch import fnmatchcase
+
+from evictd.config.compile import supports_last_resort
+from evictd.config.errors import (
+    Note,
+)
+from evictd.config.named_thresholds import list_values
+from evictd.config.profiles import (
+    configured_thresholds,
+    default_hard_thresholds,
+    profile_of,
+    resolve_thresholds,
+    seconds_of,
+    with_defaults,
+)
+from evictd.config.validation.thresholds import (
+    DISABLED,
+    describe_suspicious_reclaim,
+    describe_suspicious_threshold,
+)
+from evictd.core.compiled_config import LastResort
+from evictd.core.signals.names import (
+    CONTAINERFS_AVAILABLE,
+    CONTAINERFS_INODES_FREE,
+    KUBELET_SIGNALS,
+    SIGNALS,
+    STALL_SIGNALS,
+)
+from evictd.core.signals.threshold_settings import (
+    Fault,
+    parse_minimum_reclaim,
+    parse_threshold_value,
+)
+from evictd.core.signals.thresholds import Amount, Share, Value
+from evictd_schemas.configuration import Configuration, NodeSettings
+
+WILDCARD_SAMPLES = ("", "a", "a-longer.2")
+"""Substitutes for `*` when testing whether one glob pattern covers another."""
+
+TRANSITION_SECONDS_MIN = 10.0
+"""A shorter transition period lets a node condition flap with every sample."""
+INTERVAL_SECONDS_MAX = 60.0
+"""With a longer sampling interval, a leak could exhaust the host between two samples."""
+DERIVED_SIGNALS = (CONTAINERFS_AVAILABLE, CONTAINERFS_INODES_FREE)
+"""Signals whose thresholds are copied from nodefs or imagefs."""
+NEVER_CLEARED = "once met, the threshold would never clear"
+SHADOWED_MESSAGE = "never applies because the earlier pattern {!r} always matches first"
+
+ValueCheck = Callable[[str, str], str | None]
+
+
+def find_shadowed_patterns(patterns: Sequence[str]) -> Iterator[tuple[int, str]]:
+    """Yield the index of each unreachable glob pattern and the earlier pattern that shadows it."""
+    by_prefix: dict[str, list[int]] = {}  # A glob matches only names with its literal prefix.
+    for index, pattern in enumerate(patterns):
+        forms = {pattern, pattern.rpartition("/")[2]}
+        prefixes = {form[:length] for form in forms for length in range(len(form) + 1)}
+        earlier = sorted(other for prefix in prefixes for other in by_prefix.get(prefix, ()))
+        wider = next((other for other in earlier if _covers(patterns[other], pattern)), None)
+        if wider is not None:
+            yield index, patterns[wider]
+        by_prefix.setdefault(pattern.partition("*")[0].partition("?")[0], []).append(index)
+
+
+def _covers(wide: str, narrow: str) -> bool:
+    """Whether glob `wide` matches everything that `narrow` does, estimated from sample names."""
+    if "[" in wide + narrow:
+        return wide == narrow
+    if "/" in wide and "/" not in narrow:
+        return False
+    texts = {narrow.replace("*", sample).replace("?", "x") for sample in WILDCARD_SAMPLES}
+    return all(fnmatchcase(_name_to_match(wide, text), wide) for text in texts)
+
+
+def _name_to_match(wide: str, text: str) -> str:
+    """Strip the namespace from `text` if the pattern has no slash and so matches names only."""
+    return text if "/" in wide else text.rpartition("/")[2]
+
+
+def warn_about_node_settings(settings: NodeSettings) -> Iterator[Note]:
+    """Yield warnings about one node's eviction settings."""
+    hard, soft = (
+        configured_thresholds(settings.eviction_hard),
+        configured_thresholds(settings.eviction_soft),
+    )
+    reclaim = configured_thresholds(settings.eviction_minimum_reclaim)
+    yield from _check_values("evictionHard", hard, describe_suspicious_threshold)
+    yield from _check_values("evictionSoft", soft, describe_suspicious_threshold)
+    yield from _check_values("evictionMinimumReclaim", reclaim, describe_suspicious_reclaim)
+    yield from _check_named_thresholds(settings)
+    yield from _check_soft_above_hard(hard, soft)
+    yield from _check_reclaim_is_reachable({**soft, **hard}, reclaim)
+    yield from _check_grace_periods(settings)
+    yield from _check_unused_reclaim(settings)
+    yield from _check_signal_support(settings)
+    yield from _check_transition_period(settings)
+
+
+def warn_about_disabled_defaults(
+    settings: NodeSettings, *, kubelet: bool = False
+) -> Iterator[Note]:
+    """Warn that setting `evictionHard` disables the other default thresholds, as in the kubelet.
+
+    Call this for the top level only. In a `nodes` entry, replacing the thresholds is intended.
+    """
+    if settings.eviction_hard is None or settings.merge_default_eviction_settings:
+        return
+    configured = configured_thresholds(settings.eviction_hard)
+    if not configured and not settings.thresholds:
+        yield ("evictionHard",), "is empty, which disables all hard thresholds"
+        return
+    disabled = [
+        f"{name} {text}"
+        for name, text in default_hard_thresholds(settings).items()
+        if name not in configured
+    ]
+    if disabled:
+        defaults = ", ".join(disabled)
+        # The kubelet does not merge defaults into --eviction-hard or a drop-in file.
+        remedy = "list them here too" if kubelet else "set mergeDefaultEvictionSettings: true"
+        yield (
+            ("evictionHard",),
+            f"disables the default thresholds {defaults}; {remedy} to keep them",
+        )
+
+
+def warn_about_global_settings(configuration: Configuration) -> Iterator[Note]:
+    """Warn about settings that have no effect, or not the one intended."""
+    names = list(configuration.workloads)
+    for index, wider in find_shadowed_patterns(names):
+        yield ("workloads", names[index]), SHADOWED_MESSAGE.format(wider)
+    for index, wider in find_shadowed_patterns([entry.match for entry in configuration.nodes]):
+        yield ("nodes", index, "match"), SHADOWED_MESSAGE.format(wider)
+    seconds = configuration.sources.interval_seconds
+    if seconds > INTERVAL_SECONDS_MAX:
+        yield (
+            ("sources", "intervalSeconds"),
+            (
+                f"a leak can go unnoticed for {seconds:g} s between samples; the kubelet "
+                "samples every 10 s"
+            ),
+        )
+    is_ignored = not supports_last_resort(configuration, configuration)
+    if is_ignored and configuration.last_resort not in (None, LastResort.NONE):
+        yield ("lastResort",), "has no effect in profile kubelet or on Kubernetes; remove it"
+    directory = configuration.state_folder
+    if directory is not None and not directory.startswith(("/", "~")):
+        yield (
+            ("stateFolder",),
+            (f"{directory} is relative to each command's working directory; use an absolute path"),
+        )
+
+
+def _check_values(name: str, values: Mapping[str, str], check_value: ValueCheck) -> Iterator[Note]:
+    for signal, text in values.items():
+        if (warning := check_value(signal, text)) is not None:
+            yield (name, signal), warning
+
+
+def _check_named_thresholds(settings: NodeSettings) -> Iterator[Note]:
+    if settings.thresholds and not profile_of(settings).expressions:
+        yield ("thresholds",), "is ignored on nodes with profile kubelet"
+    for path, signal, text in list_values(settings.thresholds or ()):
+        if signal in STALL_SIGNALS and ("allOf" in path or "anyOf" in path):
+            continue  # Mild stalls and I/O stalls are meaningful as supporting evidence.
+        if signal in DERIVED_SIGNALS and text != DISABLED:
+            yield path, "containerfs follows the nodefs or imagefs thresholds on almost every host"
+        elif signal in SIGNALS and (warning := describe_suspicious_threshold(signal, text)):
+            yield path, warning
+
+
+def _check_soft_above_hard(hard: Mapping[str, str], soft: Mapping[str, str]) -> Iterator[Note]:
+    for signal, text in soft.items():
+        if signal in hard and _is_not_above(
+            parse_threshold_value(text), parse_threshold_value(hard[signal])
+        ):
+            yield (
+                ("evictionSoft", signal),
+                (f"{text} is not above the hard threshold {hard[signal]}, which triggers first"),
+            )
+
+
+def _is_not_above(soft: Value | Fault | None, hard: Value | Fault | None) -> bool:
+    match soft, hard:
+        case Amount(quantity=one), Amount(quantity=other):
+            return one <= other
+        case Share(fraction=part), Share(fraction=whole):
+            return part <= whole
+    return False
+
+
+def _check_reclaim_is_reachable(
+    thresholds: Mapping[str, str], reclaim: Mapping[str, str]
+) -> Iterator[Note]:
+    for signal, text in reclaim.items():
+        match parse_threshold_value(thresholds.get(signal, DISABLED)), parse_minimum_reclaim(text):
+            case Share(fraction=threshold), Share(fraction=margin) if threshold + margin >= 1:
+                yield (
+                    ("evictionMinimumReclaim", signal),
+                    (
+                        f"{text} plus the threshold {thresholds[signal]} is at least the full "
+                        f"capacity: {NEVER_CLEARED}"
+                    ),
+                )
+
+
+def _check_grace_periods(settings: NodeSettings) -> Iterator[Note]:
+    soft = configured_thresholds(settings.eviction_soft)
+    for signal, text in configured_thresholds(settings.eviction_soft_grace_period).items():
+        path = ("evictionSoftGracePeriod", signal)
+        if signal not in soft:
+            yield path, "has no effect because evictionSoft has no threshold for this signal"
+        elif seconds_of(text) == 0:
+            yield path, f"a grace period of {text} turns the soft threshold into a hard one"
+    if soft and with_defaults(settings).eviction_max_pod_grace_period == 0:
+        yield (
+            ("evictionSoft",),
+            (
+                "evictionMaxPodGracePeriod is 0, so even a soft eviction gives a workload "
+                "only 1 s to stop"
+            ),
+        )
+
+
+def _check_unused_reclaim(settings: NodeSettings) -> Iterator[Note]:
+    thresholds = resolve_thresholds(settings).thresholds
+    signals = {threshold.signal for threshold in thresholds if not threshold.dedicated_only}
+    for signal in configured_thresholds(settings.eviction_minimum_reclaim):
+        if signal not in signals and signal not in DERIVED_SIGNALS:
+            path = ("evictionMinimumReclaim", signal)
+            if any(threshold.signal == signal for threshold in thresholds):
+                yield path, "has no effect unless images are on a separate file system"
+            else:
+                yield path, "has no effect because this signal has no threshold"
+
+
+def _check_signal_support(settings: NodeSettings) -> Iterator[Note]:
+    """Warn about thresholds on containerfs signals, or on signals that a kubelet would reject.
+
+    containerfs thresholds are usually replaced by those of nodefs or imagefs.
+    """
+    for name, signals in (
+        ("evictionHard", settings.eviction_hard),
+        ("evictionSoft", settings.eviction_soft),
+    ):
+        for signal in configured_thresholds(signals):
+            if signal in DERIVED_SIGNALS:
+                text = "is replaced by the nodefs or imagefs threshold on almost every host"
+                yield (name, signal), text
+            elif signal not in KUBELET_SIGNALS and not profile_of(settings).allows_evictd_signals:
+                yield (
+                    (name, signal),
+                    "this signal is specific to evictd; a kubelet would refuse to start",
+                )
+
+
+def _check_transition_period(settings: NodeSettings) -> Iterator[Note]:
+    period = settings.eviction_pressure_transition_period
+    seconds = None if period is None else seconds_of(period)
+    path = ("evictionPressureTransitionPeriod",)
+    if seconds == 0:
+        yield path, f"{period} is treated as 5m0s, as in the kubelet"
+    elif seconds is not None and 0 < seconds < TRANSITION_SECONDS_MIN:
+        yield path, f"{period} is so short that a node condition may flap near its threshold"

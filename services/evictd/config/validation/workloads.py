@@ -1,0 +1,70 @@
+"""Validate the `workloads` section."""
+
+import re
+from collections.abc import Iterator
+
+import msgspec
+
+from evictd.config.errors import Note
+from evictd.config.profiles import bytes_of
+from evictd.config.validation.reclaim import size_problem
+from evictd.core.signals.quantities import MEBIBYTE
+from evictd.core.validation.messages import declared_responder_problems
+from evictd.core.workload_policy import PRIORITIES, EvictionAction, parse_priority
+from evictd_schemas.configuration import Configuration, Workload
+from evictd_schemas.topics import segment_problem
+
+DEPENDENCY_NAME = re.compile(r"[^/\s]+(/[^/\s]+)?")
+"""Matches a `dependsOn` item: `name` or `namespace/name`."""
+
+
+def validate_workloads(configuration: Configuration) -> Iterator[Note]:
+    """Yield the errors in the `workloads` section."""
+    for pattern, workload in configuration.workloads.items():
+        for path, text in _validate_workload(workload):
+            yield ("workloads", pattern, *path), text
+
+
+def warn_about_workloads(configuration: Configuration) -> Iterator[Note]:
+    """Warn about valid workload settings that are unlikely to have the intended effect."""
+    has_webhook = any(responder.webhook is not None for responder in configuration.responders)
+    for pattern, workload in configuration.workloads.items():
+        path = ("workloads", pattern)
+        if workload.action == EvictionAction.WEBHOOK.value and not has_webhook:
+            text = "no responder has a webhook, so only a hard eviction stops this workload"
+            yield (*path, "action"), text
+        if workload.enable is False and workload.protect is False:
+            yield (
+                (*path, "protect"),
+                "has no effect because enable: false already protects this workload",
+            )
+        for name, size in msgspec.to_builtins(workload.request or {}).items():
+            if not size[-1:].isalpha() and 0 < (bytes_of(size) or 0) < MEBIBYTE:
+                yield (*path, "request", name), f"is {size} bytes; did you mean {size}Mi?"
+
+
+def _validate_workload(workload: Workload) -> Iterator[Note]:
+    for problem in declared_responder_problems(workload.responders or (), None, field=""):
+        yield ("responders",), f"{problem.field} {problem.reason}".lstrip()
+    if workload.request is not None:
+        for name, text in msgspec.to_builtins(workload.request).items():
+            if (invalid := size_problem(text)) is not None:
+                yield ("request", name), invalid
+    if workload.priority is not None and not _is_priority(workload.priority):
+        words = ", ".join(PRIORITIES)
+        fault = f"is neither a whole number nor one of {words}"
+        if str(workload.priority).lstrip("+-").isdecimal():
+            fault = "is out of range; a priority must fit in 32 bits"
+        yield ("priority",), f"{workload.priority!r} {fault}"
+    if workload.group is not None and (reason := segment_problem(workload.group)) is not None:
+        yield ("group",), f"{workload.group!r} is not a valid group name: {reason}"
+    for index, name in enumerate(workload.depends_on or ()):
+        if DEPENDENCY_NAME.fullmatch(name) is None:
+            yield ("dependsOn", index), f"{name!r} is neither a name nor a namespace/name"
+
+
+def _is_priority(value: int | str) -> bool:
+    try:
+        return -(2**31) <= parse_priority(value) < 2**31
+    except ValueError:
+        return False

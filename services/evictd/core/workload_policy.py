@@ -1,0 +1,73 @@
+"""Define a workload's priority, eviction action and restore policy.
+
+Labels and the configuration file share these parsers.
+"""
+
+from collections.abc import Iterable
+from enum import StrEnum
+
+from evictd.core.signals.names import Resource, resource_of
+from evictd_schemas import Reason
+
+RESOURCES_FREED_BY_STOP = frozenset({Resource.MEMORY, Resource.PIDS})
+"""Resources that stopping a workload frees. A stop under disk pressure only halts growth, which
+would resume if the workload were restarted.
+"""
+
+ACTION_ANNOTATION = "action"
+"""The request annotation that overrides the workload's eviction action for one eviction."""
+
+PRIORITIES = {"low": -1000, "normal": 0, "high": 1000}
+"""Named priority levels. Workloads with a higher priority are evicted later."""
+
+
+def is_auto_restorable(signal: str | None) -> bool:
+    """Whether a workload evicted for this signal may be restored automatically."""
+    return resource_of(signal or "") in RESOURCES_FREED_BY_STOP
+
+
+class RestorePolicy(StrEnum):
+    """Whether evictd restores a stopped workload automatically."""
+
+    AUTO = "auto"
+    NEVER = "never"
+    """The workload's settings disable automatic restore."""
+    MANUAL = "manual"
+    """Automatic restore is enabled, but no runtime can start the workload or a start would not
+    help.
+    """
+
+
+class EvictionAction(StrEnum):
+    """How the built-in responder evicts a workload."""
+
+    STOP = "stop"
+    """Stop the workload, and restore it once the node has enough headroom."""
+    RESTART = "restart"
+    """Stop the workload and start it again immediately, which frees leaked resources."""
+    WEBHOOK = "webhook"
+    """Leave the eviction to the configured webhooks. evictd stops it only in a hard eviction."""
+
+
+def allows_restart(reason: Reason | None) -> bool:
+    """Whether an eviction with this reason may restart the workload instead of stopping it.
+
+    A restart must free the starved resource, and the request must not demand a stop because an
+    earlier restart did not help.
+    """
+    if reason is None or reason.annotations.get(ACTION_ANNOTATION) == EvictionAction.STOP:
+        return False
+    return is_auto_restorable(reason.signal)
+
+
+def parse_priority(value: int | str) -> int:
+    """Parse an integer or a named priority level. Raise `ValueError` for anything else."""
+    if isinstance(value, str) and value.lower() in PRIORITIES:
+        return PRIORITIES[value.lower()]
+    return int(value)
+
+
+def qualify_names(namespace: str, names: Iterable[str]) -> tuple[str, ...]:
+    """Convert names to `namespace/name`, using `namespace` for those that have none."""
+    stripped = (name.strip() for name in names)
+    return tuple(name if "/" in name else f"{namespace}/{name}" for name in stripped if name)

@@ -1,0 +1,119 @@
+"""Probe the MQTT broker and the state that running workers publish on it."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from msgspec import structs
+
+from evictd.app.credentials import broker_address, state_directory_of
+from evictd.client import connect
+from evictd.config import is_owned
+from evictd.core.errors import EvictdError
+from evictd.doctor.checks.broker import BrokerFacts
+from evictd.doctor.checks.running_workers import StackFacts
+from evictd.doctor.probes import processes
+from evictd.doctor.probes.processes import BROKERS, Process, read_regular_file
+from evictd.evictor.mode import find_configured_mode
+from evictd.infra.broker import apparmor
+from evictd.infra.broker.mosquitto import BrokerDirectory
+from evictd.infra.bus.address import Address
+from evictd.infra.bus.connection_check import probe_broker
+from evictd.infra.bus.feature_check import probe_features
+from evictd.infra.concurrency import in_thread
+from evictd.views.responders import responder_warnings
+from evictd.views.status import list_serving_nodes
+from evictd_schemas import topics
+from evictd_schemas.configuration import Configuration
+
+
+async def gather_broker_facts(
+    configuration: Configuration, all_processes: Sequence[Process]
+) -> BrokerFacts:
+    """Try connecting to the broker with and without credentials, recording failures in
+    the result.
+    """
+    owned = is_owned(configuration.broker)
+    separate, running = (
+        processes.has_separate_workers(all_processes),
+        processes.has_running_workers(all_processes),
+    )
+    remedy = await in_thread(lambda: _find_apparmor_remedy(configuration)) if owned else None
+    try:
+        address = await in_thread(lambda: broker_address(configuration))
+    except EvictdError as error:
+        return BrokerFacts(owned=owned, missing=str(error), apparmor_remedy=remedy)
+    probe = await probe_broker(address)
+    facts = BrokerFacts(
+        url=address.url,
+        owned=owned,
+        here=_is_local(address),
+        tls=address.tls,
+        login=address.username,
+        trial=probe,
+        features=await probe_features(address) if probe.came_back else {},
+        separate=separate,
+        running=running,
+        apparmor_remedy=remedy,
+    )
+    if address.username is None or probe.failure is not None:
+        return facts
+    anonymous = await probe_broker(replace(address, username=None, password=None))
+    return structs.replace(facts, anonymous=anonymous)
+
+
+def _find_apparmor_remedy(configuration: Configuration) -> str | None:
+    return apparmor.find_remedy(BrokerDirectory(state_directory_of(configuration)).path)
+
+
+def _is_local(address: Address) -> bool | None:
+    """Return whether the broker is local; None for a dotless name, such as a Compose service."""
+    if address.loopback:
+        return True
+    return None if "." not in address.host and ":" not in address.host else False
+
+
+def read_broker_config(
+    configuration: Configuration, explicit_path: Path | None, all_processes: Iterable[Process]
+) -> tuple[str, str] | None:
+    """Return the text and path of a Mosquitto configuration, or None if none is readable.
+
+    Tries `explicit_path` first, then the file of the managed broker or of a local Mosquitto.
+    """
+    paths = [explicit_path]
+    if is_owned(configuration.broker):
+        paths.append(BrokerDirectory(state_directory_of(configuration)).configuration)
+    else:
+        running = (
+            process.option("-c")
+            for process in all_processes
+            if process.name in BROKERS and not process.container
+        )
+        paths += [Path(path) for path in running if path]
+    for path in paths:
+        if path is not None and (text := read_regular_file(path)) is not None:
+            return text, str(path)
+    return None
+
+
+async def read_stack(
+    configuration: Configuration, node: str, configured_mode: str | None
+) -> StackFacts | None:
+    """Read a node's worker statuses, mode and workloads from the broker; None if that fails."""
+    try:
+        address = await in_thread(lambda: broker_address(configuration))
+        async with connect(address) as mirror:
+            decision = mirror.get(topics.DECISION, node)
+            observation = mirror.get(topics.OBSERVATION, node)
+            return StackFacts(
+                node=node,
+                workers=tuple(item.message for item in mirror.objects(topics.WORKER, node)),
+                is_served_remotely=any(host != node for host in list_serving_nodes(mirror, node)),
+                running_mode=None if decision is None else find_configured_mode(decision),
+                configured_mode=configured_mode,
+                responders=tuple(entry.name for entry in configuration.responders),
+                responder_warnings=responder_warnings(mirror, configuration, node),
+                pods=() if observation is None else observation.pods or (),
+            )
+    except EvictdError:
+        return None

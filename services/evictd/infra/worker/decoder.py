@@ -1,0 +1,267 @@
+"""Decode and validate the messages that a worker receives.
+
+`MessageDecoder` checks size, JSON syntax, types and values, and drops invalid or outdated messages.
+Every worker counts rejections, but only the topic's designated validator (`Topic.judge`) publishes
+a `MessageRejected` event.
+"""
+
+from collections import OrderedDict
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from hashlib import blake2b
+from typing import Any
+
+from evictd.core.effects import (
+    emit,
+)
+from evictd.core.time import Now
+from evictd.core.validation.decoding import PROBLEMS_MAX, Decoded
+from evictd.core.validation.hand_published_samples import check_time
+from evictd.core.validation_problem import Problem
+from evictd.infra.bus import Delivery
+from evictd.infra.clock import Clock
+from evictd.infra.limits import TokenBucket
+from evictd.infra.worker.decode_cache import SHARED_DECODER
+from evictd.infra.worker.publisher import Publisher
+from evictd_schemas import topics
+from evictd_schemas.topics import PAYLOAD_BYTES_MAX, Place, Role, segment_problem
+
+TOPICS_MAX = 20_000
+"""Number of topics whose revision is tracked. The least recently updated is dropped first."""
+UNNUMBERED = (0, 0)
+"""The revision of a message without `epoch` and `rev`, which third-party clients may omit."""
+
+REPEAT_SECONDS = 600.0
+"""Minimum time between rejection events for a retained payload redelivered on reconnect."""
+LIVE_REPEAT_SECONDS = 1.0
+"""Minimum time between rejection events for a payload that a client keeps publishing."""
+TEXT_CHARACTERS_MAX = 500
+"""Fields and reasons can quote the payload; they are cut so that the event can be published."""
+REJECTIONS_BURST = 100
+REJECTIONS_PER_SECOND = 10.0
+"""Rate limit of a worker's rejection events. The next event counts the `suppressed` ones."""
+REJECTIONS_MAX = 10_000
+"""Number of rejected payloads remembered for rate limiting. The oldest is dropped first."""
+REVISIONED_TOPICS = (
+    topics.PRESSURE,
+    topics.DECISION,
+    topics.REQUEST_STATUS,
+    topics.EVICTION,
+    topics.ORDER,
+    topics.ORDER_STATUS,
+    topics.STOPPED,
+)
+"""Topics that only evictd's workers write, and whose messages carry `epoch` and `rev`."""
+
+Validator = Callable[[Place[Any], Any], Sequence[Problem]]
+"""Checks the values in a decoded message and returns the problems found."""
+
+
+class RevisionTracker:
+    """Tracks each topic's latest `(epoch, rev)` to detect out-of-order messages."""
+
+    def __init__(self) -> None:
+        self._revisions: OrderedDict[str, tuple[int, int]] = OrderedDict()
+        self.ignored = 0
+        """Number of messages dropped as outdated or duplicate."""
+
+    def is_newer(self, topic: str, message: Any) -> bool:
+        """Return whether to accept a message on a topic that third parties may write.
+
+        Unnumbered messages and deletions (None) are always accepted and reset the topic's revision.
+        """
+        revision = UNNUMBERED if message is None else (message.epoch, message.rev)
+        if revision == UNNUMBERED:
+            self._revisions.pop(topic, None)
+            return True
+        if revision <= self._revisions.get(topic, UNNUMBERED):
+            self.ignored += 1
+            return False
+        self._remember(topic, revision)
+        return True
+
+    def is_older(self, topic: str, message: Any) -> bool:
+        """Return whether a message from an evictd worker is older than one already received.
+
+        An equal revision is accepted, because the broker redelivers retained messages on every
+        connection. Clearing a topic does not reset its revision: the writer keeps counting, and a
+        broker restored from an old database may resend the cleared message.
+        """
+        revision = (message.epoch, message.rev)
+        if revision == UNNUMBERED:
+            return False
+        if revision < self._revisions.get(topic, UNNUMBERED):
+            self.ignored += 1
+            return True
+        self._remember(topic, revision)
+        return False
+
+    def _remember(self, topic: str, revision: tuple[int, int]) -> None:
+        self._revisions[topic] = revision
+        self._revisions.move_to_end(topic)
+        if len(self._revisions) > TOPICS_MAX:
+            self._revisions.popitem(last=False)
+
+
+@dataclass(frozen=True, kw_only=True)
+class DecodedMessage:
+    """A validated message and its parsed topic.
+
+    `message` is None if the topic was cleared. `listed` marks a retained message sent on
+    subscribing.
+    """
+
+    place: Place[Any]
+    message: Any
+    listed: bool
+    is_shorthand: bool = False
+
+
+class MessageDecoder:
+    """Decodes and validates the MQTT messages that one worker receives.
+
+    `complete` fills in the omitted fields of abbreviated, hand-written observations. Without it
+    they are skipped, because the evaluator republishes them in full.
+    """
+
+    def __init__(
+        self,
+        role: Role,
+        publisher: Publisher,
+        clock: Clock,
+        admit: Validator,
+        complete: Callable[[Decoded], Decoded] | None = None,
+    ) -> None:
+        self._complete = complete
+        self._role = role
+        self._publisher = publisher
+        self._clock = clock
+        self._validate = admit
+        self._rejected_at: OrderedDict[bytes, float] = OrderedDict()
+        self._revisions = RevisionTracker()
+        self._rate_limit = TokenBucket(REJECTIONS_BURST, REJECTIONS_PER_SECOND)
+        self._suppressed = 0
+        self.rejected = 0
+        """Number of invalid messages received since startup."""
+
+    def open(self, delivery: Delivery) -> DecodedMessage | None:
+        """Decode and validate a message. Return None if it is invalid, outdated or on an unknown
+        topic.
+        """
+        parsed_topic = topics.place(delivery.topic)
+        if parsed_topic is None:
+            return None
+        if not delivery.payload:
+            return DecodedMessage(place=parsed_topic, message=None, listed=delivery.listed)
+        decoded = self._decode(parsed_topic, delivery)
+        if decoded.problems:
+            self.reject(parsed_topic, delivery, decoded.problems)
+            return None
+        if (message := decoded.message) is None:
+            return None
+        if parsed_topic.kind in REVISIONED_TOPICS and self._revisions.is_older(
+            delivery.topic, message
+        ):
+            return None
+        return DecodedMessage(
+            place=parsed_topic,
+            message=message,
+            listed=delivery.listed,
+            is_shorthand=decoded.is_shorthand,
+        )
+
+    @property
+    def outdated(self) -> int:
+        """Number of messages dropped because a newer revision had already arrived."""
+        return self._revisions.ignored
+
+    def reject(
+        self, parsed_topic: Place[Any], delivery: Delivery, problems: Sequence[Problem]
+    ) -> None:
+        """Count an invalid MQTT message and report its errors in a `MessageRejected` event.
+
+        Only the worker responsible for validating the topic publishes the event, which avoids
+        duplicates.
+        """
+        self.rejected += 1
+        if parsed_topic.kind.judge is not self._role:
+            return
+        now, digest = self._clock.now(), _digest(delivery)
+        # Readers drop known event IDs, so a repeated rejection needs a new one.
+        period_seconds = LIVE_REPEAT_SECONDS if digest in self._rejected_at else REPEAT_SECONDS
+        if self._is_rate_limited(digest, now, listed=delivery.listed):
+            return
+        problems = [
+            Problem(
+                field=item.field[:TEXT_CHARACTERS_MAX], reason=item.reason[:TEXT_CHARACTERS_MAX]
+            )
+            for item in problems[:PROBLEMS_MAX]
+        ]
+        first = problems[0]
+        summary = "; ".join(f"{problem.field}: {problem.reason}" for problem in problems)
+        suppressed, self._suppressed = self._suppressed, 0
+        if suppressed:
+            summary += f" ({suppressed} earlier rejections were not reported)"
+        effect = emit(
+            node=parsed_topic.node,
+            worker=self._role,
+            reason="MessageRejected",
+            message=f"{delivery.topic}: {summary}",
+            time=now.utc,
+            about=delivery.topic,
+            transition=f"{digest.hex()} {now.utc.timestamp() // period_seconds:.0f}",
+            figures={
+                "topic": delivery.topic,
+                "field": first.field,
+                "problems": [{"field": item.field, "reason": item.reason} for item in problems],
+                **({"suppressed": suppressed} if suppressed else {}),
+            },
+        )
+        self._publisher.emit(effect.topic, effect.event)
+
+    def _decode(self, parsed_topic: Place[Any], delivery: Delivery) -> Decoded:
+        payload, now = delivery.payload, self._clock.now().utc
+        for level in parsed_topic.names.values():
+            if (problem := segment_problem(level)) is not None:
+                return Decoded(problems=(Problem(field="topic", reason=f"{level!r}: {problem}"),))
+        if len(payload) > PAYLOAD_BYTES_MAX:
+            reason = f"the payload has {len(payload)} bytes; the limit is {PAYLOAD_BYTES_MAX}"
+            return Decoded(problems=(Problem(field="$", reason=reason),))
+        decoded = SHARED_DECODER.decode(parsed_topic, delivery, now)
+        if (message := decoded.message) is None:
+            return decoded
+        problems: list[Problem] = []
+        if parsed_topic.kind is topics.OBSERVATION and not delivery.listed:
+            problems += check_time(message, now)
+        # The default sequence is the time, so an invalid time would be reported twice.
+        derived = "sequence" if problems else None
+        if decoded.is_shorthand:
+            if self._complete is None:
+                return Decoded(problems=decoded.problems)
+            decoded = self._complete(decoded)
+        problems += self._validate(parsed_topic, decoded.message)
+        problems = [
+            entry
+            for entry in problems
+            if entry.field != derived and not decoded.is_placeholder(entry.field)
+        ]
+        return replace(decoded, problems=(*decoded.problems, *problems))
+
+    def _is_rate_limited(self, digest: bytes, now: Now, *, listed: bool) -> bool:
+        last_seconds = self._rejected_at.get(digest)
+        pause_seconds = REPEAT_SECONDS if listed else LIVE_REPEAT_SECONDS
+        if last_seconds is not None and now.boot_seconds - last_seconds < pause_seconds:
+            return True
+        if not self._rate_limit.take(now.boot_seconds):
+            self._suppressed += 1
+            return True
+        self._rejected_at[digest] = now.boot_seconds
+        self._rejected_at.move_to_end(digest)
+        if len(self._rejected_at) > REJECTIONS_MAX:
+            self._rejected_at.popitem(last=False)
+        return False
+
+
+def _digest(delivery: Delivery) -> bytes:
+    """Hash topic and payload, so that a rejection event keeps its ID across restarts."""
+    return blake2b(delivery.topic.encode() + b"\0" + delivery.payload, digest_size=16).digest()

@@ -1,0 +1,277 @@
+"""Report a process's health through liveness files, systemd and its worker status message.
+
+`evictd health` reads the liveness files, so health checks need no network port.
+"""
+
+import asyncio
+import fcntl
+import os
+import socket
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, BinaryIO, Protocol, runtime_checkable
+
+from evictd.infra.bus.mqtt import MqttLink
+from evictd.infra.clock import Clock
+from evictd.infra.journal.sqlite import SqliteJournal
+from evictd.infra.reload_requests import Reloader
+from evictd.infra.worker.inbox import Inbox
+from evictd_schemas import Wish
+from evictd_schemas.topics import Role
+
+HEARTBEAT_SECONDS = 1.0
+HEARTBEATS_PER_WRITE = 10
+"""Liveness files expire after 30 s, and writing them is the expensive part of a heartbeat."""
+STUCK_SECONDS = 30.0
+"""A worker that spends longer than this on one batch of inputs is considered stuck."""
+LAG_WINDOW_HEARTBEATS = 30
+"""The reported event loop lag is the maximum over this many heartbeats."""
+WRITE_FAILURE = "cannot write liveness files"
+
+JOURNAL_LAG_WARNING_SECONDS = 1.0
+"""Journal writes that are pending for longer than this are reported in the worker status."""
+WORKER_PROBLEMS_MAX = 5
+"""The status message lists at most this many problems per worker."""
+
+
+class Liveness:
+    """Measures event loop lag and updates a liveness file for each responsive worker.
+
+    No files are written if `directory` is None. A full disk or a lack of threads is not fatal,
+    since that may be the very pressure that evictd has to relieve.
+    """
+
+    def __init__(
+        self, directory: Path | None, inboxes: Mapping[str, Inbox[Any]], clock: Clock
+    ) -> None:
+        self._directory = directory
+        self._inboxes = inboxes
+        self._clock = clock
+        self._thread = ThreadPoolExecutor(max_workers=1, thread_name_prefix="alive")
+        self._lags = [0.0] * LAG_WINDOW_HEARTBEATS
+        self._beats = 0
+        self._locks: dict[str, BinaryIO] = {}
+        self._written_unready: Mapping[str, str] = {}
+        self.find_unready: Callable[[], Mapping[str, str]] = dict
+        """Returns why each worker that is not ready cannot do its job."""
+        self.problem = ""
+        """The last write error, or empty. The text stays the same while the failure persists."""
+
+    @property
+    def loop_lag_seconds(self) -> float:
+        """The maximum event loop lag over the recent heartbeats."""
+        return max(self._lags)
+
+    def alive(self) -> list[str]:
+        """Return the names of the workers that are not stuck on a batch of inputs."""
+        now_seconds = self._clock.now().boot_seconds
+        return [
+            name
+            for name, inbox in self._inboxes.items()
+            if inbox.busy_since is None or now_seconds - inbox.busy_since < STUCK_SECONDS
+        ]
+
+    async def beat(self) -> list[str]:
+        """Sleep for one heartbeat, update the lag and liveness files, and return the live
+        workers.
+        """
+        loop = asyncio.get_running_loop()
+        due_seconds = loop.time() + HEARTBEAT_SECONDS
+        await asyncio.sleep(HEARTBEAT_SECONDS)
+        self._lags = [*self._lags[1:], max(0.0, loop.time() - due_seconds)]
+        alive, unready = self.alive(), self.find_unready()
+        has_changed = unready.keys() != self._written_unready.keys()
+        is_due = self.problem or has_changed or self._beats % HEARTBEATS_PER_WRITE == 0
+        self._beats += 1
+        if self._directory is not None and is_due:
+            self._written_unready = unready
+            self.problem = await self._write_in_thread(self._directory, alive)
+        return alive
+
+    async def _write_in_thread(self, directory: Path, alive: list[str]) -> str:
+        loop = asyncio.get_running_loop()
+        try:
+            return await loop.run_in_executor(self._thread, self._write, directory, alive)
+        except RuntimeError as error:  # No thread is available; the next heartbeat retries.
+            return f"{WRITE_FAILURE}: {error}"
+
+    def close(self) -> None:
+        """Delete the liveness files, so that a clean shutdown does not look like a hang."""
+        if self._directory is not None:
+            for name in self._inboxes:
+                for kind in ("alive", "fresh", "lock", "unready"):
+                    with suppress(OSError):  # A leftover file just becomes stale.
+                        (self._directory / f"{name}.{kind}").unlink(missing_ok=True)
+        for lock in tuple(self._locks.values()):
+            lock.close()
+        self._thread.shutdown(wait=False)
+
+    def _write(self, directory: Path, alive: list[str]) -> str:
+        """Replace the liveness files atomically. Return an error message, or "" on success."""
+        seconds = self._clock.now().boot_seconds
+        try:
+            # A user's runtime directory can be removed at logout.
+            directory.mkdir(mode=0o711, parents=True, exist_ok=True)
+            for name in alive:
+                if (reason := self._written_unready.get(name)) is None:
+                    (directory / f"{name}.unready").unlink(missing_ok=True)
+                else:
+                    (directory / f"{name}.unready").write_text(reason, "utf-8", "replace")
+                self._renew_lock(directory, name)
+                temporary = directory / f"{name}.fresh"
+                temporary.write_text(f"{seconds:.3f}\n")
+                temporary.replace(directory / f"{name}.alive")
+        except OSError as error:
+            return f"{WRITE_FAILURE}: {error.strerror}"
+        return ""
+
+    def _renew_lock(self, directory: Path, name: str) -> None:
+        """Put a locked file in place. The kernel unlocks it as soon as this process is killed."""
+        temporary = directory / f"{name}.fresh"
+        with ExitStack() as cleanup:
+            lock = cleanup.enter_context(temporary.open("wb"))
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except OSError:
+                return  # Without locks, only the heartbeat's age shows that the process is gone.
+            temporary.replace(directory / f"{name}.lock")
+            cleanup.pop_all()
+        if name in self._locks:
+            self._locks[name].close()
+        self._locks[name] = lock
+
+
+class SystemdNotifier:
+    """Sends sd_notify(3) messages without blocking. Does nothing if `NOTIFY_SOCKET` is unset."""
+
+    def __init__(self, environment: Mapping[str, str] = os.environ) -> None:
+        self._address = environment.get("NOTIFY_SOCKET", "")
+
+    def notify(self, **fields: str) -> None:
+        """Send fields such as `READY="1"` or `WATCHDOG="1"` to systemd."""
+        if not self._address:
+            return
+        address = self._address
+        if address.startswith("@"):  # abstract socket
+            address = "\0" + address[1:]
+        text = "\n".join(f"{name}={value}" for name, value in fields.items())
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as channel:
+            channel.setblocking(False)
+            try:
+                channel.sendto(text.encode(), address)
+            except OSError:
+                return  # systemd is busy or gone, so drop the notification.
+
+
+@runtime_checkable
+class StatisticsReporter(Protocol):
+    """A worker that adds its own statistics to the worker status message."""
+
+    def figures(self) -> Mapping[str, float]:
+        """Return the worker's statistics, keyed by human-readable name."""
+        ...
+
+
+@runtime_checkable
+class ProblemReporter(Protocol):
+    """A worker that reports slow or failing dependencies in the worker status message."""
+
+    def troubles(self) -> Sequence[str]:
+        """Describe the current problems, using the same text for as long as each one lasts."""
+        ...
+
+
+@runtime_checkable
+class ReadinessReporter(Protocol):
+    """A worker that can be alive but unable to do its job, which a restart would not correct."""
+
+    def explain_unready(self) -> str:
+        """Say what the worker lacks; empty if it is ready."""
+        ...
+
+
+@runtime_checkable
+class HoldFileReporter(Protocol):
+    """A worker that obeys the hold file, and lists its holds in the worker status message."""
+
+    def list_file_holds(self) -> tuple[Wish, ...] | None:
+        """Return the unexpired holds, or None if the file has not been read."""
+        ...
+
+
+@dataclass(frozen=True, kw_only=True)
+class Health:
+    """Collects the problems and statistics of a process for its worker status message."""
+
+    liveness: Liveness
+    journals: Mapping[Role, SqliteJournal[Any, Any]]
+    inboxes: Mapping[str, Inbox[Any]]
+    workers: Mapping[Role, object]
+    link: MqttLink | None
+    reloader: Reloader | None = None
+
+    def problems(self) -> str:
+        """Describe all current problems in one line, which is empty if the process is healthy."""
+        problems = [
+            f"the {role}'s journal is behind: {journal.problem or 'the disk is slow'}"
+            for role, journal in self.journals.items()
+            if journal.behind_seconds > JOURNAL_LAG_WARNING_SECONDS
+        ]
+        problems += [
+            f"the {role}'s journal was damaged: {journal.damage}"
+            for role, journal in self.journals.items()
+            if journal.damage
+        ]
+        if self.reloader is not None and self.reloader.status.file and self.reloader.status.error:
+            first_error = self.reloader.status.error.partition("\n")[0]
+            problems.append(f"the configuration file is not in effect: {first_error}")
+        if self.liveness.problem:
+            problems.append(self.liveness.problem)
+        if broker_problem := self._describe_broker_problem():
+            problems.append(broker_problem)
+        for worker in self.workers.values():
+            if isinstance(worker, ProblemReporter):
+                problems += worker.troubles()[:WORKER_PROBLEMS_MAX]
+        return "; ".join(problems)
+
+    def find_unready(self) -> dict[str, str]:
+        """Return the reason for each worker that is not ready, by its name."""
+        broker_problem = self._describe_broker_problem()
+        reasons = {
+            role.value: broker_problem
+            or (worker.explain_unready() if isinstance(worker, ReadinessReporter) else "")
+            for role, worker in self.workers.items()
+        }
+        return {name: reason for name, reason in reasons.items() if reason}
+
+    def _describe_broker_problem(self) -> str:
+        if self.link is None:
+            return ""
+        if not self.link.connected.is_set():
+            return "no connection to the broker"
+        return "the broker is not responding" if self.link.stalled else ""
+
+    def list_file_holds(self) -> tuple[Wish, ...] | None:
+        """Return the holds in the hold file, or None if no worker of this process has read it."""
+        responder = self.workers.get(Role.RESPONDER)
+        return responder.list_file_holds() if isinstance(responder, HoldFileReporter) else None
+
+    def figures(self) -> dict[str, float]:
+        """Return delays in seconds, queue lengths and counts of dropped messages."""
+        statistics: dict[str, float] = {"loop": round(self.liveness.loop_lag_seconds, 3)}
+        for role, journal in self.journals.items():
+            statistics[f"{role} journal"] = round(journal.behind_seconds, 3)
+        if self.link is not None:
+            statistics["broker"] = round(self.link.answer_seconds, 3)
+            statistics["waiting"] = len(self.link.outbox)
+            statistics["events dropped"] = self.link.outbox.dropped
+            statistics["oversized"] = self.link.outbox.oversized
+        for name, inbox in self.inboxes.items():
+            statistics[f"{name} overflowed"] = inbox.overflowed
+        for role, worker in self.workers.items():
+            if isinstance(worker, StatisticsReporter):
+                statistics |= {f"{role} {name}": value for name, value in worker.figures().items()}
+        return statistics

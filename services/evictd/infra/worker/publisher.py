@@ -1,0 +1,163 @@
+"""Publish a worker's messages, and log its events.
+
+`Publisher` stamps retained messages with `epoch` and `rev` and skips unchanged ones.
+"""
+
+import logging
+from collections.abc import Callable
+
+import msgspec
+
+from evictd.core.effects import (
+    BusEffect,
+    Emit,
+    OwnedMessage,
+    Publish,
+    Retract,
+    WakeAt,
+    without_revision,
+)
+from evictd.core.formatting import sanitize_text
+from evictd.core.validation.decoding import Decoded
+from evictd.infra.bus import Bus, Listener
+from evictd.infra.journal.interface import is_recorded
+from evictd.infra.revision_counter import Epoch
+from evictd.infra.worker.decode_cache import SHARED_DECODER
+from evictd_schemas import Decision, Event, Observation, topics
+
+LOGGER = logging.getLogger("evictd.events")
+# Stay silent in processes that do not configure logging, such as simulations.
+LOGGER.addHandler(logging.NullHandler())
+
+EVENT_LOG_LEVELS = {
+    "EvictionFailed": logging.ERROR,
+    "NothingLeftToEvict": logging.ERROR,
+    "LeakSuspected": logging.WARNING,
+    "WouldEvict": logging.WARNING,
+    "SourceFailed": logging.ERROR,
+    "SystemOOM": logging.ERROR,
+    "EvictionLoop": logging.WARNING,
+    "EvictionThresholdMet": logging.WARNING,
+    "MessageIgnored": logging.WARNING,
+    "MessageRejected": logging.WARNING,
+    "NodeHasDiskPressure": logging.WARNING,
+    "NodeHasInsufficientMemory": logging.WARNING,
+    "NodeHasInsufficientPID": logging.WARNING,
+    "ObservationStale": logging.WARNING,
+    "OOMScoreRaised": logging.WARNING,
+    "ProtectionDegraded": logging.WARNING,
+    "ResponderInterrupted": logging.WARNING,
+    "ResponderStale": logging.WARNING,
+}
+"""The log level of each event reason that reports a problem."""
+
+
+class Publisher:
+    """Publishes a worker's retained messages and events, and sets its timers.
+
+    `hold`, if given, saves in the journal the messages that must survive data loss at the broker.
+    """
+
+    def __init__(
+        self,
+        bus: Bus,
+        epoch: Epoch,
+        listener: Listener,
+        wake_at: Callable[[str, float], None],
+        hold: Callable[[str, OwnedMessage | None], None] | None = None,
+    ) -> None:
+        self._bus = bus
+        self._epoch = epoch
+        self._listener = listener
+        self._wake_at = wake_at
+        self._persist = hold
+        self._sequences: dict[str, int] = {}
+        self.published: dict[str, OwnedMessage] = {}
+        """The last message published on each retained topic that this worker owns."""
+        epoch.on_raise(self.republish)
+
+    async def perform(self, key: str, effect: BusEffect) -> None:
+        """Carry out an action that a worker requested: publish, clear a retained topic or set a
+        timer.
+
+        `key` identifies the object, such as a node, that the timer is for.
+        """
+        match effect:
+            case Publish(topic=topic, message=message):
+                self.publish(topic, message)
+            case Retract(topic=topic):
+                self.retract(topic)
+            case Emit(topic=topic, event=event):
+                self.emit(topic, event)
+            case WakeAt(boot_seconds=boot_seconds):
+                self._wake_at(key, boot_seconds)
+
+    def publish(self, topic: str, message: OwnedMessage) -> None:
+        """Publish a retained message unless it equals the last one on that topic."""
+        previous = self.published.get(topic)
+        if previous is not None and without_revision(previous) == without_revision(message):
+            return
+        stamped = self._add_revision(message)
+        self._record(topic, stamped)
+        payload = msgspec.json.encode(stamped)
+        if isinstance(stamped, Observation | Decision):
+            SHARED_DECODER.published = (payload, Decoded(message=stamped))
+        self._send(topic, payload, retain=True)
+
+    def adopt(self, topic: str, message: OwnedMessage | None) -> None:
+        """Record a topic's existing message, for example after a restart, without publishing it.
+
+        None means that another client cleared the topic.
+        """
+        self._record(topic, message)
+
+    def retract(self, topic: str) -> None:
+        """Clear a retained topic by publishing an empty payload."""
+        self._record(topic, None)
+        self._send(topic, b"", retain=True)
+
+    def emit(self, topic: str, event: Event) -> None:
+        """Log an event and publish it, not retained, with its source's next sequence number.
+
+        Numbering starts at the epoch, so it keeps increasing across restarts.
+        """
+        parsed_topic = topics.place(topic)
+        node = parsed_topic.node if parsed_topic is not None else event.source
+        text = f"{event.data.get('reason')} on {node}: {event.data.get('message')}"
+        LOGGER.log(_log_level(event), "%s", sanitize_text(text))
+        sequence = self._sequences.get(event.source, self._epoch.epoch) + 1
+        self._sequences[event.source] = sequence
+        numbered = msgspec.structs.replace(event, sequence=sequence)
+        self._send(topic, msgspec.json.encode(numbered), retain=False)
+
+    def republish(self) -> None:
+        """Publish all of this worker's retained messages again with new version numbers.
+
+        Needed after taking over from another process, or after the broker lost its data.
+        """
+        for topic, message in tuple(self.published.items()):
+            stamped = self._add_revision(message)
+            self.published[topic] = stamped
+            self._send(topic, msgspec.json.encode(stamped), retain=True)
+
+    def _record(self, topic: str, message: OwnedMessage | None) -> None:
+        if message is None:
+            self.published.pop(topic, None)
+        else:
+            self.published[topic] = message
+        if self._persist is not None and is_recorded(topic):
+            self._persist(topic, message)
+
+    def _add_revision(self, message: OwnedMessage) -> OwnedMessage:
+        if "rev" not in type(message).__struct_fields__:
+            return message
+        return msgspec.structs.replace(message, epoch=self._epoch.epoch, rev=self._epoch.next_rev())
+
+    def _send(self, topic: str, payload: bytes, *, retain: bool) -> None:
+        self._bus.publish(topic, payload, retain=retain, publisher=self._listener)
+
+
+def _log_level(event: Event) -> int:
+    """Return the level at which to log an event. Routine events use INFO."""
+    default = logging.WARNING if event.data.get("failed") else logging.INFO
+    return EVENT_LOG_LEVELS.get(str(event.data.get("reason")), default)

@@ -1,0 +1,1 @@
+"""Read and signal cgroups, and treat the children of one cgroup as workloads."""

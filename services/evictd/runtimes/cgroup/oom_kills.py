@@ -1,0 +1,68 @@
+"""Tell whether the kernel's OOM killer ended a cgroup's workload.
+
+The cgroup's counter also includes kills that the workload survived, so it is compared with its
+value when the workload was last seen alive.
+"""
+
+import re
+import signal
+from collections import OrderedDict
+from collections.abc import Iterable
+from pathlib import Path
+
+from evictd.infra.files import try_parse_number
+from evictd.runtimes.cgroup.mounts import list_subtree, try_read_text
+
+INSTANCES_MAX = 4_000
+OOM_KILL_LINE = re.compile(r"^oom_kill (\d{1,20})$", re.MULTILINE)
+FLAGS_FIELD, PENDING_SIGNALS_FIELD = 6, 28
+"""Positions in `/proc/PID/stat`, counted from the field after the command name."""
+PF_SIGNALED = 0x400
+
+
+class OomKillTracker:
+    """Remembers how many OOM kills each workload instance has survived. Its methods block."""
+
+    def __init__(self, proc: Path) -> None:
+        self._proc = proc
+        self._survived: OrderedDict[str, tuple[Path | None, int]] = OrderedDict()
+
+    def __contains__(self, uid: str) -> bool:
+        return uid in self._survived
+
+    def observe(self, uid: str, memory_cgroup: Path | None, pids: Iterable[int]) -> None:
+        """Record that the instance has these processes.
+
+        A victim stays in its cgroup while its memory is freed, and has not survived that kill.
+        """
+        count = _count_kills(memory_cgroup)
+        _, survived = self._survived.pop(uid, (None, 0))
+        if count > survived and any(self._is_dying(pid) for pid in pids if pid):
+            count -= 1
+        self._survived[uid] = memory_cgroup, count
+        if len(self._survived) > INSTANCES_MAX:
+            self._survived.popitem(last=False)
+
+    def has_new_kill(self, uid: str) -> bool:
+        """Return whether there was an OOM kill since the instance was last seen alive."""
+        memory_cgroup, survived = self._survived.get(uid, (None, 0))
+        return _count_kills(memory_cgroup) > survived
+
+    def _is_dying(self, pid: int) -> bool:
+        fields = (try_read_text(self._proc / f"{pid}/stat") or "").rpartition(")")[2].split()
+        if len(fields) <= PENDING_SIGNALS_FIELD:
+            return not fields
+        flags = try_parse_number(fields[FLAGS_FIELD]) or 0
+        pending = try_parse_number(fields[PENDING_SIGNALS_FIELD]) or 0
+        return bool(flags & PF_SIGNALED or pending & (1 << (signal.SIGKILL - 1)))
+
+
+def _count_kills(memory_cgroup: Path | None) -> int:
+    """Count the kills in a cgroup and its descendants, which cgroup v1 does not add up."""
+    if memory_cgroup is None:
+        return 0
+    text = try_read_text(memory_cgroup / "memory.events") or "".join(
+        try_read_text(directory / "memory.oom_control") or ""
+        for directory in list_subtree(memory_cgroup)
+    )
+    return sum(map(int, OOM_KILL_LINE.findall(text)))

@@ -1,0 +1,64 @@
+"""Recognize the cgroups that belong to a container engine or a service manager."""
+
+import os
+import re
+from functools import lru_cache
+from pathlib import Path
+
+from evictd.runtimes.cgroup import mounts
+from evictd.runtimes.cgroup.mounts import is_directory
+
+OWNER_PATTERNS: tuple[tuple[str, re.Pattern[str]], ...] = (
+    ("docker", re.compile(r"docker(-.*)?|buildkit.*|moby")),
+    ("podman", re.compile(r"podman.*|libpod.*|conmon.*")),
+    ("containerd", re.compile(r"containerd.*|cri-containerd.*|nerdctl.*|.*:cri-containerd:.*")),
+    ("kubelet", re.compile(r"kubepods.*|kubelet.*|crio.*|k3s.*|besteffort|burstable")),
+    ("machined", re.compile(r"machine(\.slice)?|lxc.*|libvirt.*|qemu.*|garden|ecs")),
+    ("systemd", re.compile(r"(system|user|init)(-.*)?\.(slice|scope)|user@.*|systemd.*")),
+)
+"""Container and service managers, each with a pattern for the names of its cgroups."""
+UNIT_SUFFIXES = (".service", ".scope", ".slice", ".mount", ".socket", ".swap")
+DEPTH_MAX = 4
+"""Levels below a cgroup to search for a manager's cgroup. Engines do not nest deeper."""
+
+CACHED_PATHS_MAX = 4_000
+"""Two entries for each child cgroup that the cgroup runtime reads."""
+
+
+@lru_cache(maxsize=CACHED_PATHS_MAX)
+def find_owner(path: str, *, systemd_booted: bool) -> str | None:
+    """Return the container or service manager that owns a cgroup path, or None."""
+    for name in path.strip("/").split("/"):
+        if systemd_booted and name.endswith(UNIT_SUFFIXES):
+            return "systemd"
+        for owner, names in OWNER_PATTERNS:
+            if names.fullmatch(name):
+                return owner
+    return None
+
+
+def find_nested_owner(directory: Path, *, systemd_booted: bool) -> str | None:
+    """Return the container or service manager that owns a descendant cgroup, or None."""
+    level = [directory]
+    for _ in range(DEPTH_MAX):
+        level = [parent / name for parent in level for name in list_children(parent)]
+        for child in level:
+            if (owner := find_owner(child.name, systemd_booted=systemd_booted)) is not None:
+                return owner
+    return None
+
+
+def list_children(directory: Path) -> list[str]:
+    """Return the direct child cgroups' names, or an empty list if the directory is missing."""
+    if mounts.is_leaf(directory):
+        return []
+    try:
+        with os.scandir(directory) as entries:
+            return sorted(entry.name for entry in entries if entry.is_dir())
+    except OSError:
+        return []
+
+
+def is_systemd_booted(run_path: Path) -> bool:
+    """Return whether systemd manages this host, using the same check as `sd_booted`."""
+    return is_directory(run_path / "systemd" / "system")

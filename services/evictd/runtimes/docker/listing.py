@@ -1,0 +1,463 @@
+"""List an engine's containers as workloads."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import nullcontext
+from functools import partial
+from math import inf
+from pathlib import Path
+
+import anyio
+from msgspec import Struct, structs
+
+from evictd.core.errors import PeerError
+from evictd.core.formatting import qualified_name
+from evictd.infra.concurrency import RunBlocking
+from evictd.runtimes.cgroup import mounts
+from evictd.runtimes.docker import container_to_pod, naming, protection
+from evictd.runtimes.docker.client import Engine
+from evictd.runtimes.docker.models import STOPPING, ContainerDetails, ContainerSummary, EngineInfo
+from evictd.runtimes.docker.naming import Replicas, WorkloadName
+from evictd.runtimes.docker.paths import DockerPaths, find_workload_paths
+from evictd.runtimes.docker.protection import OwnComponents
+from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits
+from evictd.runtimes.interface import Listing, Workload
+from evictd.runtimes.settings import SettingsFor
+from evictd_schemas import Pod, PodReference
+from evictd_schemas.topics import segment_problem
+
+IMAGES_MAX = 1_000
+"""Size of the image label cache. The cache is cleared when it is full."""
+
+LISTING_CACHE_SECONDS = 10.0
+"""Without events, one list call this often verifies that the engine responds and agrees."""
+INSPECTION_CACHE_SECONDS = 300.0
+"""Containers are inspected this often even without events."""
+SUBSCRIBE_SECONDS = 1.0
+"""Time allowed for the event stream to connect. Earlier responses are not cached."""
+ENDED_MAX = 200
+"""Number of ended instances that are remembered, to look up why they ended."""
+
+CONCURRENT_INSPECTIONS = 8
+"""Additional concurrent inspect calls would only queue inside the engine."""
+NO_MEMORY_ACCOUNTING = (
+    "cgroup memory accounting is disabled: boot with cgroup_enable=memory cgroup_memory=1 "
+    "(Raspberry Pi: in cmdline.txt)"
+)
+
+
+class ComponentSettings(Struct, frozen=True, kw_only=True):
+    """The configured container names and broker URL that identify evictd's own components."""
+
+    names: Iterable[str] = ()
+    broker: str | None = None
+
+
+class EngineCache:
+    """Caches engine information, image labels and the identity of evictd's own containers.
+
+    `own_process` is this process's directory in `/proc`.
+    """
+
+    def __init__(
+        self, engine: Engine, own: ComponentSettings, own_process: Path, run_blocking: RunBlocking
+    ) -> None:
+        self._engine = engine
+        self._own = own
+        self._own_process = own_process
+        self._run_blocking = run_blocking
+        self._image_labels: dict[str, dict[str, str]] = {}
+        self._information: EngineInfo | None = None
+        self._own_components: OwnComponents | None = None
+        self._product: str | None = None
+
+    @property
+    def name(self) -> str:
+        """The runtime name: `docker` until the engine has identified itself as Podman."""
+        return self._product or container_to_pod.DOCKER
+
+    async def information(self) -> EngineInfo:
+        """Return the engine's system information, fetched once because it does not change."""
+        if self._information is None:
+            self._information = await self._engine.information()
+        return self._information
+
+    async def product(self) -> str:
+        """Return `docker` or `podman`, querying the engine if necessary."""
+        if self._product is None:
+            information = await self.information()
+            self._product = (
+                container_to_pod.PODMAN if information.is_podman else container_to_pod.DOCKER
+            )
+        return self._product
+
+    async def own_components(self) -> OwnComponents:
+        """Identify evictd's own container and image, its broker and its socket proxy."""
+        if self._own_components is None:
+            container_id = await self._run_blocking(
+                partial(_read_own_container_id, self._own_process)
+            )
+            own_container = (
+                None if container_id is None else await self._engine.inspect(container_id)
+            )
+            host_name = (await self.information()).name
+            broker = protection.parse_address(self._own.broker or "")
+            engine = protection.parse_address(self._engine.address)
+            proxy = () if engine is None else (engine.host,)
+            self._own_components = OwnComponents(
+                container_id=container_id,
+                image=None if own_container is None else own_container.image,
+                names=frozenset((*self._own.names, *proxy)),
+                broker=protection.mark_if_local(broker, host_name),
+                engine=protection.mark_if_local(engine, host_name),
+            )
+        return self._own_components
+
+    async def image_labels(self, container: ContainerDetails) -> dict[str, str]:
+        """Return the labels of the container's image. Skipped if it has no `evictd.*` label."""
+        if not any(name.startswith("evictd.") for name in container.labels):
+            return {}
+        if container.image not in self._image_labels:
+            if len(self._image_labels) >= IMAGES_MAX:
+                self._image_labels.clear()
+            image = await self._engine.image(container.image)
+            labels = image.config.labels if image is not None and image.config is not None else None
+            self._image_labels[container.image] = labels or {}
+        return self._image_labels[container.image]
+
+
+def _read_own_container_id(own_process: Path) -> str | None:
+    names = ("mountinfo", "cgroup")
+    files = {name: mounts.try_read_text(own_process / name) or "" for name in names}
+    return protection.parse_own_container_id(files)
+
+
+class NamedContainer(Struct, frozen=True, kw_only=True):
+    """An inspected container with its workload name and its image's labels."""
+
+    name: WorkloadName
+    container: ContainerDetails
+    image_labels: dict[str, str]
+
+
+class ListingContext(Struct, frozen=True, kw_only=True):
+    """Engine and host details, gathered once per container list, for converting
+    containers to pods.
+    """
+
+    information: EngineInfo
+    own_components: OwnComponents
+    product: str
+    replicas: Replicas = {}
+    units: Mapping[str, ContainerUnit] = {}
+    not_ready: frozenset[str] = frozenset()
+
+
+class ListedContainer(Struct, frozen=True, kw_only=True):
+    """A workload with the inspection that it was built from."""
+
+    workload: Workload
+    container: ContainerDetails
+
+
+class ContainerDiscovery:
+    """Lists an engine's containers, from a cache while the engine's events are followed.
+
+    `container_ids` maps listed pods to their container IDs. `listed` holds the instances that were
+    running at the last listing, and `ended` those that ran before it.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        cache: EngineCache,
+        units: ContainerUnits,
+        *,
+        places: DockerPaths,
+        settings_for: SettingsFor,
+        run_blocking: RunBlocking,
+    ) -> None:
+        self._engine = engine
+        self._cache = cache
+        self._units = units
+        self._paths = places
+        self._settings_for = settings_for
+        self._run_blocking = run_blocking
+        self._unresponsive: set[str] = set()
+        self.container_ids: dict[PodReference, str] = {}
+        self.listed: dict[PodReference, ListedContainer] = {}
+        self.ended: dict[PodReference, ListedContainer] = {}
+        self._following_since = inf
+        self._changes = 0
+        self._settings_generation = self._listed_generation = 0
+        self._cached: tuple[float, Listing] | None = None
+        self._summaries: dict[str, object] = {}
+        self._inspections: dict[str, tuple[float, ContainerDetails | None]] = {}
+        self._unit_names: dict[str, str | None] = {}
+
+    def set_following(self, *, following: bool) -> None:
+        """State whether `invalidate` is called for each of the engine's events from now on."""
+        self._following_since = anyio.current_time() + SUBSCRIBE_SECONDS if following else inf
+
+    def invalidate(self, container_id: str) -> None:
+        """Make the next listing inspect a container that has changed."""
+        self._changes += 1
+        self._cached = None
+        self._inspections.pop(container_id, None)
+
+    def drop_cached_settings(self) -> None:
+        """Make the next listing apply the configuration again."""
+        self._settings_generation += 1
+        self._changes += 1
+        self._cached = None
+
+    def get_listed(self, pod: PodReference) -> ListedContainer | None:
+        """Return a listed instance, unless the configuration has changed since it was listed."""
+        is_current = self._listed_generation == self._settings_generation
+        return self.listed.get(pod) if is_current else None
+
+    async def list(self) -> Listing:
+        """List all running containers as workloads."""
+        if self._cached is not None and self._is_fresh(self._cached[0], LISTING_CACHE_SECONDS):
+            return self._cached[1]
+        start_seconds, changes = anyio.current_time(), self._changes
+        summaries = await self._engine.containers()
+        self._drop_outdated(summaries)
+        listing = await self._build_listing(summaries) if self._cached is None else self._cached[1]
+        if listing.complete and changes == self._changes:
+            self._cached = start_seconds, listing
+        return listing
+
+    def _is_fresh(self, read_seconds: float, lifetime_seconds: float) -> bool:
+        return read_seconds > max(self._following_since, anyio.current_time() - lifetime_seconds)
+
+    def _drop_outdated(self, summaries: Iterable[ContainerSummary]) -> None:
+        """Drop what has expired or disagrees with the engine's list."""
+        previous = self._summaries
+        self._summaries = {
+            item.id: (item.names, item.state, item.is_troubled) for item in summaries
+        }
+        kept = {
+            container_id: entry
+            for container_id, entry in self._inspections.items()
+            if self._is_fresh(entry[0], INSPECTION_CACHE_SECONDS)
+            and previous.get(container_id) == self._summaries.get(container_id)
+        }
+        has_units = any(self._unit_names.values())  # these change without an engine event
+        if has_units or previous != self._summaries or len(kept) < len(self._inspections):
+            self._cached = None
+        self._inspections = kept
+
+    async def _inspect(self, container_id: str) -> ContainerDetails | None:
+        read_seconds, container = self._inspections.get(container_id, (-inf, None))
+        if container is None or not self._is_fresh(read_seconds, INSPECTION_CACHE_SECONDS):
+            pending = self._inspections[container_id] = (anyio.current_time(), None)
+            container = await self._engine.inspect(container_id)
+            if self._inspections.get(container_id) is pending:  # no event arrived meanwhile
+                self._inspections[container_id] = pending[0], container
+        return container
+
+    async def _build_listing(self, summaries: tuple[ContainerSummary, ...]) -> Listing:
+        information = await self._cache.information()
+        names = naming.assign_names(summaries)
+        containers, errors = await self._inspect_all(
+            {item.id: names[item.id] for item in summaries if _may_be_running(item)}
+        )
+        context = ListingContext(
+            information=information,
+            own_components=await self._cache.own_components(),
+            product=await self._cache.product(),
+            replicas=naming.group_replicas((names[item.id] for item in summaries), summaries),
+            units=await self._units.find_for(item.container for item in containers),
+            not_ready=frozenset(item.id for item in summaries if item.is_troubled),
+        )
+        read = partial(self._build_workloads, containers, context)
+        while True:  # A reload may happen meanwhile.
+            generation = self._settings_generation
+            workloads, label_problems = await self._run_blocking(read)
+            if generation == self._settings_generation:
+                break
+        self._record_container_ids(workloads, names)
+        self._forget_removed(summaries)
+        self._record_instances(workloads, containers, errors)
+        self._unit_names = {item.container.id: None for item in containers}
+        self._unit_names.update((key, unit.name) for key, unit in context.units.items())
+        # Scaling a service renames its containers, so include the names they were listed under.
+        unread = {names[container_id].key for container_id in errors} | {
+            (pod.namespace, pod.name)
+            for pod, container_id in self.container_ids.items()
+            if container_id in errors
+        }
+        return Listing(
+            workloads=workloads,
+            complete=not errors,
+            problems=(*sorted(errors.values()), *label_problems),
+            unread=frozenset(unread) if errors else None,
+        )
+
+    async def find_unit(self, container: ContainerDetails) -> ContainerUnit | None:
+        """Return the systemd unit that currently runs the container, or None."""
+        containers = (container,)
+        unit = (await self._units.find_for(containers)).get(container.id)
+        if unit is None or not unit.is_stoppable:
+            return unit
+        running = {
+            item.id: naming.container_name(item)
+            for item in await self._engine.containers()
+            if _may_be_running(item)
+            and item.id != container.id
+            and self._unit_names.get(item.id, unit.name) == unit.name
+        }
+        names = {
+            container_id: WorkloadName(namespace="", name=name)
+            for container_id, name in running.items()
+        }
+        others, _ = await self._inspect_all(names)
+        return (
+            await self._units.find_for((*containers, *(item.container for item in others)))
+        ).get(container.id)
+
+    async def _inspect_all(
+        self, names: Mapping[str, WorkloadName]
+    ) -> tuple[tuple[NamedContainer, ...], dict[str, str]]:
+        """Inspect containers concurrently; return the running ones, and errors by container ID.
+
+        A container that failed last time takes no slot, so hung ones cannot starve the others.
+        """
+        limit = anyio.CapacityLimiter(CONCURRENT_INSPECTIONS)
+        containers: list[NamedContainer] = []
+        errors: dict[str, str] = {}
+
+        async def inspect(container_id: str, name: WorkloadName) -> None:
+            async with nullcontext() if container_id in self._unresponsive else limit:
+                try:
+                    container = await self._inspect(container_id)
+                    self._unresponsive.discard(container_id)
+                    if container is None or not container.state.running:
+                        return
+                    labels = await self._cache.image_labels(container)
+                    containers.append(
+                        NamedContainer(name=name, container=container, image_labels=labels)
+                    )
+                except PeerError as error:
+                    self._unresponsive.add(container_id)
+                    errors[container_id] = f"{name.namespace}/{name.name}: {error}"
+
+        async with anyio.create_task_group() as tasks:
+            for container_id, name in names.items():
+                tasks.start_soon(inspect, container_id, name)
+        return tuple(containers), errors
+
+    def _build_workloads(
+        self, containers: tuple[NamedContainer, ...], context: ListingContext
+    ) -> tuple[tuple[Workload, ...], tuple[str, ...]]:
+        """Convert inspected containers to workloads and problem messages. Blocks on file reads."""
+        hierarchies = mounts.locate(self._paths.cgroup)
+        workloads: list[Workload] = []
+        problems: list[str] = []
+        for item in sorted(containers, key=lambda entry: entry.name):
+            if (problem := _check_name(item.name)) is not None:
+                problems.append(problem)
+                continue
+            label_settings = container_to_pod.parse_container_labels(
+                item.container, item.image_labels, item.name
+            )
+            pod = container_to_pod.build_pod(
+                item.container,
+                item.name,
+                label_settings,
+                self._settings_for,
+                context.own_components,
+                product=context.product,
+                replicas=context.replicas,
+                unit=context.units.get(item.container.id),
+            )
+            pod = _add_namespace_owners(pod, item, containers)
+            if item.container.id in context.not_ready:
+                pod = structs.replace(pod, ready=False)
+            paths = find_workload_paths(
+                item.container, context.information.cgroup_driver, hierarchies, self._paths.proc
+            )
+            workloads.append(Workload(pod=pod, whereabouts=paths))
+            messages = (
+                *label_settings.problems,
+                container_to_pod.check_webhook_action(pod, self._settings_for(*item.name.key)),
+            )
+            problems += (f"{qualified_name(pod)}: {text}" for text in messages if text is not None)
+        if not context.information.memory_limit:
+            problems.append(NO_MEMORY_ACCOUNTING)
+        return tuple(workloads), tuple(problems)
+
+    def _record_container_ids(
+        self, workloads: Iterable[Workload], names: Mapping[str, WorkloadName]
+    ) -> None:
+        ids_by_name = {name.key: container_id for container_id, name in names.items()}
+        self.container_ids |= {
+            item.reference: ids_by_name[item.pod.namespace, item.pod.name] for item in workloads
+        }
+
+    def _record_instances(
+        self,
+        workloads: Iterable[Workload],
+        containers: Iterable[NamedContainer],
+        errors: Mapping[str, str],
+    ) -> None:
+        by_name = {item.name.key: item.container for item in containers}
+        listed = {
+            pod: item
+            for pod, item in self.listed.items()
+            if item.container.id in errors and self.get_listed(pod) is not None
+        }
+        self._listed_generation = self._settings_generation
+        for workload in workloads:
+            container = by_name[workload.pod.namespace, workload.pod.name]
+            listed[workload.reference] = ListedContainer(workload=workload, container=container)
+        ended = [entry for entry in (self.ended | self.listed).items() if entry[0] not in listed]
+        self.listed, self.ended = listed, dict(ended[-ENDED_MAX:])
+
+    def _forget_removed(self, summaries: Iterable[ContainerSummary]) -> None:
+        """Drop cached entries for containers that no longer exist."""
+        existing = {item.id for item in summaries}
+        self._unresponsive &= existing
+        self.container_ids = {
+            pod: container_id
+            for pod, container_id in self.container_ids.items()
+            if container_id in existing
+        }
+
+
+def _may_be_running(summary: ContainerSummary) -> bool:
+    return summary.state in ("running", "paused", "restarting", STOPPING, "")
+
+
+def _add_namespace_owners(
+    pod: Pod, item: NamedContainer, containers: Sequence[NamedContainer]
+) -> Pod:
+    """Make the pod depend on the containers whose network, PID or IPC namespace it uses.
+
+    It cannot work without them, so these dependencies are explicit even if Compose lists them too.
+    """
+    config = item.container.host_config
+    modes = (config.network_mode, config.pid_mode, config.ipc_mode)
+    shared = [mode for mode in modes if mode and mode.startswith("container:")]
+    if not shared:
+        return pod
+    found = (
+        next((entry for entry in containers if entry.container.lends_network(mode)), None)
+        for mode in shared
+    )
+    owners = tuple(dict.fromkeys("/".join(entry.name.key) for entry in found if entry is not None))
+    return structs.replace(
+        pod,
+        depends_on=tuple(dict.fromkeys((*pod.depends_on, *owners))),
+        inferred_dependencies=tuple(
+            name for name in pod.inferred_dependencies if name not in owners
+        ),
+        attached_to=owners,
+    )
+
+
+def _check_name(name: WorkloadName) -> str | None:
+    for segment in name.key:
+        if (problem := segment_problem(segment)) is not None:
+            return f"container name {segment!r} cannot be used in an MQTT topic: {problem}"
+    return None

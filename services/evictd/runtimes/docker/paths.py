@@ -1,0 +1,132 @@
+"""Locate a container's cgroups and writable layer."""
+
+import re
+from pathlib import Path
+
+from msgspec import Struct
+
+from evictd.infra.files import split_lines
+from evictd.runtimes.cgroup.mounts import Hierarchies, try_read_text
+from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.interface import WorkloadPaths, WritableMount
+
+OCTAL_ESCAPE = re.compile(r"\\([0-7]{3})")
+"""Matches an escaped character in a mount path; see proc_pid_mountinfo(5)."""
+UPPERDIR_OPTION = "upperdir="
+
+
+def find_writable_layer(container: ContainerDetails, proc: Path) -> str | None:
+    """Return the container's overlay upper directory, or None if there is none.
+
+    Falls back to mountinfo, because engines using the containerd image store do not report it.
+    """
+    data = (container.graph_driver.data if container.graph_driver else None) or {}
+    return data.get("UpperDir") or _read_overlay_upperdir(container.state.pid, proc)
+
+
+def _read_overlay_upperdir(process_id: int, proc: Path) -> str | None:
+    """Return the upper directory of the overlay mounted as the process's root."""
+    if not process_id:
+        return None
+    for line in split_lines(try_read_text(proc / str(process_id) / "mountinfo") or ""):
+        mount, _, file_system = line.partition(" - ")
+        fields, details = mount.split(), file_system.split()
+        if len(fields) > 4 and fields[4] == "/" and len(details) > 2 and details[0] == "overlay":
+            uppers = (
+                option for option in details[2].split(",") if option.startswith(UPPERDIR_OPTION)
+            )
+            return next(
+                (_unescape(option.removeprefix(UPPERDIR_OPTION)) for option in uppers), None
+            )
+    return None
+
+
+def _unescape(path: str) -> str:
+    return OCTAL_ESCAPE.sub(lambda match: chr(int(match.group(1), 8)), path)
+
+
+def find_workload_paths(
+    container: ContainerDetails, driver: str, hierarchies: Hierarchies, proc: Path
+) -> WorkloadPaths:
+    """Locate a container's cgroups, writable layer and log. Missing paths are None."""
+    kernel_paths = _read_cgroup_paths(container, proc)
+    guesses = _guess_cgroup_paths(container, driver)
+
+    def find_directory(root: Path | None, controller: str) -> str | None:
+        if root is None:
+            return None
+        unified = root == hierarchies.unified
+        paths = (kernel_paths.get("" if unified else controller), *guesses)
+        directories = (root / path.strip("/") for path in paths if path is not None)
+        return next((str(directory) for directory in directories if directory.is_dir()), None)
+
+    return WorkloadPaths(
+        memory_cgroup=find_directory(hierarchies.memory, "memory"),
+        pids_cgroup=find_directory(hierarchies.pids, "pids"),
+        unified_cgroup=find_directory(hierarchies.unified, ""),
+        main_process_id=container.state.pid or None,
+        writable_layer=find_writable_layer(container, proc),
+        log_file=container.log_path or None,
+        mounts=tuple(
+            WritableMount(
+                source=mount.source, destination=mount.destination, is_bind=not mount.is_volume
+            )
+            for mount in container.mounts or ()
+            if mount.is_writable and mount.source.startswith("/")
+        ),
+    )
+
+
+def _read_cgroup_paths(container: ContainerDetails, proc: Path) -> dict[str, str]:
+    """Map each controller (empty for v2) to the container's cgroup, from `/proc/PID/cgroup`.
+
+    Paths are cut at the container's level, since the process may have moved to a child cgroup.
+    Paths outside this cgroup namespace are ignored.
+    """
+    memberships = try_read_text(proc / str(container.state.pid) / "cgroup") or ""
+    paths: dict[str, str] = {}
+    for line in split_lines(memberships):
+        _, _, rest = line.partition(":")
+        controllers, _, path = rest.partition(":")
+        container_path = _truncate_at_container(path, container.id)
+        if container_path is not None and not path.startswith("/.."):
+            paths |= dict.fromkeys(controllers.split(","), container_path)
+    return paths
+
+
+def _truncate_at_container(path: str, container_id: str) -> str | None:
+    """Truncate a cgroup path after the component that contains the container ID."""
+    levels = path.split("/")
+    for depth, level in enumerate(levels):
+        if container_id in level:
+            return "/".join(levels[: depth + 1])
+    return None
+
+
+def _guess_cgroup_paths(container: ContainerDetails, driver: str) -> tuple[str, ...]:
+    """Return the cgroup paths that Docker and Podman use with the given cgroup driver."""
+    parent = container.host_config.cgroup_parent or ""
+    if driver == "systemd":
+        slices = (_slice_path(parent),) if parent else ("system.slice", "machine.slice")
+        scopes = (f"docker-{container.id}.scope", f"libpod-{container.id}.scope")
+        return tuple(f"{slice_path}/{scope}" for slice_path in slices for scope in scopes)
+    if parent:
+        return (f"{parent}/{container.id}", f"{parent}/libpod-{container.id}")
+    return (f"docker/{container.id}", f"libpod_parent/libpod-{container.id}")
+
+
+def _slice_path(name: str) -> str:
+    """Expand a systemd slice name to its cgroup path: `a-b.slice` becomes `a.slice/a-b.slice`."""
+    if not name.endswith(".slice"):
+        return name
+    words = name.removesuffix(".slice").split("-")
+    slices = ("-".join(words[: depth + 1]) + ".slice" for depth in range(len(words)))
+    return "/".join(slices)
+
+
+class DockerPaths(Struct, frozen=True, kw_only=True):
+    """Locations of the host's kernel file systems, which differ when running in a container."""
+
+    cgroup: Path = Path("/sys/fs/cgroup")
+    proc: Path = Path("/proc")
+    own_process: Path = Path("/proc/self")
