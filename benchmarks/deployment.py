@@ -79,12 +79,12 @@ def run_evictd(launcher: Launcher, options: argparse.Namespace) -> Iterator[Work
         "gateway": {"enabled": has_gateway},
         **options.settings,
     }
-    evictd = WorkerProcesses(folder=Path(tempfile.mkdtemp()), settings=settings, node=NODE)
+    evictd = WorkerProcesses(directory=Path(tempfile.mkdtemp()), settings=settings, node=NODE)
     workers = ["up"]
     with ExitStack() as stack:
         if options.separate:
             workers = [*ROLES, "gateway"] if has_gateway else [*ROLES]
-            broker = Mosquitto(evictd.folder)
+            broker = Mosquitto(evictd.directory)
             broker.start()
             stack.callback(broker.kill)
             evictd.broker = broker.url

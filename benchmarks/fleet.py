@@ -208,7 +208,7 @@ def run_fleet(directory: Path, nodes: int, messages: Messages, seconds: float) -
     with (fleet.path / "broker/acl").open("a") as file:
         file.writelines(f"{rule}\n" for login in logins for rule in login.access_rules())
     evictd = WorkerProcesses(
-        folder=directory,
+        directory=directory,
         settings={**settings, "gateway": {"listen": listen}},
         broker=settings["broker"],
         node=settings["node"],

@@ -48,7 +48,9 @@ def main() -> None:
             sources = kubelet.build_sources(cluster.log_in(namespace.name, "evictd"))
             sources["runtimes"]["kubernetes"]["customResources"] = True
             settings = {"mode": "act", "sources": sources}
-            evictd = WorkerProcesses(folder=Path(directory), node=namespace.name, settings=settings)
+            evictd = WorkerProcesses(
+                directory=Path(directory), node=namespace.name, settings=settings
+            )
             with evictd.started("up"):
                 measure(evictd, options.seconds)
         requests = Counter(

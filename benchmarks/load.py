@@ -116,7 +116,7 @@ def run_rig(roles: Iterable[str], workloads: int, threshold: str = "1Mi") -> Ite
     with tempfile.TemporaryDirectory() as directory:
         broker = Mosquitto(Path(directory))
         workers = WorkerProcesses(
-            folder=Path(directory), settings=settings, broker=broker.url, node=NAME
+            directory=Path(directory), settings=settings, broker=broker.url, node=NAME
         )
         watched = ("observation", "decision", "workers/+", "events/controller/Evicted")
         command = workers.subscribe_command

@@ -2483,9 +2483,7 @@ components:
       - uid
     Reason:
       title: Reason
-      description: 'Why an eviction was requested: the signal, a readable message
-        and kubelet-style
-
+      description: 'Why an eviction was requested: the signal, a message and kubelet-style
         annotations.'
       type: object
       properties:

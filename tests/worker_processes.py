@@ -109,7 +109,7 @@ class WorkerProcesses:
     is a command prefix for the workers, for example to enter a namespace.
     """
 
-    folder: Path
+    directory: Path
     settings: dict[str, Any]
     broker: str | None = None
     node: str
@@ -121,11 +121,11 @@ class WorkerProcesses:
         """The complete environment passed to each subprocess."""
         variables = {
             "PATH": f"{os.environ['PATH']}:/usr/sbin",
-            "HOME": str(self.folder),
-            "XDG_CONFIG_HOME": str(self.folder / "config"),
-            "RUNTIME_DIRECTORY": str(self.folder / "run"),
-            "EVICTD_STATEFOLDER": str(self.folder / "state"),
-            "EVICTD_CONFIG": str(self.folder / "evictd.yaml"),
+            "HOME": str(self.directory),
+            "XDG_CONFIG_HOME": str(self.directory / "config"),
+            "RUNTIME_DIRECTORY": str(self.directory / "run"),
+            "EVICTD_STATEFOLDER": str(self.directory / "state"),
+            "EVICTD_CONFIG": str(self.directory / "evictd.yaml"),
             "EVICTD_NODE": self.node,
         }
         if "gateway" not in self.settings:
@@ -147,8 +147,8 @@ class WorkerProcesses:
     @contextmanager
     def started(self, *workers: str) -> Iterator[None]:
         """Start the workers (or `up`), wait for the broker, and shut down cleanly on exit."""
-        self.folder.chmod(0o711)  # the managed broker runs as another user
-        (self.folder / "evictd.yaml").write_text(json.dumps(self.settings))
+        self.directory.chmod(0o711)  # the managed broker runs as another user
+        (self.directory / "evictd.yaml").write_text(json.dumps(self.settings))
         with self._attach_logs_on_failure():
             try:
                 for worker in workers:
@@ -230,7 +230,7 @@ class WorkerProcesses:
         return self._log(worker).read_text()
 
     def _log(self, worker: str) -> Path:
-        return self.folder / f"{worker}.log"
+        return self.directory / f"{worker}.log"
 
     def _is_broker_ready(self) -> bool:
         self.assert_running()
@@ -248,7 +248,7 @@ class WorkerProcesses:
         try:
             yield
         except AssertionError as failure:
-            for log in sorted(self.folder.glob("*.log")):
+            for log in sorted(self.directory.glob("*.log")):
                 tail = "\n".join(log.read_text().splitlines()[-LOG_LINES:])
                 failure.add_note(f"--- {log.stem}\n{tail}")
             raise

@@ -24,9 +24,7 @@ API_VERSION = "lifecycle.k8s.io/v1alpha1"
 
 
 class Reason(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """Why an eviction was requested: the signal, a readable message and kubelet-style
-    annotations.
-    """
+    """Why an eviction was requested: the signal, a message and kubelet-style annotations."""
 
     signal: str | None = None
     message: str = ""

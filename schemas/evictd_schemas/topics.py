@@ -104,7 +104,7 @@ class Topic(Generic[M]):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Place(Generic[M]):
+class ParsedTopic(Generic[M]):
     """A parsed topic: its pattern (`kind`), its node and its placeholder values (`names`)."""
 
     kind: Topic[M]
@@ -167,7 +167,7 @@ STOPPED = Topic(
     writer=Role.RESPONDER,
     judge=Role.EVICTOR,
 )
-WISH = Topic(
+OPERATOR_COMMAND = Topic(
     path="wishes/{domain}/{key}/{name}", message=Wish, writer=Role.PERSON, judge=Role.EVICTOR
 )
 HOLDS = Topic(path="holds", message=AcceptedHolds, writer=Role.EVICTOR, judge=None)
@@ -193,7 +193,7 @@ TOPICS: tuple[Topic[Any], ...] = (
     ORDER,
     ORDER_STATUS,
     STOPPED,
-    WISH,
+    OPERATOR_COMMAND,
     HOLDS,
     EVENT,
     WORKER,
@@ -216,13 +216,13 @@ def segment_problem(segment: str) -> str | None:
     return None
 
 
-def is_outside(topic: str) -> bool:
+def is_external(topic: str) -> bool:
     """Return whether a topic is outside both `evictd/` and the broker's `$` topics."""
     first = topic.partition("/")[0]
     return first != OWN and not first.startswith("$")
 
 
-def cut(name: str, bytes_max: int = SEGMENT_BYTES_MAX) -> str:
+def truncate(name: str, bytes_max: int = SEGMENT_BYTES_MAX) -> str:
     """Truncate a name to `bytes_max` bytes of UTF-8 without splitting a character."""
     return name.encode()[:bytes_max].decode(errors="ignore")
 
@@ -233,7 +233,7 @@ def levels(participant: str) -> dict[str, str]:
     return {"domain": domain, "key": key}
 
 
-def place(topic: str) -> Place[Any] | None:
+def parse(topic: str) -> ParsedTopic[Any] | None:
     """Parse a topic. Return None if it matches no pattern or its node name is invalid.
 
     An invalid node has no event topic on which a rejection could be published.
@@ -242,7 +242,7 @@ def place(topic: str) -> Place[Any] | None:
 
 
 @lru_cache(maxsize=16)  # Every listener parses the topic of each message.
-def _parse(topic: str) -> Place[Any] | None:
+def _parse(topic: str) -> ParsedTopic[Any] | None:
     parts = topic.split("/")
     if parts[:2] != ROOT.split("/") or len(parts) < 4:
         return None
@@ -251,7 +251,7 @@ def _parse(topic: str) -> Place[Any] | None:
         return None
     for kind in TOPICS:
         if kind.levels[0] == rest[0] and (names := _match(kind.levels, rest)) is not None:
-            return Place(kind=kind, node=node, names=names)
+            return ParsedTopic(kind=kind, node=node, names=names)
     return None
 
 
@@ -282,9 +282,9 @@ def _levels_match(wanted: Iterator[str], levels: Iterator[str]) -> bool:
     return next(levels, None) is None
 
 
-# Descriptive aliases. The original names remain supported.
-ParsedTopic = Place
-OPERATOR_COMMAND = WISH
-parse = place
-truncate = cut
-is_external = is_outside
+# The names of release 0.1.0 remain supported.
+Place = ParsedTopic
+WISH = OPERATOR_COMMAND
+place = parse
+cut = truncate
+is_outside = is_external

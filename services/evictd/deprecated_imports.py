@@ -2,6 +2,7 @@
 
 An import hook gives each module in `ALIASES` a `__getattr__`, and creates the module if it no
 longer exists. A name's new module is imported on first use, with a `DeprecationWarning`.
+The hook also applies `deprecated_members` to the modules that it names.
 """
 
 import sys
@@ -11,6 +12,8 @@ from functools import partial
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
+
+from evictd.deprecated_members import RENAMED, install_old_names
 
 ALIASES: dict[str, dict[str, str]] = {
     "cli.checkup.broker": {
@@ -23,7 +26,7 @@ ALIASES: dict[str, dict[str, str]] = {
     "cli.checkup.broker_file": {
         "BrokerFile": "evictd.doctor.checks.broker:MosquittoConfig",
         "CHECK": "evictd.doctor.checks.broker:CONFIG_CHECK",
-        "LOOPBACK": "evictd.doctor.checks.broker:LOOPBACK",
+        "LOOPBACK": "evictd.deprecated_members:LOOPBACK",
         "Listener": "evictd.doctor.checks.broker:Listener",
         "MQTT_PORT": "evictd.doctor.checks.broker:MQTT_PORT",
         "PACKET_BYTES_NEEDED": "evictd.doctor.checks.broker:PACKET_BYTES_NEEDED",
@@ -133,8 +136,8 @@ ALIASES: dict[str, dict[str, str]] = {
     },
     "client.mirror": {
         "Change": "evictd.client.cache:Change",
-        "Found": "evictd.client.cache:Found",
-        "Mirror": "evictd.client.cache:Mirror",
+        "Found": "evictd.client.cache:CacheEntry",
+        "Mirror": "evictd.client.cache:Cache",
     },
     "collector": {"Collector": "evictd.collector.service:Collector"},
     "collector.service": {"LookAgain": "evictd.collector.service:SampleRequest"},
@@ -173,7 +176,7 @@ ALIASES: dict[str, dict[str, str]] = {
     "core.decision.returns": {"Returns": "evictd.evictor.restore.state:RestoreState"},
     "core.duty": {
         "Assigned": "evictd.core.effects:Assigned",
-        "Duty": "evictd.responder.builtin.policy.state:ResponderState",
+        "Duty": "evictd.responder.builtin.policy.state:StopState",
         "Effect": "evictd.responder.builtin.policy.state:ResponderEffect",
         "Given": "evictd.responder.builtin.policy.state:ResponderInput",
         "Listed": "evictd.responder.builtin.policy.state:LookupResult",
@@ -224,7 +227,7 @@ ALIASES: dict[str, dict[str, str]] = {
         "Case": "evictd.controller.state:TargetState",
         "Clock": "evictd.controller.state:ClockState",
         "Finish": "evictd.controller.state:ChainCompletion",
-        "Held": "evictd.controller.state:TrackedRequest",
+        "Held": "evictd.controller.state:ReceivedRequest",
         "Run": "evictd.controller.state:ChainState",
     },
     "core.protocol.facts": {"TerminalTimes": "evictd.core.protocol.targets:TerminalTimes"},
@@ -259,9 +262,10 @@ ALIASES: dict[str, dict[str, str]] = {
     "runtimes": {
         "Bereft": "evictd.runtimes.interface:DetachedWorkloads",
         "GoOn": "evictd.runtimes.interface:ShouldContinue",
-        "Keeper": "evictd.runtimes.interface:StoppedLister",
-        "Lender": "evictd.runtimes.interface:NetworkSharer",
+        "Keeper": "evictd.runtimes.deprecated:Keeper",
+        "Lender": "evictd.runtimes.deprecated:Lender",
         "Meter": "evictd.runtimes.interface:UsageReporter",
+        "Reclaimer": "evictd.runtimes.deprecated:Reclaimer",
         "Whereabouts": "evictd.runtimes.interface:WorkloadPaths",
         "life_uid": "evictd.runtimes.interface:instance_uid",
     },
@@ -281,7 +285,7 @@ ALIASES: dict[str, dict[str, str]] = {
         "Pruned": "evictd.runtimes.docker.models:PruneResult",
         "Summary": "evictd.runtimes.docker.models:ContainerSummary",
     },
-    "runtimes.docker.rights": {"Sight": "evictd.runtimes.docker.api_access_probe:EngineProbe"},
+    "runtimes.docker.rights": {"Sight": "evictd.doctor.probes.engine_api:EngineProbe"},
     "runtimes.interface": {"Whereabouts": "evictd.runtimes.interface:WorkloadPaths"},
     "runtimes.reclaims": {"Reclaims": "evictd.runtimes.settings:ReclaimOptions"},
     "runtimes.systemd": {"Places": "evictd.runtimes.systemd.runtime:SystemdPaths"},
@@ -327,7 +331,7 @@ ALIASES: dict[str, dict[str, str]] = {
         "Listener": "evictd.infra.bus.router:Listener",
         "Listing": "evictd.infra.bus.router:RetainedSnapshot",
     },
-    "shell.bus.link_trial": {"Trial": "evictd.infra.bus.connection_check:BrokerProbe"},
+    "shell.bus.link_trial": {"Trial": "evictd.doctor.probes.broker_connection:BrokerProbe"},
     "shell.bus.presence": {"Replaced": "evictd.infra.bus.presence:Replaced"},
     "shell.clock": {
         "Clock": "evictd.infra.clock:Clock",
@@ -340,7 +344,7 @@ ALIASES: dict[str, dict[str, str]] = {
         "Loaded": "evictd.config.loader:Loaded",
         "OWNED": "evictd.config.profiles:OWNED",
         "Place": "evictd.config.errors:SourceLocation",
-        "Problem": "evictd.config.errors:Problem",
+        "Problem": "evictd.config.errors:ConfigProblem",
         "Row": "evictd.views.config:SettingRow",
         "SYSTEM_STATE": "evictd.config.profiles:SYSTEM_STATE",
         "bytes_of": "evictd.config.profiles:bytes_of",
@@ -372,7 +376,7 @@ ALIASES: dict[str, dict[str, str]] = {
         "Row": "evictd.infra.journal.interface:Row",
     },
     "shell.supervise": {"Outside": "evictd.infra.worker.context:WorkerContext"},
-    "testing.stage": {"Stage": "evictd.testing.harness:Stage"},
+    "testing.stage": {"Stage": "evictd.testing.harness:ResponderHarness"},
 }
 """Old module below `evictd`, then old name, to the current `module:name`."""
 
@@ -410,6 +414,7 @@ class _AliasLoader(SourceFileLoader):
         exported = list(ALIASES.get(self.name.removeprefix("evictd."), ()))
         if self.path:
             super().exec_module(module)
+            install_old_names(module)
         elif not exported:
             paths = (name.rpartition(".") for name in sorted(_MODULES))
             exported = [child for parent, _, child in paths if parent == self.name]
@@ -421,7 +426,7 @@ class _AliasFinder:
     def find_spec(
         self, name: str, path: Sequence[str] | None, _target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        if name not in _MODULES:
+        if name not in _MODULES and name.removeprefix("evictd.") not in RENAMED:
             return None
         spec = PathFinder.find_spec(name, path)
         # A removed package may linger as a directory of cached bytecode, which has no origin.

@@ -17,7 +17,7 @@ def evictions(*conditions: Any) -> tuple[Eviction, ...]:
     """Return one Eviction of shop/web with the given conditions."""
     bus = FakeBus()
     bus.evict(**({"conditions": conditions} if conditions else {}))
-    return tuple(found.message for found in bus.mirror.objects(topics.EVICTION))
+    return tuple(found.message for found in bus.cache.objects(topics.EVICTION))
 
 
 async def commit_rows(path: Path, *rows: Row[TargetState, ControllerEffect]) -> None:

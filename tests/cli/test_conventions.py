@@ -21,7 +21,7 @@ from evictd.cli.commands import GROUPS
 from evictd.cli.connection import BusOptions
 from evictd.cli.parameter_types import Duration
 from evictd.cli.resource_selection import KINDS, Selection
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.errors import NotFoundError
 from evictd.operations import eviction_requests
 from evictd.operations.name_lookup import resolve_name
@@ -53,10 +53,10 @@ def bus(monkeypatch: pytest.MonkeyPatch) -> FakeBus:
     bus.evict()
 
     @asynccontextmanager
-    async def mirror(*_args: Any, **_kwargs: Any) -> AsyncIterator[Mirror]:
-        yield bus.mirror
+    async def cache(*_args: Any, **_kwargs: Any) -> AsyncIterator[Cache]:
+        yield bus.cache
 
-    monkeypatch.setattr(BusOptions, "connect", mirror)
+    monkeypatch.setattr(BusOptions, "connect", cache)
     monkeypatch.setenv("EVICTD_NODE", NODE)
     return bus
 
@@ -180,7 +180,7 @@ def test_unknown_and_ambiguous_names_are_rejected(run: Run, bus: FakeBus, line: 
 
 def test_workload_name_takes_precedence_over_container_name(bus: FakeBus) -> None:
     bus.observe(pod("cache", runtimeName="db"), pod("db", uid(1)))
-    assert resolve_name(bus.mirror, "db") == "db"
+    assert resolve_name(bus.cache, "db") == "db"
 
 
 @pytest.mark.parametrize("subcommand", ["get", "describe", "watch"])
@@ -217,7 +217,7 @@ def test_request_accepts_durations_and_prints_only_json(
 
 
 async def test_watch_by_target_reports_the_deletion(bus: FakeBus) -> None:
-    items = watch.watch_selection(bus.mirror, Selection(kind="evictions", names=("shop/web",)))
+    items = watch.watch_selection(bus.cache, Selection(kind="evictions", names=("shop/web",)))
     assert (await anext(items)).name == "shop/pod-1-web"
     deletion = asyncio.ensure_future(anext(items))
     await asyncio.sleep(0)
@@ -240,7 +240,7 @@ def test_history_filters(
 @pytest.mark.parametrize("flags", [(), ("--force",)])
 def test_restore_is_forced_only_on_request(run: Run, bus: FakeBus, flags: tuple[str, ...]) -> None:
     run("restore", "nightly", *flags, "--timeout", "10ms")
-    (pending,) = bus.mirror.objects(topics.WISH)
+    (pending,) = bus.cache.objects(topics.OPERATOR_COMMAND)
     assert pending.message.force is bool(flags)
 
 
@@ -248,5 +248,5 @@ def test_restore_is_forced_only_on_request(run: Run, bus: FakeBus, flags: tuple[
 def test_restore_stays_pending_after_the_timeout(run: Run, bus: FakeBus, target: str) -> None:
     result = run("restore", target, "--timeout", "10ms")
     assert "timed out after 0.01 s; the restore is still pending" in str(result.exception)
-    (pending,) = bus.mirror.objects(topics.WISH)
+    (pending,) = bus.cache.objects(topics.OPERATOR_COMMAND)
     assert json.loads(run("restore", "--end", "-o", "json").stdout) == {"removed": [pending.topic]}

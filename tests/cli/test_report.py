@@ -12,12 +12,12 @@ import msgspec
 import pytest
 from click.testing import Result
 
+from evictd.app import event_log
+from evictd.app.pressure_log import CONDITIONS, PressureLog
 from evictd.collector.events import OomKill, build_oom_event
 from evictd.core.effects import emit
 from evictd.core.errors import NotFoundError
-from evictd.infra import event_log
 from evictd.infra.bus import Delivery
-from evictd.infra.pressure_log import CONDITIONS, PressureLog
 from evictd_schemas import NodeCondition, Pod, Pressure, topics
 
 Run = Callable[..., Result]
@@ -48,7 +48,7 @@ def event(hours_ago: float, reason: str, signal: object = "memory.available") ->
         about=NODE,
         transition=str(hours_ago),
         subject="shop/web",
-        figures={"signal": signal},
+        details={"signal": signal},
     )
     return Delivery(topic=effect.topic, payload=msgspec.json.encode(effect.event))
 

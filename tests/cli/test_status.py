@@ -22,7 +22,7 @@ from evictd.core.errors import HostError, PeerError
 from evictd.infra.clock import SystemClock
 from evictd.infra.journal.store import Store
 from evictd.infra.worker.health import Liveness
-from evictd.responder.builtin.policy.state import ResponderState
+from evictd.responder.builtin.policy.state import StopState
 from evictd.views.status import NodeStatus, build_status
 from evictd_schemas import Observation, Pod, topics
 from evictd_schemas.configuration import Configuration, Signals
@@ -41,7 +41,7 @@ def screen(bus: FakeBus) -> list[str]:
 
 
 def node_status(bus: FakeBus) -> NodeStatus:
-    return build_status(bus.mirror, rules_of(CONFIGURATION, NODE), NODE, NOW)
+    return build_status(bus.cache, rules_of(CONFIGURATION, NODE), NODE, NOW)
 
 
 def test_pressure_shows_condition_eviction_and_next_victim() -> None:
@@ -189,7 +189,7 @@ def test_offline_restore_policy_comes_from_the_responder_journal(
     web = msgspec.convert({**pod("web"), "restore": "manual"}, Pod)
     store = Store(host_root / "state" / "responder.journal")
     store.open()
-    store.write([("shop/web", msgspec.json.encode(ResponderState(pod=web)), b"[]")], {}, None)
+    store.write([("shop/web", msgspec.json.encode(StopState(pod=web)), b"[]")], {}, None)
     store.close()
     (stopped_lines,) = (line for line in offline_screen(path) if line.startswith("stopped:"))
     assert stopped_lines.endswith(f"restarts {MANUAL}")
@@ -361,7 +361,7 @@ def test_reported_file_hold_is_shown_and_its_workload_is_not_next() -> None:
 def test_hold_that_expires_beyond_the_last_utc_time_is_listed_once() -> None:
     bus = FakeBus()
     hold = {"verb": "Hold", "until": "9999-12-31T23:59:59-23:00"}
-    bus.publish(topics.WISH, hold, domain="acme.io", key="ops", name="hold")
+    bus.publish(topics.OPERATOR_COMMAND, hold, domain="acme.io", key="ops", name="hold")
     answer = {"wish": "acme.io/ops/hold", "verb": "Hold", "until": "9999-12-31T23:59:59Z"}
     bus.decide(wishes=[{**answer, "state": "InForce", "message": "on hold"}])
     assert node_status(bus).holds == ("on hold, by acme.io/ops",)

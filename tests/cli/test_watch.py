@@ -13,7 +13,7 @@ OTHER = "5b0e3a56-9a51-4c7e-8f2b-0f3f6f7d2b10"
 def test_existing_eviction_is_formatted_as_name_and_json() -> None:
     bus = FakeBus()
     bus.evict()
-    (item,) = watch._list_existing_evictions(bus.mirror)
+    (item,) = watch._list_existing_evictions(bus.cache)
     assert watch.format_change(item, "evictions", "name") == "shop/pod-1-web"
     assert watch.format_change(item, "evictions", "json").startswith(
         '{"node":"edge-7","topic":"evictd/v1/'
@@ -23,7 +23,7 @@ def test_existing_eviction_is_formatted_as_name_and_json() -> None:
 async def test_evictions_are_listed_updated_and_deleted() -> None:
     bus = FakeBus()
     bus.evict()
-    items = watch.watch_items(bus.mirror, "evictions")
+    items = watch.watch_items(bus.cache, "evictions")
     assert (await anext(items)).cells[4] == "Running"
     pending = asyncio.ensure_future(anext(items))
     await asyncio.sleep(0)
@@ -39,7 +39,7 @@ async def test_requests_are_repeated_only_when_they_change() -> None:
     levels = {"domain": "acme.io", "key": "mover", "namespace": "shop", "name": "move"}
     spec = {"target": {"pod": {"name": "web", "uid": OTHER}}, "requester": "acme.io/mover"}
     bus.publish(topics.REQUEST, {"spec": {**spec, "intent": "Eviction"}}, **levels)
-    items = watch.watch_items(bus.mirror, "requests")
+    items = watch.watch_items(bus.cache, "requests")
     assert (await anext(items)).cells[5] == "no status yet"
     pending = asyncio.ensure_future(anext(items))
     await asyncio.sleep(0)
@@ -57,7 +57,7 @@ async def test_requests_are_repeated_only_when_they_change() -> None:
 
 async def test_responders_are_added_updated_and_deleted() -> None:
     bus = FakeBus()
-    items = watch.watch_items(bus.mirror, "responders")
+    items = watch.watch_items(bus.cache, "responders")
     pending = asyncio.ensure_future(anext(items))
     await asyncio.sleep(0)
     bus.publish(topics.REGISTRATION, {"status": "ready"}, domain="acme.io", key="copy")
@@ -72,7 +72,7 @@ async def test_responders_are_added_updated_and_deleted() -> None:
 
 async def test_events_are_streamed_as_rows() -> None:
     bus = FakeBus()
-    pending = asyncio.ensure_future(anext(watch.watch_items(bus.mirror, "events")))
+    pending = asyncio.ensure_future(anext(watch.watch_items(bus.cache, "events")))
     await asyncio.sleep(0)
     data = {"reason": "Evicted", "message": "shop/web is gone"}
     event = {"id": "1", "source": "s", "type": "t", "time": ago(0), "data": data}

@@ -5,13 +5,13 @@ import asyncio
 import msgspec
 import pytest
 
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.client import cache as client_cache
 from evictd.infra.bus import Router
-from evictd_schemas import EvictionRequest, Wish, WorkerStatus, topics
+from evictd_schemas import EvictionRequest, OperatorCommand, WorkerStatus, topics
 
 NODE = "edge-7"
-WISH = topics.WISH.at(NODE, domain="acme.io", key="person", name="hold")
+WISH = topics.OPERATOR_COMMAND.at(NODE, domain="acme.io", key="person", name="hold")
 STATUS = topics.WORKER.at(NODE, worker="all")
 PRESSURE = topics.PRESSURE.at(NODE)
 REQUEST = {"domain": "acme.io", "key": "mover", "namespace": "shop", "name": "move-web"}
@@ -23,8 +23,8 @@ def bus() -> Router:
 
 
 @pytest.fixture
-def cache(bus: Router) -> Mirror:
-    reader = Mirror(bus)
+def cache(bus: Router) -> Cache:
+    reader = Cache(bus)
     bus.attach(reader)
     return reader
 
@@ -36,28 +36,31 @@ def pressure(epoch: int, rev: int, sequence: int = 1) -> bytes:
     )
 
 
-def test_objects_are_found_by_kind_and_by_name(bus: Router, cache: Mirror) -> None:
+def test_objects_are_found_by_kind_and_by_name(bus: Router, cache: Cache) -> None:
     bus.publish(WISH, b'{"verb":"Hold"}', retain=True)
     bus.publish(
-        topics.WISH.at("other", domain="a.io", key="b", name="c"),
+        topics.OPERATOR_COMMAND.at("other", domain="a.io", key="b", name="c"),
         b'{"verb":"Restore"}',
         retain=True,
     )
-    assert [entry.message.verb for entry in cache.objects(topics.WISH)] == ["Hold", "Restore"]
-    assert [entry.topic for entry in cache.objects(topics.WISH, NODE)] == [WISH]
-    assert cache.get(topics.WISH, NODE, domain="acme.io", key="person", name="hold") == Wish(
-        verb="Hold"
-    )
+    assert [entry.message.verb for entry in cache.objects(topics.OPERATOR_COMMAND)] == [
+        "Hold",
+        "Restore",
+    ]
+    assert [entry.topic for entry in cache.objects(topics.OPERATOR_COMMAND, NODE)] == [WISH]
+    assert cache.get(
+        topics.OPERATOR_COMMAND, NODE, domain="acme.io", key="person", name="hold"
+    ) == OperatorCommand(verb="Hold")
     assert cache.get(topics.PRESSURE, NODE) is None
 
 
-def test_empty_payload_deletes_entry(bus: Router, cache: Mirror) -> None:
+def test_empty_payload_deletes_entry(bus: Router, cache: Cache) -> None:
     bus.publish(WISH, b'{"verb":"Hold"}', retain=True)
     bus.publish(WISH, b"", retain=True)
-    assert cache.objects(topics.WISH) == []
+    assert cache.objects(topics.OPERATOR_COMMAND) == []
 
 
-def test_only_newer_revision_applies_until_topic_is_cleared(bus: Router, cache: Mirror) -> None:
+def test_only_newer_revision_applies_until_topic_is_cleared(bus: Router, cache: Cache) -> None:
     for epoch, rev, sequence in ((2, 5, 1), (2, 4, 2), (1, 9, 3), (2, 5, 4)):
         bus.publish(PRESSURE, pressure(epoch, rev, sequence), retain=True)
     entry = cache.get(topics.PRESSURE, NODE)
@@ -71,7 +74,7 @@ def test_only_newer_revision_applies_until_topic_is_cleared(bus: Router, cache: 
 
 
 def test_worker_status_accepts_same_revision_but_ignores_stale_last_will(
-    bus: Router, cache: Mirror
+    bus: Router, cache: Cache
 ) -> None:
     for status, connection in (("ready", 2), ("lost", 1), ("disconnected", 2)):
         message = WorkerStatus(worker="all", status=status, epoch=1, connection=connection)
@@ -82,26 +85,24 @@ def test_worker_status_accepts_same_revision_but_ignores_stale_last_will(
 
 
 @pytest.mark.parametrize("payload", [b"{", b"\xff", b"[" * 200_000, b'{"verb":1}', b"null"])
-def test_invalid_payload_is_recorded_with_reason(
-    bus: Router, cache: Mirror, payload: bytes
-) -> None:
+def test_invalid_payload_is_recorded_with_reason(bus: Router, cache: Cache, payload: bytes) -> None:
     bus.publish(WISH, payload, retain=True)
-    assert cache.objects(topics.WISH) == []
+    assert cache.objects(topics.OPERATOR_COMMAND) == []
     assert cache.unreadable[WISH].reason
     bus.publish(WISH, b'{"verb":"Hold"}', retain=True)
     assert cache.unreadable == {}
 
 
 def test_cache_can_be_limited_to_one_node(bus: Router) -> None:
-    reader = Mirror(bus, NODE)
+    reader = Cache(bus, NODE)
     bus.attach(reader)
     bus.publish(WISH, b'{"verb":"Hold"}', retain=True)
     bus.publish(topics.PRESSURE.at("other"), pressure(1, 1), retain=True)
-    assert [entry.place.node for entry in reader.objects(topics.WISH)] == [NODE]
+    assert [entry.place.node for entry in reader.objects(topics.OPERATOR_COMMAND)] == [NODE]
     assert reader.objects(topics.PRESSURE) == []
 
 
-def test_publish_and_clear(bus: Router, cache: Mirror) -> None:
+def test_publish_and_clear(bus: Router, cache: Cache) -> None:
     cache.publish(topics.REQUEST, EvictionRequest(), NODE, **REQUEST)
     assert topics.REQUEST.at(NODE, **REQUEST) in bus.retained
     cache.clear(topics.REQUEST, NODE, **REQUEST)
@@ -109,7 +110,7 @@ def test_publish_and_clear(bus: Router, cache: Mirror) -> None:
 
 
 @pytest.mark.looptime
-async def test_watch_yields_changes_and_events_in_order(bus: Router, cache: Mirror) -> None:
+async def test_watch_yields_changes_and_events_in_order(bus: Router, cache: Cache) -> None:
     event = topics.EVENT.at(NODE, worker="controller", reason="Evicted")
     text = (
         b'{"id":"1","source":"s","type":"evictd.Evicted.v1","time":"2026-01-01T00:00:00Z",'
@@ -118,7 +119,7 @@ async def test_watch_yields_changes_and_events_in_order(bus: Router, cache: Mirr
     seen: list[tuple[str, bool]] = []
 
     async def read() -> None:
-        async for change in cache.watch(topics.WISH, topics.EVENT):
+        async for change in cache.watch(topics.OPERATOR_COMMAND, topics.EVENT):
             kind, gone = change.place.kind, change.found is None
             seen.append((kind.path, gone))
 
@@ -134,13 +135,17 @@ async def test_watch_yields_changes_and_events_in_order(bus: Router, cache: Mirr
     task.cancel()
     await asyncio.wait([task])
     events = [(topics.EVENT.path, False)] * 2
-    assert seen == [(topics.WISH.path, False), *events, (topics.WISH.path, True)]
+    assert seen == [
+        (topics.OPERATOR_COMMAND.path, False),
+        *events,
+        (topics.OPERATOR_COMMAND.path, True),
+    ]
     assert cache.objects(topics.EVENT) == []
 
 
 @pytest.mark.looptime
 async def test_slow_watcher_drops_and_counts_oldest_changes(
-    bus: Router, cache: Mirror, monkeypatch: pytest.MonkeyPatch
+    bus: Router, cache: Cache, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(client_cache, "CHANGES_MAX", 2)
     changes = cache.watch()

@@ -35,9 +35,7 @@ NODE = "edge"
 
 @pytest.fixture(autouse=True)
 def forbid_blocking_calls() -> Iterator[None]:
-    """Forbid blocking calls on the event loop, except in `inline` and when writing fake
-    host files.
-    """
+    """Forbid blocking calls on the event loop, except in `inline` and for fake host files."""
     with blockbuster_ctx() as guard:
         for function in guard.functions.values():
             function.can_block_in("evictd/infra/concurrency.py", "inline")

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import anyio
 import pytest
-from tests.evictor.stage import START, Stage, pod_of, rules_of
+from tests.evictor.harness import START, EvictorHarness, pod_of, rules_of
 
 from evictd.collector.host_processes import ProcessScanner
 from evictd.collector.observation import Readings
@@ -95,7 +95,7 @@ class Scans:
         self.count, self.seconds, self.cpu_seconds = 0, 0, 0
         self.stall_seconds_per_scan = self.cpu_seconds_per_scan = 0
         monkeypatch.setattr(time, "thread_time", lambda: self.cpu_seconds)
-        self._stage = Stage(rules_of("memory.available<1Gi"))
+        self._harness = EvictorHarness(rules_of("memory.available<1Gi"))
         sources = Sources(proc_path=str(proc), cgroup_path=str(proc))
         self.scanner, scan = ProcessScanner(sources, self, in_thread), host_processes.scan
 
@@ -112,7 +112,7 @@ class Scans:
 
     async def sample(self, available, after, workloads=()):
         self.seconds += after
-        update = self._stage.evaluate(available)
+        update = self._harness.evaluate(available)
         self.scanner.on_pressure(update.pressure)
         signals = update.observation.signals
         readings = Readings(

@@ -38,9 +38,7 @@ def rank_workloads(host: Any, *candidates: Workload) -> list[RankingEntry]:
 def test_page_cache_does_not_count_as_freed_by_eviction(
     host: Any, workload: Callable[..., Workload]
 ) -> None:
-    """Stopping the service frees 2.5 of its 13 GB, so a workload with 3 GiB anonymous
-    ranks first.
-    """
+    """Stopping the service frees 2.5 of its 13 GB, so 3 GiB of anonymous memory ranks first."""
     group = host.group("plain", usage_mib=3 * 1024)
     first, second = rank_workloads(host, workload("heavy", heavy(host)), workload("plain", group))
     assert (first.pod.name, second.pod.name) == ("plain", "heavy")

@@ -53,7 +53,7 @@ async def test_observation_contains_all_signals_and_workloads(
     assert not observation.layout.dedicated_image_fs
     assert [pod.name for pod in observation.pods or ()] == ["web"]
     assert observation.pods_complete
-    statistics = harness.collector.figures()
+    statistics = harness.collector.statistics()
     filesystem = next(name for name in statistics if name.startswith("file system "))
     for source in ("memory", "stalls", "process ids", filesystem.removesuffix(" seconds")):
         assert statistics[f"{source} seconds"] >= 0
@@ -148,7 +148,7 @@ async def test_invalid_messages_are_counted_and_ignored(harness: Any) -> None:
         harness.router.publish(topics.ORDER_STATUS.at(NODE, name="x"), b"\xff", retain=True)
         await asyncio.sleep(1)
     assert watcher.times == [0]
-    assert harness.collector.reception.rejected == 2
+    assert harness.collector.decoder.rejected == 2
     assert watcher.reasons == []
 
 

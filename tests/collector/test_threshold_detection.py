@@ -212,9 +212,9 @@ async def test_reads_per_idle_minute(
         publish_threshold(harness)
         await asyncio.sleep(5)
         reads.clear()
-        before = harness.collector.figures()["memory polls"]
+        before = harness.collector.statistics()["memory polls"]
         await asyncio.sleep(60)
-    assert harness.collector.figures()["memory polls"] - before == pytest.approx(polls, abs=1)
+    assert harness.collector.statistics()["memory polls"] - before == pytest.approx(polls, abs=1)
     samples = len(watcher.times) - 1
     assert samples == 6
     assert reads["w1"] <= 3 * samples

@@ -88,17 +88,17 @@ async def test_unresponsive_engine_appears_in_the_status_until_it_recovers(
     runtime.takes_seconds = 10**6
     async with harness.running():
         await asyncio.sleep(1)
-        assert harness.collector.troubles() == []
+        assert harness.collector.problems() == []
         await asyncio.sleep(2)
-        assert harness.collector.troubles() == ["stub is not responding"]
-        assert 2.5 < harness.collector.figures()["stub waiting"] < 3.5
+        assert harness.collector.problems() == ["stub is not responding"]
+        assert 2.5 < harness.collector.statistics()["stub waiting"] < 3.5
         await asyncio.sleep(5)
-        assert harness.collector.troubles() == ["stub: no answer within 5 s"]
+        assert harness.collector.problems() == ["stub: no answer within 5 s"]
         runtime.takes_seconds = 0.5
         await asyncio.sleep(20)
-        assert harness.collector.troubles() == []
-        assert harness.collector.figures()["stub waiting"] == 0
-        assert harness.collector.figures()["stub seconds"] == pytest.approx(0.5, abs=0.01)
+        assert harness.collector.problems() == []
+        assert harness.collector.statistics()["stub waiting"] == 0
+        assert harness.collector.statistics()["stub seconds"] == pytest.approx(0.5, abs=0.01)
 
 
 async def test_incomplete_listing_is_published_as_incomplete(harness: Any, runtime: Any) -> None:
@@ -165,7 +165,7 @@ async def test_too_many_workloads_are_cut_and_counted(
     async with harness.running() as watcher:
         await asyncio.sleep(1)
     assert not watcher.last.pods_complete
-    assert harness.collector.figures()["pods cut"] == 700 - len(watcher.last.pods or ()) > 0
+    assert harness.collector.statistics()["pods cut"] == 700 - len(watcher.last.pods or ()) > 0
     assert watcher.reasons == ["ProtectionDegraded"]
 
 

@@ -7,6 +7,9 @@ import pytest
 from tests.compat.conftest import for_releases_with
 from tests.compat.surface import accepts_same_calls, describe
 
+from evictd.infra.broker.acl import access_list
+from evictd.testing import FakeRuntime
+
 
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 @for_releases_with("api.json")
@@ -66,3 +69,28 @@ def test_unknown_names_still_fail():
     assert not hasattr(import_module("evictd.shell.bus"), "Missing")
     with pytest.raises(ModuleNotFoundError):
         import_module("evictd.shell.missing")
+
+
+async def test_renamed_method_warns_and_still_works():
+    with pytest.warns(DeprecationWarning, match=r"renamed to FakeRuntime\.exists") as caught:
+        assert await FakeRuntime().keeps("shop", "web", "missing") is await FakeRuntime().exists(
+            "shop", "web", "missing"
+        )
+    assert caught[0].filename == __file__
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+async def test_override_of_a_renamed_method_is_still_called():
+    class Custom(FakeRuntime):
+        async def keeps(self, namespace, name, runtime_id):
+            return ("overridden", await super().keeps(namespace, name, runtime_id))
+
+    inherited = await FakeRuntime().exists("shop", "web", "missing")
+    assert await Custom().exists("shop", "web", "missing") == ("overridden", inherited)
+    assert isinstance(Custom(), import_module("evictd.runtimes").Keeper)
+
+
+def test_renamed_parameter_warns_and_still_works():
+    responders = ()
+    with pytest.warns(DeprecationWarning, match="askings of access_list is now responders"):
+        assert access_list(askings=responders) == access_list(responders=responders)

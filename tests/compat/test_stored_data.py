@@ -18,15 +18,15 @@ from tests.compat.conftest import for_releases_with
 from tests.compat.surface import stored_names
 from tests.infra.test_journal_upgrade import KINDS, find_lost_fields
 
+from evictd.app.event_log import LoggedEvent
+from evictd.app.pressure_log import Activity, ConditionChange
 from evictd.cli.simulate import replay_command
 from evictd.controller.state import TargetState
 from evictd.core.effects import ControllerEffect, Publish
 from evictd.fleet.directory import Registry
 from evictd.infra.concurrency import in_thread
-from evictd.infra.event_log import LoggedEvent
 from evictd.infra.journal.sqlite import SqliteJournal
-from evictd.infra.pressure_log import Activity, ConditionChange
-from evictd.responder.builtin.policy.state import ResponderEffect, ResponderState
+from evictd.responder.builtin.policy.state import ResponderEffect, StopState
 from evictd.runtimes.docker.image_usage_file import ImageUsageStore, _Content, _File
 from evictd.runtimes.systemd.dependents import DependentsStore, StopRecord
 from evictd.simulation.recording import RecordedMessage, RecordingHeader, parse_recording
@@ -36,7 +36,7 @@ RELEASE = Path(__file__).parents[1] / "fixtures" / "release-0.1.0"
 RECORDING = (RELEASE / "recording.jsonl").read_bytes()
 STORED_TYPES = {
     "controller state": [TargetState],
-    "responder state": [ResponderState],
+    "responder state": [StopState],
     # msgspec cannot describe the untagged messages in Publish; the journal test covers it.
     "effects": [
         kind for kind in get_args(ControllerEffect | ResponderEffect) if kind is not Publish

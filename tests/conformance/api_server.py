@@ -18,8 +18,8 @@ from evictd.core.protocol.constants import (
     EXPECTED_MAX,
     FINAL_STATES,
     ConditionStatus,
-    ConditionType,
     Intent,
+    RequestConditionType,
     ResponderState,
 )
 from evictd.core.protocol.constants import MESSAGE_LENGTH_MAX as RESPONDER_MESSAGE_LENGTH_MAX
@@ -74,7 +74,7 @@ def condition_problems(conditions: Sequence[Condition]) -> Iterator[Problem]:
 
 def frozen_problems(old: Sequence[Condition], new: Sequence[Condition]) -> Iterator[Problem]:
     """Reject changes to an Eviction's built-in conditions once they are True."""
-    for kind in ConditionType:
+    for kind in RequestConditionType:
         previous = find_condition(old, kind)
         if (
             previous is not None

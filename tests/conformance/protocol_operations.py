@@ -17,7 +17,7 @@ from tests.conformance.protocol_scenarios import assert_same_steps, run_scenario
 
 from evictd.controller import request_sync
 from evictd.core.protocol import conditions, metadata, responders, targets
-from evictd.core.protocol.constants import UPSTREAM, ConditionType
+from evictd.core.protocol.constants import UPSTREAM, RequestConditionType
 from evictd_schemas import (
     Condition,
     Eviction,
@@ -109,7 +109,7 @@ def select_relevant_eviction(given: Given) -> dict[str, Any]:
 
 
 def copy_condition(given: Given) -> dict[str, Any]:
-    kind = ConditionType(given["type"])
+    kind = RequestConditionType(given["type"])
     current = _parse_conditions(given["requestConditions"])
     merged, changed = conditions.copy_condition(
         current, _parse_conditions(given["evictionConditions"]), kind, ORIGIN
@@ -214,19 +214,30 @@ def sort_chain(given: Given) -> dict[str, Any]:
     }
 
 
+def _find_next_deadline(before, after, entries, target, basis):
+    """Derive upstream's resync time from the deadline functions that the controller uses."""
+    if (active := responders.active_responder(after)) is None:
+        return None
+    started = responders.heartbeat_deadline(ResponderStatus(name=active.name, start_time=ORIGIN))
+    entry = responders.responder_status(entries, active.name)
+    if entry is None or active != responders.active_responder(before):
+        return started.time
+    if target is responders.TargetPhase.ENDED:
+        return responders.final_report_deadline(entry, basis)
+    return responders.heartbeat_deadline(entry).time or started.time
+
+
 def advance_chain(given: Given) -> dict[str, Any]:
     pod = parse_pod(given["pod"])
-    step = responders.progress_chain(
-        _parse_chain(given["targetResponders"]),
-        [decode(item, ResponderStatus) for item in given["responders"] or ()],
-        _parse_target_state(given),
-        ORIGIN,
-        basis=None if pod is None else pod.deletion_time,
-    )
+    chain, target = _parse_chain(given["targetResponders"]), _parse_target_state(given)
+    entries = [decode(item, ResponderStatus) for item in given["responders"] or ()]
+    basis = None if pod is None else pod.deletion_time
+    step = responders.progress_chain(chain, entries, target, ORIGIN, basis=basis)
+    deadline = None if step.done else _find_next_deadline(chain, step.chain, entries, target, basis)
     return {
         "targetResponders": msgspec.to_builtins(step.chain),
         "progressionDone": step.done,
-        "resyncAfter": to_seconds(step.resync_time),
+        "resyncAfter": to_seconds(deadline),
     }
 
 
@@ -261,11 +272,11 @@ def _parse_chain(given: list[Any] | None) -> tuple[TargetResponder, ...]:
     return tuple(decode(item, TargetResponder) for item in given or ())
 
 
-def _apply_verdict(given: Given, verdict: conditions.Verdict) -> dict[str, Any]:
+def _apply_verdict(given: Given, verdict: conditions.DesiredConditions) -> dict[str, Any]:
     merged, changed = conditions.apply_verdict(
         _parse_conditions(given["conditions"]), verdict, ORIGIN
     )
-    managed = [conditions.find_condition(merged, kind) for kind in ConditionType]
+    managed = [conditions.find_condition(merged, kind) for kind in RequestConditionType]
     return {
         "conditions": [encode_condition(item) for item in managed if item is not None],
         "changed": changed,

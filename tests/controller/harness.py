@@ -10,12 +10,12 @@ from evictd.controller.state import (
     ControllerInput,
     EvictionsRecovered,
     PodObserved,
+    ReceivedRequest,
     RegistrationUpdate,
     ReportUpdate,
     RequestDeleted,
     RequestUpdate,
     TargetState,
-    TrackedRequest,
 )
 from evictd.core.compiled_config import ControllerRules, Mode
 from evictd.core.effects import ControllerEffect, Emit, Tick, WakeAt
@@ -178,7 +178,7 @@ class TargetHarness:
         )
         return PodObserved(pod=self.pod, moment=moment, live=live, complete=True)
 
-    def _as_retained(self, tracked: TrackedRequest) -> RequestUpdate:
+    def _as_retained(self, tracked: ReceivedRequest) -> RequestUpdate:
         requester, namespace, name = tracked.topic_levels
         return RequestUpdate(
             requester=requester,

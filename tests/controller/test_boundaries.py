@@ -13,7 +13,7 @@ from evictd.controller.progress_report_merging import (
     classify_report,
 )
 from evictd.controller.request_sync import _check_protection
-from evictd.controller.state import ChainState, ReportUpdate, TargetState, TrackedRequest
+from evictd.controller.state import ChainState, ReceivedRequest, ReportUpdate, TargetState
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import Emit
 from evictd.core.protocol.constants import EVICTD
@@ -212,7 +212,7 @@ def test_requested_event_names_target(target: Target, subject: str) -> None:
         request("one"),
         spec=EvictionRequestSpec(requester="acme.io/x", intent="Eviction", target=target),
     )
-    held = TrackedRequest(
+    held = ReceivedRequest(
         request=asked,
         status=RequestStatus(uid="uid-one", generation=1, creation_timestamp=UTC_NOW),
         received_boot_seconds=1.0,
@@ -230,7 +230,7 @@ def test_requested_event_names_target(target: Target, subject: str) -> None:
 def test_requested_event_quotes_requesters_reason(message: str, suffix: str) -> None:
     asked = request("one")
     spec = structs.replace(asked.spec, reason=Reason(message=message))
-    held = TrackedRequest(
+    held = ReceivedRequest(
         request=structs.replace(asked, spec=spec),
         status=RequestStatus(uid="uid-one", generation=1, creation_timestamp=UTC_NOW),
         received_boot_seconds=1.0,

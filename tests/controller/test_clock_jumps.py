@@ -17,7 +17,7 @@ from evictd_schemas import (
     EvictionRequestSpec,
     PodTarget,
     RequestStatus,
-    Setback,
+    RetryableFailure,
     Target,
 )
 
@@ -83,7 +83,7 @@ def test_report_times_are_published_in_utc() -> None:
     harness.report(
         heartbeat_time=harness.time(-5).astimezone(zone),
         expected_completion_time=harness.time(60).astimezone(zone),
-        setback=Setback(cause="Busy", next_try_time=harness.time(9).astimezone(zone)),
+        setback=RetryableFailure(cause="Busy", next_try_time=harness.time(9).astimezone(zone)),
     )
     entry = harness.entry()
     assert entry.setback is not None

@@ -53,9 +53,7 @@ def test_responder_ready_in_time_stays_active() -> None:
 
 
 def test_lost_responder_is_not_interrupted_before_snapshot_completes() -> None:
-    """It may have reconnected while the controller was down; its retained registration
-    shows that.
-    """
+    """Its retained registration shows whether it reconnected while the controller was down."""
     harness = TargetHarness()
     harness.configure(registrations=READY)
     harness.request()

@@ -67,9 +67,9 @@ def test_step_ends_at_most_one_responder_and_activates_at_most_one(
     chain: Chain,
     status: tuple[ResponderStatus, ...],
     target: TargetPhase,
-    hands_over: bool,
+    activates_next: bool,
 ) -> None:
-    step = progress_chain(chain, status, target, NOW, hands_over=hands_over)
+    step = progress_chain(chain, status, target, NOW, activates_next=activates_next)
     changes = [
         (before.state, after.state)
         for before, after in zip(chain, step.chain, strict=True)

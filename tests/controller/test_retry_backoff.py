@@ -9,7 +9,7 @@ from msgspec import structs
 from tests.controller.harness import SECOND, WEB, TargetHarness
 
 from evictd.controller.request_sync import backoff_end
-from evictd.core.protocol.conditions import CANCELED, EXHAUSTED, Verdict, apply_verdict
+from evictd.core.protocol.conditions import CANCELED, EXHAUSTED, DesiredConditions, apply_verdict
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     EVICTD,
@@ -22,7 +22,7 @@ from evictd_schemas import Eviction, EvictionStatus, Pod
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 
 
-def finished_eviction(verdict: Verdict, number: int) -> Eviction:
+def finished_eviction(verdict: DesiredConditions, number: int) -> Eviction:
     conditions, _ = apply_verdict((), verdict, NOW)
     return Eviction(status=EvictionStatus(conditions=conditions, round=number))
 

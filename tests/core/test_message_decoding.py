@@ -23,10 +23,10 @@ from evictd_schemas import (
     Decision,
     EvictionRequest,
     Observation,
+    OperatorCommand,
     Order,
     Registration,
     Report,
-    Wish,
     topics,
 )
 
@@ -51,7 +51,7 @@ def with_pod(**fields: Any) -> dict[str, Any]:
 
 def test_published_examples_decode_as_documented() -> None:
     for group, example in EXAMPLES:
-        decoded = read(topics.place(example["topic"]).kind.message, example["payload"])
+        decoded = read(topics.parse(example["topic"]).kind.message, example["payload"])
         if group == "refuses":
             assert example["field"] in [problem.field for problem in decoded.problems], example
         else:
@@ -115,7 +115,7 @@ def test_duration_is_not_a_quantity() -> None:
         (Order, {"uid": "a", "kind": "Reclaim", "dry_run": True}, "dryRun"),
         (Registration, {"status": "ready", "matchLabels": {}}, "selector.matchLabels"),
         (Report, {"evictionUid": "a", "point_of_no_return": True}, "pointOfNoReturn"),
-        (Wish, {"verb": "Hold", "include_hard": True}, "includeHard"),
+        (OperatorCommand, {"verb": "Hold", "include_hard": True}, "includeHard"),
     ],
 )
 def test_near_miss_of_safety_field_is_rejected(
@@ -147,7 +147,9 @@ def test_other_unknown_fields_are_ignored() -> None:
     ],
 )
 def test_wrong_encoding_is_named(encoding: str, name: str) -> None:
-    (problem,) = decode(Wish, '{"verb":"Hold","target":"café"}'.encode(encoding), "a").problems
+    (problem,) = decode(
+        OperatorCommand, '{"verb":"Hold","target":"café"}'.encode(encoding), "a"
+    ).problems
     assert name in problem.reason
 
 
@@ -157,7 +159,7 @@ def test_problems_are_bounded() -> None:
 
 @given(st.sampled_from(EXAMPLES), st.data())
 def test_decoder_agrees_with_msgspec_unless_shorthand(entry: Any, data: st.DataObject) -> None:
-    message_type = topics.place(entry[1]["topic"]).kind.message
+    message_type = topics.parse(entry[1]["topic"]).kind.message
     holder = parent = [json.loads(json.dumps(entry[1]["payload"]))]
     key = 0
     while isinstance(parent[key], dict | list) and parent[key] and data.draw(st.integers(0, 5)):
@@ -170,7 +172,10 @@ def test_decoder_agrees_with_msgspec_unless_shorthand(entry: Any, data: st.DataO
     except msgspec.ValidationError:
         assert decoded.problems or decoded.is_shorthand
     else:
-        assert decoded == Decoded(message=expected)
+        if parent[key] == 10**400 and decoded.problems:  # msgspec accepts integers of any size
+            assert all("must not exceed" in problem.reason for problem in decoded.problems)
+        else:
+            assert decoded == Decoded(message=expected)
 
 
 def test_generated_uid_changes_only_after_the_instance_ends() -> None:

@@ -11,7 +11,7 @@ from evictd.core.topic_templates import (
     template_filter,
     template_problem,
 )
-from evictd_schemas.topics import is_outside, matches, segment_problem
+from evictd_schemas.topics import is_external, matches, segment_problem
 
 TEMPLATES = ("plant/{namespace}/{name}/evict", "x/{node}/at-{name}", "plant/press")
 
@@ -67,7 +67,7 @@ def test_values_cannot_add_levels_or_wildcards_or_reach_reserved_topics(
     topic = render_topic(template, values)
     assert topic.count("/") == template.count("/")
     assert not set(topic) & set("+#")
-    assert is_outside(topic)
+    assert is_external(topic)
     assert matches(template_filter(template), topic)
 
 
@@ -84,7 +84,7 @@ def test_braces_in_values_are_not_expanded() -> None:
 
 @pytest.mark.parametrize("topic", ["evictd/v1/x", "evictd/v2/x", "evictd", "$SYS/x"])
 def test_evictd_and_broker_topics_are_reserved(topic: str) -> None:
-    assert not is_outside(topic)
+    assert not is_external(topic)
 
 
 @pytest.mark.parametrize(

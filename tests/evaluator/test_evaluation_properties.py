@@ -32,9 +32,7 @@ def _without_time(pressure: Pressure | None) -> Any:
 def test_a_restart_between_any_two_passes_changes_nothing(
     samples: list[tuple[float, float]], data: st.DataObject
 ) -> None:
-    """The Pressure message has all the state needed to resume, including gaps and minimum
-    reclaim.
-    """
+    """The Pressure has all the state needed to resume, including gaps and minimum reclaim."""
     interval = data.draw(st.sampled_from([None, 10.0]))
     at = data.draw(st.integers(0, len(samples) - 1))
     steady, restarted = Node(*THRESHOLDS), Node(*THRESHOLDS)

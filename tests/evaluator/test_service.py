@@ -221,7 +221,7 @@ async def test_invalid_observation_is_rejected_without_state_change(
     async with harness.evaluator() as evaluator:
         harness.observe(GI / 2, 1)
         await settle()
-        watches = dict(evaluator.watches)
+        watches = dict(evaluator.states)
         harness.router.publish(topics.OBSERVATION.at("edge"), payload, retain=False)
         harness.router.publish(topics.OBSERVATION.at("edge"), payload, retain=False)
         await settle()
@@ -231,8 +231,8 @@ async def test_invalid_observation_is_rejected_without_state_change(
             if event.data["reason"] == "MessageRejected"
         ]
         assert [event.data["field"] for event in rejected] == [field]
-        assert evaluator.watches == watches
-        assert evaluator.reception.rejected == 2
+        assert evaluator.states == watches
+        assert evaluator.decoder.rejected == 2
 
 
 async def test_duplicate_observation_is_ignored(harness: Harness) -> None:
@@ -243,7 +243,7 @@ async def test_duplicate_observation_is_ignored(harness: Harness) -> None:
         harness.observe(GI / 2, 1)
         await settle()
         assert len(harness.recorder.pressures()) == 1
-        assert evaluator.reception.rejected == 0
+        assert evaluator.decoder.rejected == 0
 
 
 async def test_remote_node_expires_after_one_day(harness: Harness) -> None:
@@ -253,7 +253,7 @@ async def test_remote_node_expires_after_one_day(harness: Harness) -> None:
         await asyncio.sleep(24 * 3600 + 60)
         assert topics.PRESSURE.at("far") not in harness.router.retained
         assert topics.PRESSURE.at("edge") in harness.router.retained
-        assert set(evaluator.watches) == {"edge"}
+        assert set(evaluator.states) == {"edge"}
 
 
 async def test_remote_node_is_dropped_when_observation_is_deleted(harness: Harness) -> None:
@@ -263,7 +263,7 @@ async def test_remote_node_is_dropped_when_observation_is_deleted(harness: Harne
         harness.router.publish(topics.OBSERVATION.at("far"), b"", retain=True)
         await settle()
         assert topics.PRESSURE.at("far") not in harness.router.retained
-        assert evaluator.watches == {}
+        assert evaluator.states == {}
 
 
 async def test_a_node_without_rules_is_not_served(harness: Harness) -> None:
@@ -271,7 +271,7 @@ async def test_a_node_without_rules_is_not_served(harness: Harness) -> None:
         harness.observe(GI / 2, 1, node="unserved")
         harness.router.publish(topics.OBSERVATION.at("unserved"), b"{", retain=False)
         await settle()
-        assert evaluator.watches == {}
+        assert evaluator.states == {}
         assert harness.recorder.events() == []
 
 
@@ -284,10 +284,10 @@ async def test_node_is_released_to_its_own_evaluator(
         harness.elsewhere.add("far")
         harness.observe(GI / 2, 2, node="far")
         await settle()
-        assert evaluator.watches == {}
+        assert evaluator.states == {}
         assert evaluator.publisher.published == {}
         assert topics.PRESSURE.at("far") in harness.router.retained
-        assert evaluator.figures()["nodes"] == 0
+        assert evaluator.statistics()["nodes"] == 0
 
 
 async def test_at_most_a_hundred_nodes_are_served(harness: Harness) -> None:
@@ -295,11 +295,11 @@ async def test_at_most_a_hundred_nodes_are_served(harness: Harness) -> None:
         for number in range(NODES_MAX + 5):
             harness.observe(GI / 2, 1, node=f"node-{number}")
         await settle()
-        assert len(evaluator.watches) == NODES_MAX - 1
+        assert len(evaluator.states) == NODES_MAX - 1
         assert evaluator.served.refused == 6
         harness.observe(GI / 2, 1)
         await settle()
-        assert "edge" in evaluator.watches
+        assert "edge" in evaluator.states
 
 
 async def test_only_newest_queued_observation_is_evaluated(harness: Harness) -> None:

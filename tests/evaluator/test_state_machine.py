@@ -123,9 +123,7 @@ class EvaluatorModel(RuleBasedStateMachine):
         return self.seconds - last.uptime_seconds > GAP_SECONDS
 
     def check_threshold(self, status: ThresholdStatus, *, after_gap: bool) -> None:
-        """Check that a threshold is met when the reading is below it, and due after its grace
-        period.
-        """
+        """Check that a threshold is met below its value, and due after its grace period."""
         key = f"{status.signal} {status.value}"
         soft = status.grace_period_seconds > 0
         if status.available is None:
@@ -145,9 +143,7 @@ class EvaluatorModel(RuleBasedStateMachine):
         assert (status.first_observed is not None) is status.met
 
     def conditions(self, pressure: Pressure) -> None:
-        """Check that MemoryPressure is True during a breach and clears after the
-        transition period.
-        """
+        """Check that MemoryPressure is True in a breach, and clears after the transition."""
         status = pressure.conditions[0].status
         met = any(item.met for item in pressure.thresholds if item.signal == MEMORY)
         if met:
@@ -177,9 +173,7 @@ class EvaluatorModel(RuleBasedStateMachine):
 
     @rule(seconds=st.sampled_from([-10_800.0, -5.0, 5.0, 10_800.0]))
     def change_wall_clock(self, seconds: float) -> None:
-        """Setting the clock back may restart the transition period of a condition from an earlier
-        boot.
-        """
+        """Setting the clock back may restart the transition period of an earlier boot."""
         self.wall_seconds += seconds
         if seconds < 0:
             self.clear_since = None

@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 from msgspec import structs
-from tests.evictor.stage import NODE, START, Stage, pod_of, uid_of
+from tests.evictor.harness import NODE, START, EvictorHarness, pod_of, uid_of
 
 from evictd.config import load_text, rules_of
 from evictd.evictor.inputs import SavedUsage
@@ -53,7 +53,7 @@ class DefaultHost:
     ):
         candidates = "" if "candidates:" in settings else "candidates: all\n"
         loaded = load_text(f"mode: act\n{candidates}{settings}", "test")
-        self.stage = Stage(rules_of(loaded.configuration, NODE))
+        self.harness = EvictorHarness(rules_of(loaded.configuration, NODE))
         self.curves, self.fields, self._outside = dict(curves), fields or {}, outside
         self._processes = {
             f"{name}-{pid}": curve
@@ -71,38 +71,38 @@ class DefaultHost:
 
     def run(self, until, step=None):
         """Sample until the time `until` or the next eviction, and return all victims so far."""
-        stage, step = self.stage, step or until / 200
-        while stage.seconds < until:
-            result = self._sample(step if stage.sequence else 0)
-            self.events += [(stage.seconds, data) for data in result.event_data]
+        harness, step = self.harness, step or until / 200
+        while harness.seconds < until:
+            result = self._sample(step if harness.sequence else 0)
+            self.events += [(harness.seconds, data) for data in result.event_data]
             if result.victims:
                 self.requests += result.requests
                 del (self.curves if result.victims[0] in self.curves else self._processes)[
                     result.victims[0]
                 ]
-                stage.answer(result.victims[0])
+                harness.answer(result.victims[0])
                 break
         return self.victims
 
     def redeploy(self, name, curve):
         """Replace a workload with a new instance."""
-        self.curves[name], self._starts[name] = curve, self.stage.seconds
+        self.curves[name], self._starts[name] = curve, self.harness.seconds
 
     def restart_evictor(self):
-        saved = usage_history.encode(self.stage.state.usage_history)
-        self.stage.restart()
-        self.stage.deliver(SavedUsage(histories=usage_history.decode(saved)))
+        saved = usage_history.encode(self.harness.state.usage_history)
+        self.harness.restart()
+        self.harness.deliver(SavedUsage(histories=usage_history.decode(saved)))
 
     def _sample(self, after):
-        seconds = self.stage.seconds + after
+        seconds = self.harness.seconds + after
         usage = {name: curve(seconds) for name, curve in self.curves.items()}
         usage = {name: amount for name, amount in usage.items() if amount is not None}
         self.free = self._total - self._outside(seconds) - sum(usage.values())
         processes = tuple(self._build_processes(seconds))
         self.free -= sum(process.memory_bytes for process in processes) / MIB
         assert self.free > 0, "the host ran out of memory"
-        self.stage.pods = [self._build_pod(name, usage[name], seconds) for name in usage]
-        return self.stage.observe(
+        self.harness.pods = [self._build_pod(name, usage[name], seconds) for name in usage]
+        return self.harness.observe(
             str(int(self.free * MIB)), after=after, tracked_processes=processes
         )
 

@@ -1,7 +1,7 @@
 """Tests of the explanations in ranking rows: inexact usage, ignored budgets and protection."""
 
 import pytest
-from tests.evictor.stage import Stage, rules_of
+from tests.evictor.harness import EvictorHarness, rules_of
 
 from evictd.core.compiled_config import Budget, Mode, Portion
 from evictd_schemas import MemoryStatistics, PodStatistics, ProcessStatistics
@@ -11,10 +11,10 @@ MIB = 1 << 20
 
 def ranking_reason(signal: str, **marks: bool) -> str:
     """Return the ranking explanation of a pod whose memory statistics carry these flags."""
-    stage = Stage(rules_of(f"{signal}<1Gi"))
+    harness = EvictorHarness(rules_of(f"{signal}<1Gi"))
     memory = MemoryStatistics(working_set_bytes=512 * MIB, **marks)
-    stage.pod("web", stats=PodStatistics(memory=memory))
-    decision = stage.observe(signals={signal: "512Mi"}).decision
+    harness.pod("web", stats=PodStatistics(memory=memory))
+    decision = harness.observe(signals={signal: "512Mi"}).decision
     assert decision is not None
     return decision.ranking[0].why
 
@@ -35,10 +35,10 @@ def test_ranking_reports_inexact_memory_usage(marks: dict[str, bool], doubt: str
 
 def test_host_treats_missing_memory_statistics_as_unmeasured() -> None:
     """A kernel without memory accounting still reports process counts."""
-    stage = Stage(rules_of("memory.available<1Gi"))
-    stage.pod("web", stats=PodStatistics(process_stats=ProcessStatistics(process_count=7)))
-    stage.pod("small", uses="1Mi")
-    decision = stage.observe("512Mi").decision
+    harness = EvictorHarness(rules_of("memory.available<1Gi"))
+    harness.pod("web", stats=PodStatistics(process_stats=ProcessStatistics(process_count=7)))
+    harness.pod("small", uses="1Mi")
+    decision = harness.observe("512Mi").decision
     assert decision is not None
     small, web = decision.ranking
     assert (small.pod.name, web.pod.name) == ("small", "web")
@@ -54,10 +54,10 @@ ALL = Budget(name="all", minimum_available=Portion(amount=1))
 
 def reasons_with_budgets(*budgets: Budget) -> dict[str, str]:
     """Return each pod's ranking explanation under memory pressure."""
-    stage = Stage(rules_of("memory.available<1Gi", mode=Mode.OBSERVE, budgets=budgets))
-    stage.pod("web", uses="512Mi")
-    stage.pod("db", uses="256Mi", critical=True)
-    decision = stage.deliver(stage.evaluate("512Mi")).decision
+    harness = EvictorHarness(rules_of("memory.available<1Gi", mode=Mode.OBSERVE, budgets=budgets))
+    harness.pod("web", uses="512Mi")
+    harness.pod("db", uses="256Mi", critical=True)
+    decision = harness.deliver(harness.evaluate("512Mi")).decision
     assert decision is not None
     return {row.pod.name: row.why for row in decision.ranking}
 
@@ -74,9 +74,9 @@ def test_absent_or_unmatched_budget_is_not_reported() -> None:
 
 
 def test_ranking_explains_runtime_protection() -> None:
-    stage = Stage(rules_of("memory.available<1Gi"))
-    stage.pod("job", protected=True, protected_reason="started with --rm")
-    turn = stage.observe("500Mi")
+    harness = EvictorHarness(rules_of("memory.available<1Gi"))
+    harness.pod("job", protected=True, protected_reason="started with --rm")
+    turn = harness.observe("500Mi")
     assert turn.victims == []
     assert turn.decision is not None
     assert turn.decision.ranking[0].why.startswith("started with --rm; ")
@@ -87,9 +87,9 @@ def test_ranking_explains_runtime_protection() -> None:
 def test_unmeasured_disk_usage_is_zero_only_for_the_kubelet(
     signal: str, usage: int | None, *, kubelet: bool
 ) -> None:
-    stage = Stage(rules_of(f"{signal}<1Gi", kubelet=kubelet))
-    stage.pod("web", disk_usage_error="layer size unknown: no permission")
-    decision = stage.observe(signals={signal: "500Mi"}).decision
+    harness = EvictorHarness(rules_of(f"{signal}<1Gi", kubelet=kubelet))
+    harness.pod("web", disk_usage_error="layer size unknown: no permission")
+    decision = harness.observe(signals={signal: "500Mi"}).decision
     assert decision is not None
     assert decision.ranking[0].usage == usage
     assert "no permission" in decision.ranking[0].why

@@ -24,7 +24,7 @@ def test_explicit_dependent_and_its_dependency_both_name_the_cause():
 
 def test_observe_mode_publishes_once_what_it_would_have_evicted():
     host = leaking_host({})
-    host.stage.rules = structs.replace(host.stage.rules, mode=Mode.OBSERVE)
+    host.harness.rules = structs.replace(host.harness.rules, mode=Mode.OBSERVE)
     host.curves["ml"] = ramp(84, 900, 0, 90)
     host.fields["server"] = {"priority": -1}
     assert host.run(400, step=1) == []

@@ -18,7 +18,7 @@ from tests.evictor.default_host import (
 )
 
 from evictd.evictor.inputs import CommandUpdate
-from evictd_schemas import Wish
+from evictd_schemas import OperatorCommand
 
 DB = flat(6000)
 
@@ -122,8 +122,8 @@ def test_recurring_leak_is_found_in_every_instance():
     host = DefaultHost(HARD + 1000, {"db": DB, "app": leak(100, 1000, 0, 100)})
     for count in range(1, 5):
         assert host.run(10 * HOUR, step=5) == ["app"] * count
-        host.run(host.stage.seconds + 70, step=10)
-        host.redeploy("app", leak(100, 1000, host.stage.seconds, 100))
+        host.run(host.harness.seconds + 70, step=10)
+        host.redeploy("app", leak(100, 1000, host.harness.seconds, 100))
 
 
 def test_history_survives_a_restart_of_the_evictor():
@@ -154,10 +154,10 @@ def test_held_cause_costs_no_bystander_and_is_evicted_at_the_hard_threshold():
     )
     curves = {"batch": DB, "app": leak(100, 20, 0, 1)}
     host = DefaultHost(2500, curves, {"batch": {"priority": -1}, "app": {"priority": -1}}, settings)
-    hold = Wish(verb="Hold", target="shop/app")
-    host.stage.deliver(CommandUpdate(topic="evictd/v1/edge/wishes/acme.io/ann/hold", wish=hold))
+    hold = OperatorCommand(verb="Hold", target="shop/app")
+    host.harness.deliver(CommandUpdate(topic="evictd/v1/edge/wishes/acme.io/ann/hold", wish=hold))
     assert host.run(60, step=1) == []
-    assert host.stage.state.decision.shortfall.rule == "HeldCause"
+    assert host.harness.state.decision.shortfall.rule == "HeldCause"
     assert host.run(120, step=1) == ["app"]
     assert host.requests[0].spec.type == "Hard"
 

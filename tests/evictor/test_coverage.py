@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 from msgspec import structs
-from tests.evictor.stage import NODE, Stage, StepResult, amount
+from tests.evictor.harness import NODE, EvictorHarness, StepResult, amount
 from tests.responder.builtin.policy.driver import eviction
 
 from evictd.config import load_text, rules_of
@@ -16,7 +16,7 @@ from evictd_schemas import (
     PodTarget,
     ProcessStatistics,
     ResponderStatus,
-    Setback,
+    RetryableFailure,
     Target,
 )
 
@@ -28,20 +28,20 @@ evictionSoftGracePeriod: {memory.available: 1s, pid.available: 1s}
 """
 
 
-def create_stage(settings: str = "") -> Stage:
-    return Stage(rules_of(load_text(SETTINGS + settings, "test").configuration, NODE))
+def create_harness(settings: str = "") -> EvictorHarness:
+    return EvictorHarness(rules_of(load_text(SETTINGS + settings, "test").configuration, NODE))
 
 
-def breach(stage: Stage, memory: str = "710Mi", **fields: Any) -> StepResult:
+def breach(harness: EvictorHarness, memory: str = "710Mi", **fields: Any) -> StepResult:
     """Keep the threshold met for its grace period; by default, 290Mi are missing."""
-    stage.observe(memory, **fields)
-    return stage.observe(memory, **fields)
+    harness.observe(memory, **fields)
+    return harness.observe(memory, **fields)
 
 
-def block(stage: Stage, name: str) -> None:
+def block(harness: EvictorHarness, name: str) -> None:
     """Have a PodDisruptionBudget refuse the pod's eviction."""
-    (pod,) = (item for item in stage.pods if item.name == name)
-    plain, setback = eviction(), Setback(cause="DisruptionBudget", attempts=1)
+    (pod,) = (item for item in harness.pods if item.name == name)
+    plain, setback = eviction(), RetryableFailure(cause="DisruptionBudget", attempts=1)
     entry = ResponderStatus(name=DEFAULT_RESPONDER, setback=setback)
     blocked = structs.replace(
         plain,
@@ -49,9 +49,9 @@ def block(stage: Stage, name: str) -> None:
         status=structs.replace(plain.status, responders=(entry,)),
     )
     update = EvictionUpdate(namespace="shop", name=name, eviction=blocked)
-    assert stage.deliver(update).withdrawn == [name]
-    stage.deliver(structs.replace(update, eviction=None))
-    stage.answer(name, "Failed", "CanceledDueToNoRequesters")
+    assert harness.deliver(update).withdrawn == [name]
+    harness.deliver(structs.replace(update, eviction=None))
+    harness.answer(name, "Failed", "CanceledDueToNoRequesters")
 
 
 @pytest.mark.parametrize(
@@ -69,59 +69,61 @@ def block(stage: Stage, name: str) -> None:
 def test_victim_is_the_largest_of_the_first_pods_that_cover_the_shortfall(
     sizes: list[str | None], memory: str, victim: int | None
 ) -> None:
-    stage = create_stage()
+    harness = create_harness()
     for index, size in enumerate(sizes):
-        stage.pod(f"pod-{index}", uses=size, priority=index)
-    result = breach(stage, memory)
+        harness.pod(f"pod-{index}", uses=size, priority=index)
+    result = breach(harness, memory)
     assert result.victims == ([] if victim is None else [f"pod-{victim}"])
     assert ("NothingLeftToEvict" in result.events) == (victim is None)
 
 
 def test_preview_without_pressure_follows_the_same_rule() -> None:
-    stage = create_stage()
-    stage.pod("starting", uses=None)
-    stage.pod("tiny", uses="11Mi", priority=-1)
-    stage.pod("web", uses="300Mi")
-    update = stage.evaluate("8Gi")
+    harness = create_harness()
+    harness.pod("starting", uses=None)
+    harness.pod("tiny", uses="11Mi", priority=-1)
+    harness.pod("web", uses="300Mi")
+    update = harness.evaluate("8Gi")
     assert update is not None
-    snapshot = NodeSnapshot(rules=stage.rules, state=stage.state, update=update, now=stage.now)
+    snapshot = NodeSnapshot(
+        rules=harness.rules, state=harness.state, update=update, now=harness.now
+    )
     explanation = explain_ranking(snapshot)
     assert [row.verdict for row in explanation.ranking] == ["Candidate", "Candidate", "Victim"]
     assert explanation.shortfall is None
 
 
 def test_setting_restores_the_kubelets_choice() -> None:
-    stage = create_stage("skipUnhelpfulEvictions: false")
-    stage.pod("large", uses="7000Mi")
-    stage.pod("starting", uses=None, priority=100_000)
-    assert breach(stage).victims == ["starting"]
+    harness = create_harness("skipUnhelpfulEvictions: false")
+    harness.pod("large", uses="7000Mi")
+    harness.pod("starting", uses=None, priority=100_000)
+    assert breach(harness).victims == ["starting"]
 
 
 def test_blocked_pod_is_named_and_small_pods_are_spared() -> None:
-    stage = create_stage()
-    stage.pod("database", uses="7000Mi", asks="7100Mi")
-    stage.pod("small", uses="80Mi")
-    assert breach(stage).victims == ["database"]
-    block(stage, "database")
-    result = stage.observe("710Mi")
+    harness = create_harness()
+    harness.pod("database", uses="7000Mi", asks="7100Mi")
+    harness.pod("small", uses="80Mi")
+    assert breach(harness).victims == ["database"]
+    block(harness, "database")
+    result = harness.observe("710Mi")
     assert (result.victims, result.events) == ([], ["NothingLeftToEvict"])
     assert "would not free the 290Mi needed" in result.event_messages[0]
     assert "shop/database uses 6.8Gi (a PodDisruptionBudget blocked" in result.event_messages[0]
-    assert stage.observe("710Mi").events == []
-    assert stage.observe("710Mi", after=600).victims == ["database"]
+    assert harness.observe("710Mi").events == []
+    assert harness.observe("710Mi", after=600).victims == ["database"]
 
 
 def test_pods_within_their_requests_are_not_evicted_for_a_blocked_leak() -> None:
-    stage = create_stage()
-    stage.pod("leak", uses="6000Mi", asks="500Mi")
-    stage.pod("web", uses="400Mi", asks="500Mi")
-    assert breach(stage).victims == ["leak"]
-    block(stage, "leak")
-    result = stage.observe("710Mi")
+    harness = create_harness()
+    harness.pod("leak", uses="6000Mi", asks="500Mi")
+    harness.pod("web", uses="400Mi", asks="500Mi")
+    assert breach(harness).victims == ["leak"]
+    block(harness, "leak")
+    result = harness.observe("710Mi")
     assert (result.victims, result.events) == ([], ["NothingLeftToEvict"])
     assert "without those that are within their requests" in result.event_messages[0]
     assert "shop/leak uses 5.9Gi (a PodDisruptionBudget blocked" in result.event_messages[0]
-    assert stage.observe("710Mi", after=600).victims == ["leak"]
+    assert harness.observe("710Mi", after=600).victims == ["leak"]
 
 
 @pytest.mark.parametrize(
@@ -130,64 +132,64 @@ def test_pods_within_their_requests_are_not_evicted_for_a_blocked_leak() -> None
 def test_blocked_pod_is_passed_over_if_its_excess_is_small_or_the_next_has_one_too(
     blocked_request: str, other_request: str
 ) -> None:
-    stage = create_stage()
-    stage.pod("database", uses="6000Mi", asks=blocked_request)
-    stage.pod("web", uses="400Mi", asks=other_request)
-    assert breach(stage).victims == ["database"]
-    block(stage, "database")
-    assert stage.observe("710Mi").victims == ["web"]
+    harness = create_harness()
+    harness.pod("database", uses="6000Mi", asks=blocked_request)
+    harness.pod("web", uses="400Mi", asks=other_request)
+    assert breach(harness).victims == ["database"]
+    block(harness, "database")
+    assert harness.observe("710Mi").victims == ["web"]
 
 
 def test_message_explains_why_many_small_pods_do_not_count() -> None:
-    stage = create_stage()
+    harness = create_harness()
     for index in range(40):
-        stage.pod(f"pod-{index}", uses="12Mi")
-    (message,) = (text for text in breach(stage).event_messages if "would not free" in text)
+        harness.pod(f"pod-{index}", uses="12Mi")
+    (message,) = (text for text in breach(harness).event_messages if "would not free" in text)
     assert "290Mi needed without those that use less than a tenth of that" in message
 
 
 def test_replacements_back_off_together_even_after_a_restart() -> None:
-    stage = create_stage()
-    stage.pod("important", uses="4Gi", priority=10)
-    stage.pod("web-0", uses="400Mi", owner="ReplicaSet/web")
-    assert breach(stage).victims == ["web-0"]
+    harness = create_harness()
+    harness.pod("important", uses="4Gi", priority=10)
+    harness.pod("web-0", uses="400Mi", owner="ReplicaSet/web")
+    assert breach(harness).victims == ["web-0"]
     for index, seconds in enumerate((60, 120, 240)):
-        stage.gone(f"web-{index}")
-        assert ("EvictionLoop" in stage.answer(f"web-{index}").events) == (index == 2)
-        stage.pod(f"web-{index + 1}", uses="400Mi", owner="ReplicaSet/web")
-        waiting = stage.observe("710Mi", after=20)
+        harness.gone(f"web-{index}")
+        assert ("EvictionLoop" in harness.answer(f"web-{index}").events) == (index == 2)
+        harness.pod(f"web-{index + 1}", uses="400Mi", owner="ReplicaSet/web")
+        waiting = harness.observe("710Mi", after=20)
         assert "evictions of shop/ReplicaSet/web are in back-off" in waiting.event_messages[-1]
-        stage.restart()
-        assert stage.observe("710Mi", after=seconds - 21).victims == []
-        assert stage.observe("710Mi", after=2).victims == [f"web-{index + 1}"]
-        stage.restart()
+        harness.restart()
+        assert harness.observe("710Mi", after=seconds - 21).victims == []
+        assert harness.observe("710Mi", after=2).victims == [f"web-{index + 1}"]
+        harness.restart()
 
 
 def test_back_off_does_not_cover_other_controllers() -> None:
-    stage = create_stage()
-    stage.pod("web", uses="400Mi", owner="ReplicaSet/web")
-    stage.pod("job", uses="300Mi", owner="Job/web")
-    assert breach(stage).victims == ["web"]
-    stage.gone("web")
-    stage.answer("web")
-    assert stage.observe("710Mi", after=20).victims == ["job"]
+    harness = create_harness()
+    harness.pod("web", uses="400Mi", owner="ReplicaSet/web")
+    harness.pod("job", uses="300Mi", owner="Job/web")
+    assert breach(harness).victims == ["web"]
+    harness.gone("web")
+    harness.answer("web")
+    assert harness.observe("710Mi", after=20).victims == ["job"]
 
 
 def test_unrelievable_memory_pressure_does_not_hide_pid_pressure() -> None:
-    stage = create_stage()
+    harness = create_harness()
     for name, count, priority in (("idle", 2, -1), ("forking", 900, 0)):
         statistics = PodStatistics(process_stats=ProcessStatistics(process_count=count))
-        stage.pod(name, stats=statistics, priority=priority)
-    assert breach(stage, signals={"pid.available": "500"}).victims == ["forking"]
+        harness.pod(name, stats=statistics, priority=priority)
+    assert breach(harness, signals={"pid.available": "500"}).victims == ["forking"]
 
 
 def test_hard_threshold_escalates_the_running_eviction() -> None:
-    stage = create_stage("evictionHard: {memory.available: 500Mi}")
-    stage.pod("first", uses="300Mi")
-    stage.pod("second", uses="4Gi", priority=1)
-    (soft,) = breach(stage).requests
+    harness = create_harness("evictionHard: {memory.available: 500Mi}")
+    harness.pod("first", uses="300Mi")
+    harness.pod("second", uses="4Gi", priority=1)
+    (soft,) = breach(harness).requests
     assert (soft.spec.type, soft.spec.deadline_seconds) == ("SoftWithDeadline", 120)
-    result = stage.observe("100Mi")
+    result = harness.observe("100Mi")
     assert result.victims == ["first"]
     assert (result.requests[0].spec.type, result.requests[0].spec.deadline_seconds) == (
         "Hard",
@@ -199,6 +201,6 @@ def test_hard_threshold_escalates_the_running_eviction() -> None:
 
 
 def test_deadline_can_be_disabled() -> None:
-    stage = create_stage("evictionSoftDeadlineSeconds: 0")
-    stage.pod("web", uses="1Gi")
-    assert [request.spec.type for request in breach(stage).requests] == ["Soft"]
+    harness = create_harness("evictionSoftDeadlineSeconds: 0")
+    harness.pod("web", uses="1Gi")
+    assert [request.spec.type for request in breach(harness).requests] == ["Soft"]

@@ -2,7 +2,7 @@
 
 import pytest
 from msgspec import structs
-from tests.evictor.stage import Stage, amount, rules_of
+from tests.evictor.harness import EvictorHarness, amount, rules_of
 from tests.evictor.test_disk_victim_selection import host, observe_disk
 
 from evictd.core.compiled_config import Mode, Rules
@@ -27,11 +27,11 @@ def rules_with(**fields: object) -> Rules:
 
 def reason_of(rules: Rules, memory: str, **signals: str) -> str:
     """Return the Decision's reason for these signal values, after one healthy observation."""
-    stage = Stage(rules)
-    stage.pod("web", uses="512Mi")
-    stage.observe("8Gi")
+    harness = EvictorHarness(rules)
+    harness.pod("web", uses="512Mi")
+    harness.observe("8Gi")
     named = {"swap.available": "4Gi", "psi.memory.full.avg10": "99", **signals}
-    decision = stage.observe(memory, signals=named).decision
+    decision = harness.observe(memory, signals=named).decision
     assert decision is not None
     return decision.reason
 
@@ -65,45 +65,45 @@ def test_sustained_hard_threshold_reports_elapsed_time() -> None:
 HARD = "memory.available<1Gi"
 
 
-def reason_under_pressure(stage: Stage) -> str:
+def reason_under_pressure(harness: EvictorHarness) -> str:
     """Return the Decision's reason under memory pressure."""
-    decision = stage.observe("900Mi").decision
+    decision = harness.observe("900Mi").decision
     assert decision is not None
     return decision.reason
 
 
 def test_reason_names_protected_pods_ranked_before_victim() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("proxy", uses="3Gi", protected=True)
-    stage.pod("web", uses="2Gi")
-    stage.pod("small", uses="1Gi", protected=True)
-    assert reason_under_pressure(stage).endswith("; protected workloads skipped: shop/proxy")
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("proxy", uses="3Gi", protected=True)
+    harness.pod("web", uses="2Gi")
+    harness.pod("small", uses="1Gi", protected=True)
+    assert reason_under_pressure(harness).endswith("; protected workloads skipped: shop/proxy")
 
 
 def test_reason_names_at_most_three_protected_pods() -> None:
-    stage = Stage(rules_of(HARD))
+    harness = EvictorHarness(rules_of(HARD))
     for place in range(5):
-        stage.pod(f"kept-{place}", uses=f"{9 - place}Gi", protected=True)
-    stage.pod("web", uses="2Gi")
-    assert reason_under_pressure(stage).endswith(
+        harness.pod(f"kept-{place}", uses=f"{9 - place}Gi", protected=True)
+    harness.pod("web", uses="2Gi")
+    assert reason_under_pressure(harness).endswith(
         ": shop/kept-0, shop/kept-1, shop/kept-2 and 2 more"
     )
 
 
 def test_reason_omits_skipped_clause_without_protected_pods() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("web", uses="2Gi")
-    assert "skipped" not in reason_under_pressure(stage)
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("web", uses="2Gi")
+    assert "skipped" not in reason_under_pressure(harness)
 
 
 def test_disk_reason_names_no_skipped_pods() -> None:
-    stage = host()
-    stage.pods = [structs.replace(pod, protected=pod.name == "big") for pod in stage.pods]
-    observe_disk(stage, "4Gi", "1Mi")
-    result = observe_disk(stage, "1Gi", "3Gi")
+    harness = host()
+    harness.pods = [structs.replace(pod, protected=pod.name == "big") for pod in harness.pods]
+    observe_disk(harness, "4Gi", "1Mi")
+    result = observe_disk(harness, "1Gi", "3Gi")
     assert result.verdicts() == {"big": "Protected", "small": "Victim"}
-    assert stage.state.decision is not None
-    assert "skipped" not in stage.state.decision.reason
+    assert harness.state.decision is not None
+    assert "skipped" not in harness.state.decision.reason
 
 
 MEMORY = "memory.available<1Gi"
@@ -113,10 +113,10 @@ def reason_for_views(
     *, kubelet: bool, working_set: str, mem_available: str | None, threshold: str = MEMORY
 ) -> str:
     """Return the Decision's reason for a host with two measures of available memory."""
-    stage = Stage(rules_of(threshold, kubelet=kubelet, mode=Mode.OBSERVE))
-    stage.pod("web", uses="512Mi")
+    harness = EvictorHarness(rules_of(threshold, kubelet=kubelet, mode=Mode.OBSERVE))
+    harness.pod("web", uses="512Mi")
     counting = working_set if kubelet or mem_available is None else mem_available
-    update = stage.evaluate(counting, signals={"nodefs.available": "10Gi"})
+    update = harness.evaluate(counting, signals={"nodefs.available": "10Gi"})
     assert update is not None
     views = {"working_set": amount(working_set)}
     if mem_available is not None:
@@ -124,7 +124,7 @@ def reason_for_views(
     memory = SignalReading(available=amount(working_set), capacity=amount("16Gi"), views=views)
     signals = {**update.observation.signals, "memory.available": memory}
     observation = structs.replace(update.observation, signals=signals)
-    decision = stage.deliver(structs.replace(update, observation=observation)).decision
+    decision = harness.deliver(structs.replace(update, observation=observation)).decision
     assert decision is not None
     return decision.reason
 

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 from msgspec import structs
-from tests.evictor.stage import Stage, pod_of, rules_of
+from tests.evictor.harness import EvictorHarness, pod_of, rules_of
 
 from evictd_schemas import Layout, Pod, PodStatistics, VolumeStatistics
 
@@ -48,7 +48,7 @@ def run(
     """
     rules = rules_of("nodefs.available<10Gi", reclaim_steps=())
     threshold = structs.replace(rules.thresholds[0], name=threshold_name)
-    stage = Stage(structs.replace(rules, thresholds=(threshold,)))
+    harness = EvictorHarness(structs.replace(rules, thresholds=(threshold,)))
     written = dict.fromkeys(rates, 0)
     victims: list[str] = []
     for now in range(0, 600, interval):
@@ -57,19 +57,19 @@ def run(
             written[name] += int(sum(map(rates[name], range(now - interval, now))) * MIB)
         total = sum(written.values())
         left = max(0, 9000 * MIB - total)
-        stage.pods = [
+        harness.pods = [
             with_volume(name, total if shared else written[name], written[name], shared=shared)
             for name in running
             if name != "host"
         ]
         after = interval
-        while stopped := stage.observe(
+        while stopped := harness.observe(
             signals={"nodefs.available": str(left)}, after=after
         ).victims:
             (name,) = stopped
             victims.append(name)
-            stage.gone(name)
-            stage.answer(name)
+            harness.gone(name)
+            harness.answer(name)
             after = 1
     return sorted(victims), left
 
@@ -120,11 +120,11 @@ def test_minor_writer_is_not_stopped_for_another_cause(cause: str, shared: bool)
 def test_volume_growth_needs_evidence(
     before: int | None, shared: bool, file_system: str, victims: list[str]
 ) -> None:
-    stage = Stage(rules_of("nodefs.available<2Gi", reclaim_steps=()))
-    stage.layout = Layout(dedicated_image_fs=True)
+    harness = EvictorHarness(rules_of("nodefs.available<2Gi", reclaim_steps=()))
+    harness.layout = Layout(dedicated_image_fs=True)
     for used, left in ((before, "4Gi"), (3072 * MIB, "1Gi")):
-        stage.pods = [with_volume("a", used, shared=shared, file_system=file_system)]
-        result = stage.observe(signals={"nodefs.available": left}, after=30)
+        harness.pods = [with_volume("a", used, shared=shared, file_system=file_system)]
+        result = harness.observe(signals={"nodefs.available": left}, after=30)
     assert result.victims == victims
 
 

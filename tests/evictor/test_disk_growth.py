@@ -4,7 +4,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from tests.evictor.stage import START, Stage, StepResult, amount, pod_of, rules_of
+from tests.evictor.harness import START, EvictorHarness, StepResult, amount, pod_of, rules_of
 
 from evictd.core.compiled_config import Mode
 from evictd.core.pods import pod_reference
@@ -13,9 +13,9 @@ from evictd.evictor.disk.selection import describe_growth
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd_schemas import (
     ContainerStatistics,
+    DiskDecline,
+    DiskGrowth,
     FileSystemStatistics,
-    Growth,
-    Loss,
     Pod,
     PodStatistics,
 )
@@ -41,11 +41,11 @@ def scanned_pod(name: str, layer: str, at_seconds: float) -> Pod:
     return pod_of(name, stats=PodStatistics(containers=(entry,)))
 
 
-def growth_of(name: str, grown: int, *, left: int = 10, lost: int = 10) -> Growth:
+def growth_of(name: str, grown: int, *, left: int = 10, lost: int = 10) -> DiskGrowth:
     """Build a pod's disk growth over one minute."""
     pod = pod_reference(pod_of(name))
     per_second = grown / 60
-    return Growth(
+    return DiskGrowth(
         pod=pod,
         grown=grown,
         seconds=60,
@@ -60,7 +60,9 @@ def growth_of(name: str, grown: int, *, left: int = 10, lost: int = 10) -> Growt
 
 def test_writer_of_less_than_a_quarter_of_the_loss_is_not_stopped() -> None:
     growing = (growth_of("a", 3), growth_of("b", 2))
-    loss = Loss(signal="nodefs.available", lost=10, seconds=60, unattributed=5, growing=growing)
+    loss = DiskDecline(
+        signal="nodefs.available", lost=10, seconds=60, unattributed=5, growing=growing
+    )
     a, b = (growth.pod.uid for growth in growing)
     assert find_writers(loss, (a,)) == [a]
     assert find_writers(loss, (b,)) == []
@@ -81,8 +83,8 @@ def test_writer_of_less_than_a_quarter_of_the_loss_is_not_stopped() -> None:
         ),
     ],
 )
-def test_growth_description_matches_selection_rule(growth: Growth, sentence: str) -> None:
-    loss = Loss(
+def test_growth_description_matches_selection_rule(growth: DiskGrowth, sentence: str) -> None:
+    loss = DiskDecline(
         signal="nodefs.available", lost=growth.lost, seconds=60, unattributed=0, growing=(growth,)
     )
     assert describe_growth(loss, growth) == sentence
@@ -92,28 +94,30 @@ def test_growth_description_matches_selection_rule(growth: Growth, sentence: str
 
 
 def observe_disk(
-    stage: Stage, left: str, *pods: Pod, inodes: str = "9k", after: float = 30
+    harness: EvictorHarness, left: str, *pods: Pod, inodes: str = "9k", after: float = 30
 ) -> StepResult:
     """Deliver an observation in which nodefs and imagefs are the same file system."""
-    stage.pods = list(pods)
+    harness.pods = list(pods)
     signals = dict.fromkeys(("nodefs.available", "imagefs.available"), left)
-    return stage.observe(signals={**signals, "nodefs.inodesFree": inodes}, after=after)
+    return harness.observe(signals={**signals, "nodefs.inodesFree": inodes}, after=after)
 
 
-def losses(result: StepResult) -> dict[str, Loss]:
+def losses(result: StepResult) -> dict[str, DiskDecline]:
     assert result.decision is not None
     return {loss.signal: loss for loss in result.decision.losses}
 
 
 def test_growth_is_reported_without_pressure() -> None:
     """Each file system appears once for bytes and once for inodes, fastest writer first."""
-    stage = Stage(rules_of(*THRESHOLDS))
+    harness = EvictorHarness(rules_of(*THRESHOLDS))
     assert (
-        losses(observe_disk(stage, "9Gi", writer("a", "1Gi"), writer("b", "0"), writer("c", "1Gi")))
+        losses(
+            observe_disk(harness, "9Gi", writer("a", "1Gi"), writer("b", "0"), writer("c", "1Gi"))
+        )
         == {}
     )
     result = observe_disk(
-        stage,
+        harness,
         "8Gi",
         writer("a", "1124Mi"),
         writer("b", "200Mi", "400Mi", inodes=60),
@@ -135,53 +139,53 @@ def test_growth_is_reported_without_pressure() -> None:
 
 
 def test_writes_before_first_scan_are_not_unattributed() -> None:
-    stage = Stage(rules_of(*THRESHOLDS))
-    observe_disk(stage, "9Gi", writer("old", "1Gi"))
-    observe_disk(stage, "8Gi", writer("old", "1Gi"), writer("young", "1Gi"))
-    result = observe_disk(stage, "7Gi", writer("old", "1Gi"), writer("young", "2Gi"))
+    harness = EvictorHarness(rules_of(*THRESHOLDS))
+    observe_disk(harness, "9Gi", writer("old", "1Gi"))
+    observe_disk(harness, "8Gi", writer("old", "1Gi"), writer("young", "1Gi"))
+    result = observe_disk(harness, "7Gi", writer("old", "1Gi"), writer("young", "2Gi"))
     of_bytes = losses(result)["nodefs.available"]
     assert (of_bytes.lost, of_bytes.seconds) == (amount("1Gi"), 30)
     assert of_bytes.unattributed == 0
 
 
 def test_repeated_scan_result_keeps_reported_growth() -> None:
-    stage = Stage(rules_of(*THRESHOLDS))
-    observe_disk(stage, "9Gi", scanned_pod("a", "0", 0))
-    first = losses(observe_disk(stage, "8Gi", scanned_pod("a", "1Gi", 50)))
+    harness = EvictorHarness(rules_of(*THRESHOLDS))
+    observe_disk(harness, "9Gi", scanned_pod("a", "0", 0))
+    first = losses(observe_disk(harness, "8Gi", scanned_pod("a", "1Gi", 50)))
     assert first["nodefs.available"].growing != ()
-    assert losses(observe_disk(stage, "5Gi", scanned_pod("a", "1Gi", 50))) == first
+    assert losses(observe_disk(harness, "5Gi", scanned_pod("a", "1Gi", 50))) == first
 
 
 def test_kubelet_profile_measures_no_growth() -> None:
-    stage = Stage(rules_of(*THRESHOLDS, kubelet=True))
-    observe_disk(stage, "9Gi", writer("a", "0"))
-    assert losses(observe_disk(stage, "8Gi", writer("a", "1Gi"))) == {}
+    harness = EvictorHarness(rules_of(*THRESHOLDS, kubelet=True))
+    observe_disk(harness, "9Gi", writer("a", "0"))
+    assert losses(observe_disk(harness, "8Gi", writer("a", "1Gi"))) == {}
 
 
 def test_restart_discards_measured_growth() -> None:
-    stage = Stage(rules_of(*THRESHOLDS, reclaim_steps=()))
-    observe_disk(stage, "9Gi", writer("a", "0"))
-    assert losses(observe_disk(stage, "8Gi", writer("a", "1Gi"))) != {}
-    stage.restart()
-    result = observe_disk(stage, "1Gi", writer("a", "8Gi"))
+    harness = EvictorHarness(rules_of(*THRESHOLDS, reclaim_steps=()))
+    observe_disk(harness, "9Gi", writer("a", "0"))
+    assert losses(observe_disk(harness, "8Gi", writer("a", "1Gi"))) != {}
+    harness.restart()
+    result = observe_disk(harness, "1Gi", writer("a", "8Gi"))
     assert (result.victims, losses(result)) == ([], {})
 
 
 def test_reboot_discards_disk_samples() -> None:
-    stage = Stage(rules_of(*THRESHOLDS, reclaim_steps=()))
-    observe_disk(stage, "9Gi", writer("a", "0"))
-    stage.pods = [writer("a", "8Gi")]
+    harness = EvictorHarness(rules_of(*THRESHOLDS, reclaim_steps=()))
+    observe_disk(harness, "9Gi", writer("a", "0"))
+    harness.pods = [writer("a", "8Gi")]
     signals = {"nodefs.available": "1Gi", "nodefs.inodesFree": "9k"}
-    result = stage.observe(signals=signals, boot_id="two", uptime_seconds=20.0, after=30)
+    result = harness.observe(signals=signals, boot_id="two", uptime_seconds=20.0, after=30)
     assert (result.victims, losses(result)) == ([], {})
 
 
 def test_decision_lists_at_most_100_writers() -> None:
-    stage = Stage(rules_of(*THRESHOLDS))
+    harness = EvictorHarness(rules_of(*THRESHOLDS))
     names = [f"w{number}" for number in range(120)]
-    observe_disk(stage, "9Gi", *(writer(name, "0") for name in names))
+    observe_disk(harness, "9Gi", *(writer(name, "0") for name in names))
     result = observe_disk(
-        stage, "8Gi", *(writer(name, f"{number + 1}Mi") for number, name in enumerate(names))
+        harness, "8Gi", *(writer(name, f"{number + 1}Mi") for number, name in enumerate(names))
     )
     reported = losses(result)["nodefs.available"]
     assert len(reported.growing) == 100
@@ -190,17 +194,20 @@ def test_decision_lists_at_most_100_writers() -> None:
 
 
 def test_ranking_can_be_reproduced_from_decision() -> None:
-    stage = Stage(rules_of(*THRESHOLDS, reclaim_steps=(), mode=Mode.OBSERVE))
-    observe_disk(stage, "9Gi", writer("big", "9Gi"), writer("small", "0"))
-    result = observe_disk(stage, "1Gi", writer("big", "9Gi"), writer("small", "6Gi", "1Gi"))
+    harness = EvictorHarness(rules_of(*THRESHOLDS, reclaim_steps=(), mode=Mode.OBSERVE))
+    observe_disk(harness, "9Gi", writer("big", "9Gi"), writer("small", "0"))
+    result = observe_disk(harness, "1Gi", writer("big", "9Gi"), writer("small", "6Gi", "1Gi"))
     assert result.verdicts() == {"big": "Candidate", "small": "Victim"}
     decision = result.decision
     assert decision is not None
-    stage.restart()
-    update = stage.evaluate(signals={"nodefs.available": "1Gi"}, after=0)
+    harness.restart()
+    update = harness.evaluate(signals={"nodefs.available": "1Gi"}, after=0)
     assert update is not None
     snapshot = NodeSnapshot(
-        rules=stage.rules, state=stage.state.as_told(decision), update=update, now=stage.now
+        rules=harness.rules,
+        state=harness.state.with_published_growth(decision),
+        update=update,
+        now=harness.now,
     )
     explanation = explain_ranking(snapshot, "imagefs.available")
     assert explanation.ranking == decision.ranking
@@ -211,26 +218,28 @@ def test_ranking_can_be_reproduced_from_decision() -> None:
 
 
 def test_explanation_has_no_growth_without_decision() -> None:
-    stage = Stage(rules_of(*THRESHOLDS))
-    update = stage.evaluate(signals={"nodefs.available": "1Gi"})
+    harness = EvictorHarness(rules_of(*THRESHOLDS))
+    update = harness.evaluate(signals={"nodefs.available": "1Gi"})
     assert update is not None
-    snapshot = NodeSnapshot(rules=stage.rules, state=stage.state, update=update, now=stage.now)
+    snapshot = NodeSnapshot(
+        rules=harness.rules, state=harness.state, update=update, now=harness.now
+    )
     assert explain_ranking(snapshot, "nodefs.available").loss is None
 
 
 def test_inode_growth_is_formatted_as_inodes() -> None:
-    stage = Stage(rules_of(*THRESHOLDS, reclaim_steps=()))
-    observe_disk(stage, "9Gi", writer("a", "0"), inodes="9k")
-    result = observe_disk(stage, "9Gi", writer("a", "0", inodes=8400), inodes="600")
+    harness = EvictorHarness(rules_of(*THRESHOLDS, reclaim_steps=()))
+    observe_disk(harness, "9Gi", writer("a", "0"), inodes="9k")
+    result = observe_disk(harness, "9Gi", writer("a", "0", inodes=8400), inodes="600")
     assert result.victims == ["a"]
     assert result.decision is not None
     assert result.decision.ranking[0].why.endswith("wrote 8,400 inodes in 30 s (280 inodes/s)")
 
 
 def test_request_message_describes_writes() -> None:
-    stage = Stage(rules_of(*THRESHOLDS, reclaim_steps=()))
-    observe_disk(stage, "9Gi", writer("a", "0"))
-    (request,) = observe_disk(stage, "1Gi", writer("a", "0", "8Gi")).requests
+    harness = EvictorHarness(rules_of(*THRESHOLDS, reclaim_steps=()))
+    observe_disk(harness, "9Gi", writer("a", "0"))
+    (request,) = observe_disk(harness, "1Gi", writer("a", "0", "8Gi")).requests
     assert request.spec.reason is not None
     assert request.spec.reason.message == (
         "The node was low on resource: ephemeral-storage. Threshold quantity: 2Gi, available: 1Gi."
@@ -265,20 +274,20 @@ def test_request_message_describes_writes() -> None:
 def test_reason_names_writer_that_is_not_stopped(
     left: str, size: str, protected: bool, why: str
 ) -> None:
-    stage = Stage(rules_of(*THRESHOLDS, reclaim_steps=()))
+    harness = EvictorHarness(rules_of(*THRESHOLDS, reclaim_steps=()))
     before = "9Gi" if protected else "1024024Ki"
-    observe_disk(stage, before, writer("a", "0", protected=protected), writer("b", "0"))
-    result = observe_disk(stage, left, writer("a", size, protected=protected), writer("b", "0"))
+    observe_disk(harness, before, writer("a", "0", protected=protected), writer("b", "0"))
+    result = observe_disk(harness, left, writer("a", size, protected=protected), writer("b", "0"))
     assert result.victims == []
     assert result.decision is not None
     assert result.decision.reason.endswith(f", and {why}")
 
 
 def test_writes_stay_attributed_to_exited_pod() -> None:
-    stage = Stage(rules_of(*THRESHOLDS, reclaim_steps=()))
-    observe_disk(stage, "9Gi", writer("job", "0"), writer("web", "0"))
-    observe_disk(stage, "4Gi", writer("job", "5Gi"), writer("web", "0"))
-    result = observe_disk(stage, "1Gi", writer("web", "0"), after=10)
+    harness = EvictorHarness(rules_of(*THRESHOLDS, reclaim_steps=()))
+    observe_disk(harness, "9Gi", writer("job", "0"), writer("web", "0"))
+    observe_disk(harness, "4Gi", writer("job", "5Gi"), writer("web", "0"))
+    result = observe_disk(harness, "1Gi", writer("web", "0"), after=10)
     loss = losses(result)["nodefs.available"]
     assert [growth.pod.name for growth in loss.growing] == ["job"]
     assert (loss.lost, loss.unattributed) == (amount("8Gi"), amount("3Gi"))
@@ -290,22 +299,22 @@ def test_writes_stay_attributed_to_exited_pod() -> None:
 
 
 def test_exited_pod_is_dropped_after_two_minutes() -> None:
-    stage = Stage(rules_of(*THRESHOLDS, reclaim_steps=()))
-    observe_disk(stage, "9Gi", writer("job", "0"), writer("web", "0"))
-    observe_disk(stage, "4Gi", writer("job", "5Gi"), writer("web", "0"))
-    assert losses(observe_disk(stage, "4Gi", writer("web", "0"), after=119))[
+    harness = EvictorHarness(rules_of(*THRESHOLDS, reclaim_steps=()))
+    observe_disk(harness, "9Gi", writer("job", "0"), writer("web", "0"))
+    observe_disk(harness, "4Gi", writer("job", "5Gi"), writer("web", "0"))
+    assert losses(observe_disk(harness, "4Gi", writer("web", "0"), after=119))[
         "nodefs.available"
     ].growing
-    assert not losses(observe_disk(stage, "4Gi", writer("web", "0"), after=1))[
+    assert not losses(observe_disk(harness, "4Gi", writer("web", "0"), after=1))[
         "nodefs.available"
     ].growing
 
 
 def test_growth_is_reported_after_only_pod_exits() -> None:
-    stage = Stage(rules_of(*THRESHOLDS, reclaim_steps=()))
-    observe_disk(stage, "9Gi", writer("job", "0"))
-    observe_disk(stage, "4Gi", writer("job", "5Gi"))
-    result = observe_disk(stage, "1Gi", after=10)
+    harness = EvictorHarness(rules_of(*THRESHOLDS, reclaim_steps=()))
+    observe_disk(harness, "9Gi", writer("job", "0"))
+    observe_disk(harness, "4Gi", writer("job", "5Gi"))
+    result = observe_disk(harness, "1Gi", after=10)
     assert result.decision is not None
     assert result.decision.reason.endswith(", and there is no pod to evict")
     assert losses(result)["nodefs.available"].growing[0].pod.name == "job"

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 from msgspec import Struct, structs
-from tests.evictor.stage import Stage, rules_of
+from tests.evictor.harness import EvictorHarness, rules_of
 from tests.evictor.test_disk_forecast import MIB, with_volume
 
 Usage = Callable[[int], float]
@@ -39,7 +39,7 @@ def run(
     """Run until 30 minutes after `start`, when an unrelated write leaves `free` MiB."""
     rules = rules_of("nodefs.available<10Gi", reclaim_steps=())
     threshold = structs.replace(rules.thresholds[0], name=None if is_reserved else "nodefs-low")
-    stage = Stage(structs.replace(rules, thresholds=(threshold,)))
+    harness = EvictorHarness(structs.replace(rules, thresholds=(threshold,)))
     size = free + sum(usage(start) for usage in workloads.values())
     used, written = dict.fromkeys(workloads, 0.0), dict.fromkeys(workloads, 0.0)
     outcome = Outcome([], free, set())
@@ -50,17 +50,17 @@ def run(
             used[name] = workloads[name](now)
         left = max(0, size - sum(used.values()) + (100_000 if now < start else 0))
         outcome.least_free = min(outcome.least_free, left)
-        stage.pods = [
+        harness.pods = [
             with_volume(name, int(used[name] * MIB), int(written[name] * MIB), shared=shared)
             for name in running
         ]
-        result = stage.observe(signals={"nodefs.available": str(int(left * MIB))}, after=interval)
+        result = harness.observe(signals={"nodefs.available": str(int(left * MIB))}, after=interval)
         if result.decision is not None:
             outcome.reasons.add(result.decision.reason)
         for name in result.victims:
             outcome.victims.append(name)
-            stage.gone(name)
-            stage.answer(name)
+            harness.gone(name)
+            harness.answer(name)
     return outcome
 
 

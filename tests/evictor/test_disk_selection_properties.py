@@ -2,7 +2,7 @@
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from tests.evictor.stage import Stage, pod_of, rules_of
+from tests.evictor.harness import EvictorHarness, pod_of, rules_of
 
 from evictd_schemas import ContainerStatistics, FileSystemStatistics, PodStatistics
 
@@ -24,7 +24,9 @@ steps = st.lists(
 @settings(max_examples=150, deadline=None)
 @given(steps)
 def test_breach_stops_only_growing_workloads(scenario: list[Step]) -> None:
-    stage = Stage(rules_of("nodefs.available<4Gi", "imagefs.available<4Gi", reclaim_steps=()))
+    harness = EvictorHarness(
+        rules_of("nodefs.available<4Gi", "imagefs.available<4Gi", reclaim_steps=())
+    )
     held = dict.fromkeys(NAMES, 0)
     grew: dict[str, int] = dict.fromkeys(NAMES, 0)
     stopped: list[str] = []
@@ -33,7 +35,7 @@ def test_breach_stops_only_growing_workloads(scenario: list[Step]) -> None:
             held[name] += amount * GIB
             grew[name] += amount
         present = [name for name in NAMES if name not in stopped]
-        stage.pods = [
+        harness.pods = [
             pod_of(
                 name,
                 stats=PodStatistics(
@@ -48,15 +50,15 @@ def test_breach_stops_only_growing_workloads(scenario: list[Step]) -> None:
         ]
         left = f"{available}Gi"
         signals = {"nodefs.available": left, "imagefs.available": left}
-        result = stage.observe(signals=signals, after=seconds)
-        assert stage.pressure is not None
-        status = {item.type: item.status for item in stage.pressure.conditions}
+        result = harness.observe(signals=signals, after=seconds)
+        assert harness.pressure is not None
+        status = {item.type: item.status for item in harness.pressure.conditions}
         if status["DiskPressure"] == "False":
             stopped.clear()
             assert all("together with" in str(request.spec.reason) for request in result.requests)
         for name in result.victims:
             assert grew[name] > 0
             stopped.append(name)
-            stage.gone(name)
-            stage.answer(name)
+            harness.gone(name)
+            harness.answer(name)
         assert len(stopped) == len(set(stopped))

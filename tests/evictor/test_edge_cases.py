@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 from msgspec import structs
-from tests.evictor.restore_stage import restore_stage, restored_names
-from tests.evictor.stage import START, Stage, amount, pod_of, rules_of, threshold, uid_of
+from tests.evictor.harness import START, EvictorHarness, amount, pod_of, rules_of, threshold, uid_of
+from tests.evictor.restore_harness import restore_harness, restored_names
 from tests.evictor.test_disk_victim_selection import DISK, host, observe_disk, writer
 from tests.evictor.test_reclaim import limited
 
@@ -25,11 +25,11 @@ from evictd_schemas import (
     EvictionStatus,
     FileSystemStatistics,
     MemoryStatistics,
+    OperatorCommand,
     PodReference,
     PodStatistics,
     PodTarget,
     Target,
-    Wish,
 )
 
 HARD = "memory.available<1Gi"
@@ -61,10 +61,10 @@ def test_negative_soft_cap_keeps_pod_grace_period(cap: int, grace: int) -> None:
 
 @pytest.mark.parametrize(("memory", "hastened"), [("512Mi", False), ("511Mi", True)])
 def test_grace_is_cut_only_below_half_the_threshold(memory: str, *, hastened: bool) -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("web", uses="1Gi", termination_grace_period_seconds=30)
-    stage.observe("900Mi")
-    graces = [item.spec.grace_period_seconds for item in stage.observe(memory).requests]
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("web", uses="1Gi", termination_grace_period_seconds=30)
+    harness.observe("900Mi")
+    graces = [item.spec.grace_period_seconds for item in harness.observe(memory).requests]
     assert graces == ([0] if hastened else [])
 
 
@@ -86,30 +86,30 @@ def test_eviction_expires_exactly_at_end_of_window() -> None:
 
 
 def test_restore_loop_event_reports_duration() -> None:
-    stage = restore_stage()
+    harness = restore_harness()
     events: list[Any] = []
     for instance in range(1, 4):
-        stage.pod("web", uid=uid_of(f"web {instance}"))
-        stage.observe_healthy()
-        result = stage.record_stop("web", instance=instance)
+        harness.pod("web", uid=uid_of(f"web {instance}"))
+        harness.observe_healthy()
+        result = harness.record_stop("web", instance=instance)
         events += [item.event.data for item in result.effects if isinstance(item, Emit)]
         while instance < 3 and not restored_names(result):
-            result = stage.observe_healthy()
+            result = harness.observe_healthy()
         if instance < 3:
-            stage.status(result.orders[0], "Finished")
+            harness.status(result.orders[0], "Finished")
     (loop,) = (event for event in events if event["reason"] == "EvictionLoop")
-    assert 0 < loop["seconds"] <= stage.seconds
+    assert 0 < loop["seconds"] <= harness.seconds
 
 
 def test_failed_pod_stays_skipped_after_restart() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pods = [pod_of("a", uses="2Gi"), pod_of("b", uses="1Gi")]
-    stage.observe("900Mi")
-    stage.answer("a", "Failed", "NoFurtherResponder")
-    assert stage.observe("900Mi").verdicts() == {"a": "Failed", "b": "Victim"}
-    stage.restart()
-    result = stage.observe("8Gi")
-    assert stage.state.failed["shop/a"].until_boot_seconds > stage.seconds
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pods = [pod_of("a", uses="2Gi"), pod_of("b", uses="1Gi")]
+    harness.observe("900Mi")
+    harness.answer("a", "Failed", "NoFurtherResponder")
+    assert harness.observe("900Mi").verdicts() == {"a": "Failed", "b": "Victim"}
+    harness.restart()
+    result = harness.observe("8Gi")
+    assert harness.state.failed["shop/a"].until_boot_seconds > harness.seconds
     assert result.victims == []
 
 
@@ -128,71 +128,71 @@ def test_failed_pod_stays_skipped_after_restart() -> None:
 def test_eviction_runs_until_terminal_condition_is_true(
     kind: str, status: str, *, running: bool
 ) -> None:
-    stage = Stage(rules_of(HARD))
+    harness = EvictorHarness(rules_of(HARD))
     eviction = Eviction(
         spec=EvictionSpec(target=Target(pod=PodTarget(name="web", uid=uid_of("web")))),
         status=EvictionStatus(node="edge", conditions=(Condition(type=kind, status=status),)),
     )
-    stage.deliver(EvictionUpdate(namespace="shop", name="web", eviction=eviction))
-    assert (uid_of("web") in stage.state.leaving.values()) is running
+    harness.deliver(EvictionUpdate(namespace="shop", name="web", eviction=eviction))
+    assert (uid_of("web") in harness.state.leaving.values()) is running
 
 
 def test_withdrawn_request_does_not_block_restore() -> None:
-    stage = restore_stage()
-    stage.record_stop("db", used="1Gi")
-    stage.pod("web", uses="2Gi")
-    stage.observe("512Mi")
-    result = stage.observe_healthy(samples=1)
+    harness = restore_harness()
+    harness.record_stop("db", used="1Gi")
+    harness.pod("web", uses="2Gi")
+    harness.observe("512Mi")
+    result = harness.observe_healthy(samples=1)
     while not result.withdrawn:
-        result = stage.observe_healthy()
+        result = harness.observe_healthy()
     orders = restored_names(result)
     while not orders:
-        assert stage.seconds < 1000
-        orders = restored_names(stage.observe_healthy())
+        assert harness.seconds < 1000
+        orders = restored_names(harness.observe_healthy())
     assert orders == ["db"]
-    assert stage.retained, "the withdrawn request is still retained"
+    assert harness.retained, "the withdrawn request is still retained"
 
 
 def test_externally_started_workload_does_not_block_other_restores() -> None:
-    stage = restore_stage()
-    stage.record_stop("db")
-    stage.seconds += 10
-    stage.record_stop("web")
-    stage.pod("web", uid=uid_of("web 2"))
-    stage.seconds += 300
-    back = [name for _ in range(5) for name in restored_names(stage.observe_healthy())]
+    harness = restore_harness()
+    harness.record_stop("db")
+    harness.seconds += 10
+    harness.record_stop("web")
+    harness.pod("web", uid=uid_of("web 2"))
+    harness.seconds += 300
+    back = [name for _ in range(5) for name in restored_names(harness.observe_healthy())]
     assert back[0] == "db"
 
 
 def test_headroom_must_exceed_ten_percent_margin() -> None:
     """1 GiB of usage above a 1000 MiB threshold needs more than 2124 MiB."""
-    stage = restore_stage("memory.available<1000Mi")
-    stage.record_stop("web", used="1Gi")
-    assert not stage.observe_healthy("2124Mi").orders
-    assert restored_names(stage.observe_healthy("2125Mi")) == ["web"]
+    harness = restore_harness("memory.available<1000Mi")
+    harness.record_stop("web", used="1Gi")
+    assert not harness.observe_healthy("2124Mi").orders
+    assert restored_names(harness.observe_healthy("2125Mi")) == ["web"]
 
 
 def test_one_met_threshold_blocks_restore() -> None:
-    stage = restore_stage("memory.available<2Gi/600", "memory.available<1Gi")
-    stage.record_stop("web", used="1Mi")
-    assert not stage.observe("1536Mi").orders
+    harness = restore_harness("memory.available<2Gi/600", "memory.available<1Gi")
+    harness.record_stop("web", used="1Mi")
+    assert not harness.observe("1536Mi").orders
 
 
 def test_self_dependency_does_not_block_restore() -> None:
-    stage = restore_stage()
-    stage.record_stop("web", depends_on=("shop/web",))
-    assert restored_names(stage.observe_healthy()) == ["web"]
+    harness = restore_harness()
+    harness.record_stop("web", depends_on=("shop/web",))
+    assert restored_names(harness.observe_healthy()) == ["web"]
 
 
 # Storage limits
 
 
 def test_memory_victim_also_gets_storage_limit_request() -> None:
-    stage = Stage(rules_of(HARD, local_storage_capacity_isolation=True))
-    stage.pod("web", uses="1Gi")
-    assert stage.observe("900Mi").victims == ["web"]
-    stage.pods = [limited("web", "2Gi", "1Gi")]
-    requests = stage.observe("900Mi").requests
+    harness = EvictorHarness(rules_of(HARD, local_storage_capacity_isolation=True))
+    harness.pod("web", uses="1Gi")
+    assert harness.observe("900Mi").victims == ["web"]
+    harness.pods = [limited("web", "2Gi", "1Gi")]
+    requests = harness.observe("900Mi").requests
     assert [item.spec.requester for item in requests] == ["evictd.io/local-storage"]
 
 
@@ -200,27 +200,27 @@ def test_memory_victim_also_gets_storage_limit_request() -> None:
 
 
 def test_disk_pressure_without_candidates_reports_none_eligible() -> None:
-    stage = host()
-    stage.pods = [structs.replace(pod, protected=True) for pod in stage.pods]
-    stage.observe(signals={"nodefs.available": "4Gi"}, after=30)
-    result = stage.observe(signals={"nodefs.available": "1Gi"}, after=30)
+    harness = host()
+    harness.pods = [structs.replace(pod, protected=True) for pod in harness.pods]
+    harness.observe(signals={"nodefs.available": "4Gi"}, after=30)
+    result = harness.observe(signals={"nodefs.available": "1Gi"}, after=30)
     assert result.decision is not None
     assert result.decision.reason.endswith("no workload is eligible for eviction")
 
 
 def test_failed_disk_eviction_does_not_count_for_breach() -> None:
-    stage = host()
-    observe_disk(stage, "4Gi", "1Mi")
-    assert observe_disk(stage, "1Gi", "3Gi").victims == ["small"]
-    stage.answer("small", "Failed", "NoFurtherResponder")
-    assert stage.state.relieved == {}
+    harness = host()
+    observe_disk(harness, "4Gi", "1Mi")
+    assert observe_disk(harness, "1Gi", "3Gi").victims == ["small"]
+    harness.answer("small", "Failed", "NoFurtherResponder")
+    assert harness.state.relieved == {}
 
 
 def test_consumers_are_listed_largest_first() -> None:
-    stage = Stage(rules_of(DISK, reclaim_steps=()))
-    stage.pods = [writer("small", "1Gi"), writer("large", "9Gi"), writer("middle", "5Gi")]
-    stage.observe(signals={"nodefs.available": "4Gi"}, after=30)
-    result = stage.observe(signals={"nodefs.available": "1Gi"}, after=30)
+    harness = EvictorHarness(rules_of(DISK, reclaim_steps=()))
+    harness.pods = [writer("small", "1Gi"), writer("large", "9Gi"), writer("middle", "5Gi")]
+    harness.observe(signals={"nodefs.available": "4Gi"}, after=30)
+    result = harness.observe(signals={"nodefs.available": "1Gi"}, after=30)
     (reported,) = (
         item.event.data
         for item in result.effects
@@ -231,75 +231,75 @@ def test_consumers_are_listed_largest_first() -> None:
 
 
 def test_reclaim_target_uses_met_thresholds_of_signal() -> None:
-    stage = Stage(rules_of(reclaim_steps=("danglingImages",)))
+    harness = EvictorHarness(rules_of(reclaim_steps=("danglingImages",)))
     thresholds = (
         threshold("nodefs.available<4Gi"),
         threshold("nodefs.available<3Gi"),
         threshold("nodefs.available<1Gi"),
         threshold("imagefs.available<9Gi"),
     )
-    stage.rules = structs.replace(stage.rules, thresholds=thresholds)
+    harness.rules = structs.replace(harness.rules, thresholds=thresholds)
     free = {"nodefs.available": "2Gi", "imagefs.available": "10Gi"}
-    stage.observe(signals={"nodefs.available": "8Gi", "imagefs.available": "10Gi"})
-    (order,) = stage.observe(signals=free).orders
+    harness.observe(signals={"nodefs.available": "8Gi", "imagefs.available": "10Gi"})
+    (order,) = harness.observe(signals=free).orders
     assert order.until_available == amount("4Gi")
 
 
 def test_workload_in_backoff_does_not_block_other_restores() -> None:
-    stage = restore_stage()
-    stage.pod("web", uid=uid_of("web 1"))
-    stage.observe_healthy()
-    stage.record_stop("web", instance=1)
-    stage.status(stage.observe_healthy().orders[0], "Finished")
-    stage.pod("web", uid=uid_of("web 2"))
-    stage.observe_healthy(after=30)
-    stage.record_stop("db")
-    stage.seconds += 1
-    stage.record_stop("web", instance=2)
-    assert restored_names(stage.observe_healthy()) == ["db"], (
+    harness = restore_harness()
+    harness.pod("web", uid=uid_of("web 1"))
+    harness.observe_healthy()
+    harness.record_stop("web", instance=1)
+    harness.status(harness.observe_healthy().orders[0], "Finished")
+    harness.pod("web", uid=uid_of("web 2"))
+    harness.observe_healthy(after=30)
+    harness.record_stop("db")
+    harness.seconds += 1
+    harness.record_stop("web", instance=2)
+    assert restored_names(harness.observe_healthy()) == ["db"], (
         "web was stopped last, but is backing off"
     )
 
 
 def test_dependent_of_cycle_waits_for_cycle_members() -> None:
-    stage = restore_stage()
+    harness = restore_harness()
     for name, needed in (("b", "c"), ("c", "b"), ("a", "b")):
-        stage.seconds += 1
-        stage.record_stop(name, depends_on=(f"shop/{needed}",))
-    assert restored_names(stage.observe_healthy()) in (["b"], ["c"])
+        harness.seconds += 1
+        harness.record_stop(name, depends_on=(f"shop/{needed}",))
+    assert restored_names(harness.observe_healthy()) in (["b"], ["c"])
 
 
 def test_restore_requires_allocatable_memory_headroom() -> None:
-    stage = restore_stage("memory.available<1Gi", "allocatableMemory.available<1Gi")
-    stage.record_stop("web", used="1Gi")
+    harness = restore_harness("memory.available<1Gi", "allocatableMemory.available<1Gi")
+    harness.record_stop("web", used="1Gi")
     tight = {"allocatableMemory.available": "2Gi"}
-    assert not stage.observe("8Gi", signals=tight).orders
+    assert not harness.observe("8Gi", signals=tight).orders
     roomy = {"allocatableMemory.available": "3Gi"}
-    assert restored_names(stage.observe("8Gi", signals=roomy)) == ["web"]
+    assert restored_names(harness.observe("8Gi", signals=roomy)) == ["web"]
 
 
 def test_clearing_one_hold_keeps_others() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pods = [pod_of("a", uses="3Gi"), pod_of("b", uses="2Gi"), pod_of("c", uses="1Gi")]
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pods = [pod_of("a", uses="3Gi"), pod_of("b", uses="2Gi"), pod_of("c", uses="1Gi")]
     for name in ("a", "b"):
-        command = Wish(verb="Hold", target=f"shop/{name}", include_hard=True)
-        stage.deliver(CommandUpdate(topic=f"wishes/{name}", wish=command))
-    stage.deliver(CommandUpdate(topic="wishes/a", wish=None))
-    assert stage.observe("900Mi").verdicts() == {"a": "Victim", "b": "Held", "c": "Candidate"}
+        command = OperatorCommand(verb="Hold", target=f"shop/{name}", include_hard=True)
+        harness.deliver(CommandUpdate(topic=f"wishes/{name}", wish=command))
+    harness.deliver(CommandUpdate(topic="wishes/a", wish=None))
+    assert harness.observe("900Mi").verdicts() == {"a": "Victim", "b": "Held", "c": "Candidate"}
 
 
 @pytest.mark.parametrize(("used", "victims"), [("1Gi", []), ("1025Mi", ["web"])])
 def test_container_may_use_exactly_its_storage_limit(used: str, victims: list[str]) -> None:
-    stage = Stage(rules_of(HARD, local_storage_capacity_isolation=True))
+    harness = EvictorHarness(rules_of(HARD, local_storage_capacity_isolation=True))
     entry = ContainerStatistics(
         name="c",
         rootfs=FileSystemStatistics(used_bytes=amount(used)),
         logs=FileSystemStatistics(used_bytes=0),
     )
     limits = {"ephemeral-storage": amount("1Gi")}
-    stage.pod(
+    harness.pod(
         "web",
         stats=PodStatistics(containers=(entry,)),
         containers=(Container(name="c", limits=limits), Container(name="d")),
     )
-    assert stage.observe("8Gi").victims == victims
+    assert harness.observe("8Gi").victims == victims

@@ -2,7 +2,7 @@
 
 import pytest
 from msgspec import structs
-from tests.evictor.stage import Stage, amount, pod_of, rules_of
+from tests.evictor.harness import EvictorHarness, amount, pod_of, rules_of
 from tests.evictor.test_decision_message import STALL, SWAP, reason_of, rules_with
 from tests.evictor.test_disk_victim_selection import DISK
 from tests.evictor.test_ranking_explanation import snapshot_of
@@ -46,16 +46,16 @@ def test_unknown_signals_are_the_least_urgent() -> None:
 
 
 def test_explanation_defaults_to_breached_signal() -> None:
-    stage = Stage(rules_of(HARD, DISK))
-    stage.pods = [pod_of("web")]
+    harness = EvictorHarness(rules_of(HARD, DISK))
+    harness.pods = [pod_of("web")]
     signals = {"nodefs.available": "1Gi"}
-    update = stage.evaluate("8Gi", signals=signals)
+    update = harness.evaluate("8Gi", signals=signals)
     assert update is not None
-    snapshot = structs.replace(snapshot_of(pod_of("web")), rules=stage.rules, update=update)
+    snapshot = structs.replace(snapshot_of(pod_of("web")), rules=harness.rules, update=update)
     assert explain_ranking(snapshot).signal == "nodefs.available"
     assert explain_ranking(snapshot, "memory.available").signal == "memory.available"
     calm = structs.replace(
-        snapshot, update=stage.evaluate("8Gi", signals={"nodefs.available": "9Gi"})
+        snapshot, update=harness.evaluate("8Gi", signals={"nodefs.available": "9Gi"})
     )
     assert explain_ranking(calm).signal == "memory.available"
 
@@ -89,9 +89,9 @@ def test_ineligible_pod_is_shown_its_rank_as_candidate() -> None:
 
 def test_zero_available_is_formatted_as_zero_bytes() -> None:
     reading = SignalReading(available=0, capacity=amount("16Gi"))
-    stage = Stage(rules_of(HARD))
-    stage.pod("web")
-    view = stage.observe(signals={"memory.available": "0"})
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("web")
+    view = harness.observe(signals={"memory.available": "0"})
     assert reading.available == 0
     assert view.decision is not None
     assert "memory.available is 0 bytes, below" in view.decision.reason
@@ -99,19 +99,19 @@ def test_zero_available_is_formatted_as_zero_bytes() -> None:
 
 @pytest.mark.parametrize(("kubelet", "place"), [(True, "first"), (False, "last")])
 def test_unmeasured_pod_explains_its_rank(kubelet: bool, place: str) -> None:
-    stage = Stage(rules_of(HARD, kubelet=kubelet, mode=Mode.OBSERVE))
-    stage.pods = [pod_of("web", uses=None), pod_of("db")]
-    result = stage.observe("900Mi")
+    harness = EvictorHarness(rules_of(HARD, kubelet=kubelet, mode=Mode.OBSERVE))
+    harness.pods = [pod_of("web", uses=None), pod_of("db")]
+    result = harness.observe("900Mi")
     assert result.decision is not None
     whys = {row.pod.name: row.why for row in result.decision.ranking}
     assert whys["web"].startswith(f"has no usage statistics, so it ranks {place}")
 
 
 def test_failed_pod_reports_remaining_skip_time() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pods = [pod_of("a", uses="2Gi"), pod_of("b", uses="1Gi")]
-    stage.observe("900Mi")
-    stage.answer("a", "Failed", "NoFurtherResponder")
-    result = stage.observe("900Mi", after=100)
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pods = [pod_of("a", uses="2Gi"), pod_of("b", uses="1Gi")]
+    harness.observe("900Mi")
+    harness.answer("a", "Failed", "NoFurtherResponder")
+    result = harness.observe("900Mi", after=100)
     assert result.decision is not None
     assert result.decision.ranking[0].why.startswith("its eviction failed, skipped for 500 s")

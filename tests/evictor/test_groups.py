@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
-from tests.evictor.stage import NODE, START, Stage, StepResult, pod_of, rules_of, uid_of
+from tests.evictor.harness import NODE, START, EvictorHarness, StepResult, pod_of, rules_of, uid_of
 from tests.evictor.test_disk_victim_selection import DISK, observe_second_writer, writer
 
 from evictd.core.compiled_config import Candidates, Mode
@@ -25,6 +25,7 @@ from evictd_schemas import (
     Condition,
     EvictionRequest,
     EvictionRequestSpec,
+    OperatorCommand,
     Pod,
     PodTarget,
     RankedPod,
@@ -32,7 +33,6 @@ from evictd_schemas import (
     RequestStatus,
     Stopped,
     Target,
-    Wish,
     topics,
 )
 
@@ -48,33 +48,33 @@ GONE = RequestStatus(
 )
 
 
-def stack(stage: Stage) -> Stage:
+def stack(harness: EvictorHarness) -> EvictorHarness:
     """Add a database, a web server that depends on it, and an unrelated batch job."""
-    stage.pod("db", uses="3Gi", priority=-10)
-    stage.pod("web", uses="1Gi", depends_on=("shop/db",))
-    stage.pod("batch", uses="512Mi", priority=-5)
-    return stage
+    harness.pod("db", uses="3Gi", priority=-10)
+    harness.pod("web", uses="1Gi", depends_on=("shop/db",))
+    harness.pod("batch", uses="512Mi", priority=-5)
+    return harness
 
 
-def evict_all(stage: Stage, memory: str = "900Mi") -> list[str]:
+def evict_all(harness: EvictorHarness, memory: str = "900Mi") -> list[str]:
     """Complete evictions until none is requested, and return the victims in order."""
     reported: list[str] = []
-    while victims := stage.observe(memory).victims:
+    while victims := harness.observe(memory).victims:
         assert len(victims) == 1
         reported += victims
-        stage.gone(victims[0])
-        stage.answer(victims[0])
+        harness.gone(victims[0])
+        harness.answer(victims[0])
     return reported
 
 
 def test_dependency_waits_for_rank_of_its_dependent() -> None:
     """The database ranks first, but cannot be evicted before the web server."""
-    assert evict_all(stack(Stage(rules_of(HARD)))) == ["batch", "web", "db"]
+    assert evict_all(stack(EvictorHarness(rules_of(HARD)))) == ["batch", "web", "db"]
 
 
 def test_ranking_names_dependents() -> None:
-    stage = stack(Stage(rules_of(HARD)))
-    decision = stage.observe("900Mi").decision
+    harness = stack(EvictorHarness(rules_of(HARD)))
+    decision = harness.observe("900Mi").decision
     assert decision is not None
     reported = {
         row.pod.name: (row.verdict, row.why.partition("priority ")[2]) for row in decision.ranking
@@ -91,10 +91,10 @@ def test_ranking_names_dependents() -> None:
     [({"protected": True}, "Protected"), ({"critical": True}, "Critical")],
 )
 def test_dependency_of_exempt_pod_is_exempt(fields: dict[str, bool], verdict: str) -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("db", uses="3Gi")
-    stage.pod("web", uses="1Gi", depends_on=("shop/db",), **fields)
-    result = stage.observe("900Mi")
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("db", uses="3Gi")
+    harness.pod("web", uses="1Gi", depends_on=("shop/db",), **fields)
+    result = harness.observe("900Mi")
     assert result.verdicts() == {"db": verdict, "web": verdict}
     assert result.decision is not None
     assert result.decision.ranking[0].why == (
@@ -104,139 +104,145 @@ def test_dependency_of_exempt_pod_is_exempt(fields: dict[str, bool], verdict: st
 
 
 def test_dependency_of_unlabelled_pod_is_exempt() -> None:
-    stage = Stage(rules_of(HARD, candidates=Candidates.LABELLED))
-    stage.pod("db", uses="3Gi", labelled=True)
-    stage.pod("web", uses="1Gi", depends_on=("shop/db",))
-    stage.pod("batch", uses="512Mi", labelled=True)
-    assert evict_all(stage) == ["batch"]
+    harness = EvictorHarness(rules_of(HARD, candidates=Candidates.LABELLED))
+    harness.pod("db", uses="3Gi", labelled=True)
+    harness.pod("web", uses="1Gi", depends_on=("shop/db",))
+    harness.pod("batch", uses="512Mi", labelled=True)
+    assert evict_all(harness) == ["batch"]
 
 
 def test_whole_group_is_evicted_even_after_pressure_ends() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("db", uses="3Gi", group="app")
-    stage.pod("web", uses="1Gi", group="app", depends_on=("shop/db",))
-    stage.pod("cache", uses="512Mi", group="app")
-    stage.pod("other", uses="256Mi")
-    result = stage.observe("900Mi")
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("db", uses="3Gi", group="app")
+    harness.pod("web", uses="1Gi", group="app", depends_on=("shop/db",))
+    harness.pod("cache", uses="512Mi", group="app")
+    harness.pod("other", uses="256Mi")
+    result = harness.observe("900Mi")
     assert result.victims == ["web"]
     assert result.decision is not None
     victim = next(row for row in result.decision.ranking if row.verdict == "Victim")
     assert victim.why.endswith("together with shop/db, shop/cache (group app)")
-    stage.gone("web")
-    stage.answer("web")
-    following = stage.observe("8Gi", after=0.1)
+    harness.gone("web")
+    harness.answer("web")
+    following = harness.observe("8Gi", after=0.1)
     assert following.victims == ["db"]
     reason = following.requests[0].spec.reason
     assert reason is not None
     assert reason.message == "Evicted together with shop/web, group app. "
-    stage.gone("db")
-    stage.answer("db")
-    assert stage.observe("8Gi", after=0.1).victims == ["cache"]
-    stage.gone("cache")
-    stage.answer("cache")
-    assert stage.observe("8Gi", after=0.1).victims == []
+    harness.gone("db")
+    harness.answer("db")
+    assert harness.observe("8Gi", after=0.1).victims == ["cache"]
+    harness.gone("cache")
+    harness.answer("cache")
+    assert harness.observe("8Gi", after=0.1).victims == []
 
 
 def test_group_ranks_as_its_most_important_member() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("cache", uses="3Gi", group="app", priority=-100)
-    stage.pod("db", uses="1Gi", group="app", priority=100)
-    stage.pod("batch", uses="512Mi")
-    assert evict_all(stage) == ["batch", "cache", "db"]
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("cache", uses="3Gi", group="app", priority=-100)
+    harness.pod("db", uses="1Gi", group="app", priority=100)
+    harness.pod("batch", uses="512Mi")
+    assert evict_all(harness) == ["batch", "cache", "db"]
 
 
 def test_groups_are_scoped_to_namespace() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("web", uses="3Gi", group="app")
-    stage.pod("web", uses="1Gi", group="app", namespace="blog", uid=pod_reference(pod_of("b")).uid)
-    assert stage.observe("900Mi").victims == ["web"]
-    stage.pods = stage.pods[1:]
-    stage.answer("web")
-    assert stage.observe("8Gi").victims == []
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("web", uses="3Gi", group="app")
+    harness.pod(
+        "web", uses="1Gi", group="app", namespace="blog", uid=pod_reference(pod_of("b")).uid
+    )
+    assert harness.observe("900Mi").victims == ["web"]
+    harness.pods = harness.pods[1:]
+    harness.answer("web")
+    assert harness.observe("8Gi").victims == []
 
 
 def test_held_member_protects_group() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("web", uses="3Gi", group="app")
-    stage.pod("db", uses="1Gi", group="app")
-    command = Wish(verb="Hold", target="shop/db", include_hard=True)
-    stage.deliver(CommandUpdate(topic="wishes/one", wish=command))
-    assert stage.observe("900Mi").verdicts() == {"web": "Held", "db": "Held"}
-    stage.deliver(CommandUpdate(topic="wishes/one", wish=None))
-    assert stage.observe("900Mi").victims == ["web"]
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("web", uses="3Gi", group="app")
+    harness.pod("db", uses="1Gi", group="app")
+    command = OperatorCommand(verb="Hold", target="shop/db", include_hard=True)
+    harness.deliver(CommandUpdate(topic="wishes/one", wish=command))
+    assert harness.observe("900Mi").verdicts() == {"web": "Held", "db": "Held"}
+    harness.deliver(CommandUpdate(topic="wishes/one", wish=None))
+    assert harness.observe("900Mi").victims == ["web"]
 
 
 def test_failed_eviction_spares_rest_of_group() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("web", uses="3Gi", group="app")
-    stage.pod("db", uses="1Gi", group="app")
-    stage.pod("batch", uses="512Mi")
-    assert stage.observe("900Mi").victims == ["web"]
-    stage.answer("web", kind="Failed", reason="NoFurtherResponder")
-    assert stage.observe("900Mi").verdicts() == {"web": "Failed", "db": "Failed", "batch": "Victim"}
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("web", uses="3Gi", group="app")
+    harness.pod("db", uses="1Gi", group="app")
+    harness.pod("batch", uses="512Mi")
+    assert harness.observe("900Mi").victims == ["web"]
+    harness.answer("web", kind="Failed", reason="NoFurtherResponder")
+    assert harness.observe("900Mi").verdicts() == {
+        "web": "Failed",
+        "db": "Failed",
+        "batch": "Victim",
+    }
 
 
 @pytest.mark.parametrize("how", ["protected", "held", "gone"])
 def test_member_that_became_ineligible_is_skipped(how: str) -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("web", uses="3Gi", group="app")
-    stage.pod("db", uses="1Gi", group="app")
-    stage.pod("cache", uses="512Mi", group="app")
-    stage.observe("900Mi")
-    stage.gone("web")
-    stage.answer("web")
-    stage.gone("db")
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("web", uses="3Gi", group="app")
+    harness.pod("db", uses="1Gi", group="app")
+    harness.pod("cache", uses="512Mi", group="app")
+    harness.observe("900Mi")
+    harness.gone("web")
+    harness.answer("web")
+    harness.gone("db")
     if how == "protected":
-        stage.pod("db", uses="1Gi", group="app", protected=True)
+        harness.pod("db", uses="1Gi", group="app", protected=True)
     if how == "held":
-        stage.pod("db", uses="1Gi", group="app")
-        command = Wish(verb="Hold", target="shop/db", include_hard=True)
-        stage.deliver(CommandUpdate(topic="wishes/one", wish=command))
-    assert stage.observe("8Gi", after=0.1).victims == ["cache"]
+        harness.pod("db", uses="1Gi", group="app")
+        command = OperatorCommand(verb="Hold", target="shop/db", include_hard=True)
+        harness.deliver(CommandUpdate(topic="wishes/one", wish=command))
+    assert harness.observe("8Gi", after=0.1).victims == ["cache"]
 
 
 def test_group_eviction_continues_after_restart() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("web", uses="3Gi", group="app")
-    stage.pod("db", uses="1Gi", group="app")
-    stage.observe("900Mi")
-    stage.restart()
-    stage.gone("web")
-    stage.answer("web")
-    assert stage.observe("8Gi").victims == ["db"]
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("web", uses="3Gi", group="app")
+    harness.pod("db", uses="1Gi", group="app")
+    harness.observe("900Mi")
+    harness.restart()
+    harness.gone("web")
+    harness.answer("web")
+    assert harness.observe("8Gi").victims == ["db"]
 
 
-def evicting_group() -> Stage:
+def evicting_group() -> EvictorHarness:
     """Create a group of three pods and request the eviction of the first."""
-    stage = Stage(rules_of(HARD))
-    stage.pod("web", uses="3Gi", group="app")
-    stage.pod("db", uses="1Gi", group="app")
-    stage.pod("cache", uses="512Mi", group="app")
-    assert stage.observe("900Mi").victims == ["web"]
-    return stage
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("web", uses="3Gi", group="app")
+    harness.pod("db", uses="1Gi", group="app")
+    harness.pod("cache", uses="512Mi", group="app")
+    assert harness.observe("900Mi").victims == ["web"]
+    return harness
 
 
 def test_restart_between_members_loses_none() -> None:
-    stage = evicting_group()
-    stage.gone("web")
-    stage.answer("web", uid="one")
-    stage.restart()
-    stage.answer("web", uid="one")
-    result = stage.observe("8Gi", after=0.1)
-    assert (result.victims, len(stage.retained)) == (["db"], 1)
+    harness = evicting_group()
+    harness.gone("web")
+    harness.answer("web", uid="one")
+    harness.restart()
+    harness.answer("web", uid="one")
+    result = harness.observe("8Gi", after=0.1)
+    assert (result.victims, len(harness.retained)) == (["db"], 1)
 
 
 def test_restart_after_next_request_keeps_eviction_order() -> None:
-    stage = evicting_group()
-    stage.crash_before_clearing("web")
-    assert stage.observe("8Gi", after=0.1).victims == []
-    stage.gone("db")
-    stage.answer("db")
-    assert stage.observe("8Gi", after=0.1).victims == ["cache"]
-    stage.gone("cache")
-    stage.answer("cache")
-    stage.observe("8Gi", after=0.1)
-    assert stage.retained == {}
+    harness = evicting_group()
+    harness.crash_before_clearing("web")
+    assert harness.observe("8Gi", after=0.1).victims == []
+    harness.gone("db")
+    harness.answer("db")
+    assert harness.observe("8Gi", after=0.1).victims == ["cache"]
+    harness.gone("cache")
+    harness.answer("cache")
+    harness.observe("8Gi", after=0.1)
+    assert harness.retained == {}
 
 
 def over_its_limit() -> EvictionRequest:
@@ -253,66 +259,66 @@ def over_its_limit() -> EvictionRequest:
 
 
 def test_group_waits_for_member_already_being_evicted() -> None:
-    stage = Stage(rules_of(HARD, local_storage_capacity_isolation=True))
-    stage.pod("db", uses="3Gi", group="app")
-    stage.pod("web", uses="1Gi", group="app", depends_on=("shop/db",))
-    stage.pod("proxy", uses="1Gi", group="app", depends_on=("shop/web",))
-    assert stage.observe("900Mi").victims == ["proxy"]
-    stage.deliver(
+    harness = EvictorHarness(rules_of(HARD, local_storage_capacity_isolation=True))
+    harness.pod("db", uses="3Gi", group="app")
+    harness.pod("web", uses="1Gi", group="app", depends_on=("shop/db",))
+    harness.pod("proxy", uses="1Gi", group="app", depends_on=("shop/web",))
+    assert harness.observe("900Mi").victims == ["proxy"]
+    harness.deliver(
         RecoveredState(
             decision=None, requests=(RetainedRequest(topic=LIMIT, request=over_its_limit()),)
         )
     )
-    stage.gone("proxy")
-    stage.answer("proxy")
-    assert stage.observe("8Gi", after=0.1).victims == []
-    stage.gone("web")
-    stage.deliver(RequestStatusUpdate(topic=LIMIT, status=GONE))
-    assert stage.observe("8Gi", after=0.1).victims == ["db"]
+    harness.gone("proxy")
+    harness.answer("proxy")
+    assert harness.observe("8Gi", after=0.1).victims == []
+    harness.gone("web")
+    harness.deliver(RequestStatusUpdate(topic=LIMIT, status=GONE))
+    assert harness.observe("8Gi", after=0.1).victims == ["db"]
 
 
 def test_withdrawn_request_that_completes_spares_rest_of_group() -> None:
-    stage = evicting_group()
-    stage.observe("8Gi")
-    assert stage.observe("8Gi", after=301).withdrawn == ["web"]
-    stage.gone("web")
-    stage.answer("web")
-    assert stage.observe("8Gi", after=0.1).victims == []
-    assert stage.retained == {}
+    harness = evicting_group()
+    harness.observe("8Gi")
+    assert harness.observe("8Gi", after=301).withdrawn == ["web"]
+    harness.gone("web")
+    harness.answer("web")
+    assert harness.observe("8Gi", after=0.1).victims == []
+    assert harness.retained == {}
 
 
 def test_failed_member_ends_group_eviction_after_restart() -> None:
-    stage = evicting_group()
-    stage.crash_before_clearing("web")
-    stage.observe("8Gi", after=0.1)
-    stage.answer("db", kind="Failed", reason="NoFurtherResponder")
-    assert stage.observe("8Gi", after=0.1).victims == []
-    assert stage.retained == {}
+    harness = evicting_group()
+    harness.crash_before_clearing("web")
+    harness.observe("8Gi", after=0.1)
+    harness.answer("db", kind="Failed", reason="NoFurtherResponder")
+    assert harness.observe("8Gi", after=0.1).victims == []
+    assert harness.retained == {}
 
 
 def test_switch_to_observe_cancels_group_eviction() -> None:
-    stage = Stage(rules_of(HARD))
-    stage.pod("web", uses="3Gi", group="app")
-    stage.pod("db", uses="1Gi", group="app")
-    stage.observe("900Mi")
-    stage.gone("web")
-    stage.answer("web")
-    stage.rules = rules_of(HARD, mode=Mode.OBSERVE)
-    assert stage.observe("8Gi").victims == []
-    assert stage.retained == {}
-    stage.rules = rules_of(HARD)
-    assert stage.observe("8Gi").victims == []
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("web", uses="3Gi", group="app")
+    harness.pod("db", uses="1Gi", group="app")
+    harness.observe("900Mi")
+    harness.gone("web")
+    harness.answer("web")
+    harness.rules = rules_of(HARD, mode=Mode.OBSERVE)
+    assert harness.observe("8Gi").victims == []
+    assert harness.retained == {}
+    harness.rules = rules_of(HARD)
+    assert harness.observe("8Gi").victims == []
 
 
 def test_kubelet_profile_ignores_groups_and_dependencies() -> None:
-    stage = Stage(rules_of(HARD, kubelet=True))
-    stage.pod("db", uses="3Gi", group="app")
-    stage.pod("web", uses="1Gi", group="app", depends_on=("shop/db",), protected=True)
-    result = stage.observe("900Mi")
+    harness = EvictorHarness(rules_of(HARD, kubelet=True))
+    harness.pod("db", uses="3Gi", group="app")
+    harness.pod("web", uses="1Gi", group="app", depends_on=("shop/db",), protected=True)
+    result = harness.observe("900Mi")
     assert result.victims == ["db"]
-    stage.gone("db")
-    stage.answer("db")
-    assert stage.observe("8Gi").victims == []
+    harness.gone("db")
+    harness.answer("db")
+    assert harness.observe("8Gi").victims == []
 
 
 @st.composite
@@ -367,75 +373,75 @@ def _has_cycle(pod: Pod, later: Sequence[Pod]) -> bool:
     ) or any(qualified_name(other) in pod.depends_on for other in later)
 
 
-def project(**fields: object) -> Stage:
+def project(**fields: object) -> EvictorHarness:
     """Create a node with a writer `db`, its dependent `web` and a large idle pod `big`."""
-    stage = Stage(rules_of(DISK, reclaim_steps=()))
-    stage.pods = [
+    harness = EvictorHarness(rules_of(DISK, reclaim_steps=()))
+    harness.pods = [
         writer("big", "9Gi"),
         structs.replace(writer("web", "1Mi"), depends_on=("shop/db",), **fields),
         writer("db", "1Mi"),
     ]
-    stage.observe(signals={"nodefs.available": "4Gi"}, after=30)
-    return stage
+    harness.observe(signals={"nodefs.available": "4Gi"}, after=30)
+    return harness
 
 
-def observe_db_growth(stage: Stage, wrote: str, left: str) -> StepResult:
+def observe_db_growth(harness: EvictorHarness, wrote: str, left: str) -> StepResult:
     """Observe the given free space, and the layer size of `db` if it still runs."""
-    if any(pod.name == "db" for pod in stage.pods):
-        stage.gone("db")
-        stage.pods.append(writer("db", wrote))
-    return stage.observe(signals={"nodefs.available": left}, after=30)
+    if any(pod.name == "db" for pod in harness.pods):
+        harness.gone("db")
+        harness.pods.append(writer("db", wrote))
+    return harness.observe(signals={"nodefs.available": left}, after=30)
 
 
-def complete_stop(stage: Stage, name: str) -> None:
+def complete_stop(harness: EvictorHarness, name: str) -> None:
     """Remove the pod, finish its request and deliver its `Stopped` record."""
-    stage.gone(name)
-    stage.answer(name, uid="one")
-    down = Stopped(uid=uid_of(name), time=stage.now.utc, signal="nodefs.available")
-    stage.deliver(StoppedUpdate(namespace="shop", name=name, stopped=down))
+    harness.gone(name)
+    harness.answer(name, uid="one")
+    down = Stopped(uid=uid_of(name), time=harness.now.utc, signal="nodefs.available")
+    harness.deliver(StoppedUpdate(namespace="shop", name=name, stopped=down))
 
 
 def test_dependent_of_disk_writer_is_evicted_first() -> None:
-    stage = project()
-    result = observe_db_growth(stage, "3Gi", "1Gi")
+    harness = project()
+    result = observe_db_growth(harness, "3Gi", "1Gi")
     assert result.victims == ["web"]
-    complete_stop(stage, "web")
-    assert observe_db_growth(stage, "3Gi", "1Gi").victims == ["db"]
-    complete_stop(stage, "db")
-    assert [result.victims for result in observe_second_writer(stage)] == [[], [], ["other"]]
+    complete_stop(harness, "web")
+    assert observe_db_growth(harness, "3Gi", "1Gi").victims == ["db"]
+    complete_stop(harness, "db")
+    assert [result.victims for result in observe_second_writer(harness)] == [[], [], ["other"]]
 
 
 def test_restart_finishes_disk_group_before_later_writer() -> None:
-    stage = project()
-    observe_db_growth(stage, "3Gi", "1Gi")
-    stage.restart()
-    complete_stop(stage, "web")
-    down = stage.state.returns.absent["shop/web"].stopped
-    stage.restart()
-    stage.deliver(StoppedUpdate(namespace="shop", name="web", stopped=down))
-    stage.answer("web", uid="one")
-    assert observe_db_growth(stage, "3Gi", "1Gi").victims == ["db"]
-    stage.gone("db")
-    stage.answer("db")
-    assert [result.victims for result in observe_second_writer(stage)] == [[], [], ["other"]]
+    harness = project()
+    observe_db_growth(harness, "3Gi", "1Gi")
+    harness.restart()
+    complete_stop(harness, "web")
+    down = harness.state.returns.absent["shop/web"].stopped
+    harness.restart()
+    harness.deliver(StoppedUpdate(namespace="shop", name="web", stopped=down))
+    harness.answer("web", uid="one")
+    assert observe_db_growth(harness, "3Gi", "1Gi").victims == ["db"]
+    harness.gone("db")
+    harness.answer("db")
+    assert [result.victims for result in observe_second_writer(harness)] == [[], [], ["other"]]
 
 
 @pytest.mark.parametrize("restarts", [False, True])
 def test_partly_evicted_group_does_not_shield_later_writer(*, restarts: bool) -> None:
-    stage = project()
-    observe_db_growth(stage, "3Gi", "1Gi")
-    stage.gone("web")
-    stage.answer("web", uid="one")
-    assert observe_db_growth(stage, "3Gi", "1Gi").victims == ["db"]
+    harness = project()
+    observe_db_growth(harness, "3Gi", "1Gi")
+    harness.gone("web")
+    harness.answer("web", uid="one")
+    assert observe_db_growth(harness, "3Gi", "1Gi").victims == ["db"]
     if restarts:
-        stage.restart()
-    stage.answer("db", "Failed", "NoFurtherResponder")
-    assert [result.victims for result in observe_second_writer(stage)] == [[], [], ["other"]]
+        harness.restart()
+    harness.answer("db", "Failed", "NoFurtherResponder")
+    assert [result.victims for result in observe_second_writer(harness)] == [[], [], ["other"]]
 
 
 def test_disk_writer_with_protected_dependent_is_not_stopped() -> None:
-    stage = project(protected=True)
-    result = observe_db_growth(stage, "3Gi", "1Gi")
+    harness = project(protected=True)
+    result = observe_db_growth(harness, "3Gi", "1Gi")
     assert result.victims == []
     assert result.verdicts() == {"big": "Candidate", "web": "Protected", "db": "Protected"}
     assert "NothingLeftToEvict" in result.events

@@ -16,15 +16,17 @@ from evictd.evictor.service import Evictor
 from evictd.evictor.state import EvictorState
 from evictd.infra.bus import Delivery, RetainedSnapshot, Router
 from evictd.infra.concurrency import RunBlocking, inline
-from evictd_schemas import AcceptedHolds, Wish, topics
+from evictd_schemas import AcceptedHolds, OperatorCommand, topics
 
 pytestmark = pytest.mark.looptime
 
 NAME = "acme.io/ann/hold"
 TOPIC = f"evictd/v1/edge/wishes/{NAME}"
-HARD = Wish(verb="Hold", include_hard=True)
-SOFT = Wish(verb="Hold")
-EXPIRED = msgspec.json.decode(b'{"verb": "Hold", "until": "2001-01-01T00:00:00Z"}', type=Wish)
+HARD = OperatorCommand(verb="Hold", include_hard=True)
+SOFT = OperatorCommand(verb="Hold")
+EXPIRED = msgspec.json.decode(
+    b'{"verb": "Hold", "until": "2001-01-01T00:00:00Z"}', type=OperatorCommand
+)
 
 
 @pytest.fixture(autouse=True)
@@ -78,7 +80,7 @@ def path(tmp_path: Path) -> Path:
     return tmp_path / "holds.json"
 
 
-def build_list(revision: int, hold: Wish | None) -> AcceptedHolds:
+def build_list(revision: int, hold: OperatorCommand | None) -> AcceptedHolds:
     return AcceptedHolds(revision=revision, holds={} if hold is None else {NAME: hold})
 
 
@@ -98,7 +100,11 @@ def build_list(revision: int, hold: Wish | None) -> AcceptedHolds:
     ],
 )
 async def test_restart_merges_the_stored_and_the_retained_hold(
-    path: Path, stored: Any, listed: Any, retained: Wish | None, expected: Wish | None
+    path: Path,
+    stored: Any,
+    listed: Any,
+    retained: OperatorCommand | None,
+    expected: OperatorCommand | None,
 ) -> None:
     content = msgspec.json.encode({"edge": build_list(*stored)})
     await inline(lambda: path.write_bytes(content))
@@ -122,10 +128,10 @@ async def test_damaged_file_is_reported_until_its_copy_is_deleted(
     async with serving(broker := Broker(), path) as worker:
         assert await broker.does_breach_evict()
         (copy,) = await inline(lambda: list(path.parent.glob("*.damaged-*")))
-        assert str(copy) in worker.troubles()[0]
+        assert str(copy) in worker.problems()[0]
         await inline(copy.unlink)
         await asyncio.sleep(10)
-        assert not worker.troubles()
+        assert not worker.problems()
 
 
 async def test_failed_write_is_reported_and_retried(path: Path) -> None:
@@ -134,10 +140,10 @@ async def test_failed_write_is_reported_and_retried(path: Path) -> None:
         broker.put(TOPIC, SOFT)
         assert await broker.does_breach_evict()
         assert "WishAnswered" in broker.events
-        assert "cannot write" in worker.troubles()[0]
+        assert "cannot write" in worker.problems()[0]
         await inline(path.parent.mkdir)
         await asyncio.sleep(2)
-        assert not worker.troubles()
+        assert not worker.problems()
         assert NAME in await inline(path.read_text)
 
 
@@ -153,16 +159,16 @@ async def test_hung_write_delays_only_the_reply(path: Path) -> None:
         assert "WishAnswered" not in broker.events
         await asyncio.sleep(10)
         assert "WishAnswered" in broker.events
-        assert "is slow" in worker.troubles()[0]
+        assert "is slow" in worker.problems()[0]
 
 
 @pytest.mark.parametrize("hold", [SOFT, HARD])
-async def test_evictor_works_while_the_read_hangs(path: Path, hold: Wish) -> None:
+async def test_evictor_works_while_the_read_hangs(path: Path, hold: OperatorCommand) -> None:
     async with serving(broker := Broker(), path, hang) as worker:
         broker.put(TOPIC, hold)
         assert await broker.does_breach_evict() == (hold == SOFT)
         await asyncio.sleep(10)
-        assert "is slow" in worker.troubles()[0]
+        assert "is slow" in worker.problems()[0]
 
 
 async def test_holds_beyond_the_limit_apply_and_are_reported(
@@ -173,7 +179,7 @@ async def test_holds_beyond_the_limit_apply_and_are_reported(
         broker.put(TOPIC, SOFT)
         broker.put(f"{TOPIC}-2", HARD)
         assert not await broker.does_breach_evict()
-        assert "further ones are not stored" in worker.troubles()[0]
+        assert "further ones are not stored" in worker.problems()[0]
         assert "hold-2" not in await inline(path.read_text)
 
 

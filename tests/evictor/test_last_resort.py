@@ -6,7 +6,7 @@ from tests.evictor.default_host import HARD, HOUR, DefaultHost, flat, leak, ramp
 from evictd.core.host_processes import explain_exemption
 from evictd.evictor.inputs import CommandUpdate
 from evictd.evictor.mode import find_configured_mode
-from evictd_schemas import TrackedProcess, Wish
+from evictd_schemas import OperatorCommand, TrackedProcess
 
 PROTECTED = {"protected": True}
 FIELDS = {"db": PROTECTED, "web": {"labelled": True}}
@@ -22,7 +22,7 @@ def host_with(curves=None, settings="", fields=None, free=FREE, **options):
 
 
 def steered(host):
-    return [cause.pod.name for cause in host.stage.state.decision.steered]
+    return [cause.pod.name for cause in host.harness.state.decision.steered]
 
 
 def test_host_process_is_chosen_by_growth_and_only_near_the_threshold():
@@ -31,7 +31,7 @@ def test_host_process_is_chosen_by_growth_and_only_near_the_threshold():
     assert steered(host) == []
     assert host.run(350, 1) == []
     assert steered(host) == ["script-101"]
-    assert "host/script-101 grew from 50Mi" in host.stage.state.decision.reason
+    assert "host/script-101 grew from 50Mi" in host.harness.state.decision.reason
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,9 @@ def test_fast_leak_is_steered_before_memory_is_low():
 @pytest.mark.parametrize("target", [None, "shop/app"])
 def test_held_cause_is_left_alone(setting, target):
     host = host_with({"app": LEAK}, f"lastResort: {setting}")
-    host.stage.deliver(CommandUpdate(topic="wishes/one", wish=Wish(verb="Hold", target=target)))
+    host.harness.deliver(
+        CommandUpdate(topic="wishes/one", wish=OperatorCommand(verb="Hold", target=target))
+    )
     assert (host.run(350, 1), steered(host)) == ([], [])
 
 
@@ -83,7 +85,7 @@ def test_evict_stops_the_cause_at_the_hard_threshold_and_nothing_else(cause, vic
     assert HARD - 20 < host.free < HARD
     assert host.requests[0].spec.type == "Hard"
     assert (host.run(400, 1), steered(host)) == ([victim], [])
-    assert [relief.state for relief in host.stage.state.reliefs] == ["Effective"]
+    assert [relief.state for relief in host.harness.state.reliefs] == ["Effective"]
 
 
 @pytest.mark.parametrize(("setting", "victims"), [("steer", []), ("evict", ["app"])])
@@ -207,14 +209,14 @@ def test_leaking_pool_is_evicted_one_process_at_a_time_and_costs_no_candidate():
 def test_remedy_does_not_suggest_the_setting_that_is_in_force():
     host = host_with(settings="lastResort: evict", processes={"script": LEAK})
     host.run(270, 1)
-    assert "is evicted only as the cause" in host.stage.state.decision.shortfall.consumer
+    assert "is evicted only as the cause" in host.harness.state.decision.shortfall.consumer
 
 
 @pytest.mark.parametrize(("include_hard", "victims"), [(False, ["script-100"]), (True, [])])
 def test_only_a_hold_on_hard_evictions_covers_a_host_process(include_hard, victims):
     host = host_with(settings="lastResort: evict", processes={"script": LEAK})
-    hold = Wish(verb="Hold", include_hard=include_hard)
-    host.stage.deliver(CommandUpdate(topic="wishes/one", wish=hold))
+    hold = OperatorCommand(verb="Hold", include_hard=include_hard)
+    host.harness.deliver(CommandUpdate(topic="wishes/one", wish=hold))
     host.run(270, 1)
     assert (steered(host), host.run(350, 1)) == (victims, victims)
 
@@ -222,5 +224,5 @@ def test_only_a_hold_on_hard_evictions_covers_a_host_process(include_hard, victi
 def test_node_without_candidates_is_known_to_be_configured_to_act():
     host = host_with(fields={"web": {}})
     host.run(10, 1)
-    decision = host.stage.state.decision
+    decision = host.harness.state.decision
     assert (decision.mode, find_configured_mode(decision)) == ("observe", "act")

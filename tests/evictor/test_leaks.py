@@ -15,7 +15,7 @@ from tests.evictor.default_host import (
     leak,
     ramp,
 )
-from tests.evictor.stage import START
+from tests.evictor.harness import START
 
 
 def warnings_of(host):
@@ -37,7 +37,7 @@ def test_leak_is_reported_once_with_its_expected_time(duration, steps):
     expected = (datetime.fromisoformat(data["expectedTime"]) - START).total_seconds()
     assert expected == pytest.approx(duration, rel=0.1)
     assert data["message"].startswith("shop/app grew from 100Mi to ")
-    assert [item.pod.name for item in host.stage.state.decision.leaks] == ["app"]
+    assert [item.pod.name for item in host.harness.state.decision.leaks] == ["app"]
 
 
 def test_leak_toward_the_workloads_own_limit_is_reported():
@@ -68,11 +68,11 @@ def test_warm_up_cycle_or_distant_exhaustion_is_not_reported(curve):
 def test_warning_ends_with_the_growth_or_the_instance(ending):
     host = DefaultHost(HARD + 4000, {"app": ramp(100, 3000, 0, 6 * HOUR)})
     host.run(6 * HOUR)
-    assert host.stage.state.decision.leaks
+    assert host.harness.state.decision.leaks
     if ending == "restart":
         host.redeploy("app", flat(100))
     host.run(13 * HOUR if ending == "plateau" else 6.1 * HOUR, step=5 * MINUTE)
-    assert host.stage.state.decision.leaks == ()
+    assert host.harness.state.decision.leaks == ()
     assert len(warnings_of(host)) == 1
 
 

@@ -8,12 +8,12 @@ import pytest
 from evictd.evictor.message_validation import STEPS_MAX, THRESHOLDS_MAX, validate_message
 from evictd_schemas import (
     Observation,
+    OperatorCommand,
     OrderStatus,
     Pressure,
     StepOutcome,
     Stopped,
     ThresholdStatus,
-    Wish,
 )
 
 TIME = datetime(2026, 1, 1, tzinfo=UTC)
@@ -34,9 +34,9 @@ def pressure(**fields: Any) -> Pressure:
         pressure(),
         OrderStatus(order_uid="a", state="Finished"),
         Stopped(uid=UID, time=TIME),
-        Wish(verb="Hold"),
-        Wish(verb="Hold", target="shop/web"),
-        Wish(verb="Forget", target="shop/web"),
+        OperatorCommand(verb="Hold"),
+        OperatorCommand(verb="Hold", target="shop/web"),
+        OperatorCommand(verb="Forget", target="shop/web"),
         Observation(node="elsewhere", time=TIME, signals={}),
     ],
 )
@@ -57,8 +57,8 @@ def test_valid_and_unrelated_messages_are_accepted(message: Any) -> None:
             ["steps"],
         ),
         (Stopped(uid="web", time=TIME, attempts=-1), ["uid", "attempts"]),
-        (Wish(verb="Stop", target="a b"), ["verb", "target"]),
-        (Wish(verb="Forget"), ["target"]),
+        (OperatorCommand(verb="Stop", target="a b"), ["verb", "target"]),
+        (OperatorCommand(verb="Forget"), ["target"]),
     ],
 )
 def test_every_invalid_field_is_reported(message: Any, fields: list[str]) -> None:

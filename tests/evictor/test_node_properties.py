@@ -7,8 +7,8 @@ from typing import Any
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
-from tests.evictor.restore_stage import HARD, SOFT, RestoreStage
-from tests.evictor.stage import StepResult, amount, round_trip, rules_of, uid_of
+from tests.evictor.harness import StepResult, amount, round_trip, rules_of, uid_of
+from tests.evictor.restore_harness import HARD, SOFT, RestoreHarness
 
 from evictd.core.effects import Tick
 from evictd.core.formatting import qualified_name
@@ -52,7 +52,7 @@ OUTCOMES = {
 ROUNDS_MAX = 400
 
 
-class Node(RestoreStage):
+class Node(RestoreHarness):
     """A test node that checks safety invariants after every evictor step."""
 
     def __init__(self) -> None:
@@ -213,9 +213,7 @@ class NodeMachine(RuleBasedStateMachine):
         return result
 
     def check_hard_progress(self, result: StepResult) -> None:
-        """Assert that hard pressure evicts unless it is waiting for a victim or has no
-        candidate that would help.
-        """
+        """Assert that hard pressure evicts, unless it awaits a victim or none would help."""
         if result.action == "Evict":
             return
         assert result.decision is not None

@@ -5,7 +5,7 @@ from typing import Any
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from tests.evictor.stage import Stage, pod_of, rules_of
+from tests.evictor.harness import EvictorHarness, pod_of, rules_of
 
 from evictd.core.compiled_config import HOST, KUBELET, Mode, Profile
 from evictd.core.signals.names import resource_of
@@ -79,28 +79,28 @@ def test_ranking_is_stable(listed: list[Pod], profile: Profile, signal: str) -> 
 def test_pass_selects_at_most_one_victim_and_no_exempt_pod(
     listed: list[Pod], samples: list[tuple[str, float, str]], kubelet: bool, mode: Mode
 ) -> None:
-    stage = Stage(rules_of(*THRESHOLDS, kubelet=kubelet, mode=mode))
-    stage.pods = listed
+    harness = EvictorHarness(rules_of(*THRESHOLDS, kubelet=kubelet, mode=mode))
+    harness.pods = listed
     exempt = {
         pod.name
         for pod in listed
         if pod.critical or pod.protected or (pod.priority or 0) >= 2_000_000_000
     }
     for memory, seconds, end in samples:
-        result = stage.observe(memory, after=seconds)
+        result = harness.observe(memory, after=seconds)
         assert len(result.victims) <= 1
         assert exempt.isdisjoint(result.victims)
         assert list(result.verdicts().values()).count("Victim") <= 1
         assert mode is not Mode.OBSERVE or not result.requests
-        for request in list(stage.retained.values()):
+        for request in list(harness.retained.values()):
             assert request.spec.target.pod is not None
             name = request.spec.target.pod.name
             if end == "goes":
-                stage.gone(name)
+                harness.gone(name)
             if end in ("ends", "goes"):
-                stage.answer(name)
+                harness.answer(name)
             elif end == "fails":
-                stage.answer(name, "Failed", "NoFurtherResponder")
+                harness.answer(name, "Failed", "NoFurtherResponder")
 
 
 @settings(deadline=None)
@@ -112,9 +112,9 @@ def test_pass_selects_at_most_one_victim_and_no_exempt_pod(
 def test_redelivery_neither_loses_nor_duplicates_evictions(
     samples: list[tuple[str, float]], repeats: list[int], kubelet: bool
 ) -> None:
-    plain, noisy = (Stage(rules_of(*THRESHOLDS, kubelet=kubelet)) for _ in range(2))
-    for stage in (plain, noisy):
-        stage.pods = [pod_of(f"pod-{number}", uses="1Gi") for number in range(5)]
+    plain, noisy = (EvictorHarness(rules_of(*THRESHOLDS, kubelet=kubelet)) for _ in range(2))
+    for harness in (plain, noisy):
+        harness.pods = [pod_of(f"pod-{number}", uses="1Gi") for number in range(5)]
     delivered: list[PressureUpdate] = []
     requested: list[str] = []
     expected: list[str] = []
@@ -136,15 +136,15 @@ def test_redelivery_neither_loses_nor_duplicates_evictions(
 def test_newest_pressure_evicts_despite_dropped_ones(
     samples: list[tuple[str, float, bool]],
 ) -> None:
-    stage = Stage(rules_of("memory.available<1Gi", kubelet=True))
-    stage.pods = [pod_of("only", uses="1Gi")]
+    harness = EvictorHarness(rules_of("memory.available<1Gi", kubelet=True))
+    harness.pods = [pod_of("only", uses="1Gi")]
     for memory, seconds, dropped in samples:
-        found = stage.evaluate(memory, after=seconds)
+        found = harness.evaluate(memory, after=seconds)
         assert found is not None
         if not dropped:
-            stage.deliver(found)
-    stage.observe("512Mi")
-    assert [request.spec.intent for request in stage.retained.values()] == ["Eviction"]
+            harness.deliver(found)
+    harness.observe("512Mi")
+    assert [request.spec.intent for request in harness.retained.values()] == ["Eviction"]
 
 
 @settings(deadline=None)
@@ -152,10 +152,10 @@ def test_newest_pressure_evicts_despite_dropped_ones(
 def test_restart_never_duplicates_requests(
     samples: list[tuple[str, float, bool]], kubelet: bool
 ) -> None:
-    stage = Stage(rules_of("memory.available<1Gi", kubelet=kubelet))
-    stage.pods = [pod_of(f"pod-{number}", uses="1Gi") for number in range(5)]
+    harness = EvictorHarness(rules_of("memory.available<1Gi", kubelet=kubelet))
+    harness.pods = [pod_of(f"pod-{number}", uses="1Gi") for number in range(5)]
     for memory, seconds, restarted in samples:
-        stage.observe(memory, after=min(seconds, 1.0))
+        harness.observe(memory, after=min(seconds, 1.0))
         if restarted:
-            stage.restart()
-        assert len(stage.retained) <= 1
+            harness.restart()
+        assert len(harness.retained) <= 1

@@ -3,7 +3,7 @@
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.evictor.stage import Stage, pod_of, rules_of, uid_of
+from tests.evictor.harness import EvictorHarness, pod_of, rules_of, uid_of
 
 from evictd.core.compiled_config import Candidates, Mode
 from evictd.evictor.inputs import PressureUpdate
@@ -15,11 +15,11 @@ MEMORY = "memory.available<1Gi"
 
 def snapshot_of(*pods: Pod, memory: str = "900Mi", **fields: object) -> NodeSnapshot:
     """Return a snapshot of a node in observe mode after one evaluated observation."""
-    stage = Stage(rules_of(MEMORY, **{"mode": Mode.OBSERVE, **fields}))
-    stage.pods += pods
-    update = stage.evaluate(memory)
+    harness = EvictorHarness(rules_of(MEMORY, **{"mode": Mode.OBSERVE, **fields}))
+    harness.pods += pods
+    update = harness.evaluate(memory)
     assert isinstance(update, PressureUpdate)
-    return NodeSnapshot(rules=stage.rules, state=stage.state, update=update, now=stage.now)
+    return NodeSnapshot(rules=harness.rules, state=harness.state, update=update, now=harness.now)
 
 
 POD = st.fixed_dictionaries(
@@ -40,12 +40,16 @@ POD = st.fixed_dictionaries(
 def test_explained_ranking_matches_decision(
     specs: list[dict[str, object]], kubelet: bool, candidates: Candidates
 ) -> None:
-    stage = Stage(rules_of(MEMORY, kubelet=kubelet, mode=Mode.OBSERVE, candidates=candidates))
-    stage.pods = [pod_of(f"pod-{index}", **spec) for index, spec in enumerate(specs)]
-    update = stage.evaluate("900Mi")
+    harness = EvictorHarness(
+        rules_of(MEMORY, kubelet=kubelet, mode=Mode.OBSERVE, candidates=candidates)
+    )
+    harness.pods = [pod_of(f"pod-{index}", **spec) for index, spec in enumerate(specs)]
+    update = harness.evaluate("900Mi")
     assert update is not None
-    snapshot = NodeSnapshot(rules=stage.rules, state=stage.state, update=update, now=stage.now)
-    decision = stage.deliver(update).decision
+    snapshot = NodeSnapshot(
+        rules=harness.rules, state=harness.state, update=update, now=harness.now
+    )
+    decision = harness.deliver(update).decision
     assert decision is not None
     explanation = explain_ranking(snapshot)
     assert explanation.ranking == decision.ranking

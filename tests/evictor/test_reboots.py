@@ -2,24 +2,24 @@
 
 from datetime import timedelta
 
-from tests.evictor.stage import START, Stage, rules_of
+from tests.evictor.harness import START, EvictorHarness, rules_of
 
 MEMORY = "memory.available<1Gi"
 BEHIND = START - timedelta(hours=3)
 
 
 def test_clock_set_back_does_not_delay_next_victim() -> None:
-    stage = Stage(rules_of(MEMORY))
-    stage.pod("web", uses="512Mi")
-    stage.pod("batch", uses="900Mi")
-    stage.observe("8Gi")
-    assert stage.observe("900Mi").victims == ["batch"]
-    stage.gone("batch")
-    stage.answer("batch")
+    harness = EvictorHarness(rules_of(MEMORY))
+    harness.pod("web", uses="512Mi")
+    harness.pod("batch", uses="900Mi")
+    harness.observe("8Gi")
+    assert harness.observe("900Mi").victims == ["batch"]
+    harness.gone("batch")
+    harness.answer("batch")
     victims = [
         name
         for sample in range(2)  # the first sample only resets the signal timestamps
-        for name in stage.observe(
+        for name in harness.observe(
             "900Mi",
             boot_id="two",
             uptime_seconds=5.0 + 10 * sample,
@@ -30,14 +30,14 @@ def test_clock_set_back_does_not_delay_next_victim() -> None:
 
 
 def test_request_is_withdrawn_one_transition_period_after_reboot() -> None:
-    stage = Stage(rules_of(f"{MEMORY}/10", transition_seconds=60))
-    stage.pod("web", uses="512Mi", termination_grace_period_seconds=3600)
-    stage.observe("8Gi")
-    stage.observe("900Mi")
-    assert stage.observe("900Mi").victims == ["web"]
-    stage.observe("8Gi")
+    harness = EvictorHarness(rules_of(f"{MEMORY}/10", transition_seconds=60))
+    harness.pod("web", uses="512Mi", termination_grace_period_seconds=3600)
+    harness.observe("8Gi")
+    harness.observe("900Mi")
+    assert harness.observe("900Mi").victims == ["web"]
+    harness.observe("8Gi")
     results = [
-        stage.observe(
+        harness.observe(
             "8Gi",
             boot_id="two",
             uptime_seconds=5.0 + 10 * sample,

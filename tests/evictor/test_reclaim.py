@@ -2,7 +2,7 @@
 
 import pytest
 from msgspec import structs
-from tests.evictor.stage import Stage, StepResult, amount, pod_of, rules_of, threshold
+from tests.evictor.harness import EvictorHarness, StepResult, amount, pod_of, rules_of, threshold
 
 from evictd.core.compiled_config import Mode
 from evictd.core.signals.thresholds import Share
@@ -30,46 +30,46 @@ def writer(name: str, wrote: str, **fields: object) -> Pod:
     return pod_of(name, stats=statistics, **fields)
 
 
-def disk(*thresholds: str, **fields: object) -> Stage:
+def disk(*thresholds: str, **fields: object) -> EvictorHarness:
     """Create a kubelet-profile node with the pods `hog` and `web`, which rank in that order."""
-    stage = Stage(rules_of(*(thresholds or (DISK,)), **{"kubelet": True, **fields}))
-    stage.pods += [writer("web", "1Mi"), writer("hog", "5Gi")]
-    return stage
+    harness = EvictorHarness(rules_of(*(thresholds or (DISK,)), **{"kubelet": True, **fields}))
+    harness.pods += [writer("web", "1Mi"), writer("hog", "5Gi")]
+    return harness
 
 
 def observe_disk(
-    stage: Stage, *, memory: str | None = None, nodefs: str = "1Gi", after: float = 10
+    harness: EvictorHarness, *, memory: str | None = None, nodefs: str = "1Gi", after: float = 10
 ) -> StepResult:
-    return stage.observe(memory, signals={"nodefs.available": nodefs}, after=after)
+    return harness.observe(memory, signals={"nodefs.available": nodefs}, after=after)
 
 
 def test_reclaim_precedes_eviction() -> None:
-    stage = disk()
-    result = observe_disk(stage)
+    harness = disk()
+    result = observe_disk(harness)
     assert (result.action, result.victims) == ("Reclaim", [])
     (order,) = result.orders
     assert (order.kind, order.steps) == ("Reclaim", ("containers", "images"))
     assert result.decision is not None
     assert result.decision.order == order.uid
-    assert result.wakes == [stage.seconds + 60]
+    assert result.wakes == [harness.seconds + 60]
 
 
 def test_sufficient_reclaim_ends_pass() -> None:
-    stage = disk()
-    (order,) = observe_disk(stage).orders
-    assert stage.finish(order).effects != ()
-    result = observe_disk(stage, nodefs="5Gi", after=0)
+    harness = disk()
+    (order,) = observe_disk(harness).orders
+    assert harness.finish(order).effects != ()
+    result = observe_disk(harness, nodefs="5Gi", after=0)
     assert (result.action, result.victims, result.events) == ("Wait", [], ["ReclaimFinished"])
     assert result.retracted == ["evictd/v1/edge/orders/reclaim"]
 
 
 def test_insufficient_reclaim_leads_to_eviction() -> None:
-    stage = disk()
-    (order,) = observe_disk(stage).orders
-    stage.finish(order)
-    result = observe_disk(stage, nodefs="1Gi", after=0)
+    harness = disk()
+    (order,) = observe_disk(harness).orders
+    harness.finish(order)
+    result = observe_disk(harness, nodefs="1Gi", after=0)
     assert (result.action, result.victims) == ("Evict", ["hog"])
-    assert stage.state.reclaiming is None
+    assert harness.state.reclaiming is None
 
 
 def test_recheck_covers_minimum_reclaim_and_all_thresholds() -> None:
@@ -77,117 +77,117 @@ def test_recheck_covers_minimum_reclaim_and_all_thresholds() -> None:
         ((DISK, "memory.available<1Gi/3600"), "512Mi", "9Gi"),
         ((DISK,), None, "2560Mi"),
     ):
-        stage = disk(*thresholds)
+        harness = disk(*thresholds)
         reclaim = threshold(DISK, reclaim="1Gi")
-        stage.rules = structs.replace(
-            stage.rules, thresholds=(reclaim, *stage.rules.thresholds[1:])
+        harness.rules = structs.replace(
+            harness.rules, thresholds=(reclaim, *harness.rules.thresholds[1:])
         )
-        (order,) = observe_disk(stage, memory=memory).orders
-        stage.finish(order)
-        assert observe_disk(stage, memory=memory, nodefs=nodefs, after=0).victims == ["hog"]
+        (order,) = observe_disk(harness, memory=memory).orders
+        harness.finish(order)
+        assert observe_disk(harness, memory=memory, nodefs=nodefs, after=0).victims == ["hog"]
 
 
 def test_recheck_ignores_sample_taken_before_reclaim_finished() -> None:
-    stage = disk()
-    (order,) = observe_disk(stage).orders
-    assert observe_disk(stage, nodefs="9Gi").effects == ()
-    stage.seconds += 5
-    assert stage.finish(order).victims == []
-    assert observe_disk(stage, nodefs="1Gi", after=1).victims == ["hog"]
+    harness = disk()
+    (order,) = observe_disk(harness).orders
+    assert observe_disk(harness, nodefs="9Gi").effects == ()
+    harness.seconds += 5
+    assert harness.finish(order).victims == []
+    assert observe_disk(harness, nodefs="1Gi", after=1).victims == ["hog"]
 
 
 def test_recheck_uses_sample_that_arrived_before_order_status() -> None:
-    stage = disk()
-    (order,) = observe_disk(stage).orders
-    finished_seconds = stage.seconds + 1
-    observe_disk(stage, nodefs="1Gi", after=2)
-    seconds, stage.seconds = stage.seconds, finished_seconds
-    result = stage.finish(order)
-    stage.seconds = seconds
+    harness = disk()
+    (order,) = observe_disk(harness).orders
+    finished_seconds = harness.seconds + 1
+    observe_disk(harness, nodefs="1Gi", after=2)
+    seconds, harness.seconds = harness.seconds, finished_seconds
+    result = harness.finish(order)
+    harness.seconds = seconds
     assert result.victims == ["hog"]
 
 
 def test_reclaim_timeout_leads_to_eviction() -> None:
-    stage = disk()
-    observe_disk(stage)
-    assert stage.tick(after=59).effects != ()
-    result = stage.tick(after=1)
+    harness = disk()
+    observe_disk(harness)
+    assert harness.tick(after=59).effects != ()
+    result = harness.tick(after=1)
     assert result.victims == ["hog"]
     assert result.retracted == ["evictd/v1/edge/orders/reclaim"]
 
 
 def test_refused_order_leads_to_immediate_eviction() -> None:
-    stage = disk()
-    (order,) = observe_disk(stage).orders
-    assert stage.finish(order, state="Refused").victims == ["hog"]
+    harness = disk()
+    (order,) = observe_disk(harness).orders
+    assert harness.finish(order, state="Refused").victims == ["hog"]
 
 
 def test_recheck_timeout_leads_to_eviction() -> None:
-    stage = disk()
-    (order,) = observe_disk(stage).orders
-    assert stage.finish(order).wakes == [stage.seconds + 30]
-    assert stage.tick(after=30).victims == ["hog"]
+    harness = disk()
+    (order,) = observe_disk(harness).orders
+    assert harness.finish(order).wakes == [harness.seconds + 30]
+    assert harness.tick(after=30).victims == ["hog"]
 
 
 def test_memory_eviction_does_not_wait_for_reclaim() -> None:
-    stage = disk(DISK, "memory.available<1Gi")
-    stage.pods.append(pod_of("leak", uses="9Gi"))
-    (order,) = observe_disk(stage, memory="4Gi").orders
-    result = observe_disk(stage, memory="512Mi", after=1)
+    harness = disk(DISK, "memory.available<1Gi")
+    harness.pods.append(pod_of("leak", uses="9Gi"))
+    (order,) = observe_disk(harness, memory="4Gi").orders
+    result = observe_disk(harness, memory="512Mi", after=1)
     assert result.victims == ["leak"]
-    stage.seconds += 1
-    stage.finish(order)
-    assert observe_disk(stage, memory="4Gi", nodefs="1Gi", after=1).victims == ["hog"]
+    harness.seconds += 1
+    harness.finish(order)
+    assert observe_disk(harness, memory="4Gi", nodefs="1Gi", after=1).victims == ["hog"]
 
 
 def test_pod_that_exited_during_reclaim_is_not_evicted() -> None:
-    stage = disk()
-    (order,) = observe_disk(stage).orders
-    stage.finish(order)
-    stage.gone("hog")
-    assert observe_disk(stage, after=0).victims == ["web"]
+    harness = disk()
+    (order,) = observe_disk(harness).orders
+    harness.finish(order)
+    harness.gone("hog")
+    assert observe_disk(harness, after=0).victims == ["web"]
 
 
 def test_reclaim_pauses_after_pass_without_victim() -> None:
-    stage = disk(kubelet=False, reclaim_steps=("danglingImages",))
-    stage.pods = [writer("db", "9Gi", critical=True)]
-    (order,) = observe_disk(stage).orders
-    stage.finish(order, freed_bytes=1)
-    assert "NothingLeftToEvict" in observe_disk(stage, after=0).events
-    assert observe_disk(stage, after=1).orders == []
-    assert observe_disk(stage, after=10).orders != []
+    harness = disk(kubelet=False, reclaim_steps=("danglingImages",))
+    harness.pods = [writer("db", "9Gi", critical=True)]
+    (order,) = observe_disk(harness).orders
+    harness.finish(order, freed_bytes=1)
+    assert "NothingLeftToEvict" in observe_disk(harness, after=0).events
+    assert observe_disk(harness, after=1).orders == []
+    assert observe_disk(harness, after=10).orders != []
 
 
 def test_observe_mode_previews_reclaim_then_selects_victim() -> None:
-    stage = disk(mode=Mode.OBSERVE)
-    result = observe_disk(stage)
+    harness = disk(mode=Mode.OBSERVE)
+    result = observe_disk(harness)
     (order,) = result.orders
     assert (result.action, order.dry_run) == ("Reclaim", True)
     assert result.verdicts() == {"hog": "Victim", "web": "Candidate"}
-    assert stage.finish(order, state="Refused").action == "Evict"
-    assert (observe_disk(stage).action, observe_disk(stage).requests) == ("Evict", [])
+    assert harness.finish(order, state="Refused").action == "Evict"
+    assert (observe_disk(harness).action, observe_disk(harness).requests) == ("Evict", [])
 
 
 def test_dry_run_mode_orders_dry_run_reclaim() -> None:
-    stage = disk(mode=Mode.DRY_RUN)
-    (order,) = observe_disk(stage).orders
+    harness = disk(mode=Mode.DRY_RUN)
+    (order,) = observe_disk(harness).orders
     assert order.dry_run
 
 
 def test_split_layout_without_feature_gate_takes_no_action() -> None:
-    stage = disk(separate_disk_gc=False)
-    stage.layout = Layout(dedicated_image_fs=True, dedicated_container_fs=True)
-    assert observe_disk(stage).effects == ()
-    result = observe_disk(stage)
+    harness = disk(separate_disk_gc=False)
+    harness.layout = Layout(dedicated_image_fs=True, dedicated_container_fs=True)
+    assert observe_disk(harness).effects == ()
+    result = observe_disk(harness)
     assert (result.orders, result.victims, result.events) == ([], [], ["EvictionThresholdMet"])
 
 
 def test_restart_resumes_waiting_for_reclaim() -> None:
-    stage = disk()
-    (order,) = observe_disk(stage).orders
-    assert stage.restart().wakes == [stage.seconds + 60]
-    stage.finish(order)
-    assert observe_disk(stage, after=1).victims == ["hog"]
+    harness = disk()
+    (order,) = observe_disk(harness).orders
+    assert harness.restart().wakes == [harness.seconds + 60]
+    harness.finish(order)
+    assert observe_disk(harness, after=1).victims == ["hog"]
 
 
 def limited(name: str, used: str, limit: str, **fields: object) -> Pod:
@@ -203,15 +203,17 @@ def limited(name: str, used: str, limit: str, **fields: object) -> Pod:
     )
 
 
-def over_limits(**fields: object) -> Stage:
-    stage = Stage(rules_of("memory.available<1Gi", local_storage_capacity_isolation=True, **fields))
-    stage.pods += [
+def over_limits(**fields: object) -> EvictorHarness:
+    harness = EvictorHarness(
+        rules_of("memory.available<1Gi", local_storage_capacity_isolation=True, **fields)
+    )
+    harness.pods += [
         limited("one", "2Gi", "1Gi"),
         limited("two", "3Gi", "1Gi"),
         limited("fine", "1Gi", "1Gi"),
         limited("db", "3Gi", "1Gi", critical=True),
     ]
-    return stage
+    return harness
 
 
 def test_all_limit_violators_are_evicted_without_pressure() -> None:
@@ -224,9 +226,9 @@ def test_all_limit_violators_are_evicted_without_pressure() -> None:
 
 
 def test_limit_evictions_defer_pressure_eviction_by_one_pass() -> None:
-    stage = over_limits()
-    assert stage.observe("512Mi").victims == ["one", "two"]
-    result = stage.observe("512Mi")
+    harness = over_limits()
+    assert harness.observe("512Mi").victims == ["one", "two"]
+    result = harness.observe("512Mi")
     assert len(result.victims) == 1
     assert result.requests[0].spec.requester == "evictd.io/node-pressure"
 
@@ -234,162 +236,163 @@ def test_limit_evictions_defer_pressure_eviction_by_one_pass() -> None:
 @pytest.mark.parametrize("kubelet", [False, True])
 def test_limit_eviction_is_not_requested_twice(*, kubelet: bool) -> None:
     """Only the kubelet profile selects an evicted instance again while it is still listed."""
-    stage = over_limits(kubelet=kubelet)
-    stage.observe("8Gi")
-    assert stage.observe("8Gi").requests == []
-    stage.answer("one")
-    assert stage.observe("8Gi").victims == (["one"] if kubelet else [])
+    harness = over_limits(kubelet=kubelet)
+    harness.observe("8Gi")
+    assert harness.observe("8Gi").requests == []
+    harness.answer("one")
+    assert harness.observe("8Gi").victims == (["one"] if kubelet else [])
 
 
 def test_dry_run_limit_request_is_cleared_when_usage_drops() -> None:
-    stage = over_limits(mode=Mode.DRY_RUN)
-    stage.observe("8Gi")
-    topic = stage.topic_of("one")
-    stage.answer("one", "Failed", "DryRun")
-    assert stage.observe("8Gi").retracted == []
-    stage.pods[0] = limited("one", "1Mi", "1Gi")
-    assert stage.observe("8Gi").retracted == [topic]
+    harness = over_limits(mode=Mode.DRY_RUN)
+    harness.observe("8Gi")
+    topic = harness.topic_of("one")
+    harness.answer("one", "Failed", "DryRun")
+    assert harness.observe("8Gi").retracted == []
+    harness.pods[0] = limited("one", "1Mi", "1Gi")
+    assert harness.observe("8Gi").retracted == [topic]
 
 
 def test_host_reclaim_target_includes_minimum_reclaim() -> None:
-    stage = disk(kubelet=False, reclaim_steps=("danglingImages", "buildCache"))
-    stage.rules = structs.replace(
-        stage.rules, thresholds=(threshold(DISK, reclaim="1Gi"), threshold("nodefs.available<1Gi"))
+    harness = disk(kubelet=False, reclaim_steps=("danglingImages", "buildCache"))
+    harness.rules = structs.replace(
+        harness.rules,
+        thresholds=(threshold(DISK, reclaim="1Gi"), threshold("nodefs.available<1Gi")),
     )
-    (order,) = observe_disk(stage, nodefs="1536Mi").orders
+    (order,) = observe_disk(harness, nodefs="1536Mi").orders
     assert order.steps == ("danglingImages", "buildCache")
     assert order.until_available == amount("3Gi")
     assert observe_disk(disk()).orders[0].until_available is None
 
 
 def test_minimum_reclaim_can_be_percentage() -> None:
-    stage = disk(kubelet=False, reclaim_steps=("danglingImages",))
+    harness = disk(kubelet=False, reclaim_steps=("danglingImages",))
     share = Share(fraction=0.5, text="50%", percent=50)
     rule = structs.replace(threshold(DISK), minimum_reclaim=share)
-    stage.rules = structs.replace(stage.rules, thresholds=(rule,))
-    (order,) = observe_disk(stage).orders
+    harness.rules = structs.replace(harness.rules, thresholds=(rule,))
+    (order,) = observe_disk(harness).orders
     assert order.until_available == amount("10Gi"), "2Gi and half of 16Gi"
 
 
 def test_status_without_finish_time_is_rechecked_on_next_sample() -> None:
-    stage = disk()
-    (order,) = observe_disk(stage).orders
+    harness = disk()
+    (order,) = observe_disk(harness).orders
     status = OrderStatus(order_uid=order.uid, state="Finished")
-    stage.deliver(OrderStatusUpdate(name="reclaim", status=status))
-    assert observe_disk(stage, nodefs="1Gi").victims == ["hog"]
+    harness.deliver(OrderStatusUpdate(name="reclaim", status=status))
+    assert observe_disk(harness, nodefs="1Gi").victims == ["hog"]
 
 
 def test_unrelated_and_repeated_order_statuses_are_ignored() -> None:
-    stage = disk()
-    (order,) = observe_disk(stage).orders
+    harness = disk()
+    (order,) = observe_disk(harness).orders
     other = OrderStatus(order_uid="another", state="Finished")
     running = OrderStatus(order_uid=order.uid, state="Running")
     for status in (other, running, None):
-        assert stage.deliver(OrderStatusUpdate(name="reclaim", status=status)).effects == ()
-    stage.finish(order)
-    assert stage.finish(order).effects == ()
+        assert harness.deliver(OrderStatusUpdate(name="reclaim", status=status)).effects == ()
+    harness.finish(order)
+    assert harness.finish(order).effects == ()
 
 
-def host_disk(**fields: object) -> Stage:
+def host_disk(**fields: object) -> EvictorHarness:
     """Create a host with two reclaim steps and no eviction candidate."""
     steps = ("danglingImages", "buildCache")
-    stage = disk(DISK, kubelet=False, reclaim_steps=steps, **fields)
-    stage.pods = [writer("db", "9Gi", critical=True)]
-    return stage
+    harness = disk(DISK, kubelet=False, reclaim_steps=steps, **fields)
+    harness.pods = [writer("db", "9Gi", critical=True)]
+    return harness
 
 
 def test_step_that_freed_nothing_is_skipped_for_ten_minutes() -> None:
-    stage = host_disk()
-    (order,) = observe_disk(stage).orders
-    stage.finish(order, freed_bytes=1)
-    observe_disk(stage, after=0)
-    (again,) = observe_disk(stage).orders
+    harness = host_disk()
+    (order,) = observe_disk(harness).orders
+    harness.finish(order, freed_bytes=1)
+    observe_disk(harness, after=0)
+    (again,) = observe_disk(harness).orders
     assert again.steps == ("danglingImages",), "only this step freed space"
-    stage.finish(again)
-    observe_disk(stage, after=0)
-    assert observe_disk(stage).orders == []
-    assert observe_disk(stage, after=569).orders == []
-    (later,) = observe_disk(stage, after=11).orders
+    harness.finish(again)
+    observe_disk(harness, after=0)
+    assert observe_disk(harness).orders == []
+    assert observe_disk(harness, after=569).orders == []
+    (later,) = observe_disk(harness, after=11).orders
     assert later.steps == ("buildCache",), "its retry delay began first"
 
 
 def test_new_breach_retries_steps_that_freed_nothing() -> None:
-    stage = host_disk(transition_seconds=60)
-    (order,) = observe_disk(stage).orders
-    stage.finish(order)
-    observe_disk(stage, after=0)
+    harness = host_disk(transition_seconds=60)
+    (order,) = observe_disk(harness).orders
+    harness.finish(order)
+    observe_disk(harness, after=0)
     for _ in range(3):
-        observe_disk(stage, nodefs="9Gi", after=50)
-    assert observe_disk(stage).orders[0].steps == ("danglingImages", "buildCache")
+        observe_disk(harness, nodefs="9Gi", after=50)
+    assert observe_disk(harness).orders[0].steps == ("danglingImages", "buildCache")
 
 
 def test_host_recheck_ignores_memory_pressure() -> None:
-    stage = disk(DISK, "memory.available<1Gi/3600", kubelet=False, reclaim_steps=("buildCache",))
-    (order,) = observe_disk(stage, memory="512Mi").orders
-    stage.finish(order, freed_bytes=1)
-    result = observe_disk(stage, memory="512Mi", nodefs="9Gi", after=1)
+    harness = disk(DISK, "memory.available<1Gi/3600", kubelet=False, reclaim_steps=("buildCache",))
+    (order,) = observe_disk(harness, memory="512Mi").orders
+    harness.finish(order, freed_bytes=1)
+    result = observe_disk(harness, memory="512Mi", nodefs="9Gi", after=1)
     assert (result.action, result.victims) == ("Wait", [])
     assert result.decision is not None
     assert result.decision.reason.startswith("reclaim resolved the pressure on nodefs.available")
 
 
 def test_dry_run_event_lists_what_each_step_would_remove() -> None:
-    stage = disk(DISK, kubelet=False, mode=Mode.DRY_RUN, reclaim_steps=("images", "logs"))
-    (order,) = observe_disk(stage).orders
+    harness = disk(DISK, kubelet=False, mode=Mode.DRY_RUN, reclaim_steps=("images", "logs"))
+    (order,) = observe_disk(harness).orders
     steps = (
         StepOutcome(step="images", listed_bytes=amount("3Mi"), taken=("a:1", "b:1"), taken_total=2),
         StepOutcome(step="logs", error="not supported by docker"),
     )
     status = OrderStatus(order_uid=order.uid, state="Refused", steps=steps)
-    result = stage.deliver(OrderStatusUpdate(name="reclaim", status=status))
+    result = harness.deliver(OrderStatusUpdate(name="reclaim", status=status))
     assert result.event_messages[0] == (
         "nodefs.available: reclaim would remove images 2 (3Mi) (logs: not supported by docker);"
         " nothing was removed, mode is dry-run"
     )
     assert result.event_data[0]["steps"][0]["taken"] == ("a:1", "b:1")
-    assert observe_disk(stage).orders == [], "ordered once per breach"
+    assert observe_disk(harness).orders == [], "ordered once per breach"
 
 
 def test_event_reports_freed_space_per_step() -> None:
-    stage = disk(DISK, kubelet=False, reclaim_steps=("images", "cache", "logs"))
-    (order,) = observe_disk(stage).orders
+    harness = disk(DISK, kubelet=False, reclaim_steps=("images", "cache", "logs"))
+    (order,) = observe_disk(harness).orders
     steps = (
         StepOutcome(step="images", freed_bytes=amount("1Gi")),
         StepOutcome(step="cache"),
         StepOutcome(step="logs", freed_bytes=amount("2Gi")),
     )
     status = OrderStatus(order_uid=order.uid, state="Finished", steps=steps)
-    stage.deliver(OrderStatusUpdate(name="reclaim", status=status))
-    assert observe_disk(stage, nodefs="4Gi").event_messages[0] == (
+    harness.deliver(OrderStatusUpdate(name="reclaim", status=status))
+    assert observe_disk(harness, nodefs="4Gi").event_messages[0] == (
         "nodefs.available: reclaimed 3Gi (images 1Gi, logs 2Gi; nothing from cache),"
         " which is enough"
     )
 
 
 def test_event_reports_freed_inodes() -> None:
-    stage = disk("nodefs.inodesFree<1k", kubelet=False, reclaim_steps=("buildCache",))
-    (order,) = stage.observe(signals={"nodefs.inodesFree": "100"}).orders
+    harness = disk("nodefs.inodesFree<1k", kubelet=False, reclaim_steps=("buildCache",))
+    (order,) = harness.observe(signals={"nodefs.inodesFree": "100"}).orders
     outcome = StepOutcome(step="buildCache", freed_bytes=7, freed_inodes=4000)
     status = OrderStatus(order_uid=order.uid, state="Finished", steps=(outcome,))
-    stage.deliver(OrderStatusUpdate(name="reclaim", status=status))
-    result = stage.observe(signals={"nodefs.inodesFree": "4k"})
+    harness.deliver(OrderStatusUpdate(name="reclaim", status=status))
+    result = harness.observe(signals={"nodefs.inodesFree": "4k"})
     assert result.event_messages == ["nodefs.inodesFree: reclaimed 4,000, which is enough"]
 
 
 @pytest.mark.parametrize("kubelet", [True, False])
 @pytest.mark.parametrize("outcome", ["timeout", "Failed", "Refused", "no later sample"])
 def test_reclaim_that_ends_after_the_pressure_evicts_nothing(kubelet, outcome):
-    stage = disk(kubelet=kubelet, reclaim_steps=None if kubelet else ("images",))
-    (order,) = observe_disk(stage).orders
+    harness = disk(kubelet=kubelet, reclaim_steps=None if kubelet else ("images",))
+    (order,) = observe_disk(harness).orders
     for _ in range(5):
-        observe_disk(stage, nodefs="15Gi", after=1)
+        observe_disk(harness, nodefs="15Gi", after=1)
     if outcome == "no later sample":
-        stage.seconds += 1
-        stage.finish(order)
+        harness.seconds += 1
+        harness.finish(order)
     result = (
-        stage.finish(order, state=outcome)
+        harness.finish(order, state=outcome)
         if outcome in ("Failed", "Refused")
-        else stage.tick(after=3600)
+        else harness.tick(after=3600)
     )
     assert result.victims == []
     assert result.decision.reason == "reclaim resolved the pressure on nodefs.available"
@@ -398,19 +401,19 @@ def test_reclaim_that_ends_after_the_pressure_evicts_nothing(kubelet, outcome):
 @pytest.mark.parametrize("kubelet", [True, False])
 @pytest.mark.parametrize(("newer", "victims"), [("8Gi", []), ("900Mi", ["hog"])])
 def test_threshold_results_are_dropped_if_a_newer_sample_has_recovered(kubelet, newer, victims):
-    stage = Stage(rules_of("memory.available<1Gi", kubelet=kubelet))
-    stage.pod("hog", uses="5Gi")
-    stage.observe("8Gi")
-    breach, later = stage.evaluate("500Mi"), stage.evaluate(newer)
+    harness = EvictorHarness(rules_of("memory.available<1Gi", kubelet=kubelet))
+    harness.pod("hog", uses="5Gi")
+    harness.observe("8Gi")
+    breach, later = harness.evaluate("500Mi"), harness.evaluate(newer)
     update = structs.replace(breach, observation=later.observation)
-    assert stage.deliver(update).victims == victims
+    assert harness.deliver(update).victims == victims
 
 
 def test_decision_after_a_reclaim_timeout_keeps_the_history():
-    stage = disk("memory.available<1Gi", DISK)
-    (victim,) = observe_disk(stage, memory="500Mi", nodefs="15Gi").victims
-    stage.gone(victim)
-    stage.answer(victim)
-    assert observe_disk(stage, memory="8Gi").orders
-    (past,) = stage.tick(after=600).decision.evictions
+    harness = disk("memory.available<1Gi", DISK)
+    (victim,) = observe_disk(harness, memory="500Mi", nodefs="15Gi").victims
+    harness.gone(victim)
+    harness.answer(victim)
+    assert observe_disk(harness, memory="8Gi").orders
+    (past,) = harness.tick(after=600).decision.evictions
     assert past.pod.name == victim

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 from msgspec import structs
-from tests.evictor.stage import Stage, pod_of, round_trip, rules_of
+from tests.evictor.harness import EvictorHarness, pod_of, round_trip, rules_of
 
 from evictd.core.compiled_config import Candidates
 from evictd.evictor.inputs import PressureUpdate
@@ -21,7 +21,7 @@ class Host:
     """A node with a capacity of 16384 and a hard threshold of 1024. Amounts are in units of 1Mi."""
 
     def __init__(self, free: int, signal: str = SIGNALS[0], release_seconds: int = 0) -> None:
-        self.stage = Stage(rules_of(f"{signal}<1Gi", "psi.memory.full.avg10<60"))
+        self.harness = EvictorHarness(rules_of(f"{signal}<1Gi", "psi.memory.full.avg10<60"))
         self.free, self.signal, self.release_seconds = free, signal, release_seconds
         self.unstalled_percent = 100
         self.usage: dict[str, int] = {}
@@ -37,23 +37,23 @@ class Host:
 
     def run(self, seconds: int, leaker: str = OUTSIDE, rate: int = 0, **fields: Any) -> list[str]:
         """Sample once per second, and return all victims so far."""
-        stage = self.stage
+        harness = self.harness
         for _ in range(seconds):
             if leaker in self.usage:
                 self.usage[leaker] += rate
-            self.free += self.releases.pop(stage.seconds, 0) - rate * (leaker not in self.victims)
+            self.free += self.releases.pop(harness.seconds, 0) - rate * (leaker not in self.victims)
             assert self.free >= 0
-            stage.pods = [self._build_pod(name) for name in self.usage]
+            harness.pods = [self._build_pod(name) for name in self.usage]
             signals = {
                 self.signal: f"{self.free}Mi",
                 "psi.memory.full.avg10": str(self.unstalled_percent),
             }
-            result = stage.observe(after=1, signals=signals, **fields)
+            result = harness.observe(after=1, signals=signals, **fields)
             self.reports += [data["message"] for data in result.event_data if "shortfall" in data]
             for name in result.victims:
                 self.victims.append(name)
-                self.releases[stage.seconds + self.release_seconds] = self.usage.pop(name)
-                stage.answer(name)
+                self.releases[harness.seconds + self.release_seconds] = self.usage.pop(name)
+                harness.answer(name)
         return self.victims
 
     def _build_pod(self, name: str) -> Pod:
@@ -89,7 +89,7 @@ def test_exempt_leak_is_named_and_costs_no_small_workload(signal, rate, leaker, 
 def test_at_most_two_lower_priorities_yield_to_an_exempt_leak(leaker, fields, priority, victims):
     host = Host(1500).add("a b c d", 2000, priority=priority, labelled=True)
     host.add("vault", 100, **fields)
-    host.stage.rules = structs.replace(host.stage.rules, candidates=Candidates.LABELLED)
+    host.harness.rules = structs.replace(host.harness.rules, candidates=Candidates.LABELLED)
     assert host.run(14 + 20 * len(victims), leaker, 100) == [*victims]
     assert ("already been evicted" if victims else "only a lower priority") in host.reports[-1]
 
@@ -97,7 +97,7 @@ def test_at_most_two_lower_priorities_yield_to_an_exempt_leak(leaker, fields, pr
 def test_limit_of_two_survives_a_restart():
     host = Host(1500).add("a b c d", 2000, priority=-10)
     assert host.run(35, rate=100) == ["a", "b"]
-    host.stage.restart()
+    host.harness.restart()
     assert host.run(19, rate=100) == ["a", "b"]
 
 
@@ -115,8 +115,8 @@ def test_slow_leak_is_preferred_to_a_larger_steady_candidate(signal: str) -> Non
 def test_first_stop_names_the_exempt_consumer() -> None:
     host = Host(1500).add("a", 2000).add("vault", 100, protected=True)
     assert host.run(5, "vault", 100) == ["a"]
-    assert host.stage.state.decision is not None
-    assert "shop/vault uses 600Mi and cannot be evicted" in host.stage.state.decision.reason
+    assert host.harness.state.decision is not None
+    assert "shop/vault uses 600Mi and cannot be evicted" in host.harness.state.decision.reason
 
 
 def test_report_is_repeated_once_when_host_processes_become_known() -> None:
@@ -175,7 +175,7 @@ def test_recently_started_workloads_are_not_blamed_for_an_exempt_leak() -> None:
 def test_delayed_release_causes_no_second_eviction() -> None:
     host = Host(700, release_seconds=8).add("a b", 1000)
     assert host.run(20) == ["a"]
-    (relief,) = host.stage.state.reliefs
+    (relief,) = host.harness.state.reliefs
     assert (relief.state, relief.expected, relief.actual) == ("Effective", 1000 * MIB, 1000 * MIB)
 
 
@@ -189,7 +189,7 @@ def test_ineffective_evictions_stop_until_a_candidate_grows() -> None:
     host = Host(700, release_seconds=1000).add("a b c d e", 1000)
     assert host.run(30) == ["a", "b"]
     assert "the last 2 evictions had no effect" in host.reports[0]
-    host.stage.restart()
+    host.harness.restart()
     assert host.run(15) == ["a", "b"]
     assert host.run(12, "e", 20) == ["a", "b", "e"]
 
@@ -209,13 +209,15 @@ def test_unmeasured_workloads_are_evicted_while_that_helps(usage: int, victims: 
 def test_rank_and_explain_agree_with_the_evictor() -> None:
     host = Host(1400).add("a", 900, priority=-1).add("b c d e f", 30)
     host.run(70, rate=20)
-    stage = host.stage
-    stage.state = structs.replace(stage.state, decision=round_trip(stage.state.decision))
-    stage.restart()
-    assert stage.pressure is not None
-    assert stage.view is not None
-    update = PressureUpdate(pressure=stage.pressure, observation=stage.view)
-    snapshot = NodeSnapshot(rules=stage.rules, state=stage.state, update=update, now=stage.now)
+    harness = host.harness
+    harness.state = structs.replace(harness.state, decision=round_trip(harness.state.decision))
+    harness.restart()
+    assert harness.pressure is not None
+    assert harness.view is not None
+    update = PressureUpdate(pressure=harness.pressure, observation=harness.view)
+    snapshot = NodeSnapshot(
+        rules=harness.rules, state=harness.state, update=update, now=harness.now
+    )
     explanation = explain_ranking(snapshot)
     ranking = "\n".join(format_ranking(snapshot, explanation))
     assert ranking.count("Skipped") == 5
@@ -259,9 +261,9 @@ def test_others_are_spared_once_the_cause_is_stopped(
 ):
     """The writer's files stay in a tmpfs, so the breach outlasts it."""
     host = Host(1500, release_seconds=1000).add("a b", 2000).add("writer", 10)
-    rules = host.stage.rules
+    rules = host.harness.rules
     thresholds = tuple(structs.replace(item, name=name) for item in rules.thresholds)
-    host.stage = Stage(structs.replace(rules, thresholds=thresholds))
+    host.harness = EvictorHarness(structs.replace(rules, thresholds=thresholds))
     assert host.run(6, "writer", 100) == ["writer"]
     host.release_seconds, host.unstalled_percent = 0, unstalled_percent
     host.run(4)

@@ -5,8 +5,8 @@ from datetime import timedelta
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
-from tests.evictor.restore_stage import HARD, RestoreStage, restore_stage
-from tests.evictor.stage import START, Stage, StepResult, round_trip, rules_of, uid_of
+from tests.evictor.harness import START, EvictorHarness, StepResult, round_trip, rules_of, uid_of
+from tests.evictor.restore_harness import HARD, RestoreHarness, restore_harness
 
 from evictd.core.time import Now
 from evictd.core.workload_policy import ACTION_ANNOTATION
@@ -33,138 +33,140 @@ from evictd_schemas import PodReference
 WEB = PodReference(namespace="shop", name="web", uid=uid_of("web"))
 
 
-def restart_externally(stage: Stage, instance: int, *, after: float = 5, **fields: object) -> None:
+def restart_externally(
+    harness: EvictorHarness, instance: int, *, after: float = 5, **fields: object
+) -> None:
     """Start a new instance of `web`, as a supervisor would."""
-    stage.pod("web", uses="2Gi", uid=uid_of(f"web {instance}"), **fields)
-    stage.observe("8Gi", after=after)
+    harness.pod("web", uses="2Gi", uid=uid_of(f"web {instance}"), **fields)
+    harness.observe("8Gi", after=after)
 
 
-def evict_web(stage: Stage) -> StepResult:
+def evict_web(harness: EvictorHarness) -> StepResult:
     """Cause memory pressure and complete the eviction of `web`."""
-    assert stage.observe("900Mi").victims == ["web"]
-    stage.gone("web")
-    return stage.answer("web")
+    assert harness.observe("900Mi").victims == ["web"]
+    harness.gone("web")
+    return harness.answer("web")
 
 
-def single_pod(**fields: object) -> Stage:
+def single_pod(**fields: object) -> EvictorHarness:
     """Create a node whose only pod is `web`."""
-    stage = Stage(rules_of(HARD))
-    stage.pod("web", uses="2Gi", uid=uid_of("web 0"), **fields)
-    return stage
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("web", uses="2Gi", uid=uid_of("web 0"), **fields)
+    return harness
 
 
 @pytest.mark.parametrize("restarts", [(), (1,), (2,), (1, 2)])
 def test_loop_is_detected_across_restarts(restarts: tuple[int, ...]) -> None:
-    stage, reported = single_pod(), []
+    harness, reported = single_pod(), []
     for instance in range(1, 4):
-        reported += evict_web(stage).events
-        restart_externally(stage, instance)
+        reported += evict_web(harness).events
+        restart_externally(harness, instance)
         if instance in restarts:
-            stage.restart()
-        stage.observe("8Gi", after=SKIP_SECONDS + 1)
+            harness.restart()
+        harness.observe("8Gi", after=SKIP_SECONDS + 1)
     assert reported == ["EvictionLoop"]
 
 
 def test_last_resort_delay_keeps_doubling_after_restart() -> None:
-    stage = single_pod()
+    harness = single_pod()
     for instance in (1, 2):
-        evict_web(stage)
-        restart_externally(stage, instance)
+        evict_web(harness)
+        restart_externally(harness, instance)
         if instance == 1:
-            stage.restart()
-            stage.observe("8Gi", after=SKIP_SECONDS + 1)
-    stage.restart()
-    assert stage.observe("900Mi", after=110).victims == []
-    assert stage.observe("900Mi", after=11).victims == ["web"]
+            harness.restart()
+            harness.observe("8Gi", after=SKIP_SECONDS + 1)
+    harness.restart()
+    assert harness.observe("900Mi", after=110).victims == []
+    assert harness.observe("900Mi", after=11).victims == ["web"]
 
 
 def test_skip_period_survives_restart_without_pressure() -> None:
-    stage = single_pod()
-    stage.pod("other", uses="1Gi")
-    evict_web(stage)
-    restart_externally(stage, 1)
-    stage.observe("8Gi", after=300)
-    stage.restart()
-    stage.gone("web")
-    restart_externally(stage, 2)
-    result = stage.observe("900Mi", after=5)
+    harness = single_pod()
+    harness.pod("other", uses="1Gi")
+    evict_web(harness)
+    restart_externally(harness, 1)
+    harness.observe("8Gi", after=300)
+    harness.restart()
+    harness.gone("web")
+    restart_externally(harness, 2)
+    result = harness.observe("900Mi", after=5)
     assert result.verdicts() == {"web": "Failed", "other": "Victim"}
     assert result.decision is not None
     assert result.decision.ranking[0].why.startswith(
         "it was restarted externally within 5 s of its eviction, skipped for 290 s"
     )
-    stage.restart()
-    assert stage.observe("900Mi", after=291).verdicts()["web"] == "Victim"
+    harness.restart()
+    assert harness.observe("900Mi", after=291).verdicts()["web"] == "Victim"
 
 
 def test_soft_webhook_failure_allows_hard_eviction_after_restart() -> None:
-    stage = Stage(rules_of(HARD, "memory.available<2Gi/10"))
-    stage.pod("web", uses="3Gi", action="webhook")
-    stage.pod("other", uses="2Gi")
-    stage.observe("1536Mi")
-    assert stage.observe("1536Mi").victims == ["web"]
-    stage.answer("web", kind="Failed", reason="NoFurtherResponder")
-    stage.observe("8Gi", after=1)
-    stage.restart()
-    assert stage.observe("1536Mi", after=5).verdicts()["web"] == "Failed"
-    assert stage.observe("900Mi", after=1).verdicts() == {"web": "Victim", "other": "Candidate"}
+    harness = EvictorHarness(rules_of(HARD, "memory.available<2Gi/10"))
+    harness.pod("web", uses="3Gi", action="webhook")
+    harness.pod("other", uses="2Gi")
+    harness.observe("1536Mi")
+    assert harness.observe("1536Mi").victims == ["web"]
+    harness.answer("web", kind="Failed", reason="NoFurtherResponder")
+    harness.observe("8Gi", after=1)
+    harness.restart()
+    assert harness.observe("1536Mi", after=5).verdicts()["web"] == "Failed"
+    assert harness.observe("900Mi", after=1).verdicts() == {"web": "Victim", "other": "Candidate"}
 
 
 def test_restart_action_becomes_stop_on_third_eviction_across_restarts() -> None:
-    stage = single_pod(action="restart")
+    harness = single_pod(action="restart")
     for instance in (1, 2):
-        evict_web(stage)
-        restart_externally(stage, instance, action="restart")
-        stage.restart()
-    (request,) = stage.observe("900Mi").requests
+        evict_web(harness)
+        restart_externally(harness, instance, action="restart")
+        harness.restart()
+    (request,) = harness.observe("900Mi").requests
     assert request.spec.reason is not None
     assert request.spec.reason.annotations[ACTION_ANNOTATION] == "stop"
 
 
 def test_status_redelivered_after_restart_counts_once() -> None:
-    stage = single_pod()
-    stage.observe("900Mi")
-    stage.crash_before_clearing("web")
-    assert len(stage.state.history["shop/web"].ends) == 1
+    harness = single_pod()
+    harness.observe("900Mi")
+    harness.crash_before_clearing("web")
+    assert len(harness.state.history["shop/web"].ends) == 1
 
 
 def test_eviction_time_comes_from_request_status() -> None:
     """Using the controller's timestamp keeps replays deterministic."""
-    stage = single_pod()
-    stage.observe("900Mi")
-    ended = stage.now.utc + timedelta(seconds=2)
-    stage.gone("web")
-    stage.observe("8Gi", after=60)
-    stage.answer("web", final_time=ended)
-    result = stage.observe("8Gi", after=1)
+    harness = single_pod()
+    harness.observe("900Mi")
+    ended = harness.now.utc + timedelta(seconds=2)
+    harness.gone("web")
+    harness.observe("8Gi", after=60)
+    harness.answer("web", final_time=ended)
+    result = harness.observe("8Gi", after=1)
     assert result.decision is not None
     (reported,) = result.decision.evictions
     assert reported.times == (ended,)
 
 
 def test_external_start_of_stopped_workload_is_failure_despite_restart_action() -> None:
-    stage = RestoreStage(rules_of(HARD))
-    stage.pod("web", uses="2Gi", action="restart")
-    stage.pod("other", uses="1Gi")
-    evict_web(stage)
-    stage.record_stop("web", uid=uid_of("web"))
-    stage.observe("8Gi", after=1)
-    stage.restart_with_records()
-    stage.pod("web", uses="2Gi", uid=uid_of("web 2"), action="restart")
-    assert stage.observe("900Mi").verdicts() == {"web": "Failed", "other": "Victim"}
+    harness = RestoreHarness(rules_of(HARD))
+    harness.pod("web", uses="2Gi", action="restart")
+    harness.pod("other", uses="1Gi")
+    evict_web(harness)
+    harness.record_stop("web", uid=uid_of("web"))
+    harness.observe("8Gi", after=1)
+    harness.restart_with_records()
+    harness.pod("web", uses="2Gi", uid=uid_of("web 2"), action="restart")
+    assert harness.observe("900Mi").verdicts() == {"web": "Failed", "other": "Victim"}
 
 
 def test_third_stop_during_evictor_downtime_emits_loop_event() -> None:
-    stage = restore_stage()
+    harness = restore_harness()
     for instance in (1, 2):
-        stage.record_stop("web", instance=instance)
-        stage.pod("web", uid=uid_of(f"web {instance + 1}"))
-        stage.observe_healthy(after=4000)
-    decision = stage.state.decision
-    stage.state = EvictorState()
-    assert stage.record_stop("web", instance=3).events == []
-    assert stage.deliver(RecoveredState(decision=decision)).events == ["EvictionLoop"]
-    assert stage.record_stop("web", instance=3).events == []
+        harness.record_stop("web", instance=instance)
+        harness.pod("web", uid=uid_of(f"web {instance + 1}"))
+        harness.observe_healthy(after=4000)
+    decision = harness.state.decision
+    harness.state = EvictorState()
+    assert harness.record_stop("web", instance=3).events == []
+    assert harness.deliver(RecoveredState(decision=decision)).events == ["EvictionLoop"]
+    assert harness.record_stop("web", instance=3).events == []
 
 
 BOOTED = Now(boot_seconds=7.0, utc=START)
@@ -224,14 +226,14 @@ def test_clock_jump_during_downtime_keeps_delays_bounded(jump: float) -> None:
 
 
 def test_recovered_decision_entries_are_identical() -> None:
-    stage = single_pod()
-    evict_web(stage)
-    restart_externally(stage, 1)
-    stage.observe("8Gi", after=0.123)
-    before = stage.state.decision
-    stage.restart()
-    stage.observe("8Gi", after=0.456)
-    now = stage.state.decision
+    harness = single_pod()
+    evict_web(harness)
+    restart_externally(harness, 1)
+    harness.observe("8Gi", after=0.123)
+    before = harness.state.decision
+    harness.restart()
+    harness.observe("8Gi", after=0.456)
+    now = harness.state.decision
     assert before is not None
     assert now is not None
     assert before.evictions
@@ -240,21 +242,21 @@ def test_recovered_decision_entries_are_identical() -> None:
 
 
 def test_decision_that_arrives_after_the_first_pass_is_merged():
-    stage = Stage(rules_of("memory.available<1Gi"))
+    harness = EvictorHarness(rules_of("memory.available<1Gi"))
     for name, uses in (("first", "6Gi"), ("stuck", "5Gi"), ("next", "4Gi")):
-        stage.pod(name, uses=uses)
-    assert stage.observe("500Mi").victims == ["first"]
-    stage.gone("first")
-    stage.answer("first")
-    stage.observe("7Gi")
-    assert stage.observe("500Mi", after=100).victims == ["stuck"]
-    stage.answer("stuck", kind="Failed", reason="NoFurtherResponder")
-    earlier = round_trip(stage.observe("8Gi").decision)
+        harness.pod(name, uses=uses)
+    assert harness.observe("500Mi").victims == ["first"]
+    harness.gone("first")
+    harness.answer("first")
+    harness.observe("7Gi")
+    assert harness.observe("500Mi", after=100).victims == ["stuck"]
+    harness.answer("stuck", kind="Failed", reason="NoFurtherResponder")
+    earlier = round_trip(harness.observe("8Gi").decision)
 
-    stage.state = EvictorState()
-    stage.observe("8Gi")
-    stage.deliver(RecoveredState(decision=earlier))
-    result = stage.observe("500Mi")
+    harness.state = EvictorState()
+    harness.observe("8Gi")
+    harness.deliver(RecoveredState(decision=earlier))
+    result = harness.observe("500Mi")
     assert result.victims == ["next"]
     assert result.decision.evictions == earlier.evictions != ()
     assert result.decision.passed_over == earlier.passed_over != ()

@@ -3,96 +3,101 @@
 from typing import Any
 
 import pytest
-from tests.evictor.restore_stage import RestoreStage, only_order, restore_stage, restored_names
-from tests.evictor.stage import uid_of
+from tests.evictor.harness import uid_of
+from tests.evictor.restore_harness import (
+    RestoreHarness,
+    only_order,
+    restore_harness,
+    restored_names,
+)
 
 from evictd.evictor.inputs import StoppedUpdate
 from evictd.evictor.restore.conditions import READY_SECONDS
 
 
-def started(*, ready: bool) -> RestoreStage:
+def started(*, ready: bool) -> RestoreHarness:
     """Create a node with two independent stopped workloads, and restore the first."""
-    stage = restore_stage()
+    harness = restore_harness()
     for name in ("batch", "web"):
-        stage.seconds += 10
-        stage.record_stop(name)
-    result = stage.observe_healthy()
+        harness.seconds += 10
+        harness.record_stop(name)
+    result = harness.observe_healthy()
     assert restored_names(result) == ["web"]
-    stage.status(only_order(result), "Finished")
-    stage.pod("web", uid=uid_of("web 2"), ready=ready)
-    return stage
+    harness.status(only_order(result), "Finished")
+    harness.pod("web", uid=uid_of("web 2"), ready=ready)
+    return harness
 
 
-def why(stage: RestoreStage) -> str:
+def why(harness: RestoreHarness) -> str:
     """Return why the remaining workload has not been restored."""
-    assert stage.state.decision is not None
-    (absent,) = stage.state.decision.absent
+    assert harness.state.decision is not None
+    (absent,) = harness.state.decision.absent
     return absent.why
 
 
 def test_next_restore_waits_for_previous_to_be_ready() -> None:
-    stage = started(ready=False)
-    assert not any(stage.observe_healthy(after=30).orders for _ in range(5))
-    assert why(stage) == "the previously restored shop/web is not ready yet"
-    stage.gone("web")
-    stage.pod("web", uid=uid_of("web 2"))
-    assert restored_names(stage.observe_healthy()) == ["batch"]
+    harness = started(ready=False)
+    assert not any(harness.observe_healthy(after=30).orders for _ in range(5))
+    assert why(harness) == "the previously restored shop/web is not ready yet"
+    harness.gone("web")
+    harness.pod("web", uid=uid_of("web 2"))
+    assert restored_names(harness.observe_healthy()) == ["batch"]
 
 
 def test_wait_for_readiness_times_out() -> None:
-    stage = started(ready=False)
-    assert not stage.observe_healthy(after=READY_SECONDS - 1).orders
-    assert restored_names(stage.observe_healthy(after=1)) == ["batch"]
+    harness = started(ready=False)
+    assert not harness.observe_healthy(after=READY_SECONDS - 1).orders
+    assert restored_names(harness.observe_healthy(after=1)) == ["batch"]
 
 
 def test_restored_workload_that_exited_does_not_block_next() -> None:
-    stage = started(ready=False)
-    stage.gone("web")
-    assert restored_names(stage.observe_healthy(after=30)) == ["batch"]
+    harness = started(ready=False)
+    harness.gone("web")
+    assert restored_names(harness.observe_healthy(after=30)) == ["batch"]
 
 
 def test_manually_started_workload_does_not_block_next() -> None:
-    stage = restore_stage()
+    harness = restore_harness()
     for name in ("batch", "web"):
-        stage.record_stop(name)
-    stage.pod("web", uid=uid_of("web 2"), ready=False)
-    assert restored_names(stage.observe_healthy()) == ["batch"]
+        harness.record_stop(name)
+    harness.pod("web", uid=uid_of("web 2"), ready=False)
+    assert restored_names(harness.observe_healthy()) == ["batch"]
 
 
-def stopped_group(**fields: Any) -> RestoreStage:
+def stopped_group(**fields: Any) -> RestoreHarness:
     """Create a stopped group in which `web` and `db` used 1 GiB each and `cache` 2 GiB."""
-    stage = restore_stage()
+    harness = restore_harness()
     for name, used in (("web", "1Gi"), ("db", "1Gi"), ("cache", "2Gi")):
-        stage.seconds += 10
+        harness.seconds += 10
         own = fields if name == "cache" else {}
-        stage.record_stop(name, **{"used": used, "group": "blog", **own})
-    return stage
+        harness.record_stop(name, **{"used": used, "group": "blog", **own})
+    return harness
 
 
-def reasons(stage: RestoreStage) -> dict[str, str]:
+def reasons(harness: RestoreHarness) -> dict[str, str]:
     """Return why each stopped workload has not been restored."""
-    assert stage.state.decision is not None
-    return {one.pod.name: one.why for one in stage.state.decision.absent}
+    assert harness.state.decision is not None
+    return {one.pod.name: one.why for one in harness.state.decision.absent}
 
 
 def test_group_restore_requires_headroom_for_all_members() -> None:
     """The group needs its 4 GiB plus the 1 GiB threshold and a 10% margin."""
-    stage = stopped_group()
-    assert not stage.observe_healthy("5222Mi").orders
+    harness = stopped_group()
+    assert not harness.observe_healthy("5222Mi").orders
     reported = "not enough headroom for the 4Gi that its group of 3 is expected to use"
-    assert reasons(stage) == dict.fromkeys(("web", "db", "cache"), reported)
-    assert restored_names(stage.observe_healthy("5223Mi")) == ["cache"]
+    assert reasons(harness) == dict.fromkeys(("web", "db", "cache"), reported)
+    assert restored_names(harness.observe_healthy("5223Mi")) == ["cache"]
 
 
 def test_restored_members_need_no_further_headroom() -> None:
-    stage = stopped_group()
+    harness = stopped_group()
     back = []
     for memory in ("5223Mi", "3175Mi", "2151Mi"):
-        result = stage.observe_healthy(memory, after=60)
+        result = harness.observe_healthy(memory, after=60)
         back += restored_names(result)
-        stage.status(only_order(result), "Finished")
-        stage.pod(back[-1], uid=uid_of(f"{back[-1]} 2"))
-        assert not stage.observe_healthy(memory, after=1).orders
+        harness.status(only_order(result), "Finished")
+        harness.pod(back[-1], uid=uid_of(f"{back[-1]} 2"))
+        assert not harness.observe_healthy(memory, after=1).orders
     assert back == ["cache", "db", "web"]
 
 
@@ -107,26 +112,26 @@ def test_manually_restored_member_needs_no_headroom(fields: dict[str, Any]) -> N
 
 def test_held_or_forgotten_member_needs_no_headroom() -> None:
     for verb in ("Hold", "Forget"):
-        stage = stopped_group()
-        stage.command(verb, "shop/cache")
-        assert restored_names(stage.observe_healthy("3180Mi")) == ["db"]
+        harness = stopped_group()
+        harness.command(verb, "shop/cache")
+        assert restored_names(harness.observe_healthy("3180Mi")) == ["db"]
 
 
 def test_restore_command_starts_single_group_member() -> None:
-    stage = stopped_group()
-    stage.observe_healthy("2200Mi")
-    assert restored_names(stage.command("Restore", "shop/db")) == ["db"]
+    harness = stopped_group()
+    harness.observe_healthy("2200Mi")
+    assert restored_names(harness.command("Restore", "shop/db")) == ["db"]
 
 
 def test_restore_groups_are_scoped_to_namespace() -> None:
-    stage = restore_stage()
-    stage.record_stop("web", group="blog")
-    stopped = stage.state.returns.absent["shop/web"].stopped
-    stage.deliver(StoppedUpdate(namespace="shed", name="web", stopped=stopped))
-    assert restored_names(stage.observe_healthy("2200Mi")) == ["web"]
+    harness = restore_harness()
+    harness.record_stop("web", group="blog")
+    stopped = harness.state.returns.absent["shop/web"].stopped
+    harness.deliver(StoppedUpdate(namespace="shed", name="web", stopped=stopped))
+    assert restored_names(harness.observe_healthy("2200Mi")) == ["web"]
 
 
 def test_failed_start_does_not_block_other_members() -> None:
-    stage = stopped_group()
-    stage.status(only_order(stage.observe_healthy()), "Failed")
-    assert restored_names(stage.observe_healthy(after=30)) == ["db"]
+    harness = stopped_group()
+    harness.status(only_order(harness.observe_healthy()), "Failed")
+    assert restored_names(harness.observe_healthy(after=30)) == ["db"]

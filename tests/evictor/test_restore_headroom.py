@@ -4,22 +4,22 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from tests.evictor.restore_stage import HARD, RestoreStage, restore_stage, restored_names
-from tests.evictor.stage import START, amount, rules_of, uid_of
+from tests.evictor.harness import START, amount, rules_of, uid_of
+from tests.evictor.restore_harness import HARD, RestoreHarness, restore_harness, restored_names
 
 from evictd.core.signals.names import Resource
 from evictd.evictor.restore.headroom import EXITED_BASELINES_MAX, HALVING_SECONDS
 
 
-def stop_after(samples: list[tuple[str, str]], peak: str, **fields: Any) -> RestoreStage:
+def stop_after(samples: list[tuple[str, str]], peak: str, **fields: Any) -> RestoreHarness:
     """Observe `web` at each (usage, available memory), then record its stop at `peak`."""
-    stage = RestoreStage(rules_of(HARD))
+    harness = RestoreHarness(rules_of(HARD))
     for usage, available in samples:
-        stage.gone("web")
-        stage.pod("web", uid=uid_of("web 1"), uses=usage, **fields)
-        stage.observe(available)
-    stage.record_stop("web", last_usage=amount(peak))
-    return stage
+        harness.gone("web")
+        harness.pod("web", uid=uid_of("web 1"), uses=usage, **fields)
+        harness.observe(available)
+    harness.record_stop("web", last_usage=amount(peak))
+    return harness
 
 
 @pytest.mark.parametrize("restart", [False, True])
@@ -50,24 +50,24 @@ def stop_after(samples: list[tuple[str, str]], peak: str, **fields: Any) -> Rest
 )
 def test_required_headroom(samples, peak, fields, needed_mib, restart) -> None:
     """The 1 GiB threshold and its margin take 1126.4 MiB."""
-    stage = stop_after(samples, peak, **fields)
-    assert not stage.observe(f"{needed_mib + 1126}Mi").orders
+    harness = stop_after(samples, peak, **fields)
+    assert not harness.observe(f"{needed_mib + 1126}Mi").orders
     if restart:
-        stage.restart_with_records()
-    assert not stage.observe(f"{needed_mib + 1126}Mi").orders
-    assert restored_names(stage.observe(f"{needed_mib + 1127}Mi")) == ["web"]
+        harness.restart_with_records()
+    assert not harness.observe(f"{needed_mib + 1126}Mi").orders
+    assert restored_names(harness.observe(f"{needed_mib + 1127}Mi")) == ["web"]
 
 
 def test_unknown_usage_is_eventually_tried() -> None:
-    stage = stop_after([], "6Gi")
-    assert not stage.observe("2Gi", after=HALVING_SECONDS).orders
-    stage.restart_with_records()
-    assert restored_names(stage.observe("2Gi", after=HALVING_SECONDS)) == ["web"]
+    harness = stop_after([], "6Gi")
+    assert not harness.observe("2Gi", after=HALVING_SECONDS).orders
+    harness.restart_with_records()
+    assert restored_names(harness.observe("2Gi", after=HALVING_SECONDS)) == ["web"]
 
 
 def test_known_usage_is_required_indefinitely() -> None:
-    stage = stop_after([("4Gi", "3Gi")], "4Gi")
-    assert not stage.observe("5Gi", after=86_400).orders
+    harness = stop_after([("4Gi", "3Gi")], "4Gi")
+    assert not harness.observe("5Gi", after=86_400).orders
 
 
 @pytest.mark.parametrize(
@@ -80,18 +80,18 @@ def test_known_usage_is_required_indefinitely() -> None:
     ],
 )
 def test_other_resource_neither_blocks_nor_cancels_restore(stopped_for: str, low: str) -> None:
-    stage = restore_stage(HARD, "nodefs.available<1Gi", "pid.available<1000")
-    stage.record_stop("web", signal=stopped_for, last_processes=50)
+    harness = restore_harness(HARD, "nodefs.available<1Gi", "pid.available<1000")
+    harness.record_stop("web", signal=stopped_for, last_processes=50)
     signals = {"memory.available": "8Gi", "pid.available": "9000", low: "500"}
-    assert restored_names(stage.observe(signals=signals)) == ["web"]
-    assert "evictd/v1/edge/orders/restore" not in stage.observe(signals=signals).retracted
+    assert restored_names(harness.observe(signals=signals)) == ["web"]
+    assert "evictd/v1/edge/orders/restore" not in harness.observe(signals=signals).retracted
 
 
 def test_baselines_of_exited_workloads_are_bounded() -> None:
-    stage = restore_stage()
+    harness = restore_harness()
     for number in range(EXITED_BASELINES_MAX + 5):
-        stage.pod(f"job-{number}", uses="1Mi")
-        stage.observe_healthy()
-        stage.gone(f"job-{number}")
-    stage.observe_healthy()
-    assert len(stage.state.returns.baselines[Resource.MEMORY]) == EXITED_BASELINES_MAX
+        harness.pod(f"job-{number}", uses="1Mi")
+        harness.observe_healthy()
+        harness.gone(f"job-{number}")
+    harness.observe_healthy()
+    assert len(harness.state.returns.baselines[Resource.MEMORY]) == EXITED_BASELINES_MAX

@@ -1,8 +1,8 @@
 """When a stopped cause, and what was stopped with a cause or a restart, is started again."""
 
 import pytest
-from tests.evictor.restore_stage import RestoreStage, only_order, restored_names
-from tests.evictor.stage import NODE, uid_of
+from tests.evictor.harness import NODE, uid_of
+from tests.evictor.restore_harness import RestoreHarness, only_order, restored_names
 
 from evictd.config import load_text, rules_of
 
@@ -16,7 +16,7 @@ class Host:
 
     def __init__(self, settings="", **fields):
         text = f"mode: act\ncandidates: all\nevictionHard: {{memory.available: 1Gi}}\n{settings}"
-        self.stage = RestoreStage(rules_of(load_text(text, "test").configuration, NODE))
+        self.harness = RestoreHarness(rules_of(load_text(text, "test").configuration, NODE))
         self.fields = {"app": {}, **fields}
         self.usage = dict.fromkeys(self.fields, 100)
         self.total = SPARE_MIB + sum(self.usage.values())
@@ -34,7 +34,7 @@ class Host:
         while len(self.stops) == count:
             self.usage[name] += 200
             self._sample()
-        while self.stage.state.following:
+        while self.harness.state.following:
             self._sample()
 
     def downtime(self, name):
@@ -42,36 +42,36 @@ class Host:
         return dict(self.starts)[name] - dict(self.stops)[name]
 
     def why(self):
-        return self.stage.state.decision.absent[-1].why
+        return self.harness.state.decision.absent[-1].why
 
     def _sample(self):
-        stage = self.stage
-        stage.pods = []
+        harness = self.harness
+        harness.pods = []
         for name, usage in self.usage.items():
             uid = uid_of(f"{name} {self.instances[name]}")
-            stage.pod(name, uid=uid, uses=f"{usage}Mi", **self.fields[name])
-        result = stage.observe(f"{self.total - sum(self.usage.values())}Mi", after=5)
+            harness.pod(name, uid=uid, uses=f"{usage}Mi", **self.fields[name])
+        result = harness.observe(f"{self.total - sum(self.usage.values())}Mi", after=5)
         for request in result.requests:
             self._evict(request.spec.target.pod.name, request.spec.reason.annotations)
         for name in restored_names(result):
-            stage.status(only_order(result), "Finished")
+            harness.status(only_order(result), "Finished")
             self._start(name)
 
     def _evict(self, name, annotations):
         usage, fields = self.usage.pop(name), self.fields[name]
-        self.stops.append((name, self.stage.seconds))
-        self.stage.answer(name)
+        self.stops.append((name, self.harness.seconds))
+        self.harness.answer(name)
         if annotations.get("action", fields.get("action")) == "restart":
             self._start(name)
             return
         relations = {key: fields[key] for key in fields.keys() & {"depends_on", "group"}}
         instance = self.instances[name]
-        self.stage.record_stop(name, instance=instance, last_usage=usage * MIB, **relations)
+        self.harness.record_stop(name, instance=instance, last_usage=usage * MIB, **relations)
 
     def _start(self, name):
         self.instances[name] += 1
         self.usage[name] = 100
-        self.starts.append((name, self.stage.seconds))
+        self.starts.append((name, self.harness.seconds))
 
 
 DEPENDENT = {"depends_on": ("shop/app",)}
@@ -83,13 +83,13 @@ def test_cause_is_restored_after_half_a_minute(restart):
     host = Host()
     host.leak()
     if restart:
-        host.stage.restart_with_records()
+        host.harness.restart_with_records()
     host.run(10)
     assert host.why() == "confirming that the stop ended the pressure; 20 s left"
     host.run(60)
     assert host.downtime("app") == 30
-    assert not host.stage.state.failed, "the restore was taken for an external restart"
-    assert not host.stage.state.decision.restore_plans
+    assert not host.harness.state.failed, "the restore was taken for an external restart"
+    assert not host.harness.state.decision.restore_plans
 
 
 @pytest.mark.parametrize(
@@ -156,7 +156,7 @@ def test_bystander_waits_for_the_transition_period():
 
 def test_new_workload_that_is_too_large_is_not_restored_early():
     host = Host()
-    host.fields["huge"], host.instances["huge"] = {"start_time": host.stage.now.utc}, 1
+    host.fields["huge"], host.instances["huge"] = {"start_time": host.harness.now.utc}, 1
     host.usage["huge"] = 2_500
     host.run(400)
     assert host.downtime("huge") == 300

@@ -2,8 +2,8 @@
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from tests.evictor.restore_stage import HARD, SOFT, RestoreStage
-from tests.evictor.stage import StepResult, amount, rules_of
+from tests.evictor.harness import StepResult, amount, rules_of
+from tests.evictor.restore_harness import HARD, SOFT, RestoreHarness
 
 from evictd.core.compiled_config import Mode
 from evictd.evictor.restore.headroom import HALVING_SECONDS
@@ -24,33 +24,33 @@ SAMPLES = st.lists(
 def test_restores_are_serial_and_require_headroom_and_no_pressure(
     samples: list[tuple[str, float, str]], down: int, mode: Mode, kubelet: bool
 ) -> None:
-    stage = RestoreStage(rules_of(HARD, SOFT, mode=mode, kubelet=kubelet))
+    harness = RestoreHarness(rules_of(HARD, SOFT, mode=mode, kubelet=kubelet))
     usages = {f"pod-{number}": number * 512 for number in range(down)}
     for name, mebibytes in usages.items():
-        stage.record_stop(name, used=f"{mebibytes}Mi")
+        harness.record_stop(name, used=f"{mebibytes}Mi")
     pending: Order | None = None
     for instance, (memory, seconds, what) in enumerate(samples, start=2):
-        result = stage.observe(memory, after=seconds)
+        result = harness.observe(memory, after=seconds)
         if "evictd/v1/edge/orders/restore" in result.retracted:
             pending = None
         for order in result.orders:
             assert pending is None
             assert mode is Mode.ACT
             assert order.target is not None
-            used = usages[order.target.name] << 20 >> int(stage.seconds // HALVING_SECONDS)
+            used = usages[order.target.name] << 20 >> int(harness.seconds // HALVING_SECONDS)
             assert amount(memory) - used > 1.1 * amount("2Gi")
             pending = order
-        assert stage.pressure is not None
-        assert pending is None or not any(rule.met for rule in stage.pressure.thresholds)
+        assert harness.pressure is not None
+        assert pending is None or not any(rule.met for rule in harness.pressure.thresholds)
         if pending is not None and what in ("Finished", "Failed", "Refused"):
             assert pending.target is not None
-            end = stage.status(pending, what)
+            end = harness.status(pending, what)
             assert end.events.count("Restored") == (what == "Finished")
             pending = None
         elif what == "fell" and usages:
-            stage.record_stop("pod-0", used="0", instance=instance)
+            harness.record_stop("pod-0", used="0", instance=instance)
         elif what == "other":
-            stage.status(Order(uid="stray", kind="Restore"), "Finished")
+            harness.status(Order(uid="stray", kind="Restore"), "Finished")
 
 
 ACTIONS = st.lists(
@@ -70,8 +70,8 @@ class RestoreModel:
     """A dependency chain of stopped workloads, with the operator commands applied to them."""
 
     def __init__(self) -> None:
-        self.stage = RestoreStage(rules_of(HARD))
-        self.stage.observe("8Gi")
+        self.harness = RestoreHarness(rules_of(HARD))
+        self.harness.observe("8Gi")
         self.stopped = [f"pod-{number}" for number in range(4)]
         self.forgotten: set[str] = set()
         self.held = False
@@ -79,24 +79,24 @@ class RestoreModel:
         self.pending: Order | None = None
         for earlier, name in zip(["", *self.stopped], self.stopped, strict=False):
             needed = (f"shop/{earlier}",) if earlier else ()
-            self.stage.record_stop(name, used="0", depends_on=needed)
+            self.harness.record_stop(name, used="0", depends_on=needed)
 
     def observe(self, memory: str, seconds: float) -> None:
-        self.check(self.stage.observe(memory, after=seconds))
+        self.check(self.harness.observe(memory, after=seconds))
 
     def check(self, result: StepResult) -> None:
         """Check the invariants of each restore order that a step published."""
         if "evictd/v1/edge/orders/restore" in result.retracted:
             self.pending = None
-        assert self.stage.pressure is not None
+        assert self.harness.pressure is not None
         for order in result.orders:
             if order.kind == "Restore" and order.target is not None:
                 assert self.pending is None
                 assert not self.held
                 assert order.target.name not in self.forgotten
-                assert not any(item.met for item in self.stage.pressure.thresholds)
+                assert not any(item.met for item in self.harness.pressure.thresholds)
                 if order.target.name != self.requested:
-                    assert all(item.status != "True" for item in self.stage.pressure.conditions)
+                    assert all(item.status != "True" for item in self.harness.pressure.conditions)
                     assert f"pod-{int(order.target.name[-1]) - 1}" not in self.stopped
                 self.pending = order
 
@@ -105,24 +105,24 @@ class RestoreModel:
             self.answer(what)
         elif what == "hold":
             self.held, self.pending = True, None
-            self.stage.command("Hold")
+            self.harness.command("Hold")
         elif what == "anew":
             self.pending = None
-            self.stage.restart_with_records()
+            self.harness.restart_with_records()
         elif what:
             self.held = False
             verbs = {"free": None, "restore": "Restore", "forget": "Forget"}
             self.requested = name if what == "restore" else None
-            self.check(self.stage.command(verbs[what], f"shop/{name}"))
+            self.check(self.harness.command(verbs[what], f"shop/{name}"))
             if what == "forget":
                 self.forget(name)
 
     def answer(self, state: str) -> None:
         if self.pending is None or self.pending.target is None:
             return
-        self.stage.status(self.pending, state)
+        self.harness.status(self.pending, state)
         if state == "Finished":
-            self.stage.clear_record(self.pending.target.name)
+            self.harness.clear_record(self.pending.target.name)
             self.stopped.remove(self.pending.target.name)
         self.pending = None
 

@@ -325,9 +325,13 @@ async def test_nodes_over_limit_are_refused_and_counted() -> None:
             b'{"uid":"x","time":"2026-01-01T00:00:00Z"}',
             "uid",
         ),
-        (topics.WISH.at("edge", domain="acme.io", key="me", name="a"), b'{"verb":"Stop"}', "verb"),
         (
-            topics.WISH.at("edge", domain="acme.io", key="me", name="a"),
+            topics.OPERATOR_COMMAND.at("edge", domain="acme.io", key="me", name="a"),
+            b'{"verb":"Stop"}',
+            "verb",
+        ),
+        (
+            topics.OPERATOR_COMMAND.at("edge", domain="acme.io", key="me", name="a"),
             b'{"verb":"Hold","target":"web"}',
             "target",
         ),
@@ -352,7 +356,7 @@ async def test_messages_validated_by_other_workers_are_only_counted() -> None:
         publish(router, topics.EVICTION.at("edge", namespace="shop", name="pod-1-web"), b"[]")
         await settle()
         assert recorder.events("evictor/MessageRejected") == []
-        assert worker.reception.rejected == 2
+        assert worker.decoder.rejected == 2
 
 
 async def test_repeated_and_reordered_messages_create_one_request() -> None:
@@ -432,7 +436,7 @@ class SilentLink:
 
 async def test_history_is_recovered_from_a_broker_that_answers_after_the_first_pass():
     router, topic = Router(), topics.DECISION.at("edge")
-    router.mirror(SilentLink())
+    router.attach_link(SilentLink())
     intake = Intake(router, RevisionLedger(), Outbox(), None, lambda *_: True)
     past = PastEvictions(pod=PodReference(namespace="shop", name="web", uid=UID), times=(START,))
     async with serving(router, evaluator=True):

@@ -2,7 +2,7 @@
 
 import pytest
 from tests.evictor.default_host import HARD, SOFT, DefaultHost, flat, leak, ramp
-from tests.evictor.stage import pod_of
+from tests.evictor.harness import pod_of
 
 from evictd.evictor.inputs import RegistrationUpdate
 from evictd_schemas import DeclaredResponder, LabelSelector, Registration
@@ -46,7 +46,7 @@ def test_eviction_starts_as_late_as_the_victim_allows(fields, kind, seconds_left
 def test_registered_responder_gets_time_if_it_handles_the_victim(registration, kind):
     host = leaking_host({})
     for update in (Registration(status="ready"), registration):
-        host.stage.deliver(RegistrationUpdate(name="acme.io/drain", registration=update))
+        host.harness.deliver(RegistrationUpdate(name="acme.io/drain", registration=update))
     host.run(300, step=1)
     assert host.requests[0].spec.type == kind
 
@@ -54,7 +54,7 @@ def test_registered_responder_gets_time_if_it_handles_the_victim(registration, k
 def test_warm_up_that_fits_stops_nothing_and_the_decision_says_why():
     host = DefaultHost(SOFT + 500, {"app": ramp(100, SOFT + 490 - HARD, 0, 100)})
     assert host.run(95, step=1) == []
-    assert "the growth may still fit" in host.stage.state.decision.reason
+    assert "the growth may still fit" in host.harness.state.decision.reason
     assert host.run(400, step=1) == []
     assert "EvictionThresholdMet" not in [data["reason"] for _, data in host.events]
 
@@ -68,14 +68,14 @@ def test_decline_that_ends_in_the_grace_period_spares_even_a_victim_with_respond
 
 @pytest.mark.parametrize(("seconds", "is_evicted"), [(60, False), (200, True)])
 def test_swapping_is_left_alone_until_swap_is_about_to_run_low(seconds, is_evicted):
-    stage = DefaultHost(0, {}).stage
+    harness = DefaultHost(0, {}).harness
     for second in range(200):
         swapped = 100 * min(second, seconds)
-        stage.pods = [pod_of("app", uses=f"{1000 + swapped}Mi")]
+        harness.pods = [pod_of("app", uses=f"{1000 + swapped}Mi")]
         signals = {"swap.available": f"{16384 - swapped}Mi", "psi.memory.full.avg10": "16Gi"}
-        if stage.observe("1000Mi", after=1, signals=signals).victims:
+        if harness.observe("1000Mi", after=1, signals=signals).victims:
             break
-    assert bool(stage.retained) is is_evicted
+    assert bool(harness.retained) is is_evicted
     assert not is_evicted or 1638 + 1000 <= 16384 - swapped <= 1638 + 1500
 
 

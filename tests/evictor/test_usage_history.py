@@ -7,7 +7,7 @@ from itertools import pairwise
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.evictor.stage import NODE, START
+from tests.evictor.harness import NODE, START
 
 from evictd.evictor.relief import usage_history
 from evictd.evictor.relief.growth import Shape, estimate_growth_limit, measure_growth

@@ -5,7 +5,7 @@ import asyncio
 import msgspec
 import pytest
 from tests.evictor import test_service
-from tests.evictor.stage import rules_of, uid_of
+from tests.evictor.harness import rules_of, uid_of
 from tests.evictor.test_service import GI, observation, publish, serving
 
 from evictd.evictor.requests.outages import WorkerOutages

@@ -36,7 +36,7 @@ class RunningGateway:
 
     async def call(self, path: str, method: str = "GET", **options: Any) -> tuple[int, Any]:
         """Send a request once the gateway has processed everything published so far."""
-        await until(lambda: not self.worker.state.mirror._pending)
+        await until(lambda: not self.worker.state.cache._pending)
         async with self.http.request(method, path, **options) as response:
             return response.status, await response.json()
 

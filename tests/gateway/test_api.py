@@ -107,12 +107,12 @@ async def test_answered_restore_is_cleared(
     call = asyncio.create_task(
         gateway.call(f"{NODE_URL}/restores", "POST", json={"workload": "web"}, headers=BEARER)
     )
-    await until(lambda: bus.mirror.objects(topics.WISH))
-    (command,) = bus.mirror.objects(topics.WISH)
+    await until(lambda: bus.cache.objects(topics.OPERATOR_COMMAND))
+    (command,) = bus.cache.objects(topics.OPERATOR_COMMAND)
     answer = {"wish": command.topic.partition("/wishes/")[2], "state": state}
     bus.decide(wishes=[msgspec.to_builtins(command.message) | answer])
     assert (await call)[0] == status
-    assert not bus.mirror.objects(topics.WISH)
+    assert not bus.cache.objects(topics.OPERATOR_COMMAND)
 
 
 async def test_errors_have_the_security_headers_too(gateway: RunningGateway) -> None:

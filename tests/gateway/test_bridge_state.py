@@ -36,7 +36,7 @@ async def test_request_for_a_disconnected_node_says_how_long_it_waits(
     status, reply = await gateway.call(f"{NODE_URL}/requests", "POST", json=body, headers=BEARER)
     assert status == 202
     assert reply["message"].endswith("until it expires at 2999-01-01T00:00:00Z")
-    (request,) = gateway.bus.mirror.objects(topics.REQUEST)
+    (request,) = gateway.bus.cache.objects(topics.REQUEST)
     assert request.message.spec.expiration_time.year == 2999
 
 
@@ -48,4 +48,4 @@ async def test_expiration_is_refused_for_a_node_that_would_ignore_it(
     body = {"workload": "web", "expirationTime": "2999-01-01T00:00:00Z"}
     status, reply = await gateway.call(f"{NODE_URL}/requests", "POST", json=body, headers=BEARER)
     assert (status, reply["field"]) == (400, "expirationTime")
-    assert not gateway.bus.mirror.objects(topics.REQUEST)
+    assert not gateway.bus.cache.objects(topics.REQUEST)

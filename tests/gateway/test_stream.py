@@ -87,7 +87,7 @@ async def test_client_that_does_not_read_loses_its_slot(
                 break
             for number in range(100):
                 emit(gateway, f"{batch}-{number}", "x" * 15_000)
-            await until(lambda: not gateway.worker.state.mirror._pending)
+            await until(lambda: not gateway.worker.state.cache._pending)
         async with gateway.http.get(URL) as response:
             assert response.status == 200
 

@@ -22,7 +22,7 @@ ZRAM = Path("/sys/block/zram0")
 def run(*command: str | Path, directory: Path | None = None) -> str:
     """Run a program, assert that it succeeds, and return its stdout."""
     return run_program(
-        *map(str, command), environment=dict(os.environ), seconds=CALL_SECONDS, folder=directory
+        *map(str, command), environment=dict(os.environ), seconds=CALL_SECONDS, directory=directory
     )
 
 

@@ -132,13 +132,13 @@ def collect_scenarios(boot: Boot) -> list[str]:
 
 
 class Guest:
-    """A running QEMU guest. Its job archive, console log and results are stored in `folder`."""
+    """A running QEMU guest. Its job archive, console log and results are stored in `directory`."""
 
-    def __init__(self, boot: Boot, scenarios: Sequence[str], folder: Path) -> None:
+    def __init__(self, boot: Boot, scenarios: Sequence[str], directory: Path) -> None:
         self._boot = boot
-        self._console, self._results = folder / "console", folder / "news"
-        self._stderr = folder / "complaint"
-        parts, job = ensure_image(), folder / "job.tar"
+        self._console, self._results = directory / "console", directory / "news"
+        self._stderr = directory / "complaint"
+        parts, job = ensure_image(), directory / "job.tar"
         _write_job(scenarios, boot, job)
         command = [
             *("setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64"),  # never outlives the tests

@@ -98,7 +98,7 @@ def test_only_the_low_priority_container_is_evicted(
             "runtimes": {"docker": {"socket": str(engine.socket)}},
         },
     }
-    node = Node(folder=tmp_path, settings=settings)
+    node = Node(directory=tmp_path, settings=settings)
     with node.run_single_process():
         engine.run("db", capped_cgroup.name, HELD_MIB["db"], "evictd.protect=true")
         engine.run("web", capped_cgroup.name, HELD_MIB["web"])

@@ -65,7 +65,7 @@ def test_memory_pressure_evicts_the_greedy_workload(
         (capped_cgroup.memory / "memory.max").write_text("max")
         capacity = sources_memory.read_host_memory(Path("/proc")).total_bytes
         memory = {}
-    node = Node(folder=tmp_path, settings=settings(capped_cgroup, hard, memory=memory))
+    node = Node(directory=tmp_path, settings=settings(capped_cgroup, hard, memory=memory))
     with node.run_single_process():
         observed = node.subscriber.newest("observation")["signals"]["memory.available"]
         assert observed["capacity"] == capacity
@@ -82,7 +82,7 @@ def test_pid_pressure_evicts_the_largest_low_priority_workload(
     (capped_cgroup.pids / "pids.max").write_text(str(PIDS_MAX))
     hard = {"pid.available": str(PIDS_THRESHOLD)}
     pids = {"cgroup": f"/{capped_cgroup.name}"}
-    node = Node(folder=tmp_path, settings=settings(capped_cgroup, hard, pids=pids))
+    node = Node(directory=tmp_path, settings=settings(capped_cgroup, hard, pids=pids))
     with node.run_single_process(), spawners(capped_cgroup, PIDS_TAKEN) as running:
         for name in ("few", "many"):
             release(running[name])

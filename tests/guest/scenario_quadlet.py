@@ -74,8 +74,8 @@ pytestmark = pytest.mark.usefixtures("scaled_engine_timeouts")
 @pytest.fixture(scope="module", autouse=True)
 def files() -> Iterator[None]:
     """Install the Quadlet files and let Podman's generator create their units."""
-    for folder in (QUADLETS, PROGRAMS):
-        folder.mkdir(parents=True, exist_ok=True)
+    for directory in (QUADLETS, PROGRAMS):
+        directory.mkdir(parents=True, exist_ok=True)
     for name, text in SCRIPTS.items():
         (PROGRAMS / name).write_text(text)
     for name, command in COMMANDS.items():
@@ -159,8 +159,9 @@ async def test_quadlet_is_protected_without_systemd_access(
 async def test_quadlet_is_stopped_and_started_through_its_unit(
     runtime: DockerRuntime, graceful: str
 ) -> None:
-    """`Restart=always` does not undo `systemctl stop`. The new container keeps the
-    workload name.
+    """`Restart=always` does not undo `systemctl stop`.
+
+    The new container keeps the workload name.
     """
     workload = await get_running(runtime, "graceful")
     first = workload.pod
@@ -169,7 +170,7 @@ async def test_quadlet_is_stopped_and_started_through_its_unit(
     assert await listed(runtime, "graceful") is None
     assert await off_loop(unit_property, graceful) in ("inactive", "failed")
     assert await off_loop(unit_property, graceful, "Job") == ""
-    assert await runtime.keeps("_", "graceful", first.runtime_id) is True
+    assert await runtime.exists("_", "graceful", first.runtime_id) is True
     started = await runtime.start("_", "graceful", first.runtime_id)
     assert started.result is StartResult.STARTED, started
     again = (await get_running(runtime, "graceful")).pod
@@ -210,7 +211,7 @@ def test_quadlet_is_evicted_and_restored(tmp_path: Path) -> None:
         "runtimes": {"docker": {"socket": str(SOCKET)}},
     }
     node = Node(
-        folder=tmp_path,
+        directory=tmp_path,
         settings={
             "mode": "act",
             "evictionHard": {"memory.available": f"{THRESHOLD_MIB}Mi"},

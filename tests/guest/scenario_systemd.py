@@ -140,7 +140,7 @@ def runtime(
     units: tuple[str, ...] = (), slices: tuple[str, ...] = (), memory: Path | None = None
 ) -> SystemdRuntime:
     places = SystemdPaths(memory=memory)
-    return SystemdRuntime(select_units(units, slices), manager=Manager(), places=places)
+    return SystemdRuntime(select_units(units, slices), manager=Manager(), paths=places)
 
 
 class SystemdBench:

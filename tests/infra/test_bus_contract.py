@@ -216,10 +216,13 @@ async def test_request_and_reply_work_on_external_topics(pair: Pair) -> None:
     await until(lambda: retained.received)
     await pair.attached(pair.far, Subscriber((question,)))
     async with asyncio.timeout(20):
-        with responder.hear(EXTERNAL_TOPIC) as answers, workload.hear(question) as questions:
-            responder.say(question, b"will you go?")
+        with (
+            responder.subscribe(EXTERNAL_TOPIC) as answers,
+            workload.subscribe(question) as questions,
+        ):
+            responder.publish(question, b"will you go?")
             assert await next_payload(questions) == b"will you go?"
-            workload.say(EXTERNAL_TOPIC, b"at once")
+            workload.publish(EXTERNAL_TOPIC, b"at once")
             assert await next_payload(answers) == b"at once"
     late = await pair.attached(pair.far, Subscriber((question,)))
     assert late.received == []

@@ -43,13 +43,13 @@ def test_valid_filter_is_accepted(topic_filter: str) -> None:
 )
 def test_publishing_to_a_reserved_or_invalid_topic_is_rejected(topic: str) -> None:
     with pytest.raises(ValueError, match="is not a valid external topic"):
-        ExternalTopics(Router(), ()).say(topic, b"{}")
+        ExternalTopics(Router(), ()).publish(topic, b"{}")
 
 
 async def test_full_subscription_drops_and_counts_the_oldest_messages() -> None:
     bus = Router()
     bus.attach(external := ExternalTopics(bus, (TOPIC,)))
-    with external.hear(TOPIC) as subscription:
+    with external.subscribe(TOPIC) as subscription:
         for number in range(WAITING_MAX + 5):
             bus.publish(TOPIC, str(number).encode(), retain=False)
         assert await subscription.take() == b"5"
@@ -59,7 +59,7 @@ async def test_full_subscription_drops_and_counts_the_oldest_messages() -> None:
 async def test_long_payload_is_truncated_one_byte_over_the_limit() -> None:
     bus = Router()
     bus.attach(external := ExternalTopics(bus, (TOPIC,)))
-    with external.hear(TOPIC) as subscription:
+    with external.subscribe(TOPIC) as subscription:
         bus.publish(TOPIC, b"x" * (3 * EXTERNAL_PAYLOAD_BYTES_MAX), retain=False)
         assert len(await subscription.take()) == EXTERNAL_PAYLOAD_BYTES_MAX + 1
 
@@ -67,8 +67,8 @@ async def test_long_payload_is_truncated_one_byte_over_the_limit() -> None:
 async def test_closing_a_subscription_leaves_the_others_open() -> None:
     bus = Router()
     bus.attach(external := ExternalTopics(bus, (TOPIC,)))
-    with external.hear(TOPIC) as first:
-        with external.hear(TOPIC) as second:
+    with external.subscribe(TOPIC) as first:
+        with external.subscribe(TOPIC) as second:
             bus.publish(TOPIC, b"1", retain=False)
         bus.publish(TOPIC, b"2", retain=False)
         assert [await first.take(), await first.take()] == [b"1", b"2"]
@@ -79,7 +79,7 @@ async def test_closing_a_subscription_leaves_the_others_open() -> None:
 async def test_subscription_receives_none_after_a_reconnect() -> None:
     bus = Router()
     bus.attach(external := ExternalTopics(bus, (TOPIC,)))
-    with external.hear(TOPIC) as subscription:
+    with external.subscribe(TOPIC) as subscription:
         bus.publish(TOPIC, b"1", retain=False)
         bus.listing(RetainedSnapshot(authoritative=True))
         bus.publish(TOPIC, b"2", retain=False)

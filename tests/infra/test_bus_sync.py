@@ -37,7 +37,7 @@ OBSERVATION = topics.OBSERVATION.at(NODE)
 REPORT = topics.REPORT.at(
     NODE, namespace="shop", name="web", domain="imperative-eviction.k8s.io", key="evictor"
 )
-WISH = topics.WISH.at(NODE, domain="acme.io", key="person", name="hold")
+WISH = topics.OPERATOR_COMMAND.at(NODE, domain="acme.io", key="person", name="hold")
 ALL_FILTERS = (f"{topics.ROOT}/#",)
 
 
@@ -118,14 +118,14 @@ async def test_drained_waits_for_in_flight_messages() -> None:
 def test_revision_fields_depend_on_the_topic(
     topic: str, payload: bytes, revision: Revision | None
 ) -> None:
-    place = topics.place(topic)
+    place = topics.parse(topic)
     assert place is not None
     assert read_revision(place, payload) == revision
 
 
 @given(st.binary(max_size=200))
 def test_read_revision_never_raises(payload: bytes) -> None:
-    place = topics.place(DECISION)
+    place = topics.parse(DECISION)
     assert place is not None
     assert isinstance(read_revision(place, payload), Revision | None)
 
@@ -219,20 +219,20 @@ class IntakeHarness:
     def __init__(self, *, stays: bool = True) -> None:
         self.router, self.outbox, self.listener = Router(), Outbox(), BusRecorder(ALL_FILTERS)
         self.router.attach(self.listener)
-        self.outranked: list[Revision] = []
+        self.on_conflict: list[Revision] = []
         self.validated: list[Delivery] = []
         self.intake = Intake(
             self.router,
             RevisionLedger(),
             self.outbox,
             None,
-            self._outranked,
+            self._on_conflict,
             validate=self.validated.append,
         )
         self._stays = stays
 
-    def _outranked(self, _place: topics.Place[object], revision: Revision) -> bool:
-        self.outranked.append(revision)
+    def _on_conflict(self, _place: topics.ParsedTopic[object], revision: Revision) -> bool:
+        self.on_conflict.append(revision)
         return self._stays
 
     def own(self, topic: str, payload: bytes) -> None:
@@ -271,7 +271,7 @@ async def test_topic_ceded_to_a_newer_writer_is_not_republished() -> None:
     harness.own(DECISION, b'{"epoch":1,"rev":1}')
     harness.take(DECISION, b'{"epoch":2,"rev":1}')
     await asyncio.sleep(5)
-    assert harness.outranked == [Revision(epoch=2, rev=1)]
+    assert harness.on_conflict == [Revision(epoch=2, rev=1)]
     assert len(harness.outbox) == 0
 
 

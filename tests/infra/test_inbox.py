@@ -51,7 +51,7 @@ async def test_priority_key_is_processed_first() -> None:
     inbox: Inbox[str] = Inbox(LoopClock())
     for number in range(2 * BATCH_KEYS_MAX):
         inbox.feed(f"key {number}", "input")
-    inbox.pressing |= {"hurry", "idle"}
+    inbox.urgent_keys |= {"hurry", "idle"}
     inbox.feed("hurry", "input")
     inbox.close()
     batches = [batch async for batch in inbox]

@@ -14,13 +14,13 @@ import pytest
 from evictd.controller.state import TargetState
 from evictd.core.effects import ControllerEffect
 from evictd.infra.journal.interface import Codec
-from evictd.responder.builtin.policy.state import ResponderEffect, ResponderState
+from evictd.responder.builtin.policy.state import ResponderEffect, StopState
 from evictd_schemas.topics import Role
 
 FIXTURES = Path(__file__).parents[1] / "fixtures" / "journal"
 KINDS: dict[Role, tuple[Any, Any]] = {
     Role.CONTROLLER: (TargetState, ControllerEffect),
-    Role.RESPONDER: (ResponderState, ResponderEffect),
+    Role.RESPONDER: (StopState, ResponderEffect),
 }
 
 

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from tests.bus_recorder import BusRecorder
 
+from evictd.app.extensions import NodeExtensions
 from evictd.core.effects import WakeAt
 from evictd.infra import logs
 from evictd.infra.bus import Delivery, Router
@@ -67,7 +68,7 @@ def test_flood_of_observations_keeps_the_newest() -> None:
 
 
 async def test_pressure_eviction_is_sent_before_a_backlog() -> None:
-    outbox = Outbox()
+    outbox = Outbox(NodeExtensions().is_urgent)
     for number in range(1_000):
         outbox.put(f"{EVICTION}-{number}", b"{}", retain=True)
     outbox.put(EVICTION, b'{"name":"evictd.io/node-pressure"}', retain=True)

@@ -76,9 +76,9 @@ class Counter:
         await run_steps(self._step, Count(), self.context, self.publisher.perform, self.states)
 
     def _step(
-        self, _key: str, state: Count, given: bytes | Tick, now: Now
+        self, _key: str, state: Count, update: bytes | Tick, now: Now
     ) -> tuple[Count, list[Effects]]:
-        if isinstance(given, Tick):
+        if isinstance(update, Tick):
             return state, []
         number = state.number + 1
         decision = Decision(

@@ -18,16 +18,16 @@ from evictd.infra.bus.presence import Presence, ProcessIdentity, output_filters
 from evictd.infra.bus.retained_loss_detection import Revision
 from evictd.infra.revision_counter import Epoch
 from evictd_schemas import WorkerStatus, topics
-from evictd_schemas.topics import Place, Role
+from evictd_schemas.topics import ParsedTopic, Role
 
 NODE = "edge-7"
 DECISION = topics.DECISION.at(NODE)
 STATUS = topics.WORKER.at(NODE, worker="evictor")
-COMMAND_FILTER = topics.WISH.everywhere(NODE)
+COMMAND_FILTER = topics.OPERATOR_COMMAND.everywhere(NODE)
 
 
 def command_topic(name: str) -> str:
-    return topics.WISH.at(NODE, domain="acme.io", key="person", name=name)
+    return topics.OPERATOR_COMMAND.at(NODE, domain="acme.io", key="person", name=name)
 
 
 @dataclass(eq=False)
@@ -63,11 +63,11 @@ class StubEvictor:
             Presence(identity, self.epoch),
             filters=output_filters(Role.EVICTOR, NODE),
             known=known,
-            outranked=self._on_newer_revision,
+            on_conflict=self._on_newer_revision,
         )
         self.router.attach(self.recorder)
 
-    def _on_newer_revision(self, _topic: Place[Any], revision: Revision) -> bool:
+    def _on_newer_revision(self, _topic: ParsedTopic[Any], revision: Revision) -> bool:
         self.newer_revisions.append(revision)
         self.epoch.raise_above(revision.epoch)
         return True

@@ -43,7 +43,7 @@ def run_monitored_node(directory: Path, **sections: object) -> Iterator[Monitore
             "gateway": {"listen": f"127.0.0.1:{port}"},
             **sections,
         }
-        with Deployment(folder=directory, settings=settings).running("up") as deployment:
+        with Deployment(directory=directory, settings=settings).running("up") as deployment:
             until("the gateway listens", lambda: f":{port}/" in deployment.log("up"))
             yield MonitoredNode(deployment, workload, port)
             assert "Traceback" not in deployment.log("up")

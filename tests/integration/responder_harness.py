@@ -79,7 +79,7 @@ class ResponderHarness:
         self, *command: str, name: str = "responder", **variables: str
     ) -> Iterator[subprocess.Popen[bytes]]:
         """Run a responder process, and send it SIGTERM on exit if it is still running."""
-        with (self.deployment.folder / f"{name}.log").open("ab") as log:
+        with (self.deployment.directory / f"{name}.log").open("ab") as log:
             process = subprocess.Popen(
                 command,
                 env={**self.deployment.environment, **variables},
@@ -103,7 +103,7 @@ class ResponderHarness:
 @contextmanager
 def run_harness(directory: Path, broker: Any) -> Iterator[ResponderHarness]:
     """Start a controller that serves the simulated node, and yield a harness for it."""
-    deployment = Deployment(folder=directory, settings=settings(), broker=broker.url)
+    deployment = Deployment(directory=directory, settings=settings(), broker=broker.url)
     with deployment.running("controller"):
         yield ResponderHarness(deployment)
 

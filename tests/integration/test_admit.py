@@ -28,7 +28,7 @@ def deployment(tmp_path: Path, cgroups: FakeCgroups) -> Deployment:
         "evictionPressureTransitionPeriod": "1s",
     }
     (tmp_path / "evictd.yaml").write_text(json.dumps(settings))
-    return Deployment(folder=tmp_path, settings=settings)
+    return Deployment(directory=tmp_path, settings=settings)
 
 
 def admit(deployment: Deployment, *options: str) -> tuple[int, str, str]:
@@ -70,9 +70,9 @@ def test_job_waits_for_pressure_to_end(deployment: Deployment, cgroups: FakeCgro
 
 def test_stale_state_is_replaced_by_a_sample(deployment: Deployment, cgroups: FakeCgroups) -> None:
     """A second evictd provides a broker that retains old, healthy messages of this node."""
-    (folder := deployment.folder / "other").mkdir()
-    deployment.folder.chmod(0o711)
-    other = Deployment(folder=folder, settings=deployment.settings, node="other")
+    (directory := deployment.directory / "other").mkdir()
+    deployment.directory.chmod(0o711)
+    other = Deployment(directory=directory, settings=deployment.settings, node="other")
     with other.running("up"):
         other.publish(
             f"{deployment.root}/observation",
@@ -112,7 +112,7 @@ def test_host_is_measured_while_evictd_is_down(
 def test_request_must_fit_into_the_parent_cgroup(deployment: Deployment) -> None:
     del deployment.settings["sources"]["memory"]
     settings = deployment.settings | {"evictionHard": {"allocatableMemory.available": "200Mi"}}
-    (deployment.folder / "evictd.yaml").write_text(json.dumps(settings))
+    (deployment.directory / "evictd.yaml").write_text(json.dumps(settings))
     assert admit(deployment, "--memory", "700Mi") == (0, "", "machine")
     assert admit(deployment, "--memory", "710Mi") == (1, "InsufficientMemory", "machine")
 

@@ -10,10 +10,10 @@ from tests.integration.conftest import Mosquitto
 from tests.integration.test_doctor import parse_findings, run_cli
 
 from evictd.doctor.checks.broker_features import check_features
+from evictd.doctor.probes.broker_connection import probe_broker
+from evictd.doctor.probes.broker_features import Feature, probe_features
 from evictd.infra.bus.address import Address, parse_address
-from evictd.infra.bus.connection_check import probe_broker
-from evictd.infra.bus.feature_check import Feature, probe_features
-from evictd.infra.bus.mqtt import connect
+from evictd.infra.bus.client import connect
 
 
 @asynccontextmanager

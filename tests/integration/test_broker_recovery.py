@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from evictd.core.errors import PeerError
+from evictd.doctor.probes.broker_connection import probe_broker
 from evictd.infra.broker import OwnedBroker, apparmor
-from evictd.infra.bus.connection_check import probe_broker
 from evictd.infra.files import find_quarantined
 
 

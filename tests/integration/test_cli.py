@@ -81,7 +81,7 @@ class CliUser:
 @pytest.fixture(scope="module")
 def deployment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Deployment]:
     """One `evictd up` process shared by this module; each test uses a separate workload."""
-    instance = Deployment(folder=tmp_path_factory.mktemp("host"), settings=settings())
+    instance = Deployment(directory=tmp_path_factory.mktemp("host"), settings=settings())
     with instance.running("up"):
         yield instance
 
@@ -226,7 +226,7 @@ def test_watch_exits_on_timeout(user: CliUser) -> None:
 
 
 def test_status_and_history_work_after_shutdown(tmp_path: Path) -> None:
-    deployment = Deployment(folder=tmp_path, settings=settings())
+    deployment = Deployment(directory=tmp_path, settings=settings())
     with deployment.running("up"):
         user = CliUser(deployment)
         user.observe(user.web)
@@ -256,7 +256,7 @@ def test_workload_is_stopped_only_in_act_mode(
     mode: str, cgroups: FakeCgroups, tmp_path: Path
 ) -> None:
     config = settings(mode=mode, profile="kubelet", sources=cgroups.sources)
-    deployment = Deployment(folder=tmp_path, settings=config)
+    deployment = Deployment(directory=tmp_path, settings=config)
     web = cgroups.start("web")
     with deployment.running("up"):
         user = CliUser(deployment)

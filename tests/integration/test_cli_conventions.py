@@ -10,7 +10,7 @@ from tests.integration.scenarios.conftest import DEMO, ObservationFactory, pod, 
 
 
 def test_request_hold_and_events_by_container_name(tmp_path: Path) -> None:
-    deployment = Deployment(folder=tmp_path, settings=settings())
+    deployment = Deployment(directory=tmp_path, settings=settings())
 
     def output(line: str) -> str:
         result = deployment.ends(*line.split())

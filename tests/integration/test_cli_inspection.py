@@ -23,12 +23,12 @@ from evictd.simulation.recording import read_recording
 from evictd.simulation.replay import replay
 from evictd_schemas import (
     Decision,
-    Growth,
-    Loss,
+    DiskDecline,
+    DiskGrowth,
     Observation,
+    OperatorCommand,
     Pressure,
     SignalReading,
-    Wish,
     topics,
 )
 
@@ -91,8 +91,8 @@ async def publish(broker: str) -> None:
         cache.publish(topics.OBSERVATION, observation, NODE)
         cache.publish(topics.PRESSURE, pressure, NODE)
         cache.publish(topics.DECISION, decision, NODE)
-        hold = Wish(verb="Hold", target="shop/batch", include_hard=True)
-        cache.publish(topics.WISH, hold, NODE, domain="acme.io", key="ops", name="keep")
+        hold = OperatorCommand(verb="Hold", target="shop/batch", include_hard=True)
+        cache.publish(topics.OPERATOR_COMMAND, hold, NODE, domain="acme.io", key="ops", name="keep")
 
 
 def test_a_node_on_the_bus_is_ranked_explained_and_recorded(
@@ -127,7 +127,7 @@ async def publish_full_disk(broker: str) -> None:
     observation = msgspec.convert({**OBSERVATION, "node": FULL_DISK_NODE}, Observation)
     signals = {"nodefs.available": SignalReading(available=1 << 30, capacity=16 << 30)}
     observation = msgspec.structs.replace(observation, signals=signals)
-    growth = Growth(
+    growth = DiskGrowth(
         pod=pod_reference(next(pod for pod in observation.pods or () if pod.name == "batch")),
         grown=1 << 30,
         sustained=2 << 30,
@@ -136,7 +136,7 @@ async def publish_full_disk(broker: str) -> None:
         lost=1 << 30,
         left=1 << 30,
     )
-    loss = Loss(
+    loss = DiskDecline(
         signal="nodefs.available", lost=1 << 30, seconds=64, unattributed=0, growing=(growth,)
     )
     decision = Decision(

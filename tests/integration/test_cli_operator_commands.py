@@ -22,7 +22,7 @@ from evictd.core.protocol.constants import CENTRAL_NODE
 @pytest.fixture(scope="module")
 def deployment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Deployment]:
     """One `evictd up` process shared by this module; each test uses a separate workload."""
-    instance = Deployment(folder=tmp_path_factory.mktemp("host"), settings=settings())
+    instance = Deployment(directory=tmp_path_factory.mktemp("host"), settings=settings())
     with instance.running("up"):
         yield instance
 
@@ -178,7 +178,7 @@ def test_workload_hold_can_be_set_and_removed(operator: Operator) -> None:
 
 def test_local_hold_file_works_without_broker(operator: Operator, unreachable_url: str) -> None:
     """`hold --end` removes both the retained message and the hold file."""
-    (journal,) = operator.deployment.folder.rglob("responder.journal")
+    (journal,) = operator.deployment.directory.rglob("responder.journal")
     file = journal.parent / "hold"
     assert operator.run("hold", "30m").returncode == 0
     assert operator.deployment.subscriber.latest(

@@ -12,8 +12,8 @@ from aiomqtt import Client, ProtocolVersion
 
 from evictd.client import Cache, Delivery, connect
 from evictd.core.errors import PeerError
-from evictd.infra.bus.mqtt import QUIET_SECONDS
-from evictd_schemas import Wish, topics
+from evictd.infra.bus.client import QUIET_SECONDS
+from evictd_schemas import OperatorCommand, topics
 
 COMMAND_LEVELS = {"domain": "acme.io", "key": "person", "name": "hold"}
 
@@ -21,14 +21,16 @@ COMMAND_LEVELS = {"domain": "acme.io", "key": "person", "name": "hold"}
 async def publish_holds(broker: Any) -> None:
     async with Client("127.0.0.1", broker.port, protocol=ProtocolVersion.V5) as client:
         for number in range(500):
-            topic = topics.WISH.at("edge-7", domain="acme.io", key="person", name=f"w{number}")
+            topic = topics.OPERATOR_COMMAND.at(
+                "edge-7", domain="acme.io", key="person", name=f"w{number}"
+            )
             await client.publish(topic, b'{"verb":"Hold"}', qos=1, retain=True)
 
 
 async def test_snapshot_is_complete_after_connecting(broker: Any) -> None:
     await publish_holds(broker)
     async with connect(broker.url) as cache:
-        assert len(cache.objects(topics.WISH)) == 500
+        assert len(cache.objects(topics.OPERATOR_COMMAND)) == 500
         assert cache.authoritative
 
 
@@ -47,12 +49,12 @@ async def test_snapshot_is_complete_if_the_broker_stalls(
 
     monkeypatch.setattr(Cache, "deliver", stall_broker_once)
     async with connect(broker.url) as cache:
-        assert len(cache.objects(topics.WISH)) == 500
+        assert len(cache.objects(topics.OPERATOR_COMMAND)) == 500
 
 
 async def test_snapshot_completes_during_live_traffic(broker: Any) -> None:
     """Near a threshold, a node publishes ten observations per second, so traffic never pauses."""
-    topic = topics.WISH.at("edge-7", **COMMAND_LEVELS)
+    topic = topics.OPERATOR_COMMAND.at("edge-7", **COMMAND_LEVELS)
 
     # On Python 3.11, a publish loses a cancellation that arrives with its acknowledgement.
     finished = asyncio.Event()
@@ -65,28 +67,36 @@ async def test_snapshot_completes_during_live_traffic(broker: Any) -> None:
     async with Client("127.0.0.1", broker.port, protocol=ProtocolVersion.V5) as client:
         publisher = asyncio.ensure_future(keep_publishing(client))
         async with connect(broker.url, seconds=5) as cache:
-            assert cache.get(topics.WISH, "edge-7", **COMMAND_LEVELS) == Wish(verb="Hold")
+            assert cache.get(
+                topics.OPERATOR_COMMAND, "edge-7", **COMMAND_LEVELS
+            ) == OperatorCommand(verb="Hold")
         finished.set()
         await publisher
 
 
 async def test_publishes_are_flushed_on_exit(broker: Any) -> None:
     async with connect(broker.url) as cache:
-        cache.publish(topics.WISH, Wish(verb="Hold"), "edge-7", **COMMAND_LEVELS)
+        cache.publish(
+            topics.OPERATOR_COMMAND, OperatorCommand(verb="Hold"), "edge-7", **COMMAND_LEVELS
+        )
     async with connect(broker.url, "edge-7") as cache:
-        assert cache.get(topics.WISH, "edge-7", **COMMAND_LEVELS) == Wish(verb="Hold")
+        assert cache.get(topics.OPERATOR_COMMAND, "edge-7", **COMMAND_LEVELS) == OperatorCommand(
+            verb="Hold"
+        )
 
 
 async def test_watch_receives_live_changes(broker: Any) -> None:
     async with connect(broker.url) as reader:
-        changes = reader.watch(topics.WISH)
+        changes = reader.watch(topics.OPERATOR_COMMAND)
         next_change = asyncio.ensure_future(anext(changes))
         async with connect(broker.url) as writer:
-            writer.publish(topics.WISH, Wish(verb="Hold"), "edge-7", **COMMAND_LEVELS)
+            writer.publish(
+                topics.OPERATOR_COMMAND, OperatorCommand(verb="Hold"), "edge-7", **COMMAND_LEVELS
+            )
         change = await asyncio.wait_for(next_change, 10)
         await changes.aclose()
     assert change.found is not None
-    assert (change.found.message, change.listed) == (Wish(verb="Hold"), False)
+    assert (change.found.message, change.listed) == (OperatorCommand(verb="Hold"), False)
 
 
 async def test_connection_error_names_the_broker(unreachable_url: str) -> None:

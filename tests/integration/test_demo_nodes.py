@@ -33,7 +33,7 @@ def deployment(
     settings = msgspec.yaml.decode((ROOT / "deploy/evictd.yaml").read_bytes())
     settings["sources"] = {"runtimes": {"docker": {"enabled": False}}}
     if request.param == "combined":
-        with Deployment(folder=directory, settings=settings, node="demo-local").running(
+        with Deployment(directory=directory, settings=settings, node="demo-local").running(
             "up"
         ) as running:
             yield running
@@ -43,7 +43,7 @@ def deployment(
     broker.start(acl=anonymous_test_clients + (ROOT / "deploy/mosquitto/acl").read_text())
     try:
         host = AuthenticatedDeployment(
-            folder=directory, settings=settings, broker=broker.url, node="demo-local"
+            directory=directory, settings=settings, broker=broker.url, node="demo-local"
         )
         with host.running(*ROLES):
             yield host

@@ -19,10 +19,10 @@ from tests.integration.deployment import Deployment
 from tests.sockets import bind
 
 from evictd.client import connect
+from evictd.doctor.probes import broker_connection
+from evictd.doctor.probes.broker_connection import probe_broker
 from evictd.infra.broker import OwnedBroker, access_list
-from evictd.infra.bus import connection_check
 from evictd.infra.bus.address import parse_address
-from evictd.infra.bus.connection_check import probe_broker
 from evictd_schemas import Registration, WorkerStatus, topics
 
 NODE = "doctor-1"
@@ -166,7 +166,7 @@ def test_running_instance_with_healthy_and_hung_broker(
     tmp_path: Path,
 ) -> None:
     """Other evictd instances may run on the host, so only this test's process is checked."""
-    deployment = Deployment(folder=tmp_path, settings={})
+    deployment = Deployment(directory=tmp_path, settings={})
     with deployment.running("up"):
         pid = deployment.processes["up"].pid
         findings = parse_findings(run_cli(tmp_path, "-o", "json", **deployment.environment))
@@ -225,7 +225,7 @@ async def test_probe_reports_workers_and_machine_ids(broker: Mosquitto) -> None:
 
 def test_probe_detects_truncated_snapshot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A broker with a small per-client queue silently drops part of the retained snapshot."""
-    monkeypatch.setattr(connection_check, "RECOUNT_THRESHOLD", 20)
+    monkeypatch.setattr(broker_connection, "RECOUNT_THRESHOLD", 20)
     broker = Mosquitto(tmp_path)
     broker.start(queued_max=20, inflight_max=5)
     try:

@@ -15,7 +15,7 @@ def test_evictd_runs_with_damaged_journals_and_reports_them(tmp_path: Path) -> N
     store.write([("shop/web", b'{"pod": 7}', b"[]")], {}, None)
     store.close()
     (tmp_path / "state/controller.journal").write_bytes(bytes(8192))
-    deployment = Deployment(folder=tmp_path, settings={})
+    deployment = Deployment(directory=tmp_path, settings={})
     with deployment.running("up"):
         until(
             "both damaged journals are reported",
@@ -31,7 +31,7 @@ def test_evictd_runs_with_damaged_journals_and_reports_them(tmp_path: Path) -> N
 
 
 def test_unapplied_settings_are_reported_to_a_restricted_user(tmp_path: Path) -> None:
-    deployment = Deployment(folder=tmp_path, settings={"mode": "observe"})
+    deployment = Deployment(directory=tmp_path, settings={"mode": "observe"})
     with deployment.running("up"):
         until(
             "a decision is published",

@@ -6,7 +6,7 @@ import anyio
 import pytest
 from tests.integration.conftest import Mosquitto
 
-from evictd.client import Mirror, connect
+from evictd.client import Cache, connect
 from evictd.infra.bus.address import parse_address
 from evictd.infra.concurrency import in_thread
 from evictd.responder import Responder, in_process_supervisor, serve
@@ -20,7 +20,7 @@ DRAIN = Responder(name="acme.io/drain", respond=skip_restore)
 LEVELS = topics.levels(DRAIN.name)
 
 
-async def wait_for_holder(cache: Mirror, **fields: object) -> Registration:
+async def wait_for_holder(cache: Cache, **fields: object) -> Registration:
     with anyio.fail_after(30):
         while True:
             holder = cache.get(topics.REGISTRATION, NODE, **LEVELS)

@@ -143,7 +143,7 @@ TOPIC_RESPONDER = {
 def run_topic_responder(directory: Path, broker: Any) -> Iterator[ResponderHarness]:
     """Run a controller and `evictd respond`, configured as `asked_workload.sh` describes."""
     deployment = Deployment(
-        folder=directory, settings=settings(responders=[TOPIC_RESPONDER]), broker=broker.url
+        directory=directory, settings=settings(responders=[TOPIC_RESPONDER]), broker=broker.url
     )
     command = (sys.executable, "-m", "evictd", "respond", "--node", DEMO)
     with deployment.running("controller"):
@@ -178,7 +178,7 @@ def test_mqtt_workload_saves_before_the_stop(tmp_path: Path, broker: Any) -> Non
 
 def test_mqtt_workload_can_use_the_workload_login(tmp_path: Path) -> None:
     """The managed broker's ACL permits the exchange, and `client-config` writes the credentials."""
-    deployment = Deployment(folder=tmp_path, settings=settings(responders=[TOPIC_RESPONDER]))
+    deployment = Deployment(directory=tmp_path, settings=settings(responders=[TOPIC_RESPONDER]))
     evictd = (sys.executable, "-m", "evictd")
     with deployment.running("up"):
         harness = ResponderHarness(deployment)

@@ -53,7 +53,7 @@ def observe(deployment: Deployment, node: str, example: str) -> None:
 @pytest.fixture(scope="module")
 def deployment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Deployment]:
     configured = settings(nodes=[], gateway=GATEWAY)
-    with Deployment(folder=tmp_path_factory.mktemp("host"), settings=configured).running(
+    with Deployment(directory=tmp_path_factory.mktemp("host"), settings=configured).running(
         "up"
     ) as up:
         yield up
@@ -111,7 +111,7 @@ def test_eviction_works_while_the_port_is_taken(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as other_program:
         address = f"127.0.0.1:{other_program.getsockname()[1]}"
         configured = settings(nodes=[], gateway={"listen": address})
-        with Deployment(folder=tmp_path, settings=configured).running("up") as up:
+        with Deployment(directory=tmp_path, settings=configured).running("up") as up:
             until("the conflict is logged", lambda: f"cannot listen on {address}" in up.log("up"))
             observe(up, "demo-1", "memory-pressure")
             until("the victim is evicted", lambda: up.subscriber.events("demo-1", "Evicted"))
@@ -127,7 +127,7 @@ def test_standalone_gateway_follows_a_real_node(tmp_path: Path, broker: Mosquitt
         configured = settings(
             mode="act", candidates="all", sources=cgroups.sources, gateway=gateway
         )
-        with Deployment(folder=tmp_path, settings=configured, broker=broker.url).running(
+        with Deployment(directory=tmp_path, settings=configured, broker=broker.url).running(
             "up", "gateway"
         ) as both:
             api = Api(both, "gateway")
@@ -170,5 +170,5 @@ def test_standalone_gateway_follows_a_real_node(tmp_path: Path, broker: Mosquitt
 
 
 def test_disabled_gateway_does_not_import_aiohttp(tmp_path: Path, broker: Mosquitto) -> None:
-    with Deployment(folder=tmp_path, settings=settings(), broker=broker.url).running("up") as up:
+    with Deployment(directory=tmp_path, settings=settings(), broker=broker.url).running("up") as up:
         assert "aiohttp" not in Path(f"/proc/{up.processes['up'].pid}/maps").read_text()

@@ -31,15 +31,15 @@ def deployment(
 ) -> Iterator[Deployment]:
     directory = tmp_path_factory.mktemp("messages")
     if request.param == "up":
-        with Deployment(folder=directory, settings=settings(nodes=[])).running("up") as running:
+        with Deployment(directory=directory, settings=settings(nodes=[])).running("up") as running:
             yield running
         return
     broker = Mosquitto(directory)
     broker.start()
     try:
-        with Deployment(folder=directory, settings=settings(nodes=[]), broker=broker.url).running(
-            *ROLES
-        ) as running:
+        with Deployment(
+            directory=directory, settings=settings(nodes=[]), broker=broker.url
+        ).running(*ROLES) as running:
             yield running
     finally:
         broker.kill()
@@ -161,7 +161,7 @@ def test_nodes_of_a_shared_broker_report_a_message_once(
 ) -> None:
     first, second = (
         Deployment(
-            folder=tmp_path_factory.mktemp(node),
+            directory=tmp_path_factory.mktemp(node),
             node=node,
             settings=settings(serve=[]),
             broker=broker.url,

@@ -24,7 +24,7 @@ from evictd.infra.broker import OwnedBroker, access_list, mosquitto, owned_addre
 from evictd.infra.broker.acl import USERS, TopicResponder
 from evictd.infra.broker.mosquitto import BrokerDirectory
 from evictd.infra.bus.address import Address
-from evictd.infra.bus.mqtt import REFUSALS_MAX, connect
+from evictd.infra.bus.client import REFUSALS_MAX, connect
 from evictd_schemas import topics
 from evictd_schemas.topics import ALL, Role
 
@@ -205,7 +205,7 @@ def test_acl_grants_topic_responder_access() -> None:
 
 
 async def test_workload_user_is_limited_to_notice_and_reply_topics(directory: Path) -> None:
-    async with OwnedBroker(directory, askings=[TOPIC_RESPONDER]) as broker:
+    async with OwnedBroker(directory, responders=[TOPIC_RESPONDER]) as broker:
         async with (
             client(broker.address("operator")) as responder,
             client(broker.address("workload")) as workload,

@@ -13,7 +13,7 @@ from typing import Any
 
 from tests.waiting import until
 
-from evictd.client import Mirror, connect
+from evictd.client import Cache, connect
 from evictd.infra.bus import mqtt
 from evictd_schemas import WorkerStatus, topics
 
@@ -53,7 +53,7 @@ class Controller:
         self.filters = (topics.REQUEST.everywhere(NODE),)
 
     def deliver(self, delivery):
-        self.context.inbox.feed(topics.place(delivery.topic).names["name"], delivery.payload)
+        self.context.inbox.feed(topics.parse(delivery.topic).names["name"], delivery.payload)
 
     def listed(self, listing):
         print("listed", listing.authoritative, flush=True)
@@ -123,16 +123,16 @@ async def await_acknowledged(directory: Path, count: int) -> None:
     await until(is_complete)
 
 
-def status(cache: Mirror) -> WorkerStatus | None:
+def status(cache: Cache) -> WorkerStatus | None:
     return cache.get(topics.WORKER, NODE, worker="controller")
 
 
-def has_status(cache: Mirror, expected: str) -> bool:
+def has_status(cache: Cache, expected: str) -> bool:
     current = status(cache)
     return current is not None and current.status == expected
 
 
-def request(cache: Mirror, name: str) -> None:
+def request(cache: Cache, name: str) -> None:
     cache._bus.publish(
         topics.REQUEST.at(NODE, domain="acme.io", key="mover", namespace="shop", name=name),
         b"{}",
@@ -140,7 +140,7 @@ def request(cache: Mirror, name: str) -> None:
     )
 
 
-def evictions(cache: Mirror) -> list[str]:
+def evictions(cache: Cache) -> list[str]:
     return [entry.place.names["name"] for entry in cache.objects(topics.EVICTION)]
 
 

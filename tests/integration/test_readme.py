@@ -40,7 +40,7 @@ class CheckoutDeployment(Deployment):
 
 @pytest.fixture(params=[CheckoutDeployment, UnconfiguredDeployment])
 def deployment(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Deployment]:
-    with request.param(folder=tmp_path, settings={}).running("up") as running:
+    with request.param(directory=tmp_path, settings={}).running("up") as running:
         yield running
 
 
@@ -58,7 +58,7 @@ def run(deployment: Deployment, command: str) -> str:
 @contextmanager
 def subscription(deployment: Deployment, command: str) -> Iterator[Path]:
     """Run a documented `mosquitto_sub` command and yield its output file once it is subscribed."""
-    output = deployment.folder / "events"
+    output = deployment.directory / "events"
     script = f"exec stdbuf -oL {command.strip()} -d"
     with (
         output.open("wb") as file,

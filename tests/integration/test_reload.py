@@ -26,11 +26,11 @@ def node(tmp_path, cgroups, broker):
         "sources": cgroups.sources,
         "evictionHard": {"memory.available": "200Mi"},
     }
-    return Deployment(folder=tmp_path, settings=settings, broker=broker.url)
+    return Deployment(directory=tmp_path, settings=settings, broker=broker.url)
 
 
 def edit(node, **settings):
-    (node.folder / "evictd.yaml").write_text(json.dumps(node.settings | settings))
+    (node.directory / "evictd.yaml").write_text(json.dumps(node.settings | settings))
 
 
 def await_observation(node):
@@ -51,7 +51,7 @@ def test_reload_applies_the_mode_a_threshold_and_a_protection(node, cgroups, wor
         assert "has changed since the workers read it" in node.call("status").stdout
 
         assert node.call("reload").stdout.splitlines() == [
-            f"{node.node}: reloaded {node.folder}/evictd.yaml",
+            f"{node.node}: reloaded {node.directory}/evictd.yaml",
             "applied:       mode: default -> act",
             "applied:       workloads: added db",
             "needs restart: serve",
@@ -75,16 +75,16 @@ def test_invalid_file_leaves_the_protection_in_place(node, cgroups):
     node.settings["mode"] = "act"
     with node.running("up"):
         await_observation(node)
-        (node.folder / "evictd.yaml").write_text(TYPO)
+        (node.directory / "evictd.yaml").write_text(TYPO)
         result = node.ends("reload")
         assert result.returncode == 3
         assert "did you mean priority?" in result.stderr
         assert "the running configuration is unchanged" in result.stderr
 
-        (node.folder / "evictd.yaml").write_text("")
+        (node.directory / "evictd.yaml").write_text("")
         assert "is empty" in node.ends("reload").stderr
 
-        (node.folder / "evictd.yaml").write_text(TYPO)
+        (node.directory / "evictd.yaml").write_text(TYPO)
         node.processes["up"].send_signal(signal.SIGHUP)
         until("the worker reports the typo", lambda: "priorty" in node.status("up")["message"])
         result = node.call("status")
@@ -106,7 +106,7 @@ def test_restart_with_an_invalid_file_keeps_the_last_valid_one_if_asked_to(node,
     with node.running("up"):
         epoch = node.status("up")["epoch"]
         node.end()
-        (node.folder / "evictd.yaml").write_text(TYPO)
+        (node.directory / "evictd.yaml").write_text(TYPO)
         assert node.ends("up").returncode == 3
 
         node.start("up", EVICTD_KEEP_LAST_VALID_CONFIG="true")
@@ -121,7 +121,7 @@ def test_restart_with_an_invalid_file_keeps_the_last_valid_one_if_asked_to(node,
 )
 def test_workload_whose_eviction_has_begun_is_spared(node, cgroups, change):
     """The responder waits for a file, so the reload comes between the request and the stop."""
-    gate = node.folder / "gate"
+    gate = node.directory / "gate"
     wait = ["sh", "-c", f"until [ -e {gate} ]; do sleep 0.05; done"]
     node.settings |= {
         "mode": "act",
@@ -174,7 +174,7 @@ def test_wait_names_missing_workers_and_then_the_mode(node):
         edit(node, mode="act", profile="host")
         node.call("reload")
         assert "in mode observe, until a workload is opted in" in node.call("wait").stdout
-        (node.folder / "evictd.yaml").write_text(TYPO)
+        (node.directory / "evictd.yaml").write_text(TYPO)
         assert node.ends("wait").returncode == 3
 
 

@@ -44,9 +44,7 @@ PROGRAM = textwrap.dedent("""\
 
 
 class ScriptedResponder:
-    """A responder whose handler runs until `finish` is called and traces its lifecycle to
-    a file.
-    """
+    """A responder that runs until `finish` is called, and traces its lifecycle to a file."""
 
     def __init__(self, harness: ResponderHarness, directory: Path, broker: Any) -> None:
         self._harness = harness
@@ -277,7 +275,7 @@ def test_respond_runs_a_command(
 
 def test_respond_discovers_owned_broker(tmp_path: Path) -> None:
     """`evictd respond` reads the broker credentials from the state directory of `evictd up`."""
-    deployment = Deployment(folder=tmp_path, settings=settings())
+    deployment = Deployment(directory=tmp_path, settings=settings())
     command = (sys.executable, "-m", "evictd", "respond", "--name", DRAIN, "--node", "+")
     with deployment.running("up"):
         harness = ResponderHarness(deployment)
@@ -312,7 +310,7 @@ def test_respond_runs_all_configured_responders(tmp_path: Path, broker: Any) -> 
         {"name": move, "command": ["echo", "moved"], "selector": {}},
     ]
     deployment = Deployment(
-        folder=tmp_path, settings=settings(responders=entries), broker=broker.url
+        directory=tmp_path, settings=settings(responders=entries), broker=broker.url
     )
     with deployment.running("controller"):
         harness = ResponderHarness(deployment)

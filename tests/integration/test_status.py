@@ -15,7 +15,7 @@ def test_unresponsive_engine_is_reported(tmp_path: Path) -> None:
         hung_engine.listen()
         docker = {"enabled": True, "socket": str(directory / "engine.sock")}
         deployment = Deployment(
-            folder=tmp_path, settings={"sources": {"runtimes": {"docker": docker}}}
+            directory=tmp_path, settings={"sources": {"runtimes": {"docker": docker}}}
         )
         with deployment.running("up"):
             until(
@@ -37,7 +37,7 @@ def test_unresponsive_engine_is_reported(tmp_path: Path) -> None:
 
 
 def test_exits_with_5_when_evictd_is_not_running(tmp_path: Path) -> None:
-    deployment = Deployment(folder=tmp_path, settings={})
+    deployment = Deployment(directory=tmp_path, settings={})
     (tmp_path / "evictd.yaml").write_text("{}")
     result = deployment.ends()
     assert result.returncode == 5

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from aiomqtt import MqttError
 from tests.integration.conftest import free_port
 from tests.worker_processes import TIMEOUT_SECONDS, until
 
@@ -18,7 +19,7 @@ from evictd.config.credential_redaction import redact_for_display, redact_for_ex
 from evictd.core.errors import EvictdError
 from evictd.fleet.certificates import create_certificates
 from evictd.infra.broker import OwnedBroker
-from evictd.infra.bus import mqtt
+from evictd.infra.bus import client as mqtt
 from evictd_schemas.configuration import Configuration
 
 VALID = {"ca": "ca.crt", "certificate": "client.crt", "key": "client.key"}
@@ -82,7 +83,7 @@ async def log_in(configuration: Configuration) -> None:
 )
 def test_error_names_the_cause(secured: Broker, origin: str, settings: Any, cause: str) -> None:
     directory, port = secured
-    with pytest.raises((EvictdError, mqtt.MqttError), match=cause):
+    with pytest.raises((EvictdError, MqttError), match=cause):
         asyncio.run(log_in(configure(directory, broker=f"{origin}:{port}", brokerTls=settings)))
 
 

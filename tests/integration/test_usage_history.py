@@ -20,7 +20,7 @@ def restart(deployment, between):
     process = deployment.processes.pop("up")
     process.terminate()
     assert process.wait(timeout=30) == 0
-    between(deployment.folder / "state/usage-history")
+    between(deployment.directory / "state/usage-history")
     deployment.start("up")
 
 

@@ -78,7 +78,7 @@ class ComposeStack:
         """Run the Compose tool on these files."""
         command = (*self.command, *arguments)
         output: str = self.engine.run(
-            *command, folder=self.checkout, seconds=seconds, variables=self.variables
+            *command, directory=self.checkout, seconds=seconds, variables=self.variables
         )
         return output
 
@@ -138,12 +138,12 @@ class ComposeStack:
         return dict(json.loads(result.stdout)) if result.stdout.strip() else None
 
     @contextmanager
-    def subscribe(self, folder: Path) -> Iterator[Callable[[], list[str]]]:
+    def subscribe(self, directory: Path) -> Iterator[Callable[[], list[str]]]:
         """Subscribe, and yield a function that returns the event reasons received so far.
 
         The workers' retained statuses confirm that the subscription is active.
         """
-        received = folder / "topics"
+        received = directory / "topics"
         topics = ("-t", f"{TOPICS}/{NODE}/events/#", "-t", f"{TOPICS}/+/workers/#")
         with received.open("wb") as output:
             listener = subprocess.Popen(

@@ -73,12 +73,12 @@ class DockerEngine:
         self,
         *command: str,
         seconds: float = 60,
-        folder: Path | None = None,
+        directory: Path | None = None,
         variables: dict[str, str] | None = None,
     ) -> str:
         """Run a program with this engine's client environment and return its stdout."""
         environment = {**self.environment, **(variables or {})}
-        return run_program(*command, environment=environment, seconds=seconds, folder=folder)
+        return run_program(*command, environment=environment, seconds=seconds, directory=directory)
 
     def docker(self, *arguments: str, seconds: float = 60) -> str:
         """Run the `docker` client against this engine."""
@@ -101,13 +101,13 @@ class DockerEngine:
 
 
 def run_program(
-    *command: str, environment: dict[str, str], seconds: float, folder: Path | None = None
+    *command: str, environment: dict[str, str], seconds: float, directory: Path | None = None
 ) -> str:
     """Run a program and return its stdout. A non-zero exit fails the test."""
     finished = subprocess.run(
         command,
         env=environment,
-        cwd=folder,
+        cwd=directory,
         timeout=seconds,
         check=False,
         text=True,
@@ -172,17 +172,17 @@ def run_builder() -> Iterator[DockerEngine]:
 
 @contextmanager
 def _run_engine(slot: str, network: str, extra: dict[str, str]) -> Iterator[DockerEngine]:
-    folder = ENGINE_CACHE / f"engine-{slot}"
+    directory = ENGINE_CACHE / f"engine-{slot}"
     cgroup = f"evictd-lab-{slot}"
-    settings = {"ENGINE_CACHE": ENGINE_CACHE, "ENGINE_FOLDER": folder, "ENGINE_CGROUP": cgroup}
+    settings = {"ENGINE_CACHE": ENGINE_CACHE, "ENGINE_FOLDER": directory, "ENGINE_CGROUP": cgroup}
     environment = {
         **os.environ,
         **{name: str(value) for name, value in settings.items()},
         **extra,
-        "DOCKER_HOST": f"unix://{folder}/docker.sock",
+        "DOCKER_HOST": f"unix://{directory}/docker.sock",
         "DOCKER_CONFIG": str(ENGINE_CACHE / "client"),
     }
-    engine = DockerEngine(socket=folder / "docker.sock", cgroup=cgroup, environment=environment)
+    engine = DockerEngine(socket=directory / "docker.sock", cgroup=cgroup, environment=environment)
     try:
         for step in (("packages",), ("base",), ("start", network)):
             engine.run(str(ENGINE_SCRIPT), *step, seconds=PREPARATION_SECONDS)
@@ -217,30 +217,30 @@ class CappedCgroup:
             pids=self.pids / name,
             unified=self.unified and self.unified / name,
         )
-        for folder in child.directories:
-            folder.mkdir()
+        for directory in child.directories:
+            directory.mkdir()
         return child
 
     def add(self, process: int) -> None:
         """Put a process into this cgroup, in every hierarchy."""
-        for folder in self.directories:
-            (folder / "cgroup.procs").write_text(str(process))
+        for directory in self.directories:
+            (directory / "cgroup.procs").write_text(str(process))
 
     def processes(self) -> set[int]:
         """Every process in this cgroup and below it."""
         pids: set[int] = set()
-        for folder in self.directories:
-            for listing in folder.rglob("cgroup.procs"):
+        for directory in self.directories:
+            for listing in directory.rglob("cgroup.procs"):
                 pids |= {int(line) for line in listing.read_text().split()}
         return pids
 
     def remove(self) -> None:
         """Kill all processes and remove the cgroup with its descendants."""
         until(self.kill_processes)
-        for folder in self.directories:
-            for below in sorted(folder.rglob("*/"), reverse=True):
+        for directory in self.directories:
+            for below in sorted(directory.rglob("*/"), reverse=True):
                 below.rmdir()
-            folder.rmdir()
+            directory.rmdir()
 
     def kill_processes(self) -> bool:
         """Send SIGKILL to every process in the cgroup. Return True if it was already empty."""
@@ -280,8 +280,8 @@ def make_capped_cgroup(name: str) -> CappedCgroup:
             name=name, memory=CGROUPS / name, pids=CGROUPS / name, unified=CGROUPS / name
         )
         limit = "memory.max"
-    for folder in cgroup.directories:
-        folder.mkdir()
+    for directory in cgroup.directories:
+        directory.mkdir()
     if limit == "memory.max":
         _enable_controllers(cgroup.memory)
     (cgroup.memory / limit).write_text(str(CAP_BYTES))

@@ -121,14 +121,14 @@ class FleetNode(WorkerProcesses):
     @property
     def client(self) -> Client:
         """The operator on the node's own broker."""
-        address = owned_address(self.folder / "state", "operator")
+        address = owned_address(self.directory / "state", "operator")
         options = f"-V 5 -h 127.0.0.1 -p {address.port} -u operator -P {address.password}"
         return Client(self.network, tuple(options.split()))
 
     @property
     def broker_pid(self) -> int:
         """The node's Mosquitto, which evictd restarts if it is killed."""
-        return int(json.loads((self.folder / "state/broker-record.json").read_text())["pid"])
+        return int(json.loads((self.directory / "state/broker-record.json").read_text())["pid"])
 
     def ends(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         return self.network.run(*EVICTD, *arguments, env=self.environment)
@@ -234,7 +234,7 @@ def run_fleet(
             assert fleet.directory.reload_broker()
             generated = yaml.safe_load(file.read_text())
             node = fleet.nodes[name] = FleetNode(
-                folder=directory / name,
+                directory=directory / name,
                 settings={**generated, **SETTINGS, "sources": cgroups.sources, **(settings or {})},
                 node=name,
                 beside=network.prefix,
@@ -242,7 +242,7 @@ def run_fleet(
                 switch_port=port,
                 cgroups=cgroups,
             )
-            (node.folder / "evictd.yaml").write_text(json.dumps(node.settings))
+            (node.directory / "evictd.yaml").write_text(json.dumps(node.settings))
             stack.enter_context(node._attach_logs_on_failure())
             stack.callback(node.end)
             node.start("up")

@@ -60,7 +60,7 @@ class Node(WorkerProcesses):
     @contextmanager
     def run_separate_workers(self) -> Iterator[Node]:
         """Run each worker in its own process, with an external Mosquitto."""
-        self.mosquitto = Mosquitto(self.folder)
+        self.mosquitto = Mosquitto(self.directory)
         self.mosquitto.start()
         self.broker = self.mosquitto.url
         try:

@@ -28,10 +28,10 @@ def service(engine: Any, *arguments: object, program: str = HOLD, **extra: Any) 
 
 @contextmanager
 def compose_project(
-    engine: Any, project: str, folder: Path, services: Services
+    engine: Any, project: str, directory: Path, services: Services
 ) -> Iterator[Compose]:
     """Write a Compose file and yield a function that runs Compose on it. Runs `down` on exit."""
-    file = folder / "compose.yml"
+    file = directory / "compose.yml"
     file.write_text(json.dumps({"services": services}))
 
     def compose(*arguments: str) -> str:

@@ -19,7 +19,7 @@ FITTING = MemoryLoad(peak_mib=240, mib_per_second=60)
 
 
 @contextmanager
-def incident(host, folder, where, load, *, separate=False, **extra):
+def incident(host, directory, where, load, *, separate=False, **extra):
     """Start evictd beside healthy workloads. Yield it, them and a leaker that has not begun."""
     jobs = host.child("jobs")
     if (jobs.memory / "cgroup.subtree_control").exists():
@@ -34,9 +34,12 @@ def incident(host, folder, where, load, *, separate=False, **extra):
             "runtimes": {"docker": {"enabled": False}, "cgroup": {"parent": f"/{jobs.name}"}},
         },
     }
-    node = Node(folder=folder, settings=settings | extra)
+    node = Node(directory=directory, settings=settings | extra)
     parent = host if where == "host" else jobs
-    with workloads(jobs, folder, HEALTHY) as healthy, workloads(parent, folder, {"x": load}) as x:
+    with (
+        workloads(jobs, directory, HEALTHY) as healthy,
+        workloads(parent, directory, {"x": load}) as x,
+    ):
         for workload in healthy.values():
             workload.begin()
         node.until("the host has filled", lambda: used_mib(host) > 600)

@@ -16,7 +16,7 @@ def test_growing_workload_is_evicted_at_the_parent_limit(
 ) -> None:
     configured = settings("host", capped_cgroup) | {"evictionHard": {SIGNAL: "500Mi"}}
     del configured["sources"]["memory"]
-    node = Node(folder=tmp_path, settings=configured)
+    node = Node(directory=tmp_path, settings=configured)
     loads = {"modest": MemoryLoad(), "greedy": MemoryLoad(peak_mib=700, mib_per_second=150)}
     with node.run_single_process(), workloads(capped_cgroup, tmp_path, loads) as running:
         allocate_until_eviction(node, running)

@@ -84,7 +84,7 @@ def test_oom_kill_is_credited_to_the_kernel(
     loads = {"web": MemoryLoad(peak_mib=200, deaf=not survives)}
     with (
         workloads(capped_cgroup, tmp_path, loads) as started,
-        Node(folder=tmp_path, settings=configuration).run_single_process() as node,
+        Node(directory=tmp_path, settings=configuration).run_single_process() as node,
     ):
         web = started["web"]
         limit_memory(web.cgroup.memory)

@@ -48,7 +48,7 @@ class CgroupBench:
         self.runtime = CgroupRuntime(
             f"/{parent.name}",
             own_process_id=os.getpid(),
-            places=places,
+            paths=places,
             settings_for=self._settings,
         )
 
@@ -69,10 +69,10 @@ class CgroupBench:
     def begin(self, name: str, script: str) -> subprocess.Popen[bytes]:
         """Start a shell script that joins the cgroup at its `{enter}` placeholder."""
         wait_for_next_tick()
-        directories = [folder / name for folder in self.parent.directories]
-        for folder in directories:
-            folder.mkdir(exist_ok=True)
-        enter = "; ".join(f"echo $$ > {folder}/cgroup.procs" for folder in directories)
+        directories = [directory / name for directory in self.parent.directories]
+        for directory in directories:
+            directory.mkdir(exist_ok=True)
+        enter = "; ".join(f"echo $$ > {directory}/cgroup.procs" for directory in directories)
         process = subprocess.Popen(
             ["sh", "-c", script.format(enter=enter)], stdin=subprocess.DEVNULL
         )
@@ -84,8 +84,8 @@ class CgroupBench:
         for process in self.started.pop(name, []):
             process.kill()
             process.wait()
-        for folder in self.parent.directories:
-            for listing in (folder / name).glob("cgroup.procs"):
+        for directory in self.parent.directories:
+            for listing in (directory / name).glob("cgroup.procs"):
                 for number in listing.read_text().split():
                     os.kill(int(number), signal.SIGKILL)
 
@@ -110,9 +110,9 @@ class TestCgroupRuntime(RuntimeContract):
     async def test_listing_includes_cgroup_paths_and_main_pid(self, bench: CgroupBench) -> None:
         web = await running(bench, "web")
         where = web.whereabouts
-        for folder in (where.memory_cgroup, where.pids_cgroup, where.unified_cgroup):
-            assert folder is not None
-            assert folder.endswith(f"/{bench.parent.name}/web")
+        for directory in (where.memory_cgroup, where.pids_cgroup, where.unified_cgroup):
+            assert directory is not None
+            assert directory.endswith(f"/{bench.parent.name}/web")
         assert where.main_process_id == bench.started["web"][0].pid
 
     async def test_repopulated_cgroup_gets_a_new_uid(self, bench: CgroupBench) -> None:
@@ -146,16 +146,16 @@ class TestCgroupRuntime(RuntimeContract):
         reference = PodReference(namespace=bench.parent.name, name="docker", uid="any")
         outcome = await bench.runtime.stop(reference, 0)
         assert (outcome.result, outcome.why) == (StopResult.REFUSED, "the cgroup belongs to docker")
-        for folder in bench.parent.directories:
-            await anyio.Path(folder / "web" / "kubepods").mkdir()
+        for directory in bench.parent.directories:
+            await anyio.Path(directory / "web" / "kubepods").mkdir()
         web = await listed(bench.runtime, "web")
         assert web is not None
         assert web.pod.managed_by == "kubelet"
         assert bench.started["docker"][0].poll() is None
 
     async def test_empty_cgroup_is_not_listed(self, bench: CgroupBench) -> None:
-        for folder in bench.parent.directories:
-            await anyio.Path(folder / "idle").mkdir()
+        for directory in bench.parent.directories:
+            await anyio.Path(directory / "idle").mkdir()
         assert await listed(bench.runtime, "idle") is None
 
     async def test_memory_limit_is_reported_only_when_set(self, bench: CgroupBench) -> None:
@@ -178,8 +178,8 @@ class TestV1Only(RuntimeContract):
 
     @pytest.fixture
     def places(self, capped_cgroup: Any, tmp_path: Path) -> CgroupPaths:
-        for name, folder in (("memory", capped_cgroup.memory), ("pids", capped_cgroup.pids)):
-            (tmp_path / name).symlink_to(folder.parent)
+        for name, directory in (("memory", capped_cgroup.memory), ("pids", capped_cgroup.pids)):
+            (tmp_path / name).symlink_to(directory.parent)
         return CgroupPaths(cgroup=tmp_path)
 
     @pytest.fixture

@@ -223,7 +223,7 @@ def test_memory_pressure_stops_the_low_priority_container(
         assert refused(running) == [], "the proxy lets through what is needed"
 
 
-def _write_act_override(system: ComposeStack, folder: Path) -> str:
+def _write_act_override(system: ComposeStack, directory: Path) -> str:
     """Write a Compose override that enables evictions for the engine's capped cgroup."""
     sources = {
         "procPath": "/host/proc",
@@ -231,12 +231,12 @@ def _write_act_override(system: ComposeStack, folder: Path) -> str:
         "memory": {"cgroup": f"/{system.engine.cgroup}"},
         "fileSystems": {"nodefs": "/host/nodefs", "imagefs": "/host/imagefs"},
     }
-    settings = folder / "evictd.yaml"
+    settings = directory / "evictd.yaml"
     settings.write_text("mode: act\nlastResort: none\nevictionHard: {memory.available: 800Mi}\n")
     mount = {"volumes": [f"{settings}:/etc/evictd/evictd.yaml:ro"]}
     services: dict[str, Any] = {worker: dict(mount) for worker in WORKERS}
     services["collector"]["environment"] = {"EVICTD_SOURCES": json.dumps(sources)}
-    override = folder / "compose.acting.yml"
+    override = directory / "compose.acting.yml"
     override.write_text(json.dumps({"services": services}))
     return str(override)
 

@@ -126,7 +126,7 @@ def reconfigured(stack: ComposeStack, *, starter: bool = False, **settings: Any)
 
 def run_on_host(stack: ComposeStack, script: str) -> str:
     command = (str(ENGINE_SCRIPT), "inside", "sh", "-ec", script)
-    return stack.engine.run(*command, folder=stack.checkout, variables=stack.variables)
+    return stack.engine.run(*command, directory=stack.checkout, variables=stack.variables)
 
 
 def run_cli(stack: ComposeStack, *arguments: str) -> str:

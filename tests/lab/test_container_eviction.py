@@ -41,7 +41,7 @@ def project(docker_engine: Any, tmp_path: Path) -> Iterator[Compose]:
 def test_labelled_container_is_evicted_despite_restart_always(
     docker_engine: Any, project: Any, tmp_path: Path
 ) -> None:
-    node = Node(folder=tmp_path, settings=act_mode_settings(docker_engine, THRESHOLD_MIB))
+    node = Node(directory=tmp_path, settings=act_mode_settings(docker_engine, THRESHOLD_MIB))
     with node.run_single_process():
         project("up", "--detach")
         node.until("a workload is evicted", lambda: node.subscriber.events("Evicted"))
@@ -59,7 +59,7 @@ def test_growing_container_that_ignores_sigterm_is_killed_before_oom(
     docker_engine: Any, tmp_path: Path
 ) -> None:
     """A second stop with no grace period overrides the first one's ten seconds."""
-    node = Node(folder=tmp_path, settings=act_mode_settings(docker_engine, THRESHOLD_MIB))
+    node = Node(directory=tmp_path, settings=act_mode_settings(docker_engine, THRESHOLD_MIB))
     try:
         with node.run_single_process():
             docker_engine.docker(

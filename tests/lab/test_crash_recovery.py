@@ -97,7 +97,7 @@ def test_killed_responder_resumes_stops_without_restarting_the_grace_period(
         "docker": {"socket": str(docker_engine.socket)},
         "cgroup": {"parent": f"/{capped_cgroup.name}"},
     }
-    node = Node(folder=tmp_path, settings=settings(runtimes))
+    node = Node(directory=tmp_path, settings=settings(runtimes))
     try:
         with (
             workloads(capped_cgroup, tmp_path, {"job": MemoryLoad(deaf=True)}) as running,
@@ -113,7 +113,7 @@ def test_killed_responder_resumes_stops_without_restarting_the_grace_period(
 
 def test_killed_single_process_resumes_its_stop(capped_cgroup: Any, tmp_path: Path) -> None:
     runtimes = {"docker": {"enabled": False}, "cgroup": {"parent": f"/{capped_cgroup.name}"}}
-    node = Node(folder=tmp_path, settings=settings(runtimes))
+    node = Node(directory=tmp_path, settings=settings(runtimes))
     with (
         workloads(capped_cgroup, tmp_path, {"job": MemoryLoad(deaf=True)}) as running,
         node.run_single_process(),

@@ -48,7 +48,7 @@ def run_evictd(directory: Path, **gateway: str) -> Iterator[WorkerProcesses]:
         "gateway": {"listen": f"127.0.0.1:{port}", **gateway},
         "sources": {"runtimes": {"docker": {"enabled": False}}},
     }
-    processes = WorkerProcesses(folder=directory, settings=settings, node="host-1")
+    processes = WorkerProcesses(directory=directory, settings=settings, node="host-1")
 
     def is_listening() -> bool:
         with socket.socket() as client:

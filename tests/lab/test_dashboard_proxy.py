@@ -95,8 +95,8 @@ def site(docker_engine: DockerEngine) -> Iterator[Site]:
     }
     settings = act_mode_settings(docker_engine, 50, gateway=gateway, broker=f"owned:{free_port()}")
     with tempfile.TemporaryDirectory() as directory:
-        node = Node(folder=Path(directory), settings=settings)
-        with node.run_single_process(), run_nginx(node.folder, port) as url:
+        node = Node(directory=Path(directory), settings=settings)
+        with node.run_single_process(), run_nginx(node.directory, port) as url:
             until("the gateway listens", lambda: is_listening(port))
             yield Site(node, url)
 

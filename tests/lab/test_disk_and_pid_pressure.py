@@ -55,9 +55,9 @@ SPAWN = "trap 'exit 0' TERM; while :; do sleep 600 & sleep 0.04; done"
 class Machine:
     """Controls the engine and accesses its filesystem from the host."""
 
-    def __init__(self, engine: Any, folder: Path) -> None:
+    def __init__(self, engine: Any, directory: Path) -> None:
         self.engine = engine
-        self.folder = folder
+        self.directory = directory
         self.data = engine.socket.parent / "small"
         self.images = 0
 
@@ -79,7 +79,7 @@ class Machine:
     def image(self, mebibytes: int, *tag: str) -> str:
         """Import an image of this size and return its ID. Without a tag it is dangling."""
         self.images += 1
-        file = self.folder / "image.tar"
+        file = self.directory / "image.tar"
         with tarfile.open(file, "w") as archive:
             for link in ("bin", "lib", "lib64"):
                 entry = tarfile.TarInfo(link)
@@ -150,7 +150,7 @@ def node_on(machine: Machine, thresholds: dict[str, str], **extra: Any) -> Node:
     environment = machine.engine.environment
     beside = ["env", *(f"{key}={environment[key]}" for key in environment if "ENGINE_" in key)]
     return Node(
-        folder=machine.folder,
+        directory=machine.directory,
         settings=settings,
         beside=(*beside, str(ENGINE_SCRIPT), "beside"),
     )
@@ -224,7 +224,7 @@ def test_optional_reclaim_steps_run_before_eviction(machine: Machine) -> None:
         assert "dead" not in machine.engine.docker("ps", "--all", "--format={{.Names}}").split()
         assert machine.available_mib() > THRESHOLD_MIB + 40
         node.end()
-    kept = json.loads((machine.folder / "state" / "image-uses").read_text())
+    kept = json.loads((machine.directory / "state" / "image-uses").read_text())
     assert kept["content"]["remembered"]["unused_seconds"], "image usage is saved on shutdown"
 
 
@@ -238,7 +238,7 @@ def test_only_unreferenced_images_can_be_removed(machine: Machine) -> None:
         runtime = DockerRuntime(engine, reclaims=ReclaimOptions(unused_images=all_of_them))
         listed = {image.id: image for image in await engine.images()}
         assert listed[image_id].repo_tags == ("spare:1",)
-        offered = await runtime.rehearse("unusedImages", stopped=frozenset())
+        offered = await runtime.preview_reclaim("unusedImages", stopped=frozenset())
         assert (offered.taken, offered.error) == ((), None)
         assert not await engine.remove_image(IMAGE), "web runs it"
         assert await engine.remove_image("spare:1")
@@ -321,8 +321,8 @@ def test_inode_pressure_evicts_the_file_creator(machine: Machine) -> None:
 
 
 def test_pid_pressure_ranks_by_priority_before_process_count(machine: Machine) -> None:
-    folder = CGROUPS / "pids" / machine.engine.cgroup
-    limit = (folder if folder.is_dir() else CGROUPS / machine.engine.cgroup) / "pids.max"
+    directory = CGROUPS / "pids" / machine.engine.cgroup
+    limit = (directory if directory.is_dir() else CGROUPS / machine.engine.cgroup) / "pids.max"
     many = "i=0; while [ $i -lt 140 ]; do sleep 600 & i=$((i+1)); done;"
     machine.run("db", "sh", "-c", many + IDLE, priority="high")
     limit.write_text(str(PIDS_MAX))
@@ -354,7 +354,7 @@ def _layer_bytes(node: Node, name: str) -> int:
 def test_writer_is_stopped_when_only_the_engine_can_measure_its_layer(machine: Machine) -> None:
     machine.run("archive", "sh", "-c", f"head -c 40M /dev/zero > /held; {IDLE}")
     unmounted = node_on(machine, BYTES)
-    unmounted.settings["sources"]["rootPath"] = str(machine.folder)
+    unmounted.settings["sources"]["rootPath"] = str(machine.directory)
     with unmounted.run_single_process() as node:
         slowly = "while :; do head -c 1M /dev/zero >> /filling; sleep 0.4; done"
         machine.run("writer", "sh", "-c", slowly)

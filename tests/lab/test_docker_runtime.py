@@ -258,15 +258,19 @@ class TestDockerRuntime(RuntimeContract):
         mark = f"--label=com.docker.compose.project={bench.project}"
         await bench.docker("create", "--network=none", mark, used, "true")
 
-        async def go_on() -> bool:
+        async def should_continue() -> bool:
             return True
 
-        outcome = await bench.runtime.reclaim("danglingImages", stopped=frozenset(), go_on=go_on)
+        outcome = await bench.runtime.reclaim(
+            "danglingImages", stopped=frozenset(), should_continue=should_continue
+        )
         assert outcome.error is None
         left = (await bench.docker("images", "--all", "--quiet", "--no-trunc")).split()
         assert used in left
         assert unused not in left
-        cache = await bench.runtime.reclaim("buildCache", stopped=frozenset(), go_on=go_on)
+        cache = await bench.runtime.reclaim(
+            "buildCache", stopped=frozenset(), should_continue=should_continue
+        )
         assert cache.error is None
         await bench.clear()
         await bench.docker("rmi", used)

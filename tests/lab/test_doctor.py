@@ -42,14 +42,16 @@ def populated_engine(docker_engine: Any) -> Iterator[Any]:
     docker_engine.docker("rmi", "containrrr/watchtower:latest")
 
 
-def run_doctor(engine: Any, folder: Path, host: str, mode: str = "observe") -> dict[str, list[Any]]:
+def run_doctor(
+    engine: Any, directory: Path, host: str, mode: str = "observe"
+) -> dict[str, list[Any]]:
     """Run `evictd doctor` in the engine's network namespace and group its findings by check."""
-    (folder / "evictd.yaml").write_text(f"mode: {mode}\ncandidates: all\n")
-    command = f"{EVICTD} doctor -o json --config {folder}/evictd.yaml || true"
+    (directory / "evictd.yaml").write_text(f"mode: {mode}\ncandidates: all\n")
+    command = f"{EVICTD} doctor -o json --config {directory}/evictd.yaml || true"
     variables = {
         "DOCKER_HOST": host,
         "EVICTD_NODE": "lab",
-        "EVICTD_STATEFOLDER": str(folder / "state"),
+        "EVICTD_STATEFOLDER": str(directory / "state"),
     }
     output = engine.inside("env", *map("=".join, variables.items()), "sh", "-c", command)
     findings: dict[str, list[Any]] = {}
@@ -58,14 +60,14 @@ def run_doctor(engine: Any, folder: Path, host: str, mode: str = "observe") -> d
     return findings
 
 
-def run_without_broker(engine: Any, folder: Path, subcommand: str) -> str:
+def run_without_broker(engine: Any, directory: Path, subcommand: str) -> str:
     """Return a subcommand's stdout with no broker reachable, ignoring its exit status."""
     variables = (
         f"DOCKER_HOST={engine.host}",
         "EVICTD_NODE=lab",
         "EVICTD_BROKER=mqtt://127.0.0.1:1",  # a closed port; the default may be in use
-        f"EVICTD_STATEFOLDER={folder}/state",
-        f"RUNTIME_DIRECTORY={folder}/run",
+        f"EVICTD_STATEFOLDER={directory}/state",
+        f"RUNTIME_DIRECTORY={directory}/run",
     )
     return str(
         engine.run("env", *variables, "sh", "-c", f"{EVICTD} {subcommand} 2>/dev/null || true")

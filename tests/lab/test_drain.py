@@ -18,7 +18,7 @@ def test_project_stops_and_starts_in_dependency_order(docker_engine: Any, tmp_pa
         "job": service(docker_engine, 1, labels={"evictd.action": "restart"}),
         "vpn": service(docker_engine, 1, labels={"evictd.protect": "true"}),
     }
-    node = Node(folder=tmp_path, settings=act_mode_settings(docker_engine, 50))
+    node = Node(directory=tmp_path, settings=act_mode_settings(docker_engine, 50))
 
     def read_time(name: str, field: str) -> str:
         return json.loads(docker_engine.docker("inspect", f"shop-{name}-1"))[0]["State"][field]

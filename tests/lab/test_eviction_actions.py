@@ -25,7 +25,7 @@ def test_restart_action_frees_memory_without_a_stopped_record(
 ) -> None:
     labels = {"evictd.action": "restart"}
     services = {"leak": service(docker_engine, 700, program=LEAK, labels=labels)}
-    node = Node(folder=tmp_path, settings=act_mode_settings(docker_engine, THRESHOLD_MIB))
+    node = Node(directory=tmp_path, settings=act_mode_settings(docker_engine, THRESHOLD_MIB))
     with (
         compose_project(docker_engine, PROJECT, tmp_path, services) as project,
         node.run_single_process(),
@@ -53,7 +53,7 @@ def test_group_is_evicted_together_and_skipped_after_external_restart(
         "db": service(docker_engine, 300, labels={**labels, "evictd.priority": "low"}),
         "web": service(docker_engine, 330, labels=labels, depends_on=["db"]),
     }
-    node = Node(folder=tmp_path, settings=act_mode_settings(docker_engine, THRESHOLD_MIB))
+    node = Node(directory=tmp_path, settings=act_mode_settings(docker_engine, THRESHOLD_MIB))
     with (
         compose_project(docker_engine, PROJECT, tmp_path, services) as project,
         node.run_single_process(),

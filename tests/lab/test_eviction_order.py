@@ -60,20 +60,20 @@ class Project:
 
 
 @contextmanager
-def project(engine: Any, folder: Path, services: dict[str, dict[str, Any]]) -> Iterator[Project]:
+def project(engine: Any, directory: Path, services: dict[str, dict[str, Any]]) -> Iterator[Project]:
     """Define a project. `takes` lists a service's allocations in MiB; other keys go to Compose."""
 
     def build_service(takes: tuple[int, ...], **extra: Any) -> dict[str, Any]:
         return service(engine, *takes, program=GROW, **extra)
 
     definitions = {name: build_service(**settings) for name, settings in services.items()}
-    with compose_project(engine, PROJECT, folder, definitions) as compose:
+    with compose_project(engine, PROJECT, directory, definitions) as compose:
         yield Project(engine=engine, compose=compose)
 
 
-def build_node(engine: Any, folder: Path) -> Node:
+def build_node(engine: Any, directory: Path) -> Node:
     settings = act_mode_settings(engine, THRESHOLD_MIB, evictionPressureTransitionPeriod="2s")
-    return Node(folder=folder, settings=settings)
+    return Node(directory=directory, settings=settings)
 
 
 def set_capacity(engine: Any, mib: int) -> None:

@@ -47,7 +47,7 @@ def replace_password(fleet: Fleet) -> Iterator[None]:
     file = Path(fleet.evictd("fleet", "add-node", directory, "a").stdout.strip())
     node.end()
     settings = node.settings | yaml.safe_load(file.read_text())
-    (node.folder / "evictd.yaml").write_text(json.dumps(settings))
+    (node.directory / "evictd.yaml").write_text(json.dumps(settings))
     node.start("up")
     until("it reports again", lambda: fleet.evictd("status", "--node", "a").returncode == 0)
 

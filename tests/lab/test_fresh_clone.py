@@ -28,10 +28,10 @@ PIP_NEEDS = ("PIP_", "SSL_CERT_", "REQUESTS_CA_", "HTTP_PROXY", "HTTPS_PROXY", "
 class CloneUser:
     """A user with a fresh clone, an empty home directory and only the system PATH."""
 
-    def __init__(self, account: str, folder: Path) -> None:
+    def __init__(self, account: str, directory: Path) -> None:
         self.account = pwd.getpwnam(account)
-        self.folder = folder
-        self.checkout = folder / "evictd"
+        self.directory = directory
+        self.checkout = directory / "evictd"
         self.starts = 0
         subprocess.run(
             ["git", "-c", "safe.directory=*", "clone", "-q", "--no-hardlinks", ROOT, self.checkout],
@@ -39,14 +39,14 @@ class CloneUser:
             timeout=TIMEOUT_SECONDS,
         )
         owner = f"{self.account.pw_uid}:{self.account.pw_gid}"
-        subprocess.run(["chown", "-R", owner, folder], check=True, timeout=TIMEOUT_SECONDS)
+        subprocess.run(["chown", "-R", owner, directory], check=True, timeout=TIMEOUT_SECONDS)
         passed = {n: v for n, v in os.environ.items() if n.upper().startswith(PIP_NEEDS)}
-        self.environment = {**passed, "PATH": SYSTEM_PATH, "HOME": str(folder)}
-        self.state = folder / ".local" / "state" / "evictd"
+        self.environment = {**passed, "PATH": SYSTEM_PATH, "HOME": str(directory)}
+        self.state = directory / ".local" / "state" / "evictd"
         if account == "root":  # root's defaults are system-wide directories
-            self.state = folder / "state"
+            self.state = directory / "state"
             self.environment["EVICTD_STATEFOLDER"] = str(self.state)
-            self.environment["RUNTIME_DIRECTORY"] = str(folder / "run")
+            self.environment["RUNTIME_DIRECTORY"] = str(directory / "run")
 
     def check_output(self, command: str, seconds: float = TIMEOUT_SECONDS) -> str:
         """Run a shell command, assert that it succeeds, and return its output."""
@@ -68,11 +68,12 @@ class CloneUser:
 
     @contextmanager
     def up(self) -> Iterator[subprocess.Popen[bytes]]:
-        """Start `./up` and wait until it connects. On exit, expect a clean shutdown
-        unless killed.
+        """Start `./up` and wait until it connects.
+
+        On exit, expect a clean shutdown unless killed.
         """
         self.starts += 1
-        log_path = self.folder / f"up-{self.starts}.log"
+        log_path = self.directory / f"up-{self.starts}.log"
         with log_path.open("wb") as log:
             process = subprocess.Popen(
                 ["./up"],
@@ -137,9 +138,9 @@ def account(request: pytest.FixtureRequest) -> Iterator[str]:
 def user(account: str) -> Iterator[CloneUser]:
     """Clone the repository into a world-traversable home directory."""
     with tempfile.TemporaryDirectory(prefix="evictd-clone-") as name:
-        folder = Path(name)
-        folder.chmod(0o755)
-        yield CloneUser(account, folder)
+        directory = Path(name)
+        directory.chmod(0o755)
+        yield CloneUser(account, directory)
 
 
 @pytest.fixture

@@ -26,10 +26,10 @@ DAY_SECONDS = 86_400.0
 class ImageHarness:
     """Runs the image watcher against an engine with a manually advanced clock."""
 
-    def __init__(self, engine: Any, folder: Path) -> None:
+    def __init__(self, engine: Any, directory: Path) -> None:
         self.engine = engine
-        self.file = folder / "image-uses"
-        self.archive = folder / "image.tar"
+        self.file = directory / "image-uses"
+        self.archive = directory / "image.tar"
         self.seconds = 1000.0
 
     def image(self, name: str) -> str:
@@ -52,7 +52,7 @@ class ImageHarness:
         uses = ImageUses(lambda: self.seconds)
         watch = ImageUsageTracker(engine, uses, memory, in_thread)
         async with anyio.create_task_group() as tasks:
-            tasks.start_soon(watch.attend)
+            tasks.start_soon(watch.track_usage)
             await until(lambda: uses.ages() and not watch.has_unresolved_gap and watch.last_event)
             yield watch
             tasks.cancel_scope.cancel()

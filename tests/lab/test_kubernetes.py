@@ -75,7 +75,7 @@ def run_evictd(
 ) -> Iterator[tuple[WorkerProcesses, MosquittoSubscriber]]:
     sources = kubelet.build_sources(namespace.create_account(), intervalSeconds=0.5)
     workers = WorkerProcesses(
-        folder=directory, node=namespace.name, settings={"sources": sources, **settings}
+        directory=directory, node=namespace.name, settings={"sources": sources, **settings}
     )
     command = [*workers.subscribe_command, "-t", f"{workers.root}/#"]
     with workers.started("up"), closing(MosquittoSubscriber(command, workers.environment)) as bus:

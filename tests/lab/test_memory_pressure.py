@@ -53,12 +53,12 @@ def allocate_until_eviction(node: Node, running: dict[str, Workload]) -> None:
 def assert_only_greedy_is_evicted(
     node: Node,
     cgroup: Any,
-    folder: Path,
+    directory: Path,
     loads: dict[str, MemoryLoad] = LOADS,
     threshold_mib: int = THRESHOLD_MIB,
 ) -> None:
     """Assert that only `greedy` receives SIGTERM, once, and that the pressure clears."""
-    with workloads(cgroup, folder, loads) as running:
+    with workloads(cgroup, directory, loads) as running:
         allocate_until_eviction(node, running)
         node.until("greedy has exited", lambda: not running["greedy"].is_running)
         node.until("memory recovers", lambda: node.available() >= threshold_mib * MIB)
@@ -79,7 +79,7 @@ def assert_only_greedy_is_evicted(
 def test_separate_workers_evict_the_greedy_workload(
     profile: str, capped_cgroup: Any, tmp_path: Path
 ) -> None:
-    node = Node(folder=tmp_path, settings=settings(profile, capped_cgroup))
+    node = Node(directory=tmp_path, settings=settings(profile, capped_cgroup))
     with node.run_separate_workers():
         assert_only_greedy_is_evicted(node, capped_cgroup, tmp_path)
 
@@ -88,7 +88,7 @@ def test_separate_workers_evict_the_greedy_workload(
 def test_single_process_evicts_the_greedy_workload(
     profile: str, capped_cgroup: Any, tmp_path: Path
 ) -> None:
-    node = Node(folder=tmp_path, settings=settings(profile, capped_cgroup))
+    node = Node(directory=tmp_path, settings=settings(profile, capped_cgroup))
     with node.run_single_process():
         assert_only_greedy_is_evicted(node, capped_cgroup, tmp_path)
 
@@ -97,7 +97,7 @@ def test_growing_workload_that_ignores_sigterm_is_killed_before_oom(
     capped_cgroup: Any, tmp_path: Path
 ) -> None:
     """The ten-second grace period is cut when memory falls below half the threshold."""
-    node = Node(folder=tmp_path, settings=settings("host", capped_cgroup))
+    node = Node(directory=tmp_path, settings=settings("host", capped_cgroup))
     deaf = MemoryLoad(peak_mib=900, mib_per_second=150, deaf=True)
     with (
         node.run_single_process(),

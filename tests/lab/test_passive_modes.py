@@ -36,7 +36,7 @@ def test_manual_request_ends_as_a_dry_run(
         "cgroup": {"parent": f"/{capped_cgroup.name}"},
     }
     node = Node(
-        folder=tmp_path,
+        directory=tmp_path,
         settings={"mode": mode, "sources": {"runtimes": runtimes, "intervalSeconds": 1}},
     )
     with (

@@ -87,11 +87,13 @@ class TestPodmanRuntime(RuntimeContract):
     ) -> None:
         await bench.run("web")
 
-        async def go_on() -> bool:
+        async def should_continue() -> bool:
             return True
 
         for step in ("danglingImages", "buildCache"):
-            outcome = await bench.runtime.reclaim(step, stopped=frozenset(), go_on=go_on)
+            outcome = await bench.runtime.reclaim(
+                step, stopped=frozenset(), should_continue=should_continue
+            )
             assert outcome.error is None
         assert (await bench.docker("images", "--quiet", "base")).strip()
         assert await listed(bench.runtime, "web") is not None
@@ -112,7 +114,7 @@ async def test_rootless_statistics_are_discarded_on_cgroup_v1(
         await bench.clear()
 
 
-def assert_evicted_and_restored(engine: PodmanService, folder: Path) -> Node:
+def assert_evicted_and_restored(engine: PodmanService, directory: Path) -> Node:
     """Run two equal workloads; the low-priority one must stay evicted until the other stops."""
     options = {} if engine.parent is None else {"cgroup_parent": engine.parent}
     services = {
@@ -120,9 +122,12 @@ def assert_evicted_and_restored(engine: PodmanService, folder: Path) -> Node:
         "web": service(engine, TAKES_MIB, labels={"evictd.protect": "true"}, **options),
     }
     settings = act_mode_settings(engine, THRESHOLD_MIB, evictionPressureTransitionPeriod="2s")
-    node = Node(folder=folder, settings=settings)
+    node = Node(directory=directory, settings=settings)
     stopped_topic = f"stopped/{PROJECT}/batch"
-    with compose_project(engine, PROJECT, folder, services) as compose, node.run_single_process():
+    with (
+        compose_project(engine, PROJECT, directory, services) as compose,
+        node.run_single_process(),
+    ):
         compose("up", "--detach")
         node.until("a workload is evicted", lambda: node.subscriber.events("Evicted"))
         node.until("the stop is recorded", lambda: node.subscriber.newest(stopped_topic))

@@ -38,7 +38,7 @@ def test_container_is_restored_only_when_it_fits(
     settings = act_mode_settings(
         docker_engine, THRESHOLD_MIB, evictionPressureTransitionPeriod="2s"
     )
-    node = Node(folder=tmp_path, settings=settings)
+    node = Node(directory=tmp_path, settings=settings)
     stopped_topic = f"stopped/{PROJECT}/batch"
     with node.run_single_process():
         project("up", "--detach")
@@ -73,11 +73,11 @@ HOLD_TOPIC = "wishes/acme.io/ann/quiet"
 class Deployment:
     """A Compose project on a node with ample memory."""
 
-    def __init__(self, engine: Any, folder: Path, compose: Compose) -> None:
+    def __init__(self, engine: Any, directory: Path, compose: Compose) -> None:
         self.engine = engine
         self.compose = compose
         settings = act_mode_settings(engine, 50, evictionPressureTransitionPeriod="2s")
-        self.node = Node(folder=folder, settings=settings)
+        self.node = Node(directory=directory, settings=settings)
 
     def evict(self, *names: str) -> None:
         """Request evictions attributed to memory pressure and wait until they complete."""

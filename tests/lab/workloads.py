@@ -104,10 +104,10 @@ class Workload:
 
 @contextmanager
 def workloads(
-    parent: Any, folder: Path, loads: dict[str, MemoryLoad]
+    parent: Any, directory: Path, loads: dict[str, MemoryLoad]
 ) -> Iterator[dict[str, Workload]]:
     """Start workloads that idle until `begin` is called, and kill them on exit."""
-    cache = folder / "cache"
+    cache = directory / "cache"
     if any(load.reads_cache for load in loads.values()):
         _write_uncached(cache)
     started: dict[str, Workload] = {}

@@ -8,9 +8,9 @@ from tests.views.bus import NODE, FakeBus
 
 from evictd.config import load, rules_of
 from evictd.operations.drain import explain_undrainable
-from evictd.operations.drain_plan import Loss, block_unaccepted_losses, plan_drain
+from evictd.operations.drain_plan import DrainRisk, block_unaccepted_losses, plan_drain
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads
-from evictd_schemas import Pod, Volume, Wish
+from evictd_schemas import OperatorCommand, Pod, Volume
 
 
 def pod(name: str, *needs: str, labelled: bool = True, **fields: Any) -> Pod:
@@ -21,7 +21,10 @@ def pod(name: str, *needs: str, labelled: bool = True, **fields: Any) -> Pod:
 
 
 def plan(*pods: Pod, held: str = "") -> dict[str, str]:
-    rules, hold = rules_of(load(None).configuration, NODE), Wish(verb="Hold", target=f"shop/{held}")
+    rules, hold = (
+        rules_of(load(None).configuration, NODE),
+        OperatorCommand(verb="Hold", target=f"shop/{held}"),
+    )
     steps = plan_drain(rules, NodeWorkloads(pods=pods), [hold], datetime.now(UTC))
     return {
         step.pod.name: " ".join([step.state, *(other.pod.name for other in step.after)])
@@ -63,12 +66,12 @@ def test_critical_priority_exempts_only_host_workloads() -> None:
     ("accepted", "blocked"),
     [
         ((), ["bare", "both", "cache"]),
-        ((Loss.POD,), ["both", "cache"]),
-        ((Loss.EMPTY_DIR,), ["bare", "both"]),
-        (tuple(Loss), []),
+        ((DrainRisk.POD,), ["both", "cache"]),
+        ((DrainRisk.EMPTY_DIR,), ["bare", "both"]),
+        (tuple(DrainRisk), []),
     ],
 )
-def test_each_loss_needs_its_flag(accepted: tuple[Loss, ...], blocked: list[str]) -> None:
+def test_each_loss_needs_its_flag(accepted: tuple[DrainRisk, ...], blocked: list[str]) -> None:
     scratch = (Volume(kind="emptyDir", medium="Memory"),)
     pods = (
         pod("bare", runtime="kubernetes"),
@@ -83,7 +86,7 @@ def test_each_loss_needs_its_flag(accepted: tuple[Loss, ...], blocked: list[str]
     steps = plan_drain(rules, NodeWorkloads(pods=pods), [], datetime.now(UTC))
     refusal = block_unaccepted_losses(steps, accepted)
     assert [step.pod.name for step in steps if step.state == "Blocked"] == blocked
-    assert {loss for loss in Loss if loss in refusal} == {*Loss} - {*accepted}
+    assert {loss for loss in DrainRisk if loss in refusal} == {*DrainRisk} - {*accepted}
 
 
 def test_hold_blocks_dependencies_too() -> None:
@@ -93,4 +96,4 @@ def test_hold_blocks_dependencies_too() -> None:
 def test_node_in_observe_mode_cannot_be_drained() -> None:
     bus = FakeBus()
     bus.decide(mode="observe")
-    assert "mode is observe" in explain_undrainable(bus.mirror, NODE)
+    assert "mode is observe" in explain_undrainable(bus.cache, NODE)

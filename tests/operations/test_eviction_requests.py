@@ -43,16 +43,16 @@ PENDING = (condition("Failed", "False"), condition("TargetEvicted", "False"))
 def test_own_request_is_found_by_name_or_target(name: str) -> None:
     bus = FakeBus()
     bus.request()
-    assert eviction_requests.find_own_request(bus.mirror, name).place.names["name"] == "move"
+    assert eviction_requests.find_own_request(bus.cache, name).place.names["name"] == "move"
 
 
 def test_request_of_another_requester_cannot_be_withdrawn() -> None:
     bus = FakeBus()
     bus.request(requester="acme.io/mover")
     with pytest.raises(InputError, match=r"can only be withdrawn by its requester, acme.io/mover"):
-        eviction_requests.find_own_request(bus.mirror, "shop/move")
+        eviction_requests.find_own_request(bus.cache, "shop/move")
     with pytest.raises(NotFoundError):
-        eviction_requests.find_own_request(bus.mirror, "nothing")
+        eviction_requests.find_own_request(bus.cache, "nothing")
 
 
 def test_finished_requests_are_listed() -> None:
@@ -62,7 +62,7 @@ def test_finished_requests_are_listed() -> None:
     bus.publish_status(*EVICTED, name="two")
     bus.publish_status(*PENDING, name="three")
     assert [
-        found.place.names["name"] for found in eviction_requests.list_finished_requests(bus.mirror)
+        found.place.names["name"] for found in eviction_requests.list_finished_requests(bus.cache)
     ] == ["two"]
 
 
@@ -72,10 +72,10 @@ def test_pending_request_is_preferred_to_finished_one() -> None:
     for name in ("one", "two"):
         bus.request(name)
     bus.publish_status(*EVICTED, name="one")
-    assert eviction_requests.find_own_request(bus.mirror, "shop/web").place.names["name"] == "two"
+    assert eviction_requests.find_own_request(bus.cache, "shop/web").place.names["name"] == "two"
     bus.publish_status(*PENDING, name="one")
     with pytest.raises(NotFoundError, match="use the full name"):
-        eviction_requests.find_own_request(bus.mirror, "shop/web")
+        eviction_requests.find_own_request(bus.cache, "shop/web")
 
 
 def request_options(pod_name: str, uid: str | None = None) -> eviction_requests.RequestOptions:
@@ -87,24 +87,24 @@ def request_options(pod_name: str, uid: str | None = None) -> eviction_requests.
 def test_target_is_the_observed_instance() -> None:
     bus = FakeBus()
     bus.observe(pod("web"))
-    node, found = eviction_requests.resolve_target(bus.mirror, request_options("shop/web"))
+    node, found = eviction_requests.resolve_target(bus.cache, request_options("shop/web"))
     assert (node, found.uid) == (NODE, WEB)
 
 
 def test_target_comes_from_the_decision_without_an_observation() -> None:
     bus = FakeBus()
     bus.decide({"pod": pod("web"), "verdict": "Candidate", "why": "uses most"})
-    node, found = eviction_requests.resolve_target(bus.mirror, request_options("web"))
+    node, found = eviction_requests.resolve_target(bus.cache, request_options("web"))
     assert (node, found.uid) == (NODE, WEB)
 
 
 def test_unobserved_target_needs_full_name_and_uid() -> None:
     bus = FakeBus()
     bus.observe(pod("web"))
-    node, found = eviction_requests.resolve_target(bus.mirror, request_options("shop/web", OTHER))
+    node, found = eviction_requests.resolve_target(bus.cache, request_options("shop/web", OTHER))
     assert (node, found.uid) == (None, OTHER)
     with pytest.raises(NotFoundError):
-        eviction_requests.resolve_target(bus.mirror, request_options("web", OTHER))
+        eviction_requests.resolve_target(bus.cache, request_options("web", OTHER))
 
 
 def handle(*, dry_run: bool = False) -> RequestHandle:
@@ -124,7 +124,7 @@ async def outcome_for(
 ) -> tuple[str, int, bool] | None:
     """Return `(text, exit code, final)` for these status conditions, or None if pending."""
     bus = FakeBus()
-    watcher = RequestWatcher(bus.mirror, handle(dry_run=dry_run))
+    watcher = RequestWatcher(bus.cache, handle(dry_run=dry_run))
     bus.request()
     bus.publish_status(*answer, eviction=REFERENCE)
     bus.evict(conditions=EVICTED)
@@ -139,14 +139,14 @@ async def test_missing_status_is_reported_after_a_delay(
     seconds: float, expected: int, capsys: pytest.CaptureFixture[str]
 ) -> None:
     bus = FakeBus()
-    watcher = RequestWatcher(bus.mirror, handle())
+    watcher = RequestWatcher(bus.cache, handle())
     with pytest.raises(TimedOutError):
         await wait_for_outcome(
-            bus.mirror,
+            bus.cache,
             handle(),
             watcher,
             seconds,
-            partial(print_progress, bus.mirror, handle(), Output.TABLE),
+            partial(print_progress, bus.cache, handle(), Output.TABLE),
         )
     await watcher.close()
     assert capsys.readouterr().err.count("no controller has answered yet") == expected
@@ -155,15 +155,15 @@ async def test_missing_status_is_reported_after_a_delay(
 @pytest.mark.looptime
 async def test_status_is_reported_immediately(capsys: pytest.CaptureFixture[str]) -> None:
     bus = FakeBus()
-    watcher = RequestWatcher(bus.mirror, handle())
+    watcher = RequestWatcher(bus.cache, handle())
     bus.publish_status(*PENDING)
     with pytest.raises(TimedOutError):
         await wait_for_outcome(
-            bus.mirror,
+            bus.cache,
             handle(),
             watcher,
             0.1,
-            partial(print_progress, bus.mirror, handle(), Output.TABLE),
+            partial(print_progress, bus.cache, handle(), Output.TABLE),
         )
     await watcher.close()
     assert capsys.readouterr().err == "no Eviction yet\n"
@@ -199,7 +199,7 @@ async def test_request_is_pending_while_a_responder_is_active() -> None:
 
 async def test_rejected_message_fails_with_the_reason() -> None:
     bus = FakeBus()
-    watcher = RequestWatcher(bus.mirror, handle())
+    watcher = RequestWatcher(bus.cache, handle())
     bus.request()
     for topic in ("evictd/v1/edge-7/pressure", handle().topic):
         data = {
@@ -224,7 +224,7 @@ async def test_rejected_message_fails_with_the_reason() -> None:
 
 async def test_withdrawal_by_another_process_ends_the_wait() -> None:
     bus = FakeBus()
-    watcher = RequestWatcher(bus.mirror, handle())
+    watcher = RequestWatcher(bus.cache, handle())
     bus.publish_status(*PENDING)
     assert watcher.outcome() is None
     levels = {"domain": "evictd.io", "key": "cli", "namespace": "shop", "name": "move"}
@@ -242,7 +242,7 @@ async def test_withdrawal_by_another_process_ends_the_wait() -> None:
 @pytest.mark.looptime
 async def test_watcher_can_wait_again_after_a_timeout() -> None:
     bus = FakeBus()
-    watcher = RequestWatcher(bus.mirror, handle())
+    watcher = RequestWatcher(bus.cache, handle())
     assert not await watcher.wait_for_change(30)
     asyncio.get_running_loop().call_later(10, bus.publish_status, *PENDING)
     assert await watcher.wait_for_change(30)
@@ -265,21 +265,21 @@ def test_progress_awaits_termination_only_after_a_stop(state: str, failed: str, 
         targetResponders=[{"name": DRAIN, "priority": 100, "state": state}],
         conditions=[condition("Failed", failed, "CanceledDueToNoRequesters")],
     )
-    assert format_progress(handle().status(bus.mirror), handle().eviction(bus.mirror), NOW) == text
+    assert format_progress(handle().status(bus.cache), handle().eviction(bus.cache), NOW) == text
 
 
 def test_progress_shows_responder_heartbeat_and_deadlines() -> None:
     bus = FakeBus()
     assert format_progress(None, None, NOW) == "no controller has answered yet"
     bus.publish_status(*PENDING, eviction=REFERENCE)
-    status = handle().status(bus.mirror)
+    status = handle().status(bus.cache)
     assert format_progress(status, None, NOW) == "no Eviction yet"
     bus.evict()
-    assert format_progress(status, handle().eviction(bus.mirror), NOW) == (
+    assert format_progress(status, handle().eviction(bus.cache), NOW) == (
         f"{DRAIN} is active: copied 3 of 7 volumes; heartbeat 5s ago; responder deadline in 115s"
     )
     bus.evict(type="SoftWithDeadline", deadlineTime="2026-11-30T08:10:30Z")
-    text = format_progress(status, handle().eviction(bus.mirror), NOW)
+    text = format_progress(status, handle().eviction(bus.cache), NOW)
     assert text.endswith("eviction deadline in 30s")
 
 
@@ -288,14 +288,14 @@ async def test_finished_request_is_cleared_before_republishing() -> None:
     bus = FakeBus()
     bus.request()
     bus.publish_status(*failed("DryRun", "would have stopped shop/web"))
-    watcher = RequestWatcher(bus.mirror, handle())
+    watcher = RequestWatcher(bus.cache, handle())
     levels = handle().levels
     asyncio.get_running_loop().call_later(
         1, lambda: bus.publish(topics.REQUEST_STATUS, None, **levels)
     )
-    await clear_previous_request(bus.mirror, handle(), watcher)
+    await clear_previous_request(bus.cache, handle(), watcher)
     assert asyncio.get_running_loop().time() == 1
-    assert bus.mirror.objects(topics.REQUEST) == []
+    assert bus.cache.objects(topics.REQUEST) == []
     await watcher.close()
 
 
@@ -303,8 +303,8 @@ async def test_finished_request_is_cleared_before_republishing() -> None:
 async def test_clearing_times_out_without_a_controller() -> None:
     bus = FakeBus()
     bus.publish_status(*EVICTED)
-    watcher = RequestWatcher(bus.mirror, handle())
-    await clear_previous_request(bus.mirror, handle(), watcher)
+    watcher = RequestWatcher(bus.cache, handle())
+    await clear_previous_request(bus.cache, handle(), watcher)
     assert asyncio.get_running_loop().time() == CLEAR_TIMEOUT_SECONDS
     await watcher.close()
 
@@ -313,9 +313,9 @@ async def test_pending_request_is_not_cleared() -> None:
     bus = FakeBus()
     bus.request()
     bus.publish_status(*PENDING)
-    watcher = RequestWatcher(bus.mirror, handle())
-    await clear_previous_request(bus.mirror, handle(), watcher)
-    assert len(bus.mirror.objects(topics.REQUEST)) == 1
+    watcher = RequestWatcher(bus.cache, handle())
+    await clear_previous_request(bus.cache, handle(), watcher)
+    assert len(bus.cache.objects(topics.REQUEST)) == 1
     await watcher.close()
 
 
@@ -324,6 +324,6 @@ def test_progress_says_that_a_dry_run_stops_nothing() -> None:
     bus.request()
     bus.publish_status(*PENDING)
     bus.evict(dryRun=True)
-    (status,) = bus.mirror.objects(topics.REQUEST_STATUS)
-    (eviction,) = bus.mirror.objects(topics.EVICTION)
+    (status,) = bus.cache.objects(topics.REQUEST_STATUS)
+    (eviction,) = bus.cache.objects(topics.EVICTION)
     assert "nothing will be stopped" in format_progress(status.message, eviction.message, NOW)

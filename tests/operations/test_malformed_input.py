@@ -12,9 +12,9 @@ from evictd.cli.ranking_input import read_observation
 from evictd.core.errors import InputError
 from evictd.core.holds import CommandVerb
 from evictd.operations.eviction_requests import RequestHandle, RequestWatcher
-from evictd.operations.operator_commands import ANSWERED_REASON, OperatorCommand, ReplyWatcher
+from evictd.operations.operator_commands import ANSWERED_REASON, AddressedCommand, ReplyWatcher
 from evictd.simulation.recording import read_recording
-from evictd_schemas import Wish, topics
+from evictd_schemas import OperatorCommand, topics
 
 MALFORMED_VALUES: tuple[Any, ...] = (None, 5, "text", [], [5, None, "text"], {"wish": 5}, {}, [[]])
 
@@ -40,7 +40,7 @@ async def test_rejection_with_malformed_details_is_still_a_rejection(odd: Any) -
         pod="web",
         dry_run=False,
     )
-    watcher = RequestWatcher(bus.mirror, request)
+    watcher = RequestWatcher(bus.cache, request)
     bus.request()
     assert not await watcher.wait_for_change(0)
     message = event("MessageRejected", message="no", topic=request.topic, problems=odd)
@@ -56,15 +56,20 @@ async def test_rejection_with_malformed_details_is_still_a_rejection(odd: Any) -
 @pytest.mark.parametrize("odd", MALFORMED_VALUES, ids=str)
 async def test_malformed_command_reply_is_ignored(odd: Any) -> None:
     bus = FakeBus()
-    command = OperatorCommand(node=NODE, name="hold", wish=Wish(verb=CommandVerb.HOLD))
-    watcher = ReplyWatcher(bus.mirror, command)
+    command = AddressedCommand(
+        node=NODE, name="hold", message=OperatorCommand(verb=CommandVerb.HOLD)
+    )
+    watcher = ReplyWatcher(bus.cache, command)
     assert await watcher.next_reply(0.01) is None
     for message in (event(ANSWERED_REASON, wish=odd), event(ANSWERED_REASON)):
         bus.publish(topics.EVENT, message, worker="evictor", reason=ANSWERED_REASON)
     assert await watcher.next_reply(0.05) is None
     answer = {"wish": command.full_name, "verb": "Hold", "state": "InForce", "message": "held"}
     bus.publish(
-        topics.EVENT, event(ANSWERED_REASON, wish=answer), worker="evictor", reason=ANSWERED_REASON
+        topics.EVENT,
+        event(ANSWERED_REASON, wish=answer),
+        worker="evictor",
+        reason=ANSWERED_REASON,
     )
     reply = await watcher.next_reply(5)
     assert reply is not None

@@ -16,14 +16,14 @@ def test_workload_is_found_by_any_of_its_names() -> None:
     bus = FakeBus()
     bus.observe(pod("web"))
     for name in ("web", "shop/web", WEB, f"{NODE} shop/web"):
-        assert find_running_pod(bus.mirror, name)[0] == NODE
+        assert find_running_pod(bus.cache, name)[0] == NODE
 
 
 def test_an_eviction_is_found_by_its_workload_too() -> None:
     bus = FakeBus()
     bus.evict()
     for name in ("shop/pod-1-web", "shop/web", "web", f"{NODE} shop/pod-1-web"):
-        (found,) = bus.mirror.objects(topics.EVICTION)
+        (found,) = bus.cache.objects(topics.EVICTION)
         assert name in tuple(name_lookup.eviction_names(found))
 
 
@@ -33,7 +33,7 @@ def test_unknown_name_lists_the_available_ones() -> None:
     with pytest.raises(
         NotFoundError, match=f"there is no workload 'wbe'; available: {NODE} shop/w"
     ):
-        find_running_pod(bus.mirror, "wbe")
+        find_running_pod(bus.cache, "wbe")
 
 
 def test_ambiguous_name_is_rejected() -> None:
@@ -41,7 +41,7 @@ def test_ambiguous_name_is_rejected() -> None:
     bus.observe(pod("web"))
     bus.observe(pod("web", uid=OTHER), node="other")
     with pytest.raises(NotFoundError, match=f"shop/web exists on {NODE} and other; use --node"):
-        find_running_pod(bus.mirror, "web")
+        find_running_pod(bus.cache, "web")
     with pytest.raises(NotFoundError, match=r"there is no thing 'x'$"):
         find_one("thing", "x", [], str)
 
@@ -49,8 +49,8 @@ def test_ambiguous_name_is_rejected() -> None:
 def test_kind_prefix_is_accepted_unless_it_is_a_namespace() -> None:
     bus = FakeBus()
     bus.observe(pod("web"))
-    assert find_running_pod(bus.mirror, "pod/web")[1].name == "web"
+    assert find_running_pod(bus.cache, "pod/web")[1].name == "web"
     bus.observe(
-        structs.replace(find_running_pod(bus.mirror, "web")[1], namespace="pod"), node="other"
+        structs.replace(find_running_pod(bus.cache, "web")[1], namespace="pod"), node="other"
     )
-    assert find_running_pod(bus.mirror, "pod/web")[0] == "other"
+    assert find_running_pod(bus.cache, "pod/web")[0] == "other"

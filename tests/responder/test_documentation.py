@@ -8,7 +8,7 @@ import anyio
 import pytest
 from tests.responder.factories import make_work
 
-from evictd.responder import Ending, Responder, Work
+from evictd.responder import CancelReason, Responder, Work
 from evictd.responder.api import TIMEOUT_SECONDS
 from evictd.responder.command_hook import build_environment
 
@@ -17,7 +17,7 @@ TEXT = (Path(__file__).parents[2] / "docs" / "responders.md").read_text()
 
 def test_every_cancel_reason_is_documented() -> None:
     rows = re.findall(r"^\| `([a-z ]+)` \|", TEXT, re.MULTILINE)
-    assert set(rows) >= {str(ending) for ending in Ending}
+    assert set(rows) >= {str(ending) for ending in CancelReason}
 
 
 def test_documented_variables_match_command_environment() -> None:

@@ -10,7 +10,7 @@ from random import Random
 import anyio
 import pytest
 
-from evictd.responder import Ending, Responder, Work
+from evictd.responder import CancelReason, Responder, Work
 from evictd.testing import ResponderHarness, responder_harness
 
 pytestmark = [pytest.mark.looptime, pytest.mark.slow]
@@ -49,7 +49,7 @@ class RandomHandler:
             self.targets[work.pod.uid] -= 1
 
     async def restore(self, work: Work) -> None:
-        self._check(work.ending is Ending.CANCELED, "restored without being canceled")
+        self._check(work.ending is CancelReason.CANCELED, "restored without being canceled")
         self._check(not self.targets[work.pod.uid], "restored while work goes on")
         self.targets[work.pod.uid] += 1
         await anyio.sleep(self._random.uniform(0, 20))

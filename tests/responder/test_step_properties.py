@@ -13,9 +13,9 @@ from evictd.responder.handler_state_machine import (
     ActivationRules,
     ActivationState,
     CancelHandler,
+    CancelReason,
     CommitRequested,
     ConfirmCommit,
-    Ending,
     HandlerExited,
     Progressed,
     ReportRecovered,
@@ -89,7 +89,7 @@ class ActivationModel(RuleBasedStateMachine):
             case CancelHandler(uid=uid, ending=ending):
                 assert uid not in self.confirmed, "cancelled after the point of no return"
                 self.running[uid] = False
-                self.undoing = ending is Ending.CANCELED
+                self.undoing = ending is CancelReason.CANCELED
             case ConfirmCommit(uid=uid):
                 self.confirmed.add(uid)
             case Publish(message=message):

@@ -25,6 +25,6 @@ async def store(tmp_path: Path) -> AsyncIterator[ImageEngine]:
 @pytest.fixture
 async def docker(double: EngineDouble, tmp_path: Path) -> AsyncIterator[DockerRuntime]:
     paths = runtime.DockerPaths(cgroup=tmp_path, proc=tmp_path, own_process=tmp_path)
-    docker = DockerRuntime(Engine(double.address), places=paths)
+    docker = DockerRuntime(Engine(double.address), paths=paths)
     yield docker
     await docker.close()

@@ -41,7 +41,7 @@ class Tree:
         return directory
 
     def runtime(self, parent: str = "/pods", own: int = 1) -> CgroupRuntime:
-        return CgroupRuntime(parent, own_process_id=own, places=self.paths)
+        return CgroupRuntime(parent, own_process_id=own, paths=self.paths)
 
 
 def listed(runtime: CgroupRuntime) -> Listing:
@@ -159,7 +159,7 @@ def test_parent_owned_by_an_engine_is_ignored(tree: Tree) -> None:
 
 def test_missing_cgroup_mount_makes_listing_incomplete(tmp_path: Path) -> None:
     paths = CgroupPaths(cgroup=tmp_path / "none", proc=tmp_path, run=tmp_path)
-    runtime = CgroupRuntime("/pods", own_process_id=1, places=paths)
+    runtime = CgroupRuntime("/pods", own_process_id=1, paths=paths)
     listing = listed(runtime)
     assert not listing.complete
     assert listing.problems == (f"no cgroup file system is mounted at {tmp_path / 'none'}",)
@@ -171,7 +171,7 @@ def test_cgroup_containing_evictd_is_always_protected(tree: Tree) -> None:
     runtime = CgroupRuntime(
         "/pods",
         own_process_id=42,
-        places=tree.paths,
+        paths=tree.paths,
         settings_for=lambda _, __: WorkloadSettings(protect=False, restore="auto"),
     )
     pods = {workload.pod.name: workload.pod for workload in listed(runtime).workloads}
@@ -227,9 +227,9 @@ async def test_stopped_cgroup_exists_until_its_directory_is_removed(
     tree: Tree, pods: CgroupRuntime
 ) -> None:
     directory = await in_thread(lambda: tree.group("pods/job"))
-    assert await pods.keeps("pods", "job", "/pods/job") is True
+    assert await pods.exists("pods", "job", "/pods/job") is True
     await in_thread(lambda: shutil.rmtree(directory))
-    assert await pods.keeps("pods", "job", "/pods/job") is False
-    assert await pods.keeps("pods", "job", "/other/pods/job") is None
+    assert await pods.exists("pods", "job", "/pods/job") is False
+    assert await pods.exists("pods", "job", "/other/pods/job") is None
     await in_thread(lambda: shutil.rmtree(tree.paths.cgroup))
-    assert await pods.keeps("pods", "job", "/pods/job") is None
+    assert await pods.exists("pods", "job", "/pods/job") is None

@@ -56,7 +56,7 @@ def write(tmp_path: Path) -> FileWriter:
 @pytest.fixture
 def runtime(tmp_path: Path, write: FileWriter) -> CgroupRuntime:
     paths = CgroupPaths(cgroup=tmp_path / "cgroup", proc=tmp_path / "proc", run=tmp_path / "run")
-    return CgroupRuntime("/pods", own_process_id=1, places=paths)
+    return CgroupRuntime("/pods", own_process_id=1, paths=paths)
 
 
 def listed(runtime: CgroupRuntime) -> Listing:
@@ -144,7 +144,7 @@ async def test_stop_of_unreadable_cgroup_fails_with_reason(
 def test_cgroup_removed_during_listing_is_omitted(
     runtime: CgroupRuntime, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    oldest = runtime.find_oldest_process
+    oldest = cgroup_runtime.find_oldest_process
 
     def slow(*arguments: Any) -> Any:
         process = oldest(*arguments)

@@ -149,7 +149,7 @@ def test_cgroup_with_an_unusable_name_is_reported(tmp_path: Path, name: str) -> 
     (tmp_path / "cgroup.controllers").write_text("memory pids\n")
     (tmp_path / "jobs" / name).mkdir(parents=True)
     paths = runtime.CgroupPaths(cgroup=tmp_path, proc=tmp_path, run=tmp_path)
-    listing = anyio.run(runtime.CgroupRuntime("/jobs", own_process_id=1, places=paths).list)
+    listing = anyio.run(runtime.CgroupRuntime("/jobs", own_process_id=1, paths=paths).list)
     (problem,) = listing.problems
     assert repr(name) in problem
     assert problem.isprintable()

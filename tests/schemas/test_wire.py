@@ -40,20 +40,20 @@ def payload(example: dict) -> bytes:
 
 @pytest.mark.parametrize("example", VALID)
 def test_example_survives_round_trip(example: dict) -> None:
-    kind = topics.place(example["topic"]).kind
+    kind = topics.parse(example["topic"]).kind
     message = msgspec.json.decode(payload(example), type=kind.message)
     assert msgspec.json.decode(msgspec.json.encode(message), type=kind.message) == message
 
 
 @pytest.mark.parametrize("example", VALID)
 def test_example_matches_json_schema(example: dict) -> None:
-    kind = topics.place(example["topic"]).kind
+    kind = topics.parse(example["topic"]).kind
     jsonschema.validate(example["payload"], export.json_schema(kind.message))
 
 
 @pytest.mark.parametrize("example", VALID)
 def test_encoded_message_matches_json_schema(example: dict) -> None:
-    kind = topics.place(example["topic"]).kind
+    kind = topics.parse(example["topic"]).kind
     message = msgspec.json.decode(payload(example), type=kind.message)
     written = json.loads(msgspec.json.encode(message))
     jsonschema.validate(written, export.json_schema(kind.message))
@@ -61,7 +61,7 @@ def test_encoded_message_matches_json_schema(example: dict) -> None:
 
 @pytest.mark.parametrize("example", INVALID)
 def test_invalid_example_fails_at_expected_field(example: dict) -> None:
-    kind = topics.place(example["topic"]).kind
+    kind = topics.parse(example["topic"]).kind
     with pytest.raises(msgspec.MsgspecError) as refusal:
         msgspec.json.decode(payload(example), type=kind.message)
     _, _, path = str(refusal.value).partition(" - at `")
@@ -109,7 +109,7 @@ def test_built_topic_parses_back(topic: topics.Topic, data: st.DataObject) -> No
     names = {level[1:-1]: data.draw(levels) for level in topic.levels if level.startswith("{")}
     node = data.draw(levels)
     built = topic.at(node, **names)
-    parsed = topics.place(built)
+    parsed = topics.parse(built)
     assert parsed is not None
     assert (parsed.kind, parsed.node, dict(parsed.names)) == (topic, node, names)
     assert topics.matches(topic.everywhere(), built)
@@ -119,7 +119,7 @@ def test_built_topic_parses_back(topic: topics.Topic, data: st.DataObject) -> No
 def test_participant_name_round_trips_through_two_levels() -> None:
     built = topics.REGISTRATION.at("edge-7", **topics.levels("acme.io/drain"))
     assert built == "evictd/v1/edge-7/responders/acme.io/drain"
-    parsed = topics.place(built)
+    parsed = topics.parse(built)
     assert parsed is not None
     assert parsed.participant == "acme.io/drain"
 

@@ -7,9 +7,9 @@ import pytest
 from tests.simulation.harness import NODE, Harness
 from tests.simulation.test_eviction import rules_of, shop
 
+from evictd.app import event_log
+from evictd.app.pressure_log import PressureLog, Record
 from evictd.core.compiled_config import Mode
-from evictd.infra import event_log
-from evictd.infra.pressure_log import PressureLog, Record
 from evictd.views.pressure_report import build_report
 
 pytestmark = pytest.mark.looptime

@@ -31,7 +31,7 @@ from evictd.simulation.recording import (
     to_recorded_message,
 )
 from evictd.simulation.replay import replay
-from evictd_schemas import Decision, Loss, topics
+from evictd_schemas import Decision, DiskDecline, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import Role
 
@@ -180,7 +180,7 @@ def with_losses(line: RecordedMessage) -> RecordedMessage:
     """Add disk growth to a recorded Decision, as if measured before the recording began."""
     if line.topic != topics.DECISION.at(NODE) or not line.content:
         return line
-    loss = Loss(signal="nodefs.available", lost=7, seconds=60, unattributed=7)
+    loss = DiskDecline(signal="nodefs.available", lost=7, seconds=60, unattributed=7)
     decision = msgspec.json.decode(line.content, type=Decision)
     payload = msgspec.json.encode(msgspec.structs.replace(decision, losses=(loss,)))
     return msgspec.structs.replace(line, payload=msgspec.Raw(payload))

@@ -14,14 +14,14 @@ from evictd.infra.bus import Router
 from evictd.simulation.loader import load_scenario
 from evictd.simulation.node import SimulatedMachine, growing
 from evictd.simulation.runner import run_scenario
-from evictd_schemas import Decision, Stopped, Wish, topics
+from evictd_schemas import Decision, OperatorCommand, Stopped, topics
 from evictd_schemas.topics import Role
 
 pytestmark = pytest.mark.looptime
 
 HOG = topics.STOPPED.at(NODE, namespace="shop", name="hog")
 ORDER = topics.ORDER.at(NODE, name="restore")
-COMMAND_TOPIC = topics.WISH.at(NODE, domain="acme.io", key="ann", name="mine")
+COMMAND_TOPIC = topics.OPERATOR_COMMAND.at(NODE, domain="acme.io", key="ann", name="mine")
 
 
 def spike() -> SimulatedMachine:
@@ -131,7 +131,9 @@ async def test_repeated_evictions_back_off_restores() -> None:
 
 def send_command(router: Router, verb: str | None, target: str | None = "shop/hog") -> None:
     """Publish an operator command, or clear it if `verb` is None."""
-    payload = b"" if verb is None else msgspec.json.encode(Wish(verb=verb, target=target))
+    payload = (
+        b"" if verb is None else msgspec.json.encode(OperatorCommand(verb=verb, target=target))
+    )
     router.publish(COMMAND_TOPIC, payload, retain=True)
 
 
@@ -177,9 +179,7 @@ async def test_node_hold_delays_restore_until_released() -> None:
 
 @pytest.mark.parametrize("gap_seconds", [0.0, 0.1, 5.0])
 async def test_forgotten_workload_stays_stopped_after_worker_restarts(gap_seconds: float) -> None:
-    """Both workers restart just after the command, while the journal still has the
-    Stopped record.
-    """
+    """Both workers restart just after the command, while the journal has the Stopped record."""
     machine = spike()
     harness = Harness(machine, rules_of())
     restarted = (Role.EVICTOR, Role.RESPONDER)

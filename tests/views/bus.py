@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.infra.bus import Router
 from evictd_schemas import topics
@@ -33,8 +33,8 @@ class FakeBus:
 
     def __init__(self) -> None:
         self.router = Router()
-        self.mirror = Mirror(self.router)
-        self.router.attach(self.mirror)
+        self.cache = Cache(self.router)
+        self.router.attach(self.cache)
 
     def publish(self, kind: Topic[Any], message: dict[str, Any] | None, **names: str) -> None:
         """Publish a message, or clear the topic if it is None."""

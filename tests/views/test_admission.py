@@ -93,6 +93,6 @@ def test_outdated_state_is_not_used(
     bus.publish(topics.OBSERVATION, message)
     if status is not None:
         bus.publish_pressure(status)
-    found = explain_outdated(bus.mirror, NODE, NOW + timedelta(seconds=now))
+    found = explain_outdated(bus.cache, NODE, NOW + timedelta(seconds=now))
     assert found.startswith(problem)
     assert bool(found) is bool(problem)

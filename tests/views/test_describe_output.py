@@ -23,7 +23,7 @@ def parse_fields(lines: Iterable[str]) -> dict[str, str]:
 def test_eviction_shows_chain_deadline_and_conditions() -> None:
     bus = FakeBus()
     bus.evict(type="SoftWithDeadline", deadlineTime=ago(-30), round=1)
-    (found,) = bus.mirror.objects(topics.EVICTION)
+    (found,) = bus.cache.objects(topics.EVICTION)
     lines = [*describe_output.describe_eviction(found, NOW)]
     fields = parse_fields(lines)
     assert fields["Target"] == f"shop/web ({WEB})"
@@ -55,7 +55,7 @@ def test_retryable_failure_shows_next_retry() -> None:
     failure = {"cause": "Budget", "attempts": 3, "nextTryTime": ago(-40)}
     entry = {"name": DRAIN, "startTime": ago(60), "message": "kept", "setback": failure}
     bus.evict(responders=[entry])
-    (found,) = bus.mirror.objects(topics.EVICTION)
+    (found,) = bus.cache.objects(topics.EVICTION)
     assert any(
         line.endswith("kept [retry in 40s]")
         for line in describe_output.describe_eviction(found, NOW)
@@ -65,7 +65,7 @@ def test_retryable_failure_shows_next_retry() -> None:
 def test_forced_eviction_shows_what_forced_it() -> None:
     bus = FakeBus()
     bus.evict(forced={"by": "evictd.io/node-pressure", "time": ago(7)}, targetResponders=[])
-    (found,) = bus.mirror.objects(topics.EVICTION)
+    (found,) = bus.cache.objects(topics.EVICTION)
     lines = [*describe_output.describe_eviction(found, NOW)]
     assert parse_fields(lines)["Forced"] == "by evictd.io/node-pressure 7s ago"
     assert lines[-1] == "  the target workload has not been observed yet"
@@ -74,14 +74,14 @@ def test_forced_eviction_shows_what_forced_it() -> None:
 def test_request_shows_status_and_eviction() -> None:
     bus = FakeBus()
     bus.request(type="SoftWithDeadline", deadlineSeconds=60)
-    (found,) = bus.mirror.objects(topics.REQUEST)
+    (found,) = bus.cache.objects(topics.REQUEST)
     assert (
-        parse_fields(describe_output.describe_request(bus.mirror, found, NOW))["Status"]
+        parse_fields(describe_output.describe_request(bus.cache, found, NOW))["Status"]
         == "no status yet"
     )
     bus.publish_status(*PENDING, eviction=REFERENCE)
     bus.evict()
-    lines = [*describe_output.describe_request(bus.mirror, found, NOW)]
+    lines = [*describe_output.describe_request(bus.cache, found, NOW)]
     fields = parse_fields(lines[: lines.index("")])
     assert (fields["Deadline"], fields["State"]) == ("60 s after it was received", "Running")
     assert parse_fields(lines)["Eviction"] == "shop/pod-1-web"
@@ -91,8 +91,8 @@ def test_workload_shows_rank_in_last_decision() -> None:
     bus = FakeBus()
     bus.observe(pod("web", managedBy="systemd", protected=True))
     bus.decide({"pod": pod("web"), "verdict": "Victim", "why": "uses most"})
-    node, found = find_running_pod(bus.mirror, "web")
-    fields = parse_fields(describe_output.describe_workload(bus.mirror, node, found, NOW))
+    node, found = find_running_pod(bus.cache, "web")
+    fields = parse_fields(describe_output.describe_workload(bus.cache, node, found, NOW))
     assert fields["Last decision"] == "Victim, number 1 of 1 for memory.available: uses most"
     assert fields["Protection"] == "protected, managed by systemd"
 
@@ -103,8 +103,8 @@ def test_responder_shows_active_evictions() -> None:
     domain, _, key = DRAIN.partition("/")
     fields = {"status": "ready", "priority": 10000, "selector": {"matchLabels": {"drain": "yes"}}}
     bus.publish(topics.REGISTRATION, fields, domain=domain, key=key)
-    (responder,) = responders.list_responders(bus.mirror, NOW)
-    lines = [*describe_output.describe_responder(bus.mirror, responder, NOW)]
+    (responder,) = responders.list_responders(bus.cache, NOW)
+    lines = [*describe_output.describe_responder(bus.cache, responder, NOW)]
     found = parse_fields(lines)
     assert found["Responder"] == DRAIN
     assert found["Status"] == "ready"
@@ -120,15 +120,15 @@ def test_resources_have_json_and_yaml_documents() -> None:
     bus = FakeBus()
     bus.observe(pod("web"))
     bus.evict()
-    eviction = describe.find_resource(bus.mirror, Selection(kind="evictions"), "web").document
+    eviction = describe.find_resource(bus.cache, Selection(kind="evictions"), "web").document
     assert eviction["metadata"]["name"] == "pod-1-web"
     assert eviction["node"] == NODE
-    workload = describe.find_resource(bus.mirror, Selection(kind="workloads"), "shop/web").document
+    workload = describe.find_resource(bus.cache, Selection(kind="workloads"), "shop/web").document
     assert (workload["node"], workload["name"]) == (NODE, "web")
     domain, _, key = DRAIN.partition("/")
     bus.publish(topics.REGISTRATION, {"status": "ready"}, domain=domain, key=key)
     assert (
-        describe.find_resource(bus.mirror, Selection(kind="responders"), DRAIN).document["status"]
+        describe.find_resource(bus.cache, Selection(kind="responders"), DRAIN).document["status"]
         == "ready"
     )
     assert '"node": "edge-7"' in formatting.format_document(workload, "json")
@@ -137,8 +137,8 @@ def test_resources_have_json_and_yaml_documents() -> None:
 
 def workload_fields(bus: FakeBus) -> dict[str, str]:
     """Parse the `Label: value` lines that describe shop/web."""
-    node, found = find_running_pod(bus.mirror, "web")
-    lines = describe_output.describe_workload(bus.mirror, node, found, NOW)
+    node, found = find_running_pod(bus.cache, "web")
+    lines = describe_output.describe_workload(bus.cache, node, found, NOW)
     pairs = (line.split(":", 1) for line in lines if ":" in line)
     return {label: value.strip() for label, value in pairs}
 
@@ -166,6 +166,6 @@ def test_plan_describes_the_eviction_action(action: str, expected: str) -> None:
     bus.observe(pod("web", action=action))
     assert [
         *eviction_plan.format_plan(
-            eviction_plan.build_plan(bus.mirror, *find_running_pod(bus.mirror, "web"), ())
+            eviction_plan.build_plan(bus.cache, *find_running_pod(bus.cache, "web"), ())
         )
     ][-1].endswith(expected)

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.evictor.stage import Stage, amount, pod_of, rules_of
+from tests.evictor.harness import EvictorHarness, amount, pod_of, rules_of
 
 from evictd.core.compiled_config import Candidates, Mode
 from evictd.evictor.inputs import OrderStatusUpdate
@@ -13,8 +13,8 @@ from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.views import ranking
 from evictd_schemas import (
     ContainerStatistics,
+    DiskDecline,
     FileSystemStatistics,
-    Loss,
     OrderStatus,
     Pod,
     PodStatistics,
@@ -47,41 +47,43 @@ def writer(name: str, layer: str, logs: str = "0", **fields: Any) -> Pod:
     return pod_of(name, stats=PodStatistics(containers=(entry,)), **fields)
 
 
-def reason(stage: Stage, left: str, *pods: Pod) -> str:
+def reason(harness: EvictorHarness, left: str, *pods: Pod) -> str:
     """Observe the pods with `left` disk space available and return the decision's reason."""
-    stage.pods = list(pods)
-    decision = stage.observe(signals={"nodefs.available": left}, after=30).decision
+    harness.pods = list(pods)
+    decision = harness.observe(signals={"nodefs.available": left}, after=30).decision
     assert decision is not None
     return decision.reason
 
 
 def test_example_matches_rank_output() -> None:
-    stage = Stage(rules_of("nodefs.available<2Gi", mode=Mode.OBSERVE, reclaim_steps=STEPS))
-    reason(stage, "9Gi", writer("db", "9Gi"), writer("web", "0"))
-    reason(stage, "1Gi", writer("db", "9Gi"), writer("web", "6Gi", "1Gi"))
-    reclaim = stage.state.reclaiming
+    harness = EvictorHarness(
+        rules_of("nodefs.available<2Gi", mode=Mode.OBSERVE, reclaim_steps=STEPS)
+    )
+    reason(harness, "9Gi", writer("db", "9Gi"), writer("web", "0"))
+    reason(harness, "1Gi", writer("db", "9Gi"), writer("web", "6Gi", "1Gi"))
+    reclaim = harness.state.reclaiming
     assert reclaim is not None
     status = OrderStatus(order_uid=reclaim.order_uid, state="Refused", steps=OFFERED)
-    decision = stage.deliver(OrderStatusUpdate(name="reclaim", status=status)).decision
-    stage.restart()
-    update = stage.evaluate(signals={"nodefs.available": "1Gi"}, after=10)
+    decision = harness.deliver(OrderStatusUpdate(name="reclaim", status=status)).decision
+    harness.restart()
+    update = harness.evaluate(signals={"nodefs.available": "1Gi"}, after=10)
     assert update is not None
-    state = stage.state.as_told(decision)
-    snapshot = NodeSnapshot(rules=stage.rules, state=state, update=update, now=stage.now)
+    state = harness.state.with_published_growth(decision)
+    snapshot = NodeSnapshot(rules=harness.rules, state=state, update=update, now=harness.now)
     shown = re.findall(r"```console\n(.*?)```", TEXT, re.DOTALL)[0]
     assert "\n".join(ranking.format_ranking(snapshot, explain_ranking(snapshot))) + "\n" == shown
 
 
-def host(**fields: Any) -> Stage:
+def host(**fields: Any) -> EvictorHarness:
     """Return an evictor in `act` mode without reclaim steps."""
-    return Stage(rules_of("nodefs.available<2Gi", reclaim_steps=(), **fields))
+    return EvictorHarness(rules_of("nodefs.available<2Gi", reclaim_steps=(), **fields))
 
 
 def grown(before: tuple[str, Pod], after: tuple[str, Pod]) -> str:
     """Return the reason after two samples of `(available space, writer)` beside an idle pod."""
-    stage = host()
+    harness = host()
     for left, pod in (before, after):
-        text = reason(stage, left, pod, writer("db", "9Gi"))
+        text = reason(harness, left, pod, writer("db", "9Gi"))
     return text
 
 
@@ -103,11 +105,11 @@ def slow() -> str:
 
 
 def ended() -> str:
-    stage = host()
-    reason(stage, "4Gi", writer("web", "0"), writer("db", "9Gi"))
-    stage.pods = [writer("web", "3Gi"), writer("db", "9Gi")]
-    stage.observe(signals={"nodefs.available": "3Gi"}, after=30)
-    return reason(stage, "1Gi", writer("db", "9Gi"))
+    harness = host()
+    reason(harness, "4Gi", writer("web", "0"), writer("db", "9Gi"))
+    harness.pods = [writer("web", "3Gi"), writer("db", "9Gi")]
+    harness.observe(signals={"nodefs.available": "3Gi"}, after=30)
+    return reason(harness, "1Gi", writer("db", "9Gi"))
 
 
 def burst() -> str:
@@ -115,17 +117,17 @@ def burst() -> str:
 
 
 def cache() -> str:
-    stage = host()
+    harness = host()
     for left, size in (("800Mi", "500Mi"), *[("1300Mi", "0")] * 2):
-        reason(stage, left, writer("web", size))
-    return reason(stage, "1000Mi", writer("web", "300Mi"))
+        reason(harness, left, writer("web", size))
+    return reason(harness, "1000Mi", writer("web", "300Mi"))
 
 
 def finished() -> str:
-    stage = host()
-    reason(stage, "1300Mi", writer("web", "0"))
-    reason(stage, "1000Mi", writer("web", "300Mi"))
-    return reason(stage, "1000Mi", writer("web", "300Mi"))
+    harness = host()
+    reason(harness, "1300Mi", writer("web", "0"))
+    reason(harness, "1000Mi", writer("web", "300Mi"))
+    return reason(harness, "1000Mi", writer("web", "300Mi"))
 
 
 def no_candidate() -> str:
@@ -145,5 +147,5 @@ def test_no_reason_is_left_out() -> None:
 
 
 def test_decision_fields_are_documented() -> None:
-    for name in (*Loss.__struct_encode_fields__, *ReclaimOutcome.__struct_encode_fields__):
+    for name in (*DiskDecline.__struct_encode_fields__, *ReclaimOutcome.__struct_encode_fields__):
         assert name in {"signal", "time"} or f"`{name}`" in TEXT, name

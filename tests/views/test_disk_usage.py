@@ -40,7 +40,7 @@ def rows(bus: FakeBus) -> dict[str, dict[str, str]]:
     """Return the wide workload rows by name."""
     kind = KINDS["workloads"]
     head = (*kind.columns, *kind.wide_columns)
-    found = kind.items(bus.mirror, NOW)
+    found = kind.items(bus.cache, NOW)
     return {item.name: dict(zip(head, (*item.cells, *item.wide), strict=True)) for item in found}
 
 
@@ -57,8 +57,8 @@ def test_workload_row_shows_disk_usage_and_write_rate(bus: FakeBus) -> None:
 
 
 def test_workload_details_show_disk_usage_and_write_rate(bus: FakeBus) -> None:
-    node, found = find_running_pod(bus.mirror, "web")
-    lines = [*describe_output.describe_workload(bus.mirror, node, found, NOW)]
+    node, found = find_running_pod(bus.cache, "web")
+    lines = [*describe_output.describe_workload(bus.cache, node, found, NOW)]
     (disk_line,) = (line for line in lines if line.startswith("Disk"))
     assert disk_line.endswith("layer 900Mi, logs 100Mi; writes 38Mi/s, <1 inodes/s")
 
@@ -82,5 +82,5 @@ def test_next_disk_victim_depends_on_profile(
     writer = {"pod": pod("web"), "verdict": verdict, "why": "wrote most"}
     bus.decide(candidates, writer, signal="nodefs.available")
     configuration = load_text(f"profile: {profile}\n", "f").configuration
-    found = find_next_victim(get_ranking(bus.mirror, rules_of(configuration, NODE), NODE, NOW), ())
+    found = find_next_victim(get_ranking(bus.cache, rules_of(configuration, NODE), NODE, NOW), ())
     assert (found and found.name) == following_name

@@ -16,7 +16,7 @@ def test_plan_lists_responders_and_worst_case() -> None:
     bus.observe(pod("web", evictionResponders=named, terminationGracePeriodSeconds=30))
     registration = {"status": "ready", "namespaces": ["shop"], "heartbeatDeadlineSeconds": 300}
     bus.publish(topics.REGISTRATION, registration, domain="acme.io", key="copy")
-    plan = eviction_plan.build_plan(bus.mirror, *find_running_pod(bus.mirror, "web"), ())
+    plan = eviction_plan.build_plan(bus.cache, *find_running_pod(bus.cache, "web"), ())
     text = "\n".join(eviction_plan.format_plan(plan))
     assert "1.  acme.io/copy                        10000     registration (ready)" in text
     assert "2.  acme.io/drain                       10000     the workload" in text
@@ -37,7 +37,7 @@ def test_stop_is_immediate_without_responders() -> None:
     bus.observe(pod("web"))
     text = "\n".join(
         eviction_plan.format_plan(
-            eviction_plan.build_plan(bus.mirror, *find_running_pod(bus.mirror, "web"), ())
+            eviction_plan.build_plan(bus.cache, *find_running_pod(bus.cache, "web"), ())
         )
     )
     assert "No custom responders: the stop begins immediately." in text
@@ -57,7 +57,7 @@ def test_plan_checks_each_matching_budget() -> None:
         min_available(1, name="some", app="web"),
         min_available(9, app="db"),
     )
-    plan = eviction_plan.build_plan(bus.mirror, *find_running_pod(bus.mirror, "web"), budgets)
+    plan = eviction_plan.build_plan(bus.cache, *find_running_pod(bus.cache, "web"), budgets)
     text = list(eviction_plan.format_plan(plan))
     refusal = "budget web (minAvailable 2) needs 2 healthy of 2, and 1 would be left"
     again = "The stop is retried after 5s, doubling to 10m."
@@ -77,13 +77,13 @@ def test_stopped_workloads_count_against_the_budget() -> None:
     bus.observe(pod("web", labels={"app": "web"}))
     budget = Budget(name="web", maximum_unavailable=Portion(amount=1))
     (allowed,) = eviction_plan.build_plan(
-        bus.mirror, *find_running_pod(bus.mirror, "web"), [budget]
+        bus.cache, *find_running_pod(bus.cache, "web"), [budget]
     ).budgets
     assert allowed[1] is None
     stopped = {"uid": OTHER, "time": ago(60), "labels": {"app": "web"}}
     bus.publish(topics.STOPPED, stopped, namespace="shop", name="web-2")
     (blocked,) = eviction_plan.build_plan(
-        bus.mirror, *find_running_pod(bus.mirror, "web"), [budget]
+        bus.cache, *find_running_pod(bus.cache, "web"), [budget]
     ).budgets
     assert blocked[1] == "budget web (maxUnavailable 1) needs 1 healthy of 2, and 0 would be left"
 
@@ -95,7 +95,7 @@ def test_incomplete_observation_blocks_the_budget() -> None:
         {"node": NODE, "time": ago(1), "signals": {}, "pods": [pod("web")], "podsComplete": False},
     )
     (blocked,) = eviction_plan.build_plan(
-        bus.mirror, *find_running_pod(bus.mirror, "web"), [min_available(1)]
+        bus.cache, *find_running_pod(bus.cache, "web"), [min_available(1)]
     ).budgets
     assert blocked[1] is not None
     assert (

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 from tests.views.bus import NODE, NOW, FakeBus, ago
 
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.config import rules_of
 from evictd.views.nodes import assess_node, list_conditions, list_node_names, list_nodes
 from evictd.views.status import build_status
@@ -36,7 +36,7 @@ def build_bus(interval_seconds: float | None = 10, **workers: str) -> FakeBus:
     ],
 )
 def test_worker_statuses(workers: dict[str, str], health: str) -> None:
-    assert assess_node(build_bus(**workers).mirror, NODE, NOW)[0] == health
+    assert assess_node(build_bus(**workers).cache, NODE, NOW)[0] == health
 
 
 @pytest.mark.parametrize(
@@ -45,18 +45,18 @@ def test_worker_statuses(workers: dict[str, str], health: str) -> None:
 )
 def test_old_retained_observation(interval: float | None, age: float, is_silent: bool) -> None:
     router, now = build_bus(interval, all="ready").router, NOW + timedelta(seconds=age)
-    router.attach(mirror := Mirror(router))
-    status = build_status(mirror, rules_of(Configuration(), NODE), NODE, now)
+    router.attach(cache := Cache(router))
+    status = build_status(cache, rules_of(Configuration(), NODE), NODE, now)
     assert (bool(status.unreachable), status.known) == (is_silent, not is_silent)
-    rows = (*list_nodes(mirror, now), *list_conditions(mirror, now))
+    rows = (*list_nodes(cache, now), *list_conditions(cache, now))
     assert {"Unknown" in row.cells for row in rows} == {is_silent}
 
 
 def test_live_observation_is_fresh_whatever_the_clocks_say() -> None:
-    assert assess_node(build_bus().mirror, NODE, NOW + timedelta(hours=1))[0] == "Healthy"
+    assert assess_node(build_bus().cache, NODE, NOW + timedelta(hours=1))[0] == "Healthy"
 
 
 def test_host_with_only_a_gateway_is_not_a_node() -> None:
     bus = FakeBus()
     bus.publish(topics.WORKER, {"worker": "gateway", "status": "ready"}, worker="gateway")
-    assert list_node_names(bus.mirror) == []
+    assert list_node_names(bus.cache) == []

@@ -4,7 +4,7 @@ from typing import Any
 
 import msgspec
 import pytest
-from tests.evictor.stage import Stage, amount, pod_of, rules_of, uid_of
+from tests.evictor.harness import EvictorHarness, amount, pod_of, rules_of, uid_of
 
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import Emit
@@ -39,32 +39,39 @@ def writer(name: str, layer: str, logs: str = "0", inodes: int = 0, **fields: An
 
 
 def take_snapshot(
-    stage: Stage, signal: str = "nodefs.available"
+    harness: EvictorHarness, signal: str = "nodefs.available"
 ) -> tuple[NodeSnapshot, Explanation]:
     """Return what `rank` would read ten seconds after the last decision."""
-    decision = stage.state.decision
-    stage.restart()
-    update = stage.evaluate(signals={"nodefs.available": "1Gi"}, after=10)
+    decision = harness.state.decision
+    harness.restart()
+    update = harness.evaluate(signals={"nodefs.available": "1Gi"}, after=10)
     assert update is not None
     snapshot = NodeSnapshot(
-        rules=stage.rules, state=stage.state.as_told(decision), update=update, now=stage.now
+        rules=harness.rules,
+        state=harness.state.with_published_growth(decision),
+        update=update,
+        now=harness.now,
     )
     return snapshot, explain_ranking(snapshot, signal)
 
 
 @pytest.fixture
-def full() -> Stage:
+def full() -> EvictorHarness:
     """Return a node in `observe` mode whose disk is being filled by `small`."""
     steps = tuple(step.step for step in OFFERED)
-    stage = Stage(rules_of("nodefs.available<2Gi", mode=Mode.OBSERVE, reclaim_steps=steps))
-    stage.pods = [writer("big", "9Gi"), writer("small", "0")]
-    stage.observe(signals={"nodefs.available": "9Gi", "nodefs.inodesFree": "9k"}, after=30)
-    stage.pods = [writer("big", "9Gi"), writer("small", "6Gi", "1Gi", inodes=60)]
-    result = stage.observe(signals={"nodefs.available": "1Gi", "nodefs.inodesFree": "8k"}, after=30)
+    harness = EvictorHarness(
+        rules_of("nodefs.available<2Gi", mode=Mode.OBSERVE, reclaim_steps=steps)
+    )
+    harness.pods = [writer("big", "9Gi"), writer("small", "0")]
+    harness.observe(signals={"nodefs.available": "9Gi", "nodefs.inodesFree": "9k"}, after=30)
+    harness.pods = [writer("big", "9Gi"), writer("small", "6Gi", "1Gi", inodes=60)]
+    result = harness.observe(
+        signals={"nodefs.available": "1Gi", "nodefs.inodesFree": "8k"}, after=30
+    )
     (order,) = result.orders
     status = OrderStatus(order_uid=order.uid, state="Refused", steps=OFFERED)
-    stage.deliver(OrderStatusUpdate(name="reclaim", status=status))
-    return stage
+    harness.deliver(OrderStatusUpdate(name="reclaim", status=status))
+    return harness
 
 
 HEAD = """\
@@ -83,7 +90,7 @@ stopping a workload frees no space, so only workloads filling the disk are stopp
 """
 
 
-def test_rank_shows_reclaimable_space_growth_and_writers(full: Stage) -> None:
+def test_rank_shows_reclaimable_space_growth_and_writers(full: EvictorHarness) -> None:
     assert (
         "\n".join(ranking.format_ranking(*take_snapshot(full)))
         == HEAD
@@ -95,10 +102,10 @@ def test_rank_shows_reclaimable_space_growth_and_writers(full: Stage) -> None:
     )
 
 
-def test_explain_shows_workload_growth(full: Stage) -> None:
+def test_explain_shows_workload_growth(full: EvictorHarness) -> None:
     snapshot, explanation = take_snapshot(full)
     lines = "\n".join(
-        ranking.format_explanation(snapshot, explanation, explanation.place_of(uid_of("small")))
+        ranking.format_explanation(snapshot, explanation, explanation.index_of(uid_of("small")))
     )
     assert lines.startswith(
         HEAD
@@ -109,21 +116,21 @@ shop/small is evicted first for nodefs.available.
   nodefs.inodesFree: wrote 60 inodes in 30 s (2 inodes/s)
 """
     )
-    idle = ranking.format_explanation(snapshot, explanation, explanation.place_of(uid_of("big")))
+    idle = ranking.format_explanation(snapshot, explanation, explanation.index_of(uid_of("big")))
     assert "  no growth detected on this filesystem" in [*idle]
 
 
-def test_growth_is_also_shown_for_memory_ranking(full: Stage) -> None:
+def test_growth_is_also_shown_for_memory_ranking(full: EvictorHarness) -> None:
     snapshot, explanation = take_snapshot(full, "memory.available")
     lines = [
-        *ranking.format_explanation(snapshot, explanation, explanation.place_of(uid_of("small")))
+        *ranking.format_explanation(snapshot, explanation, explanation.index_of(uid_of("small")))
     ]
     assert "  nodefs.available: wrote 7Gi in 30 s (238.9Mi/s), 1Gi of it to its logs" in lines
     assert not [line for line in lines if "reclaim" in line or "decided" in line]
     assert "WRITES" not in "\n".join(ranking.format_ranking(snapshot, explanation))
 
 
-def test_json_contains_loss_and_reclaim(full: Stage) -> None:
+def test_json_contains_loss_and_reclaim(full: EvictorHarness) -> None:
     decision = full.state.decision
     assert decision is not None
     document = ranking.build_ranking_document(take_snapshot(full)[1])
@@ -133,9 +140,9 @@ def test_json_contains_loss_and_reclaim(full: Stage) -> None:
 
 
 def test_growth_is_unknown_without_a_decision() -> None:
-    stage = Stage(rules_of("nodefs.available<2Gi", reclaim_steps=("images", "cache")))
-    stage.pods = [writer("web", "1Gi")]
-    snapshot, explanation = take_snapshot(stage)
+    harness = EvictorHarness(rules_of("nodefs.available<2Gi", reclaim_steps=("images", "cache")))
+    harness.pods = [writer("web", "1Gi")]
+    snapshot, explanation = take_snapshot(harness)
     text = "\n".join(ranking.format_explanation(snapshot, explanation, 0))
     assert "reclaimed before evicting: images, cache\n" in text
     assert "write rates are unknown until disk usage has been scanned twice\n" in text
@@ -143,38 +150,38 @@ def test_growth_is_unknown_without_a_decision() -> None:
 
 
 def test_what_reclaim_kept_is_shown_while_its_step_is_skipped() -> None:
-    stage = Stage(rules_of("nodefs.available<2Gi", reclaim_steps=("images", "cache")))
+    harness = EvictorHarness(rules_of("nodefs.available<2Gi", reclaim_steps=("images", "cache")))
     kept = Kept(reason="RecentlyUsed", listed_bytes=5 << 20, message="cache (lower a)", setting="a")
     needed = Kept(reason="InUse", listed_bytes=1 << 30, message="1 image in use")
     freeing = StepOutcome(step="images", freed_bytes=1, taken_total=1, kept=(needed,))
     events = []
     for steps in ((freeing, StepOutcome(step="cache", kept=(kept,))), (freeing,)):
-        (order,) = stage.observe(signals={"nodefs.available": "1Gi"}, after=70).orders
+        (order,) = harness.observe(signals={"nodefs.available": "1Gi"}, after=70).orders
         assert order.steps == tuple(step.step for step in steps)
         status = OrderStatus(order_uid=order.uid, state="Finished", steps=steps)
-        stage.deliver(OrderStatusUpdate(name="reclaim", status=status))
-        result = stage.observe(signals={"nodefs.available": "1Gi"}, after=1)
+        harness.deliver(OrderStatusUpdate(name="reclaim", status=status))
+        result = harness.observe(signals={"nodefs.available": "1Gi"}, after=1)
         events += [effect.event.data for effect in result.effects if isinstance(effect, Emit)]
     (event,) = (data for data in events if data["reason"] == "NothingLeftToEvict")
     assert event["message"].endswith("to evict; reclaim kept up to 5Mi in cache (lower a)")
     assert event["kept"] == [msgspec.to_builtins(kept)]
-    lines = [*ranking.format_ranking(*take_snapshot(stage))]
+    lines = [*ranking.format_ranking(*take_snapshot(harness))]
     assert "          kept up to 1Gi in 1 image in use" in lines
     assert "          kept up to 5Mi in cache (lower a)" in lines
 
 
 def test_finished_reclaim_shows_freed_space_and_errors() -> None:
-    stage = Stage(rules_of("nodefs.available<2Gi", reclaim_steps=("images", "logs")))
-    stage.pods = [writer("web", "1Gi")]
-    (order,) = stage.observe(signals={"nodefs.available": "1Gi"}).orders
+    harness = EvictorHarness(rules_of("nodefs.available<2Gi", reclaim_steps=("images", "logs")))
+    harness.pods = [writer("web", "1Gi")]
+    (order,) = harness.observe(signals={"nodefs.available": "1Gi"}).orders
     steps = (
         StepOutcome(step="images", freed_bytes=5 << 20, taken=("a:1",), taken_total=1),
         StepOutcome(step="logs", taken=("_/web",), taken_total=1, error="read-only"),
     )
     status = OrderStatus(order_uid=order.uid, state="Finished", steps=steps)
-    stage.deliver(OrderStatusUpdate(name="reclaim", status=status))
-    stage.observe(signals={"nodefs.available": "1Gi"}, after=1)
-    lines = [*ranking.format_ranking(*take_snapshot(stage))]
+    harness.deliver(OrderStatusUpdate(name="reclaim", status=status))
+    harness.observe(signals={"nodefs.available": "1Gi"}, after=1)
+    lines = [*ranking.format_ranking(*take_snapshot(harness))]
     assert "reclaimed before evicting, 11s ago:" in lines
     assert "  images  5Mi: a:1" in lines
     assert "  logs    0 bytes: _/web; read-only" in lines
@@ -182,22 +189,24 @@ def test_finished_reclaim_shows_freed_space_and_errors() -> None:
 
 
 def test_unanswered_reclaim_dry_run_is_reported() -> None:
-    stage = Stage(rules_of("nodefs.available<2Gi", mode=Mode.OBSERVE, reclaim_steps=("images",)))
-    stage.pods = [writer("web", "1Gi")]
-    stage.observe(signals={"nodefs.available": "1Gi"})
-    stage.tick(after=60)
+    harness = EvictorHarness(
+        rules_of("nodefs.available<2Gi", mode=Mode.OBSERVE, reclaim_steps=("images",))
+    )
+    harness.pods = [writer("web", "1Gi")]
+    harness.observe(signals={"nodefs.available": "1Gi"})
+    harness.tick(after=60)
     assert "reclaimable space is unknown (checked 10s ago): no responder answered within 60 s" in [
-        *ranking.format_ranking(*take_snapshot(stage))
+        *ranking.format_ranking(*take_snapshot(harness))
     ]
 
 
 def test_priority_change_is_not_suggested_for_idle_workload() -> None:
     """Disk victims are selected by growth, not by priority."""
-    stage = Stage(rules_of("nodefs.available<2Gi", mode=Mode.OBSERVE, reclaim_steps=()))
-    stage.pods = [writer("big", "9Gi"), writer("small", "1Gi")]
-    stage.observe(signals={"nodefs.available": "1Gi"})
-    snapshot, explanation = take_snapshot(stage)
+    harness = EvictorHarness(rules_of("nodefs.available<2Gi", mode=Mode.OBSERVE, reclaim_steps=()))
+    harness.pods = [writer("big", "9Gi"), writer("small", "1Gi")]
+    harness.observe(signals={"nodefs.available": "1Gi"})
+    snapshot, explanation = take_snapshot(harness)
     lines = [
-        *ranking.format_explanation(snapshot, explanation, explanation.place_of(uid_of("small")))
+        *ranking.format_explanation(snapshot, explanation, explanation.index_of(uid_of("small")))
     ]
     assert lines[-2:] == ["What would change it:", "  protect: true: it is never evicted"]

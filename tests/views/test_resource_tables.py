@@ -29,7 +29,7 @@ def rows(bus: FakeBus, kind: str) -> list[dict[str, str]]:
     shown = KINDS[kind]
     return [
         dict(zip((*shown.columns, *shown.wide_columns), (*item.cells, *item.wide), strict=True))
-        for item in shown.items(bus.mirror, NOW)
+        for item in shown.items(bus.cache, NOW)
     ]
 
 
@@ -104,7 +104,7 @@ def test_terminated_pod_with_stop_record_is_shown_as_stopped() -> None:
     (web,) = rows(bus, "workloads")
     assert (web["WORKLOAD"], web["STATE"]) == ("shop/web", "Stopped by evictd")
     with pytest.raises(NotFoundError, match=r"shop/web on .* was stopped by evictd"):
-        find_running_pod(bus.mirror, "web")
+        find_running_pod(bus.cache, "web")
 
 
 def test_dry_run_target_is_shown_as_running() -> None:
@@ -159,7 +159,7 @@ def test_request_state_follows_its_status() -> None:
     assert rows(bus, "requests")[0]["STATE"] == "Evicted"
     bus.publish_status(*failed("EvictionInvalid", "critical"))
     assert rows(bus, "requests")[0]["STATE"] == "Failed: EvictionInvalid"
-    (item,) = evictions.list_requests(bus.mirror, NOW)
+    (item,) = evictions.list_requests(bus.cache, NOW)
     assert item.document["status"]["uid"] == "1d9f6a52-3a52-4f0e-9a43-1c8f6f2f2a11"
     assert item.document["spec"]["requester"] == "evictd.io/cli"
 
@@ -243,7 +243,7 @@ def test_invalid_messages_are_reported_without_hiding_rows() -> None:
     bus.observe(pod("web"))
     for number in range(UNREADABLE_SHOWN_MAX + 2):
         bus.publish(topics.PRESSURE, {"node": 5}, node=f"odd-{number}")
-    lines = [*format_unreadable(bus.mirror)]
+    lines = [*format_unreadable(bus.cache)]
     assert lines[0].startswith(
         "invalid message on evictd/v1/odd-0/pressure: $.node: Expected `str`"
     )

@@ -9,7 +9,7 @@ import pytest
 from evictd.app import hold_file
 from evictd.core.errors import HostError
 from evictd.views import workloads
-from evictd_schemas import AbsentPod, PodReference, Stopped, Wish
+from evictd_schemas import OperatorCommand, PendingRestore, PodReference, Stopped
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 UID = "0d9f6a52-3a52-4f0e-9a43-1c8f6f2f2a11"
@@ -20,8 +20,10 @@ def stopped(**fields: Any) -> Stopped:
     return Stopped(**{"uid": UID, "time": NOW, "signal": "memory.available", **fields})
 
 
-def restore_state(why: str = "", *, uid: str = UID, **fields: Any) -> AbsentPod:
-    return AbsentPod(pod=PodReference(namespace="shop", name="web", uid=uid), why=why, **fields)
+def restore_state(why: str = "", *, uid: str = UID, **fields: Any) -> PendingRestore:
+    return PendingRestore(
+        pod=PodReference(namespace="shop", name="web", uid=uid), why=why, **fields
+    )
 
 
 @pytest.mark.parametrize(
@@ -48,13 +50,13 @@ def restore_state(why: str = "", *, uid: str = UID, **fields: Any) -> AbsentPod:
     ],
 )
 def test_restore_description_uses_evictor_state_for_the_same_uid(
-    record: Stopped, expected: AbsentPod | None, text: str
+    record: Stopped, expected: PendingRestore | None, text: str
 ) -> None:
     assert workloads.describe_restore(record, expected, NOW) == text
 
 
-def hold(target: str | None, until: datetime = LATER) -> Wish:
-    return Wish(verb="Hold", target=target, until=until)
+def hold(target: str | None, until: datetime = LATER) -> OperatorCommand:
+    return OperatorCommand(verb="Hold", target=target, until=until)
 
 
 def test_file_holds_are_added_replaced_and_removed(tmp_path: Path) -> None:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from evictd.app.credentials import state_directory_of
+from evictd.app.extensions import NodeExtensions
 from evictd.app.host_discovery import boot_id, engine_address, host_identity, local_node_name
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.app.liveness_files import runtime_directory
@@ -120,6 +121,7 @@ class Application:
             rules=self.live.rules_for,
             rules_by_kind=self.live.rules_for,
             reloader=self.reloader,
+            extensions=NodeExtensions(),
             state_folder=ensure_state_directory(self.configuration),
             runtime_folder=ensure_directory(runtime_directory()),
             serves=tuple(served_patterns(self.configuration)),
@@ -167,7 +169,7 @@ class Application:
             from evictd.responder.builtin import steering
             from evictd.responder.builtin.disk_reclaim import Disks
             from evictd.responder.builtin.hold_file import HOLD_FILE_NAME
-            from evictd.responder.builtin.policy.state import ResponderEffect, ResponderState
+            from evictd.responder.builtin.policy.state import ResponderEffect, StopState
             from evictd.responder.builtin.service import DefaultResponder
             from evictd.runtimes.process_runtime import ProcessRuntime
 
@@ -180,7 +182,7 @@ class Application:
                     disks=Disks(filesystem_paths(sources.file_systems), context.run_blocking),
                     scores_file=state_directory_of(self.configuration) / steering.FILE_NAME,
                 ),
-                state=ResponderState,
+                state=StopState,
                 effects=ResponderEffect,
                 home_only=True,
             )

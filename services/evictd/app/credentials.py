@@ -6,7 +6,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from evictd.client import Mirror, connect
+from evictd.client import Cache, connect
 from evictd.config import SYSTEM_STATE, default_state_directory, is_owned
 from evictd.config.validation.responders import responder_topics
 from evictd.core.errors import HostError, InputError, PeerError
@@ -63,9 +63,7 @@ def bridge_settings(configuration: Configuration) -> BridgeSettings | None:
 
 
 def topic_responders(configuration: Configuration) -> tuple[TopicResponder, ...]:
-    """List the responders that message workloads over MQTT and so need entries in the
-    broker ACL.
-    """
+    """List the responders that message workloads over MQTT, and so need ACL entries."""
     entries = ((entry.name, responder_topics(entry)) for entry in configuration.responders)
     return tuple(
         TopicResponder(responder=name, exchange=exchange) for name, exchange in entries if exchange
@@ -75,18 +73,18 @@ def topic_responders(configuration: Configuration) -> tuple[TopicResponder, ...]
 @asynccontextmanager
 async def connect_client(
     configuration: Configuration, address: Address, node: str, seconds: float
-) -> AsyncIterator[Mirror]:
+) -> AsyncIterator[Cache]:
     """Connect to the broker and yield a client that caches its retained messages.
 
     Raises `PeerError`, with a hint to start evictd if evictd is meant to run the broker.
     """
     async with AsyncExitStack() as stack:
         try:
-            mirror = await stack.enter_async_context(connect(address, node, seconds=seconds))
+            cache = await stack.enter_async_context(connect(address, node, seconds=seconds))
         except PeerError as error:
             hint = "; is evictd running on this host? Start it with `evictd up`"
             raise PeerError(f"{error}{hint if is_owned(configuration.broker) else ''}") from error
-        yield mirror
+        yield cache
 
 
 def state_directory_of(configuration: Configuration) -> Path:

@@ -14,7 +14,7 @@ from evictd.core.errors import HostError
 from evictd.core.holds import is_hold_active, parse_hold_file
 from evictd.infra import files
 from evictd.responder.builtin.hold_file import FILE_BYTES_MAX, HOLD_FILE_NAME
-from evictd_schemas import Wish
+from evictd_schemas import OperatorCommand
 from evictd_schemas.topics import Role
 
 FILE_MODE = 0o644
@@ -30,7 +30,7 @@ def locate(state_directory: Path) -> Path | None:
     return state_directory / HOLD_FILE_NAME if has_responder else None
 
 
-def read_holds(path: Path, now: datetime) -> tuple[Wish, ...]:
+def read_holds(path: Path, now: datetime) -> tuple[OperatorCommand, ...]:
     """Read the unexpired holds (pauses on evictions) from the hold file.
 
     A missing file has none. Raises `HostError` if the file is unreadable.
@@ -46,7 +46,7 @@ def read_holds(path: Path, now: datetime) -> tuple[Wish, ...]:
     return tuple(hold for hold in parse_hold_file(text, modified) if is_hold_active(hold, now))
 
 
-def add_hold(path: Path, hold: Wish, now: datetime) -> None:
+def add_hold(path: Path, hold: OperatorCommand, now: datetime) -> None:
     """Save a hold (a pause on evictions) to the file, replacing any on the same target.
 
     Raises `HostError`.
@@ -57,7 +57,7 @@ def add_hold(path: Path, hold: Wish, now: datetime) -> None:
     )
 
 
-def remove_holds(path: Path, target: str | None, now: datetime) -> tuple[Wish, ...]:
+def remove_holds(path: Path, target: str | None, now: datetime) -> tuple[OperatorCommand, ...]:
     """Delete and return the file's holds (pauses on evictions) for the workload `target`.
 
     If `target` is None, deletes all holds. Raises `HostError`.
@@ -69,20 +69,20 @@ def remove_holds(path: Path, target: str | None, now: datetime) -> tuple[Wish, .
     return removed
 
 
-def matches_target(hold: Wish, target: str) -> bool:
-    """Return whether an eviction pause is for the workload `target` (`namespace/name` or
-    `name`).
-    """
+def matches_target(hold: OperatorCommand, target: str) -> bool:
+    """Return whether a hold is for the workload `target` (`namespace/name` or `name`)."""
     qualified_name = hold.target or ""
     return target in (qualified_name, qualified_name.partition("/")[2])
 
 
-def _without(holds: Iterable[Wish], should_remove: Callable[[Wish], bool]) -> tuple[Wish, ...]:
+def _without(
+    holds: Iterable[OperatorCommand], should_remove: Callable[[OperatorCommand], bool]
+) -> tuple[OperatorCommand, ...]:
     return tuple(hold for hold in holds if not should_remove(hold))
 
 
-def _write(path: Path, holds: tuple[Wish, ...]) -> None:
-    """Atomically write the eviction pauses to the hold file, or delete it if none remain."""
+def _write(path: Path, holds: tuple[OperatorCommand, ...]) -> None:
+    """Atomically write the holds to the hold file, or delete it if none remain."""
     try:
         if not holds:
             path.unlink(missing_ok=True)

@@ -4,7 +4,7 @@ Demo nodes have their own settings, and are distinguished from real hosts as in 
 """
 
 from evictd.app.host_discovery import local_node_name
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.config import rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
@@ -13,12 +13,12 @@ from evictd_schemas import Observation, topics
 from evictd_schemas.configuration import Configuration
 
 
-def rules_on_bus(mirror: Mirror, configuration: Configuration, node: str) -> Rules:
+def rules_on_bus(cache: Cache, configuration: Configuration, node: str) -> Rules:
     """Compile a node's eviction settings, such as its mode and thresholds.
 
     The worker statuses retained on the broker show whether it is a real host or a demo node.
     """
-    machines = (entry.message.machine for entry in mirror.objects(topics.WORKER, node))
+    machines = (entry.message.machine for entry in cache.objects(topics.WORKER, node))
     return rules_of(configuration, node, node_kind(node, machines))
 
 

@@ -58,7 +58,7 @@ def runtimes(
         yield CgroupRuntime(
             parent,
             own_process_id=os.getpid(),
-            places=CgroupPaths(cgroup=Path(sources.cgroup_path), proc=Path(sources.proc_path)),
+            paths=CgroupPaths(cgroup=Path(sources.cgroup_path), proc=Path(sources.proc_path)),
             settings_for=settings_for,
         )
     if sources.runtimes.systemd.units or sources.runtimes.systemd.slices:
@@ -79,7 +79,7 @@ def _create_docker_runtime(
         own_names=broker_container_names(configuration),
         broker=None if is_owned(configuration.broker) else configuration.broker,
         systemd=Manager(Systemctl(of_user=os.geteuid() != 0)),
-        places=DockerPaths(cgroup=Path(sources.cgroup_path), proc=Path(sources.proc_path)),
+        paths=DockerPaths(cgroup=Path(sources.cgroup_path), proc=Path(sources.proc_path)),
         settings_for=settings_for,
         reclaims=compile_reclaim_settings(configuration),
         image_memory=state_directory_of(configuration) / image_usage_file.FILE_NAME,
@@ -95,7 +95,7 @@ def _create_systemd_runtime(
         Selection(configuration.sources.runtimes.systemd),
         own_units=broker_units(configuration),
         engine_listed=engine_listed,
-        places=SystemdPaths(
+        paths=SystemdPaths(
             cgroup=Path(configuration.sources.cgroup_path),
             memory=state_directory_of(configuration) / dependents.FILE_NAME,
         ),

@@ -6,10 +6,12 @@ from pathlib import Path
 from evictd.core.holds import is_hold_active
 from evictd.evictor import hold_store
 from evictd.infra.concurrency import DECODE_ERRORS
-from evictd_schemas import AcceptedHolds, Wish
+from evictd_schemas import AcceptedHolds, OperatorCommand
 
 
-def read_stored_holds(state_directory: Path, node: str, now: datetime) -> dict[str, Wish]:
+def read_stored_holds(
+    state_directory: Path, node: str, now: datetime
+) -> dict[str, OperatorCommand]:
     """Return a node's unexpired holds by `domain/key/name`, or none if the file is unusable."""
     try:
         stored = hold_store.read_file(state_directory / hold_store.FILE_NAME)

@@ -111,15 +111,15 @@ async def _ask_evictd(
 ) -> Admission:
     """Decide from the node's published state. Raises `PeerError` if it is missing or stale."""
     address = await in_thread(lambda: broker_address(configuration))
-    async with connect_client(configuration, address, node, seconds) as mirror:
-        await rule_out_clock_skew(mirror, node, seconds)
-        problem = explain_outdated(mirror, node, utc_now())
-        observation = mirror.get(topics.OBSERVATION, node)
-        pressure = mirror.get(topics.PRESSURE, node)
+    async with connect_client(configuration, address, node, seconds) as cache:
+        await rule_out_clock_skew(cache, node, seconds)
+        problem = explain_outdated(cache, node, utc_now())
+        observation = cache.get(topics.OBSERVATION, node)
+        pressure = cache.get(topics.PRESSURE, node)
     if problem or observation is None or pressure is None:
         raise PeerError(problem)
     update = PressureUpdate(pressure=pressure, observation=observation)
-    return decide_admission(rules_on_bus(mirror, configuration, node), update, request, "bus")
+    return decide_admission(rules_on_bus(cache, configuration, node), update, request, "bus")
 
 
 def _measure_host(configuration: Configuration, node: str, request: int) -> Admission:

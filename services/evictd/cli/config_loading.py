@@ -11,7 +11,7 @@ from evictd.app.config_files import ConfigText
 from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import last_config_path
 from evictd.app.reloader import StartupConfig
-from evictd.config import ConfigurationError, Loaded, Problem, load
+from evictd.config import ConfigProblem, ConfigurationError, Loaded, load
 from evictd.config.loader import load_valid_sections
 from evictd_schemas.configuration import Configuration
 
@@ -82,7 +82,7 @@ def load_active_config(file: Path | None, broker: str | None) -> Configuration:
     return load_config_quietly(find_active_file(file), broker=broker)
 
 
-def print_warnings(warnings: tuple[Problem, ...]) -> None:
+def print_warnings(warnings: tuple[ConfigProblem, ...]) -> None:
     """Print each configuration warning to stderr."""
     for warning in warnings:
         click.echo(f"warning: {warning}", err=True)

@@ -21,7 +21,7 @@ from evictd.app.credentials import broker_address, connect_client
 from evictd.cli.config_loading import load_running_config
 from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Command, Duration
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.infra import logs
@@ -58,7 +58,7 @@ class BusOptions:
     @asynccontextmanager
     async def connect(
         self, seconds: float | None = None, *, writable: bool = False
-    ) -> AsyncIterator[Mirror]:
+    ) -> AsyncIterator[Cache]:
         """Connect and yield a cache of the retained messages for the selected node, or all.
 
         Raises `PeerError` if the broker is unreachable, and `InputError` if `writable` is set but
@@ -78,10 +78,8 @@ class BusOptions:
             )
         timeout = CONNECT_SECONDS if seconds is None else seconds
         logs.configure(worker="reader", node=self.node or "", level=logging.CRITICAL)
-        async with connect_client(
-            configuration, address, self.node or ALL_NODES, timeout
-        ) as mirror:
-            yield mirror
+        async with connect_client(configuration, address, self.node or ALL_NODES, timeout) as cache:
+            yield cache
 
     @property
     def connect_seconds(self) -> float:

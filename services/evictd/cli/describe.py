@@ -20,7 +20,7 @@ from evictd.cli.resource_selection import (
     select_events,
     selector_option,
 )
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.errors import HostError
 from evictd.infra.concurrency import in_thread
 from evictd.operations.name_lookup import eviction_names, find_one, find_running_pod, request_names
@@ -75,12 +75,12 @@ def describe_command(
 
 async def describe(bus: BusOptions, selections: Sequence[Selection], output: str) -> str:
     """Format the selected resources. Raises `NotFoundError` for unknown or ambiguous names."""
-    async with bus.connect(bus.connect_seconds) as mirror:
+    async with bus.connect(bus.connect_seconds) as cache:
         results = []
-        for selection in (entry.resolve(mirror) for entry in selections):
-            items = await select(bus, mirror, selection)
+        for selection in (entry.resolve(cache) for entry in selections):
+            items = await select(bus, cache, selection)
             if selection.names and selection.kind != EVENTS:
-                items = [find_resource(mirror, selection, name) for name in selection.names]
+                items = [find_resource(cache, selection, name) for name in selection.names]
             if not items:
                 report_empty(bus, selection)
             results.append((selection, items))
@@ -88,25 +88,25 @@ async def describe(bus: BusOptions, selections: Sequence[Selection], output: str
             return format_document(build_document(results), output)
         return "\n\n\n".join(
             [
-                "\n".join(await describe_resource(bus, mirror, selection, item))
+                "\n".join(await describe_resource(bus, cache, selection, item))
                 for selection, items in results
                 for item in items
             ]
         )
 
 
-def find_resource(mirror: Mirror, selection: Selection, name: str) -> Item:
+def find_resource(cache: Cache, selection: Selection, name: str) -> Item:
     """Return the resource called `name`; a workload must be running. Raises `NotFoundError`."""
     if selection.kind == "workloads":
-        node, pod = find_running_pod(mirror, name)
-        rows = KINDS["workloads"].items(mirror, utc_now())
+        node, pod = find_running_pod(cache, name)
+        rows = KINDS["workloads"].items(cache, utc_now())
         return next(row for row in rows if (row.cells[0], row.document["uid"]) == (node, pod.uid))
-    items = KINDS[selection.kind].items(mirror, utc_now())
+    items = KINDS[selection.kind].items(cache, utc_now())
     return find_one(selection.singular, name, items, selection.names_of)
 
 
 async def describe_resource(
-    bus: BusOptions, mirror: Mirror, selection: Selection, item: Item
+    bus: BusOptions, cache: Cache, selection: Selection, item: Item
 ) -> list[str]:
     """Return the `evictd describe` lines for one resource, such as a node, workload or Eviction.
 
@@ -116,7 +116,7 @@ async def describe_resource(
     match selection.kind:
         case "evictions":
             eviction = find_one(
-                "eviction", str(topic), mirror.objects(topics.EVICTION), eviction_names
+                "eviction", str(topic), cache.objects(topics.EVICTION), eviction_names
             )
             key = eviction.message.metadata.name, node
             events = await in_thread(
@@ -124,18 +124,18 @@ async def describe_resource(
             )
             return [*describe_eviction(eviction, now), *format_events(events, now)]
         case "requests":
-            request = find_one("request", str(topic), mirror.objects(topics.REQUEST), request_names)
-            return [*describe_request(mirror, request, now)]
+            request = find_one("request", str(topic), cache.objects(topics.REQUEST), request_names)
+            return [*describe_request(cache, request, now)]
         case "responders":
-            return [*describe_responder(mirror, item, now)]
+            return [*describe_responder(cache, item, now)]
         case "workloads" if not item.document.get("stopped"):
-            return [*describe_workload(mirror, node, msgspec.convert(item.document, Pod), now)]
+            return [*describe_workload(cache, node, msgspec.convert(item.document, Pod), now)]
     kind = KINDS[selection.kind]
     labels = map(str.capitalize, (*kind.columns, *kind.wide_columns))
     lines = [*map(format_field, labels, (*item.cells, *item.wide))]
     if selection.kind == "nodes":
         for name in NODE_SECTIONS:
-            rows = [row for row in KINDS[name].items(mirror, now) if row.cells[0] == node]
+            rows = [row for row in KINDS[name].items(cache, now) if row.cells[0] == node]
             lines += _format_node_section(name, rows)
         with suppress(HostError):  # The event log belongs to the user that runs evictd.
             rows = await select_events(replace(bus, node=node), Selection(kind=EVENTS))

@@ -19,7 +19,7 @@ from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.parameter_types import Duration
 from evictd.cli.request import expiration_option
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.config import rules_of
 from evictd.core.compiled_config import Candidates, Rules
 from evictd.core.errors import HostError, NotFoundError
@@ -30,9 +30,9 @@ from evictd.core.workload_policy import RestorePolicy
 from evictd.operations.drain import Drain, explain_undrainable
 from evictd.operations.drain_plan import (
     LOSS_DESCRIPTIONS,
+    DrainRisk,
     DrainState,
     DrainStep,
-    Loss,
     block_unaccepted_losses,
     list_losses,
     plan_drain,
@@ -110,7 +110,7 @@ def drain_command(
         dry_run=dry_run,
         expiration_time=expiration_time,
     )
-    flags = {Loss.POD: force, Loss.EMPTY_DIR: delete_emptydir_data}
+    flags = {DrainRisk.POD: force, DrainRisk.EMPTY_DIR: delete_emptydir_data}
     accepted = [loss for loss, is_set in flags.items() if is_set]
     drain = _drain(bus, rules, options, output, accepted, include_unlabelled=include_unlabelled)
     sys.exit(run_async(drain))
@@ -121,24 +121,24 @@ async def _drain(
     rules: Rules,
     options: RequestOptions,
     output: str,
-    accepted: Collection[Loss],
+    accepted: Collection[DrainRisk],
     *,
     include_unlabelled: bool,
 ) -> int:
     node = rules.node
-    async with bus.connect(writable=not options.dry_run) as mirror:
-        if mirror.get(topics.OBSERVATION, node) is None:
+    async with bus.connect(writable=not options.dry_run) as cache:
+        if cache.get(topics.OBSERVATION, node) is None:
             raise NotFoundError(f"node {node!r} was not found; `evictd get nodes` lists the nodes")
-        check_expiration_support(mirror, node, options)
-        await rule_out_clock_skew(mirror, node, math.inf if bus.timeout is None else bus.timeout)
-        rules = with_published_candidates(mirror, rules)
+        check_expiration_support(cache, node, options)
+        await rule_out_clock_skew(cache, node, math.inf if bus.timeout is None else bus.timeout)
+        rules = with_published_candidates(cache, rules)
         if include_unlabelled:
             rules = structs.replace(rules, candidates=Candidates.ALL)
-        workloads = list_node_workloads(mirror, node)
-        commands = [hold.wish for hold in list_holds(mirror, node, utc_now())]
+        workloads = list_node_workloads(cache, node)
+        commands = [hold.message for hold in list_holds(cache, node, utc_now())]
         steps = plan_drain(rules, workloads, commands, utc_now())
         refusal = block_unaccepted_losses(steps, accepted)
-        problem = explain_undrainable(mirror, node) or workloads.problem
+        problem = explain_undrainable(cache, node) or workloads.problem
         if _has_kubernetes_pods(steps):
             print_notice(f"note: new pods can be scheduled here until `kubectl cordon {node}`")
         if options.dry_run:
@@ -147,7 +147,7 @@ async def _drain(
             _warn_about_losses(steps)
             predict_budget_refusals(steps, rules.budgets, workloads)
             _print_steps(node, steps, output, dry_run=True)
-            _print_hints(mirror, rules, steps)
+            _print_hints(cache, rules, steps)
             return 0
         if problem:
             raise HostError(f"cannot drain {node}: {problem}")
@@ -159,7 +159,7 @@ async def _drain(
             raise HostError(f"cannot drain {node}, so nothing was evicted: {refusal}")
         _warn_about_losses(steps)
         drain = Drain(
-            mirror=mirror,
+            cache=cache,
             node=node,
             steps=steps,
             options=options,
@@ -171,7 +171,7 @@ async def _drain(
             await _run(drain, bus.timeout)
         finally:
             _print_steps(node, steps, output, dry_run=False)
-            _print_hints(mirror, rules, steps)
+            _print_hints(cache, rules, steps)
     return 0 if _is_drained(steps) else 1
 
 
@@ -222,14 +222,14 @@ def _print_steps(node: str, steps: Sequence[DrainStep], output: str, *, dry_run:
     print_notice(f"{node}: {summary or 'no running workloads'}{' (dry run)' if dry_run else ''}")
 
 
-def _print_hints(mirror: Mirror, rules: Rules, steps: Sequence[DrainStep]) -> None:
+def _print_hints(cache: Cache, rules: Rules, steps: Sequence[DrainStep]) -> None:
     states = {step.state for step in steps}
     if DrainState.CANCELED in states:
         print_notice("unfinished requests are withdrawn; a stop that has begun still completes")
     has_unlabelled = any(not step.pod.labelled and not step.pod.protected for step in steps)
     if has_unlabelled and rules.candidates is Candidates.LABELLED:
         print_notice("--include-unlabelled also evicts the workloads that have not opted in")
-    for entry in mirror.objects(topics.STOPPED, rules.node):
+    for entry in cache.objects(topics.STOPPED, rules.node):
         if entry.message.restore == RestorePolicy.AUTO:
             print_notice(
                 f"{entry.place.namespaced_name} was stopped for resource pressure and will be "

@@ -16,7 +16,7 @@ from evictd.cli.resource_selection import (
     select_events,
 )
 from evictd.cli.watch import watch
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.errors import PeerError
 from evictd.operations.name_lookup import find_one
 from evictd.views.formatting import STRUCTURED, Item, Output, format_document, format_items
@@ -100,11 +100,11 @@ def build_document(results: Results) -> object:
 async def fetch(bus: BusOptions, selections: Sequence[Selection]) -> Results:
     """Read the selected resources. Events can be listed while the broker is down."""
     try:
-        async with bus.connect(bus.connect_seconds) as mirror:
-            for line in format_unreadable(mirror):
+        async with bus.connect(bus.connect_seconds) as cache:
+            for line in format_unreadable(cache):
                 print_notice(line)
-            resolved = [selection.resolve(mirror) for selection in selections]
-            return [(one, await select(bus, mirror, one)) for one in resolved]
+            resolved = [selection.resolve(cache) for selection in selections]
+            return [(one, await select(bus, cache, one)) for one in resolved]
     except PeerError as error:
         if [one.kind for one in selections] != [EVENTS]:
             raise
@@ -114,23 +114,23 @@ async def fetch(bus: BusOptions, selections: Sequence[Selection]) -> Results:
         return [(selections[0], events)]
 
 
-async def select(bus: BusOptions, mirror: Mirror, selection: Selection) -> list[Item]:
+async def select(bus: BusOptions, cache: Cache, selection: Selection) -> list[Item]:
     """Return a table row for each resource that matches the command's names and filters.
 
     Raises `NotFoundError` if a name matches nothing.
     """
     if selection.kind == EVENTS:
         return await select_events(bus, selection)
-    items = list(KINDS[selection.kind].items(mirror, utc_now()))
+    items = list(KINDS[selection.kind].items(cache, utc_now()))
     for name in selection.names:
         if not any(name in selection.names_of(item) for item in items):
             find_one(selection.singular, name, items, selection.names_of)
     return [item for item in items if selection.includes(item)]
 
 
-def format_unreadable(mirror: Mirror) -> Iterator[str]:
+def format_unreadable(cache: Cache) -> Iterator[str]:
     """Yield warnings about messages that failed to decode and are missing from the output."""
-    for entry in list(mirror.unreadable.values())[:UNREADABLE_SHOWN_MAX]:
+    for entry in list(cache.unreadable.values())[:UNREADABLE_SHOWN_MAX]:
         yield f"invalid message on {entry.topic}: {entry.reason}"
-    if len(mirror.unreadable) > UNREADABLE_SHOWN_MAX:
-        yield f"{len(mirror.unreadable) - UNREADABLE_SHOWN_MAX} more invalid messages"
+    if len(cache.unreadable) > UNREADABLE_SHOWN_MAX:
+        yield f"{len(cache.unreadable) - UNREADABLE_SHOWN_MAX} more invalid messages"

@@ -19,7 +19,7 @@ from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.options import namespace_options, qualify_optional
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.restore import print_reply
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.errors import HostError, InputError, NotFoundError, PeerError
 from evictd.core.holds import CommandVerb
 from evictd.core.protocol.constants import CENTRAL_NODE
@@ -40,7 +40,7 @@ from evictd.operations.name_lookup import (
 from evictd.operations.operator_commands import (
     HOLD_SECONDS_MAX,
     REPLY_TIMEOUT_SECONDS,
-    OperatorCommand,
+    AddressedCommand,
     Reply,
     build_command_name,
     resolve_hold_target,
@@ -50,7 +50,7 @@ from evictd.operations.reply_watcher import PARTICIPANT, TimedOutError
 from evictd.views.formatting import STRUCTURED, Output
 from evictd.views.holds import get_file_holds, list_holds
 from evictd.views.node_health import explain_unresponsive
-from evictd_schemas import Wish
+from evictd_schemas import OperatorCommand
 from evictd_schemas.topics import Role
 
 
@@ -84,7 +84,9 @@ def hold_command(
     if end:
         sys.exit(run_async(_remove_holds(bus, pod, output, only_file=only_file)))
     until = utc_now() + timedelta(seconds=duration)
-    hold = Wish(verb=CommandVerb.HOLD, target=pod, until=until, include_hard=include_hard)
+    hold = OperatorCommand(
+        verb=CommandVerb.HOLD, target=pod, until=until, include_hard=include_hard
+    )
     sys.exit(run_async(_add_hold(bus, hold, output, only_file=only_file)))
 
 
@@ -107,7 +109,7 @@ def _parse_arguments(words: Sequence[str], *, end: bool) -> tuple[float, str | N
     return seconds, words[1] if len(words) > 1 else None
 
 
-async def _add_hold(bus: BusOptions, hold: Wish, output: str, *, only_file: bool) -> int:
+async def _add_hold(bus: BusOptions, hold: OperatorCommand, output: str, *, only_file: bool) -> int:
     """Pause evictions by recording a hold on the broker and in the local hold file, as available.
 
     Returns the command's exit code.
@@ -122,12 +124,12 @@ async def _add_hold(bus: BusOptions, hold: Wish, output: str, *, only_file: bool
         await in_thread(lambda: hold_file.add_hold(path, hold, utc_now()))
         return _print_file_hold(local_node, hold, f"{describe_hold(hold)}: {path}", output)
     try:
-        async with bus.connect(writable=True) as mirror:
-            node, target = resolve_hold_target(mirror, hold.target, bus.node or local_node)
+        async with bus.connect(writable=True) as cache:
+            node, target = resolve_hold_target(cache, hold.target, bus.node or local_node)
             hold = _with_target(hold, target)
             if path is not None and node == local_node:
                 await _try_add_to_file(path, hold)
-            return await _publish_hold(bus, mirror, node, hold, output)
+            return await _publish_hold(bus, cache, node, hold, output)
     except PeerError as error:
         if isinstance(error, TimedOutError) or path is None or bus.node not in (None, local_node):
             raise
@@ -139,14 +141,14 @@ async def _add_hold(bus: BusOptions, hold: Wish, output: str, *, only_file: bool
         )
 
 
-def _print_file_hold(node: str, hold: Wish, message: str, output: str) -> int:
-    command = OperatorCommand(
-        node=node, name=build_command_name(CommandVerb.HOLD, hold.target), wish=hold
+def _print_file_hold(node: str, hold: OperatorCommand, message: str, output: str) -> int:
+    command = AddressedCommand(
+        node=node, name=build_command_name(CommandVerb.HOLD, hold.target), message=hold
     )
     return print_reply(command, Reply(text=message, done=True), output)
 
 
-async def _try_add_to_file(path: Path, hold: Wish) -> None:
+async def _try_add_to_file(path: Path, hold: OperatorCommand) -> None:
     """Save a hold (a pause on evictions) in the local hold file.
 
     A failure is only a warning, because the hold is also published to the broker.
@@ -157,14 +159,16 @@ async def _try_add_to_file(path: Path, hold: Wish) -> None:
         print_notice(f"warning: the hold is stored only on the broker: {error}")
 
 
-async def _publish_hold(bus: BusOptions, mirror: Mirror, node: str, hold: Wish, output: str) -> int:
-    command = OperatorCommand(
-        node=node, name=build_command_name(CommandVerb.HOLD, hold.target), wish=hold
+async def _publish_hold(
+    bus: BusOptions, cache: Cache, node: str, hold: OperatorCommand, output: str
+) -> int:
+    command = AddressedCommand(
+        node=node, name=build_command_name(CommandVerb.HOLD, hold.target), message=hold
     )
     seconds = REPLY_TIMEOUT_SECONDS if bus.timeout is None else bus.timeout
-    reply = await send_command(mirror, command, seconds, print_notice)
+    reply = await send_command(cache, command, seconds, print_notice)
     if reply is None:
-        problem = explain_unresponsive(mirror, node, Role.EVICTOR, utc_now())
+        problem = explain_unresponsive(cache, node, Role.EVICTOR, utc_now())
         cause = f" ({problem})" if problem else ""
         raise TimedOutError(
             f"no evictor for {node} replied within {seconds:g} s{cause}; "
@@ -182,7 +186,7 @@ class Removal:
     - `still_held`: the nodes whose hold file is known to keep a matching hold.
     """
 
-    removed: list[Wish] = field(default_factory=list)
+    removed: list[OperatorCommand] = field(default_factory=list)
     result: str = "removed from the hold file."
     warnings: dict[str, str] = field(default_factory=dict)
     still_held: list[str] = field(default_factory=list)
@@ -215,12 +219,12 @@ async def _remove_holds(bus: BusOptions, pod: str | None, output: str, *, only_f
                 "the broker may also have the hold; run `evictd hold --end` again when it is up"
             )
         if not only_file:
-            async with bus.connect(bus.connect_seconds, writable=True) as mirror:
-                name = None if pod is None else resolve_name(mirror, pod)
+            async with bus.connect(bus.connect_seconds, writable=True) as cache:
+                name = None if pod is None else resolve_name(cache, pod)
                 if name != pod:  # Only the bus can translate a container name.
                     await remove_from_file(name)
                 node = bus.node or local_node
-                await _end_on_bus(bus, mirror, node, name, removal, has_file=path is not None)
+                await _end_on_bus(bus, cache, node, name, removal, has_file=path is not None)
     finally:
         if removal.removed:
             _print_removal(removal, output)
@@ -239,36 +243,36 @@ def _is_stored(state_directory: Path, node: str, pod: str | None) -> bool:
 
 
 async def _end_on_bus(
-    bus: BusOptions, mirror: Mirror, node: str, pod: str | None, removal: Removal, *, has_file: bool
+    bus: BusOptions, cache: Cache, node: str, pod: str | None, removal: Removal, *, has_file: bool
 ) -> None:
     """Delete the CLI's holds, or only those on `pod`, and record the result in `removal`.
 
     Holds that are not on this broker are ended only on `node`, never fleet-wide. `has_file` means
     that this host has that node's hold file, which is already updated.
     """
-    unretained = find_unretained_holds(mirror, PARTICIPANT, node, pod)
-    holds = [*find_retained_holds(mirror, PARTICIPANT, bus.node, pod), *unretained]
-    clear_holds(mirror, holds)
-    for other in list_holds(mirror, node, utc_now()):
+    unretained = find_unretained_holds(cache, PARTICIPANT, node, pod)
+    holds = [*find_retained_holds(cache, PARTICIPANT, bus.node, pod), *unretained]
+    clear_holds(cache, holds)
+    for other in list_holds(cache, node, utc_now()):
         if other.sender != PARTICIPANT:
             print_notice(f"still held by {other.sender}")
-    removal.removed.extend(hold.wish for hold in holds)
+    removal.removed.extend(hold.message for hold in holds)
     removal.result = "removed from the broker, but not confirmed."
     removal.warnings = {hold.node: "the command was interrupted" for hold in holds}
     seconds = REPLY_TIMEOUT_SECONDS if bus.timeout is None else bus.timeout
     removal.warnings = {
         name: f"{name} has not confirmed the removal: {reason}; the hold may stay in force "
         f"until the node reconnects (see `evictd status --node {name}`)"
-        for name, reason in (await wait_until_ended(mirror, holds, seconds)).items()
+        for name, reason in (await wait_until_ended(cache, holds, seconds)).items()
     }
     if has_file or unretained:  # A hold that was made on the node is also in its file.
-        await wait_for_file_report(mirror, node, pod, seconds, is_held=not has_file)
-    if unretained and not has_file and get_file_holds(mirror, node) is None:
+        await wait_for_file_report(cache, node, pod, seconds, is_held=not has_file)
+    if unretained and not has_file and get_file_holds(cache, node) is None:
         removal.warnings.setdefault(
             node, f"the hold may also be in the hold file of {node}; run `evictd hold --end` there"
         )
     for name in sorted({node, *(hold.node for hold in holds)} - ({node} if has_file else set())):
-        if in_file := find_file_holds(mirror, name, pod):
+        if in_file := find_file_holds(cache, name, pod):
             removal.still_held.append(name)
             removal.result = "removed from the broker, but still in force through the hold file."
             removal.warnings[name] = (
@@ -301,8 +305,10 @@ def _locate_hold_file(bus: BusOptions) -> tuple[str, Path | None]:
     return local_node_name(configuration), hold_file.locate(state_directory_of(configuration))
 
 
-def _with_target(hold: Wish, target: str | None) -> Wish:
-    return Wish(verb=hold.verb, target=target, until=hold.until, include_hard=hold.include_hard)
+def _with_target(hold: OperatorCommand, target: str | None) -> OperatorCommand:
+    return OperatorCommand(
+        verb=hold.verb, target=target, until=hold.until, include_hard=hold.include_hard
+    )
 
 
 def _require_full_name(target: str | None) -> None:

@@ -20,7 +20,7 @@ from evictd.cli.ranking_input import build_snapshot
 from evictd.config import rules_of
 from evictd.core.errors import HostError
 from evictd.core.protocol.conditions import is_condition_true
-from evictd.core.protocol.constants import ConditionType
+from evictd.core.protocol.constants import RequestConditionType
 from evictd.core.workload_policy import is_auto_restorable
 from evictd.evictor.operator_commands import describe_hold
 from evictd.evictor.selection.explanation import explain_ranking
@@ -155,7 +155,7 @@ def _read_manual_restores(journal: Path) -> frozenset[tuple[str, str]]:
 def _filter_successful(ended: Iterable[Eviction]) -> Iterator[Eviction]:
     """Yield the Evictions whose target was evicted."""
     for item in ended:
-        if is_condition_true(item.status.conditions, ConditionType.TARGET_EVICTED):
+        if is_condition_true(item.status.conditions, RequestConditionType.TARGET_EVICTED):
             yield item
 
 

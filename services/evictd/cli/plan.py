@@ -36,6 +36,6 @@ def plan_command(bus: BusOptions, pod: str, output: str) -> None:
 
 async def fetch_plan(bus: BusOptions, name: str, budgets: Sequence[Budget]) -> EvictionPlan:
     """Read the bus and preview the eviction of workload `name`. Raises `NotFoundError`."""
-    async with bus.connect(bus.connect_seconds) as mirror:
-        node, pod = find_running_pod(mirror, name)
-        return build_plan(mirror, node, pod, budgets)
+    async with bus.connect(bus.connect_seconds) as cache:
+        node, pod = find_running_pod(cache, name)
+        return build_plan(cache, node, pod, budgets)

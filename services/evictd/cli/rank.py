@@ -87,10 +87,10 @@ def explain_command(pod: str, signal: str | None, output: str, **source: Any) ->
 
 def find_rank_index(explanation: Explanation, text: str, node: str) -> int:
     """Return a workload's index in the ranking. Raises `NotFoundError` if unknown or ambiguous."""
-    pods = [entry.pod for entry in explanation.places]
+    pods = [entry.pod for entry in explanation.entries]
     name = resolve_container(text, ((qualified_name(pod), pod) for pod in pods))
     _, pod = find_one("running workload", name, ((node, pod) for pod in pods), pod_names)
-    return explanation.place_of(pod.uid)
+    return explanation.index_of(pod.uid)
 
 
 def print_opt_in_block(configuration: Configuration, observation: Observation) -> None:

@@ -19,7 +19,7 @@ from evictd.cli.config_loading import load_active_config
 from evictd.cli.connection import ALL_NODES
 from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Command, Duration
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.compiled_config import Rules
 from evictd.core.errors import InputError, NotFoundError
 from evictd.core.observations import observation_problems
@@ -165,23 +165,23 @@ def evaluate_once(rules: Rules, observation: Observation, now: Now) -> Pressure:
 async def _fetch_snapshot(configuration: Configuration, node: str, seconds: float) -> NodeSnapshot:
     logs.configure(worker="reader", node=node, level=logging.CRITICAL)
     address = operator_address(configuration)
-    async with connect_client(configuration, address, ALL_NODES, seconds) as mirror:
-        observation = mirror.get(topics.OBSERVATION, node)
-        pressure = mirror.get(topics.PRESSURE, node)
+    async with connect_client(configuration, address, ALL_NODES, seconds) as cache:
+        observation = cache.get(topics.OBSERVATION, node)
+        pressure = cache.get(topics.PRESSURE, node)
     if observation is None:
-        raise NotFoundError(describe_unknown_node(mirror, node))
+        raise NotFoundError(describe_unknown_node(cache, node))
     observation = apply_workload_settings(configuration, observation)
     now = SystemClock().now()
-    rules = rules_on_bus(mirror, configuration, node)
+    rules = rules_on_bus(cache, configuration, node)
     update = PressureUpdate(
         pressure=evaluate_once(rules, observation, now) if pressure is None else pressure,
         observation=observation,
     )
-    return recover_snapshot(mirror, rules, update, now)
+    return recover_snapshot(cache, rules, update, now)
 
 
-def describe_unknown_node(mirror: Mirror, node: str) -> str:
+def describe_unknown_node(cache: Cache, node: str) -> str:
     """Return the error message for a node without an observation, listing the known nodes."""
-    others = sorted({entry.place.node for entry in mirror.objects(topics.OBSERVATION)})
+    others = sorted({entry.place.node for entry in cache.objects(topics.OBSERVATION)})
     known = f"; known nodes: {', '.join(others)}" if others else ""
     return f"no observation for node {node}{known}"

@@ -48,9 +48,9 @@ def reload_command(bus: BusOptions, output: str) -> None:
 
 
 async def _reload(bus: BusOptions, node: str, version: str) -> ReloadResult:
-    async with bus.connect(writable=True) as mirror:
+    async with bus.connect(writable=True) as cache:
         seconds = RELOAD_SECONDS if bus.timeout is None else bus.timeout
-        return await reload_node(mirror, node, version, seconds)
+        return await reload_node(cache, node, version, seconds)
 
 
 def _format_result(result: ReloadResult) -> Iterator[str]:

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import click
 
+from evictd.app.pressure_log import read_pressure_log
 from evictd.cli.config_loading import load_running_config
 from evictd.cli.connection import utc_now
 from evictd.cli.options import config_option
 from evictd.cli.output import output_option, print_result
 from evictd.cli.parameter_types import Duration
 from evictd.core.errors import NotFoundError
-from evictd.infra.pressure_log import read_pressure_log
 from evictd.views.formatting import STRUCTURED, Output
 from evictd.views.history import find_node_journal
 from evictd.views.pressure_report import build_report, format_report

@@ -12,7 +12,7 @@ from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.parameter_types import Choice, Duration
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.protocol.constants import RequestType
 from evictd.core.time import add_seconds
 from evictd.infra.concurrency import in_thread
@@ -108,38 +108,38 @@ async def submit_request(
     bus: BusOptions, options: RequestOptions, output: str, *, wait: bool
 ) -> int:
     """Publish an eviction request, print its progress and return the exit code."""
-    async with bus.connect(writable=True) as mirror:
-        observed_node, target = resolve_target(mirror, options)
+    async with bus.connect(writable=True) as cache:
+        observed_node, target = resolve_target(cache, options)
         node = observed_node or bus.node
         if node is None:
             node = await in_thread(lambda: local_node_name(bus.configuration()))
-        check_expiration_support(mirror, node, options)
+        check_expiration_support(cache, node, options)
         request = build_handle(node, target, options)
-        await rule_out_clock_skew(mirror, node, LIVE_OBSERVATION_SECONDS)
-        watcher = RequestWatcher(mirror, request)
+        await rule_out_clock_skew(cache, node, LIVE_OBSERVATION_SECONDS)
+        watcher = RequestWatcher(cache, request)
         try:
-            await publish_request(mirror, request, watcher, options.build_request(target))
+            await publish_request(cache, request, watcher, options.build_request(target))
             if output not in STRUCTURED:
                 click.echo(request.topic)
-            if delay := describe_delay(mirror, request, utc_now()):
+            if delay := describe_delay(cache, request, utc_now()):
                 hint = "" if options.expiration_time else "; --expires-in sets a limit"
                 print_notice(f"warning: {delay}{hint}")
             outcome = await (
                 wait_for_outcome(
-                    mirror,
+                    cache,
                     request,
                     watcher,
                     bus.timeout,
-                    partial(print_progress, mirror, request, output),
+                    partial(print_progress, cache, request, output),
                 )
                 if wait
                 else wait_for_first_status(watcher)
             )
             if outcome is None:
-                print_outcome(mirror, request, _format_current_progress(mirror, request), output)
+                print_outcome(cache, request, _format_current_progress(cache, request), output)
                 return 0
-            print_outcome(mirror, request, outcome.text, output)
-            clear_if_final(mirror, request, outcome)
+            print_outcome(cache, request, outcome.text, output)
+            clear_if_final(cache, request, outcome)
         except asyncio.CancelledError:
             print_notice(describe_pending(request))
             raise
@@ -148,34 +148,34 @@ async def submit_request(
         return outcome.exit_code
 
 
-def print_progress(mirror: Mirror, request: RequestHandle, output: str) -> None:
+def print_progress(cache: Cache, request: RequestHandle, output: str) -> None:
     """Print a request's progress as JSON or YAML to stdout, or as text to stderr."""
     if output in STRUCTURED:
-        click.echo(_format_state(mirror, request, output))
+        click.echo(_format_state(cache, request, output))
     else:
-        print_notice(_format_current_progress(mirror, request))
+        print_notice(_format_current_progress(cache, request))
 
 
-def print_outcome(mirror: Mirror, request: RequestHandle, text: str, output: str) -> None:
+def print_outcome(cache: Cache, request: RequestHandle, text: str, output: str) -> None:
     """Print an eviction request's result message to stderr.
 
     With JSON or YAML output, first print the request's status and its Eviction to stdout.
     """
     if output in STRUCTURED:
-        click.echo(_format_state(mirror, request, output))
+        click.echo(_format_state(cache, request, output))
     print_notice(text)
 
 
-def _format_current_progress(mirror: Mirror, request: RequestHandle) -> str:
-    status, now = request.status(mirror), utc_now()
-    text = format_progress(status, request.eviction(mirror), now)
-    if status is None and not describe_delay(mirror, request, now):
+def _format_current_progress(cache: Cache, request: RequestHandle) -> str:
+    status, now = request.status(cache), utc_now()
+    text = format_progress(status, request.eviction(cache), now)
+    if status is None and not describe_delay(cache, request, now):
         return f"{text}; if the node has just disconnected, {describe_wait(request)}"
     return text
 
 
-def _format_state(mirror: Mirror, request: RequestHandle, output: str) -> str:
-    state = {"status": request.status(mirror), "eviction": request.eviction(mirror)}
+def _format_state(cache: Cache, request: RequestHandle, output: str) -> str:
+    state = {"status": request.status(cache), "eviction": request.eviction(cache)}
     return format_stream_document({**state, "topic": request.topic}, output)
 
 
@@ -199,10 +199,10 @@ def withdraw_command(bus: BusOptions, name: str | None, *, ended: bool, output: 
 
 async def withdraw(bus: BusOptions, name: str | None) -> list[str]:
     """Connect, withdraw the selected requests and return their topics."""
-    async with bus.connect(bus.connect_seconds, writable=True) as mirror:
-        cleared = withdraw_requests(mirror, name)
+    async with bus.connect(bus.connect_seconds, writable=True) as cache:
+        cleared = withdraw_requests(cache, name)
         nodes = {parsed.node for parsed in map(topics.parse, cleared) if parsed is not None}
-        for node in sorted(filter(mirror.is_bridge_down, nodes)):
+        for node in sorted(filter(cache.is_bridge_down, nodes)):
             print_notice(
                 f"warning: the bridge of {node} is disconnected; a request that has already "
                 "reached the node applies until it reconnects"

@@ -9,7 +9,7 @@ import click
 from evictd.cli.connection import BusOptions
 from evictd.cli.options import qualify
 from evictd.cli.parameter_types import Choice, Command
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.infra.concurrency import in_thread
 from evictd.operations.name_lookup import compose_names, resolve_name
 from evictd.views import evictions, nodes, responders, workloads
@@ -33,7 +33,7 @@ KINDS = {
     "workers": nodes.WORKERS,
     # The broker retains no events.
     EVENTS: ResourceTable(
-        columns=EVENT_COLUMNS, wide_columns=EVENT_WIDE_COLUMNS, items=lambda _mirror, _now: iter(())
+        columns=EVENT_COLUMNS, wide_columns=EVENT_WIDE_COLUMNS, items=lambda _cache, _now: iter(())
     ),
 }
 NAMESPACED = frozenset({"workloads", "evictions", "requests", EVENTS})
@@ -68,11 +68,11 @@ class Selection:
     def singular(self) -> str:
         return self.kind.removesuffix("s")
 
-    def resolve(self, mirror: Mirror) -> "Selection":
+    def resolve(self, cache: Cache) -> "Selection":
         """Replace container names and IDs with workload names."""
         if self.kind not in NAMESPACED:
             return self
-        return replace(self, names=tuple(resolve_name(mirror, name) for name in self.names))
+        return replace(self, names=tuple(resolve_name(cache, name) for name in self.names))
 
     def includes(self, item: Item) -> bool:
         name = (item.document.get("subject") or "") if self.kind == EVENTS else item.name
@@ -83,9 +83,7 @@ class Selection:
         )
 
     def names_of(self, item: Item) -> Iterator[str]:
-        """Yield every name by which a user can refer to a resource, starting with its
-        unique one.
-        """
+        """Yield every name that can refer to a resource, starting with its unique one."""
         document = item.document
         if self.kind == EVENTS:
             subject = document.get("subject") or ""

@@ -10,7 +10,7 @@ import click
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option, print_notice, print_result
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError
 from evictd.core.formatting import qualified_name
@@ -23,7 +23,7 @@ from evictd.operations.name_lookup import (
 )
 from evictd.operations.operator_commands import (
     RESTORE_EXPIRY_SECONDS,
-    OperatorCommand,
+    AddressedCommand,
     Reply,
     build_command_name,
     list_own_commands,
@@ -31,7 +31,7 @@ from evictd.operations.operator_commands import (
 )
 from evictd.operations.reply_watcher import TimedOutError
 from evictd.views.formatting import STRUCTURED, Output
-from evictd_schemas import Wish, topics
+from evictd_schemas import OperatorCommand, topics
 
 FORGET_EXPIRY_SECONDS = 86_400.0
 """How long a forget command stays pending while the workload's node does not respond."""
@@ -55,22 +55,22 @@ def forget_command(bus: BusOptions, *, pod: str, output: str) -> None:
 
 
 async def _forget(bus: BusOptions, pod: str, output: str) -> int:
-    async with bus.connect(writable=True) as mirror:
-        stopped = [entry for entry in list_stopped_pods(mirror) if bus.node in (None, entry[0])]
-        node, workload = find_stopped_pod(stopped, resolve_name(mirror, pod))
+    async with bus.connect(writable=True) as cache:
+        stopped = [entry for entry in list_stopped_pods(cache) if bus.node in (None, entry[0])]
+        node, workload = find_stopped_pod(stopped, resolve_name(cache, pod))
         target = qualified_name(workload)
         until = utc_now() + timedelta(seconds=FORGET_EXPIRY_SECONDS)
-        message = Wish(verb=CommandVerb.FORGET, target=target, until=until)
-        command = OperatorCommand(
-            node=node, name=build_command_name(CommandVerb.FORGET, target), wish=message
+        message = OperatorCommand(verb=CommandVerb.FORGET, target=target, until=until)
+        command = AddressedCommand(
+            node=node, name=build_command_name(CommandVerb.FORGET, target), message=message
         )
         seconds = FORGET_TIMEOUT_SECONDS if bus.timeout is None else bus.timeout
-        reply = await send_command(mirror, command, seconds, print_notice)
+        reply = await send_command(cache, command, seconds, print_notice)
         if reply is None:
             raise TimedOutError(
                 f"timed out; the request to forget {target} stays pending for one day"
             )
-        mirror.clear(topics.WISH, node, **command.levels)
+        cache.clear(topics.OPERATOR_COMMAND, node, **command.levels)
         return print_reply(command, reply, output)
 
 
@@ -102,32 +102,32 @@ def restore_command(
 
 
 async def _restore(bus: BusOptions, pod: str | None, output: str, *, force: bool) -> int:
-    async with bus.connect(writable=True) as mirror:
-        stopped = [entry for entry in list_stopped_pods(mirror) if bus.node in (None, entry[0])]
+    async with bus.connect(writable=True) as cache:
+        stopped = [entry for entry in list_stopped_pods(cache) if bus.node in (None, entry[0])]
         if pod is None:
             node, target = find_only_node(stopped), None
         else:
-            node, workload = find_stopped_pod(stopped, resolve_name(mirror, pod))
+            node, workload = find_stopped_pod(stopped, resolve_name(cache, pod))
             target = qualified_name(workload)
-        decision = mirror.get(topics.DECISION, node)
+        decision = cache.get(topics.DECISION, node)
         if decision is not None and decision.mode != Mode.ACT:
             print_notice(f"cannot restore workloads on {node}: mode is {decision.mode}")
             return 1
-        message = Wish(
+        message = OperatorCommand(
             verb=CommandVerb.RESTORE,
             target=target,
             force=force,
             until=utc_now() + timedelta(seconds=RESTORE_EXPIRY_SECONDS),
         )
-        command = OperatorCommand(
-            node=node, name=build_command_name(CommandVerb.RESTORE, target), wish=message
+        command = AddressedCommand(
+            node=node, name=build_command_name(CommandVerb.RESTORE, target), message=message
         )
         try:
-            reply = await send_command(mirror, command, bus.timeout, print_notice)
+            reply = await send_command(cache, command, bus.timeout, print_notice)
         except asyncio.CancelledError:
             print_notice(RESTORE_PENDING)
             raise
-        return _finish_restore(mirror, command, reply, bus.timeout, output)
+        return _finish_restore(cache, command, reply, bus.timeout, output)
 
 
 def find_only_node(stopped: Sequence[tuple[str, object]]) -> str:
@@ -144,8 +144,8 @@ def find_only_node(stopped: Sequence[tuple[str, object]]) -> str:
 
 
 def _finish_restore(
-    mirror: Mirror,
-    command: OperatorCommand,
+    cache: Cache,
+    command: AddressedCommand,
     reply: Reply | None,
     seconds: float | None,
     output: str,
@@ -157,21 +157,21 @@ def _finish_restore(
     if reply is None:
         within = "" if seconds is None else f" after {seconds:g} s"
         raise TimedOutError(f"timed out{within}; {RESTORE_PENDING}")
-    mirror.clear(topics.WISH, command.node, **command.levels)
+    cache.clear(topics.OPERATOR_COMMAND, command.node, **command.levels)
     return print_reply(command, reply, output)
 
 
 async def _cancel_restores(bus: BusOptions, pod: str | None, output: str) -> int:
-    async with bus.connect(bus.connect_seconds, writable=True) as mirror:
-        pod = None if pod is None else resolve_name(mirror, pod)
+    async with bus.connect(bus.connect_seconds, writable=True) as cache:
+        pod = None if pod is None else resolve_name(cache, pod)
         pending = [
             command
-            for command in list_own_commands(mirror, CommandVerb.RESTORE, bus.node)
+            for command in list_own_commands(cache, CommandVerb.RESTORE, bus.node)
             if pod
             in (None, command.message.target, (command.message.target or "").partition("/")[2])
         ]
         for command in pending:
-            mirror.clear(topics.WISH, command.place.node, **command.place.names)
+            cache.clear(topics.OPERATOR_COMMAND, command.place.node, **command.place.names)
     cleared = [command.topic for command in pending]
     print_result(output, {"removed": cleared}, *cleared)
     if not pending:
@@ -179,11 +179,11 @@ async def _cancel_restores(bus: BusOptions, pod: str | None, output: str) -> int
     return 0
 
 
-def print_reply(command: OperatorCommand, reply: Reply, output: str, prefix: str = "") -> int:
+def print_reply(command: AddressedCommand, reply: Reply, output: str, prefix: str = "") -> int:
     """Print the result of a hold, restore or forget command and return the exit code."""
     document = {
         "node": command.node,
-        "target": command.wish.target,
+        "target": command.message.target,
         "done": reply.done,
         "message": reply.text,
     }

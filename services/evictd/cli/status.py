@@ -209,15 +209,15 @@ def _with_file_holds(status: NodeStatus, configuration: Configuration) -> NodeSt
 async def _fetch_status(bus: BusOptions, configuration: Configuration, node: str) -> NodeStatus:
     seconds = CONNECT_SECONDS if bus.timeout is None else bus.timeout
     all_nodes = replace(bus, node=None)  # Another node's workers may serve this node.
-    async with all_nodes.connect(seconds) as mirror:
-        known = {message.place.node for kind in NODE_TOPICS for message in mirror.objects(kind)}
+    async with all_nodes.connect(seconds) as cache:
+        known = {message.place.node for kind in NODE_TOPICS for message in cache.objects(kind)}
         if bus.node is not None and node not in known:
-            raise NotFoundError(describe_unknown_node(mirror, node))
-        await rule_out_clock_skew(mirror, node, seconds)
-        status = build_status(mirror, rules_on_bus(mirror, configuration, node), node, utc_now())
+            raise NotFoundError(describe_unknown_node(cache, node))
+        await rule_out_clock_skew(cache, node, seconds)
+        status = build_status(cache, rules_on_bus(cache, configuration, node), node, utc_now())
         if bus.node is None or node == await in_thread(lambda: node_name_for_checks(configuration)):
-            unapplied = await in_thread(lambda: tuple(describe_unapplied_changes(mirror, node)))
-            warnings = (*unapplied, *responder_warnings(mirror, configuration, node))
+            unapplied = await in_thread(lambda: tuple(describe_unapplied_changes(cache, node)))
+            warnings = (*unapplied, *responder_warnings(cache, configuration, node))
             status = _with_file_holds(structs.replace(status, warnings=warnings), configuration)
         return status if bus.node is None else structs.replace(status, others=())
 

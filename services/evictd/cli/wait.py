@@ -6,7 +6,7 @@ import click
 from evictd.app.host_discovery import local_node_name
 from evictd.cli.config_loading import find_active_file, load_config_quietly
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.config import rules_of
 from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core.compiled_config import Mode
@@ -42,23 +42,23 @@ def wait_command(bus: BusOptions) -> None:
 async def _wait_for_mode(bus: BusOptions, node: str) -> str:
     seconds = WAIT_SECONDS if bus.timeout is None else bus.timeout
     deadline = anyio.current_time() + seconds
-    async with bus.connect(seconds) as mirror:
-        while problem := _explain_delay(mirror, node):
+    async with bus.connect(seconds) as cache:
+        while problem := _explain_delay(cache, node):
             if anyio.current_time() >= deadline:
                 raise TimedOutError(f"node {node} is not protected: {problem}; see the logs")
             await anyio.sleep(POLL_SECONDS)
-        return mirror.objects(topics.DECISION, node)[0].message.mode
+        return cache.objects(topics.DECISION, node)[0].message.mode
 
 
-def _explain_delay(mirror: Mirror, node: str) -> str:
-    statuses = (entry.message for entry in mirror.objects(topics.WORKER, node))
+def _explain_delay(cache: Cache, node: str) -> str:
+    statuses = (entry.message for entry in cache.objects(topics.WORKER, node))
     online = {status.worker: status for status in statuses if status.status in ONLINE_STATUSES}
     if missing := [role.value for role in REQUIRED_ROLES if online.keys().isdisjoint((role, ALL))]:
         return f"not running: {format_list(missing)}"
-    evictor, decision = online.get(Role.EVICTOR) or online[ALL], mirror.get(topics.DECISION, node)
+    evictor, decision = online.get(Role.EVICTOR) or online[ALL], cache.get(topics.DECISION, node)
     if decision is None or decision.epoch < evictor.epoch:
         return "the evictor has made no decision since it started"
-    return explain_unreachable(mirror, node, utc_now())
+    return explain_unreachable(cache, node, utc_now())
 
 
 def _describe(gateway: Gateway) -> str:

@@ -17,7 +17,7 @@ from evictd.cli.resource_selection import (
     resource_arguments,
     select_events,
 )
-from evictd.client import Change, Mirror
+from evictd.client import Cache, Change
 from evictd.views.evictions import EVICTIONS, build_eviction_item
 from evictd.views.formatting import (
     EMPTY_CELL,
@@ -94,8 +94,8 @@ async def watch(
     """Print the selected resources and each change to them. Return normally at `--timeout`."""
     if len(selections) > 1:
         raise click.UsageError("Only one kind can be watched at a time.")
-    async with bus.connect() as mirror:
-        selection = selections[0].resolve(mirror)
+    async with bus.connect() as cache:
+        selection = selections[0].resolve(cache)
         kind = selection.kind
         with anyio.move_on_after(bus.timeout if bus.timeout is not None else float("inf")):
             if headers and output in (Output.TABLE, Output.WIDE):
@@ -104,10 +104,10 @@ async def watch(
             if stored_events and kind == EVENTS:
                 for item in await select_events(bus, selection):
                     click.echo(format_change(item, kind, output))
-            async for item in watch_selection(mirror, selection):
+            async for item in watch_selection(cache, selection):
                 click.echo(format_change(item, kind, output))
-        if mirror.missed:
-            print_notice(f"warning: dropped {mirror.missed} messages that arrived too fast")
+        if cache.missed:
+            print_notice(f"warning: dropped {cache.missed} messages that arrived too fast")
 
 
 def format_change(item: Item, kind: str, output: str) -> str:
@@ -121,13 +121,13 @@ def format_change(item: Item, kind: str, output: str) -> str:
     return format_row(sanitize_cells(cells), widths[: len(cells)])
 
 
-async def watch_selection(mirror: Mirror, selection: Selection) -> AsyncIterator[Item]:
+async def watch_selection(cache: Cache, selection: Selection) -> AsyncIterator[Item]:
     """Yield a row for each resource change that matches the command's names and filters.
 
     A deletion has no target or labels, so it is yielded if that resource was shown earlier.
     """
     shown: set[tuple[str, str]] = set()
-    async for item in watch_items(mirror, selection.kind):
+    async for item in watch_items(cache, selection.kind):
         if item.document.get("gone"):
             if _row_key(item) in shown:
                 shown.remove(_row_key(item))
@@ -138,34 +138,34 @@ async def watch_selection(mirror: Mirror, selection: Selection) -> AsyncIterator
             yield item
 
 
-async def watch_items(mirror: Mirror, kind: str) -> AsyncIterator[Item]:
+async def watch_items(cache: Cache, kind: str) -> AsyncIterator[Item]:
     """Yield the existing rows of a resource kind, then each change.
 
     Nothing is awaited between listing and subscribing, so no change is missed.
     """
     if kind in MULTI_TOPIC_KINDS:
-        async for item in watch_rebuilt_items(mirror, kind):
+        async for item in watch_rebuilt_items(cache, kind):
             yield item
         return
     if kind == "evictions":
-        for item in _list_existing_evictions(mirror):
+        for item in _list_existing_evictions(cache):
             yield item
-    async for change in mirror.watch(SINGLE_TOPIC_KINDS[kind]):
+    async for change in cache.watch(SINGLE_TOPIC_KINDS[kind]):
         if kind != EVENTS:
             yield _build_eviction_change(change)
         elif change.found is not None:
             yield build_event_item(change.topic, change.place, change.found.message)
 
 
-async def watch_rebuilt_items(mirror: Mirror, kind: str) -> AsyncIterator[Item]:
+async def watch_rebuilt_items(cache: Cache, kind: str) -> AsyncIterator[Item]:
     """Watch a resource kind built from several topics; yield new, changed and deleted rows."""
     composed, parts = KINDS[kind], MULTI_TOPIC_KINDS[kind]
     known: dict[tuple[str, str], Item] = {}
-    for item in composed.items(mirror, utc_now()):
+    for item in composed.items(cache, utc_now()):
         known[_row_key(item)] = item
         yield item
-    async for _ in mirror.watch(*parts):
-        current = {_row_key(item): item for item in composed.items(mirror, utc_now())}
+    async for _ in cache.watch(*parts):
+        current = {_row_key(item): item for item in composed.items(cache, utc_now())}
         for key, item in current.items():
             if key not in known or _has_changed(kind, known[key], item):
                 yield item
@@ -198,9 +198,9 @@ def _build_deleted_item(item: Item) -> Item:
     return Item(name=item.name, cells=cells, document={**document, **identity})
 
 
-def _list_existing_evictions(mirror: Mirror) -> Iterator[Item]:
+def _list_existing_evictions(cache: Cache) -> Iterator[Item]:
     now = utc_now()
-    return (build_eviction_item(eviction, now) for eviction in mirror.objects(topics.EVICTION))
+    return (build_eviction_item(eviction, now) for eviction in cache.objects(topics.EVICTION))
 
 
 def _build_eviction_change(change: Change) -> Item:

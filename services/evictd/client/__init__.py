@@ -9,7 +9,7 @@
 See docs/python-api.md.
 """
 
-from evictd.client.cache import Change, Found, Mirror, Unreadable, connect
+from evictd.client.cache import Cache, CacheEntry, Change, Unreadable, connect
 from evictd.core.errors import EvictdError, InputError, PeerError
 from evictd.infra.bus import Bus, Delivery, RetainedSnapshot
 from evictd.infra.bus.address import Address, parse_address
@@ -32,5 +32,6 @@ __all__ = [
     "parse_address",
 ]
 
-Cache = Mirror
-CacheEntry = Found
+# The names of release 0.1.0 remain supported.
+Mirror = Cache
+Found = CacheEntry

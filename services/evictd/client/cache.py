@@ -1,7 +1,7 @@
 """A typed, continuously updated cache of evictd's retained MQTT messages.
 
 A message replaces the cached one only if its `(epoch, rev)` is greater, so duplicates and late
-deliveries have no effect. Invalid payloads are recorded in `Mirror.unreadable`; unlike a worker,
+deliveries have no effect. Invalid payloads are recorded in `Cache.unreadable`; unlike a worker,
 the client publishes no rejection.
 """
 
@@ -24,7 +24,7 @@ from evictd.infra.bus.address import Address, parse_address
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.bus.retained_loss_detection import Revision, read_revision
 from evictd_schemas import Registration, topics
-from evictd_schemas.topics import Place, Topic
+from evictd_schemas.topics import ParsedTopic, Topic
 
 M = TypeVar("M")
 
@@ -38,15 +38,15 @@ CONNECT_SECONDS = 10.0
 
 
 @dataclass(frozen=True, kw_only=True)
-class Found(Generic[M]):
+class CacheEntry(Generic[M]):
     """A decoded message with its topic, parsed topic (`place`) and raw payload.
 
     `listed` is true if it came from the broker's retained messages instead of a live publish.
-    `received_seconds` is the `time.monotonic()` of its arrival. Also exported as `CacheEntry`.
+    `received_seconds` is the `time.monotonic()` of its arrival.
     """
 
     topic: str
-    place: Place[M]
+    place: ParsedTopic[M]
     message: M
     payload: bytes
     listed: bool = field(default=False, compare=False)
@@ -62,8 +62,8 @@ class Change:
     """
 
     topic: str
-    place: Place[Any]
-    found: Found[Any] | None
+    place: ParsedTopic[Any]
+    found: CacheEntry[Any] | None
     listed: bool
 
 
@@ -75,17 +75,16 @@ class Unreadable:
     reason: str
 
 
-class Mirror:
+class Cache:
     """A cache of the retained messages of one node, or of all nodes (`+`).
 
-    Messages are available as they arrive; `complete` waits for the initial snapshot. Also exported
-    as `Cache`.
+    Messages are available as they arrive; `complete` waits for the initial snapshot.
     """
 
     def __init__(self, bus: Bus, node: str = "+") -> None:
         self._bus = bus
         self._node = node
-        self._nodes: dict[str, dict[str, Found[Any]]] = {}
+        self._nodes: dict[str, dict[str, CacheEntry[Any]]] = {}
         """The messages by node and topic, so that reading one node never scans the others."""
         self._revisions: dict[str, Revision] = {}
         self._bridges: dict[str, bool] = {}
@@ -107,7 +106,7 @@ class Mirror:
         """Wait until all retained messages have been received."""
         await self._complete.wait()
 
-    def objects(self, kind: Topic[M], node: str | None = None) -> list[Found[M]]:
+    def objects(self, kind: Topic[M], node: str | None = None) -> list[CacheEntry[M]]:
         """Return the cached MQTT messages of one type, such as `topics.EVICTION`, sorted by topic.
 
         `node=None` means all nodes.
@@ -120,7 +119,7 @@ class Mirror:
 
     def get(self, kind: Topic[M], node: str, **names: str) -> M | None:
         """Return a cached message, or None if its topic has no valid message."""
-        entry: Found[M] | None = self._nodes.get(node, {}).get(kind.at(node, **names))
+        entry: CacheEntry[M] | None = self._nodes.get(node, {}).get(kind.at(node, **names))
         return None if entry is None else entry.message
 
     def is_bridge_connected(self, node: str) -> bool | None:
@@ -158,8 +157,8 @@ class Mirror:
 
     def deliver(self, delivery: Delivery) -> None:
         """Apply a received message to the cache. Never raises for an invalid payload."""
-        place = topics.place(delivery.topic)
-        if place is None:
+        parsed_topic = topics.parse(delivery.topic)
+        if parsed_topic is None:
             self._bridges.pop(delivery.topic, None)
             if delivery.payload and bridge_topics.is_state(delivery.topic):
                 self._bridges[delivery.topic] = delivery.payload == bridge_topics.CONNECTED
@@ -167,27 +166,35 @@ class Mirror:
         self.unreadable.pop(delivery.topic, None)
         if not delivery.payload:
             self._revisions.pop(delivery.topic, None)
-            if self._nodes.get(place.node, {}).pop(delivery.topic, None) is not None:
-                if not self._nodes[place.node]:
-                    del self._nodes[place.node]
-                self._notify(delivery, place, None)
+            if self._nodes.get(parsed_topic.node, {}).pop(delivery.topic, None) is not None:
+                if not self._nodes[parsed_topic.node]:
+                    del self._nodes[parsed_topic.node]
+                self._notify(delivery, parsed_topic, None)
         else:
-            self._store(place, delivery)
+            self._store(parsed_topic, delivery)
 
     def listed(self, listing: RetainedSnapshot) -> None:
         """Record that the snapshot of retained messages is complete."""
         self.authoritative = listing.authoritative
         self._complete.set()
 
+    def _build_view(self, node: str, entries: dict[str, CacheEntry[Any]]) -> "Cache":
+        """Return a cache that has only these entries of one node, and receives no updates."""
+        view = Cache(self._bus, node)
+        view._nodes, view._bridges = {node: entries}, self._bridges
+        return view
+
     def _send(self, topic: str, payload: bytes, *, retain: bool) -> None:
         self._bus.publish(topic, payload, retain=retain)
 
-    def _accept_revision(self, place: Place[Any], delivery: Delivery, message: object) -> bool:
+    def _accept_revision(
+        self, parsed_topic: ParsedTopic[Any], delivery: Delivery, message: object
+    ) -> bool:
         """Record the message's revision, and return whether it supersedes the cached message."""
-        cached = self._nodes.get(place.node, {}).get(delivery.topic)
-        if cached is not None and cached.payload == delivery.payload and place.kind.retained:
+        cached = self._nodes.get(parsed_topic.node, {}).get(delivery.topic)
+        if cached is not None and cached.payload == delivery.payload and parsed_topic.kind.retained:
             return False
-        revision = read_revision(place, delivery.payload) or Revision()
+        revision = read_revision(parsed_topic, delivery.payload) or Revision()
         previous = self._revisions.get(delivery.topic, Revision())
         if isinstance(message, Registration):
             # As in the controller, only a last will can be out of date. The epoch decreases
@@ -199,10 +206,10 @@ class Mirror:
         if revision == Revision():
             return True  # without a revision, the last message wins
         self._revisions[delivery.topic] = max(revision, previous)
-        return revision >= previous if place.kind is topics.WORKER else revision > previous
+        return revision >= previous if parsed_topic.kind is topics.WORKER else revision > previous
 
-    def _store(self, place: Place[Any], delivery: Delivery) -> None:
-        decoded = decode(place.kind.message, delivery.payload, place.node)
+    def _store(self, parsed_topic: ParsedTopic[Any], delivery: Delivery) -> None:
+        decoded = decode(parsed_topic.kind.message, delivery.payload, parsed_topic.node)
         if decoded.problems:
             if len(self.unreadable) < UNREADABLE_MAX:
                 reason = "; ".join(
@@ -211,23 +218,27 @@ class Mirror:
                 self.unreadable[delivery.topic] = Unreadable(topic=delivery.topic, reason=reason)
             return
         # The evaluator republishes a shorthand observation in full.
-        if decoded.is_shorthand or not self._accept_revision(place, delivery, decoded.message):
+        if decoded.is_shorthand or not self._accept_revision(
+            parsed_topic, delivery, decoded.message
+        ):
             return
         message = decoded.message
-        entry = Found(
+        entry = CacheEntry(
             topic=delivery.topic,
-            place=place,
+            place=parsed_topic,
             message=message,
             payload=delivery.payload,
             listed=delivery.listed,
         )
-        if place.kind.retained:
-            self._nodes.setdefault(place.node, {})[delivery.topic] = entry
-        self._notify(delivery, place, entry)
+        if parsed_topic.kind.retained:
+            self._nodes.setdefault(parsed_topic.node, {})[delivery.topic] = entry
+        self._notify(delivery, parsed_topic, entry)
 
-    def _notify(self, delivery: Delivery, place: Place[Any], entry: Found[Any] | None) -> None:
+    def _notify(
+        self, delivery: Delivery, parsed_topic: ParsedTopic[Any], entry: CacheEntry[Any] | None
+    ) -> None:
         self._dispatch(
-            Change(topic=delivery.topic, place=place, found=entry, listed=delivery.listed)
+            Change(topic=delivery.topic, place=parsed_topic, found=entry, listed=delivery.listed)
         )
 
     def _dispatch(self, change: Change) -> None:
@@ -241,7 +252,7 @@ class Mirror:
 @asynccontextmanager
 async def connect(
     broker: str | Address, node: str = "+", *, seconds: float = CONNECT_SECONDS
-) -> AsyncIterator[Mirror]:
+) -> AsyncIterator[Cache]:
     """Connect to the broker and yield a filled cache of one node, or of all nodes (`+`).
 
     Reconnects automatically, and flushes published messages when the block exits.
@@ -252,12 +263,12 @@ async def connect(
     address = parse_address(broker) if isinstance(broker, str) else broker
     router = Router()
     link = MqttLink(router, address)
-    mirror = Mirror(router, node)
-    router.attach(mirror)
+    cache = Cache(router, node)
+    router.attach(cache)
     link_task = asyncio.create_task(link.run())
     try:
         with anyio.move_on_after(seconds):
-            await mirror.complete()
+            await cache.complete()
         if not link.connected.is_set():
             reason = link.problem or "no response"
             if link.login_refused:
@@ -265,7 +276,7 @@ async def connect(
                 raise PeerError(f"cannot log in to {address.url} {login}: {reason}")
             summary = "cannot read from" if link.refused else "no broker at"
             raise PeerError(f"{summary} {address.url}: {reason}")
-        yield mirror
+        yield cache
     finally:
         link.stop()
         await asyncio.wait([link_task])

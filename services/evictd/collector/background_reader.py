@@ -63,9 +63,7 @@ class Probe(Generic[T]):
         return 0.0 if started is None else self._clock.now().boot_seconds - started.boot_seconds
 
     def start(self, tasks: TaskGroup) -> None:
-        """Read the data source in the background, unless a read is running or its result
-        is unused.
-        """
+        """Read in the background, unless a read is running or its result is unused."""
         if self._started is None and not self.unseen:
             self._started = self._clock.now()
             self._done = anyio.Event()

@@ -109,9 +109,7 @@ class DiskScanner:
         return dict(self._usage)
 
     def mark_unfinished(self) -> None:
-        """Mark the disk usage scan as incomplete, so the next starts as soon as its CPU budget
-        allows.
-        """
+        """Mark the scan as incomplete, so the next starts as soon as its CPU budget allows."""
         self._is_complete = False
 
     def _is_filling_up(self, filesystems: Mapping[str, FileSystem]) -> bool:
@@ -149,8 +147,7 @@ class LayerSizes:
     async def fill_in(
         self, workloads: Sequence[Workload], scanned: Mapping[str, DiskUsage]
     ) -> dict[str, DiskUsage]:
-        """Return the `scanned` disk usage plus engine-reported sizes for unreadable writable
-        layers.
+        """Return the `scanned` usage plus the engine's sizes for unreadable writable layers.
 
         The sizes that were queried longest ago are refreshed first.
         """

@@ -37,9 +37,7 @@ NO_CGROUPS = (
 
 
 class OomCounters(Struct, frozen=True, kw_only=True):
-    """The OOM kill counters of the host and of each workload, as of the host counter's
-    last change.
-    """
+    """The OOM kill counters of the host and each workload, as of the host's last OOM kill."""
 
     host: int | None = None
     groups: dict[str, int] = {}
@@ -97,7 +95,7 @@ def build_failure_events(
             time=time,
             about=name,
             transition=time.isoformat(),
-            figures={"source": name, "cause": reason},
+            details={"source": name, "cause": reason},
         )
         for name, reason in failures.items()
         if name not in before
@@ -158,7 +156,7 @@ def build_oom_event(kill: OomKill, node: str, boot_id: str | None, time: datetim
         about=node,
         transition=f"{boot_id}:{kill.total}",
         subject=None if victim is None else qualified_name(victim),
-        figures={
+        details={
             "killed": kill.count,
             "victims": [
                 {"namespace": pod.namespace, "name": pod.name, "uid": pod.uid}

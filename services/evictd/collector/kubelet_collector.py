@@ -74,10 +74,10 @@ class KubeletCollector(Collector):
         self._read_seconds: dict[str, float] = {}
         """The boot time at which each source last supplied data."""
 
-    def figures(self) -> dict[str, float]:
-        return {"looks": self.looks, "pods cut": self.pods_cut}
+    def statistics(self) -> dict[str, float]:
+        return {"looks": self.samples, "pods cut": self.pods_cut}
 
-    def troubles(self) -> Sequence[str]:
+    def problems(self) -> Sequence[str]:
         return [f"{source}: {reason}" for source, reason in self._failures.items()]
 
     def explain_unready(self) -> str:

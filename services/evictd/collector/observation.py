@@ -59,8 +59,7 @@ def build_observation(
 
 
 def truncate(observation: Observation, bytes_max: int = PAYLOAD_BYTES_MAX) -> TruncatedObservation:
-    """Drop the pods that use the least memory until the observation fits `bytes_max` and
-    `PODS_MAX`.
+    """Drop the pods with the least memory until the observation fits its size and pod limits.
 
     A truncated list has `podsComplete: false`, so readers do not assume that missing pods have
     exited.
@@ -119,9 +118,7 @@ def with_timestamp(signals: dict[str, SignalReading], taken: datetime) -> dict[s
 
 
 def drop_duplicate_names(pods: Iterable[Pod]) -> tuple[tuple[Pod, ...], tuple[str, ...]]:
-    """Keep the first pod with each namespace and name; return the pods and a warning per
-    duplicate.
-    """
+    """Keep the first pod of each name; return the pods and a warning per duplicate."""
     by_name: dict[tuple[str, str], Pod] = {}
     problems = []
     for pod in pods:

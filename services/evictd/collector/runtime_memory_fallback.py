@@ -51,9 +51,7 @@ class RuntimeUsage:
     def fill_in(
         self, tasks: TaskGroup, now: Now, measured: Sequence[MeasuredWorkload]
     ) -> tuple[MeasuredWorkload, ...]:
-        """Fill in missing memory statistics from the cache, and start new queries when they are
-        due.
-        """
+        """Fill in missing memory statistics from the cache, and start queries that are due."""
         if self._probe.consume():
             answers = (self._probe.value or {}).items()
             new = {

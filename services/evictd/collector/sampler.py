@@ -72,9 +72,7 @@ class Coverage(Struct, frozen=True, kw_only=True):
     """For each runtime with a usable listing, the names of the workloads it could not inspect."""
 
     def has_ended(self, unlisted: Pod) -> bool:
-        """Return whether a workload that is missing from its runtime's list has certainly
-        exited.
-        """
+        """Return whether a workload that its runtime no longer lists has certainly exited."""
         unread = self.unread.get(unlisted.runtime)
         return unread is not None and (unlisted.namespace, unlisted.name) not in unread
 
@@ -262,9 +260,7 @@ class Sampler:
         return paths.get("memory")
 
     async def sample(self, tasks: TaskGroup) -> Sample:
-        """Measure host and workload resource usage, reusing the last values of slow data
-        sources.
-        """
+        """Measure the host and its workloads, reusing the last values of slow sources."""
         now = self._clock.now()
         self._is_listing_outdated = False
         await self._read(tasks, [*self._other_host_probes(), *self._listings.probes])
@@ -391,10 +387,8 @@ class Sampler:
         """Measure the listed workloads for the next sample, even if that is slow."""
         await self._usage.refresh(tasks)
 
-    def figures(self) -> dict[str, float]:
-        """Return each source's last read duration and current wait in seconds, and its failure
-        count.
-        """
+    def statistics(self) -> dict[str, float]:
+        """Return each source's last read time and current wait in seconds, and its failures."""
         statistics: dict[str, float] = {}
         for probe in self._probes():
             statistics[f"{probe.name} seconds"] = round(probe.duration_seconds, 4)
@@ -402,7 +396,7 @@ class Sampler:
             statistics[f"{probe.name} failures"] = probe.failures
         return statistics
 
-    def troubles(self) -> list[str]:
+    def problems(self) -> list[str]:
         """Describe the data sources that are failing or unresponsive."""
         return [*(f"{name}: {reason}" for name, reason in self._failures().items()), *self.silent()]
 

@@ -121,7 +121,7 @@ class PsiTrigger(Protocol):
         """Whether a PSI trigger is currently registered."""
         ...
 
-    async def arm(self, place: Path, wake: Callable[[], None]) -> None:
+    async def arm(self, path: Path, wake: Callable[[], None]) -> None:
         """Register a trigger on the PSI file `place`. Stays unarmed if the kernel refuses."""
         ...
 
@@ -148,10 +148,10 @@ class KernelPsiTrigger:
     def armed(self) -> bool:
         return self._trigger is not None
 
-    async def arm(self, place: Path, wake: Callable[[], None]) -> None:
+    async def arm(self, path: Path, wake: Callable[[], None]) -> None:
         if self.armed:
             return
-        trigger = await self._run_blocking(lambda: register_trigger(place))
+        trigger = await self._run_blocking(lambda: register_trigger(path))
         if trigger is None:
             return
         self._trigger, self._wake = trigger, wake

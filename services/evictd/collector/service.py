@@ -35,7 +35,7 @@ from evictd.infra.worker.publisher import Publisher
 from evictd.runtimes import Change, Runtime
 from evictd_schemas import Observation, OrderStatus, Pressure, topics
 from evictd_schemas.sources import Sources
-from evictd_schemas.topics import Place, Role
+from evictd_schemas.topics import ParsedTopic, Role
 
 PSI_RETRY_SECONDS = 30.0
 """Delay before retrying a refused or lost PSI trigger, whose cgroup may appear later."""
@@ -69,36 +69,36 @@ class Collector:
     """The worker that measures this host's and its workloads' resource usage and publishes it.
 
     `outside` supplies the message bus, clock and input queue. `stalls` replaces the kernel's PSI
-    trigger. The attributes `sight` and `reception` are the sampler and the message decoder.
+    trigger. The attributes `sight` and `decoder` are the sampler and the message decoder.
     """
 
     role = Role.COLLECTOR
 
     def __init__(
         self,
-        outside: WorkerContext[None, SampleRequest, BusEffect],
+        context: WorkerContext[None, SampleRequest, BusEffect],
         sources: Sources,
         runtimes: Sequence[Runtime],
         stalls: PsiTrigger | None = None,
     ) -> None:
-        self._context = outside
+        self._context = context
         self._sources = sources
         self._runtimes = tuple(runtimes)
-        self._psi_trigger = stalls or KernelPsiTrigger(outside.run_blocking)
+        self._psi_trigger = stalls or KernelPsiTrigger(context.run_blocking)
         self._intervals = SamplingIntervals(
             interval_seconds=sources.interval_seconds,
             minimum_seconds=sources.minimum_interval_seconds,
         )
-        self.publisher = Publisher(outside.bus, outside.epoch, self, outside.inbox.wake_at)
-        self.reception = MessageDecoder(self.role, self.publisher, outside.clock, _validate)
+        self.publisher = Publisher(context.bus, context.epoch, self, context.inbox.wake_at)
+        self.decoder = MessageDecoder(self.role, self.publisher, context.clock, _validate)
         self.sight = Sampler(
             sources=sources,
             runtimes=runtimes,
-            clock=outside.clock,
-            run_blocking=outside.run_blocking,
+            clock=context.clock,
+            run_blocking=context.run_blocking,
             answered=self._request_sample,
         )
-        self.looks = 0
+        self.samples = 0
         """Number of observations published since startup."""
         self.pods_cut = 0
         """Number of pods omitted from observations since startup because of the size limit."""
@@ -109,15 +109,15 @@ class Collector:
         self._arm_seconds = 0.0
         self._watcher = MemoryWatcher(
             sources,
-            outside.clock,
-            outside.run_blocking,
+            context.clock,
+            context.run_blocking,
             on_breach=lambda: self._request_sample("available memory is below a threshold"),
             on_drop=lambda: self._request_sample("available memory dropped"),
         )
         self._recent_breaches: dict[int, float] = {}
         self._sample_cost_seconds = 0.0
         self._resume_seconds = 0.0
-        self._processes = ProcessScanner(sources, outside.clock, outside.run_blocking)
+        self._processes = ProcessScanner(sources, context.clock, context.run_blocking)
         self._is_change_admitted = False
         self._changes = TokenBucket(CHANGES_BURST, CHANGES_PER_SECOND)
         self._oom_counters = OomCounters()
@@ -136,7 +136,7 @@ class Collector:
         )
 
     def deliver(self, delivery: Delivery) -> None:
-        decoded = self.reception.open(delivery)
+        decoded = self.decoder.open(delivery)
         if decoded is None:
             if delivery.topic == topics.OBSERVATION.at(self._context.node):
                 self._request_sample("replace an invalid observation")
@@ -185,20 +185,20 @@ class Collector:
         self.sight.invalidate()
         self._request_sample("the configuration was reloaded")
 
-    def figures(self) -> dict[str, float]:
+    def statistics(self) -> dict[str, float]:
         """Return source timings and sample counters for the worker status."""
         return {
-            **self.sight.figures(),
-            "looks": self.looks,
+            **self.sight.statistics(),
+            "looks": self.samples,
             "pods cut": self.pods_cut,
             "stall trigger": float(self._psi_trigger.armed),
             "memcg notification": float(self._watcher.notifier.is_armed),
             "memory polls": self._watcher.polls,
         }
 
-    def troubles(self) -> Sequence[str]:
+    def problems(self) -> Sequence[str]:
         """Describe the data sources that are failing or unresponsive."""
-        return self.sight.troubles()
+        return self.sight.problems()
 
     async def _sample_or_defer(self, tasks: TaskGroup) -> None:
         """Take and publish a sample, or defer it if it is too early and reports no new breach."""
@@ -290,7 +290,7 @@ class Collector:
             truncated = observation.truncate(valid)
         self._is_change_admitted = False
         self._sequence += 1
-        self.looks += 1
+        self.samples += 1
         self.pods_cut += truncated.cut
         self.publisher.publish(topics.OBSERVATION.at(full.node), truncated.observation)
         return (*warnings, TOO_MANY_PODS) if truncated.cut else warnings
@@ -381,7 +381,7 @@ class Collector:
         return boot_id if boot_id.isprintable() and boot_id else None
 
 
-def _validate(parsed_topic: Place[Any], message: Any) -> Sequence[Problem]:
+def _validate(parsed_topic: ParsedTopic[Any], message: Any) -> Sequence[Problem]:
     """Validate received observations, so that an invalid one cannot advance the sequence number."""
     if parsed_topic.kind is topics.OBSERVATION:
         return observations.observation_problems(parsed_topic.node, message, None)

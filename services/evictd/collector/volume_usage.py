@@ -15,6 +15,7 @@ from msgspec import Struct, structs
 from evictd.collector.sources import disk, disk_write_estimate
 from evictd.collector.sources.disk import DiskUsage
 from evictd.collector.sources.mounts import Mount, find_mount, read_mounts
+from evictd.core.backoff import doubled_seconds
 from evictd.runtimes import Workload
 from evictd_schemas import FileSystemStatistics, VolumeStatistics
 
@@ -80,8 +81,9 @@ class VolumeScanner:
     def add_volumes(
         self, usage: DiskUsage | None, workload: Workload, time: datetime
     ) -> DiskUsage | None:
-        """Measure a workload's volumes and return its disk `usage` with their sizes. Slow and
-        blocking.
+        """Measure a workload's volumes and return its disk `usage` with their sizes.
+
+        Slow and blocking.
         """
         uid = workload.pod.uid
         volumes = self._volumes.get(uid)
@@ -201,7 +203,7 @@ class VolumeScanner:
             if usage is not None:
                 self._retries.pop(path, None)
                 return usage
-            self._retries[path] = (start + delay, min(2 * delay, RETRY_SECONDS_MAX))
+            self._retries[path] = (start + delay, doubled_seconds(delay, RETRY_SECONDS_MAX, 1))
         return "has too many files to scan"
 
     def _count_writes(self, workload: Workload, *, has_peers: bool) -> int | None:

@@ -1,7 +1,7 @@
 """Load and validate settings from YAML, environment and flags, and compile them for each node."""
 
 from evictd.config.compile import is_owned, owned_port, rules_for, rules_of, served_patterns, serves
-from evictd.config.errors import ConfigurationError, KeyPath, Problem, SourceLocation
+from evictd.config.errors import ConfigProblem, ConfigurationError, KeyPath, SourceLocation
 from evictd.config.loader import Loaded, load, load_text, load_tree
 from evictd.config.profiles import (
     OWNED,
@@ -18,7 +18,7 @@ __all__ = [
     "Loaded",
     "KeyPath",
     "SourceLocation",
-    "Problem",
+    "ConfigProblem",
     "bytes_of",
     "is_owned",
     "load",

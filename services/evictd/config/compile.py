@@ -5,7 +5,6 @@ Applies per-node overrides and the defaults of the `host` or `kubelet` profile.
 
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
-from ipaddress import ip_address
 from urllib.parse import urlsplit
 
 import msgspec
@@ -24,6 +23,7 @@ from evictd.config.profiles import (
 from evictd.config.validation.budgets import compile_budgets
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Profile, Rules
 from evictd.core.demo_node_detection import DEMO_PATTERN, NodeKind, node_kind
+from evictd.core.hosts import is_loopback_host
 from evictd.core.orders import OPT_IN_RECLAIM_STEPS
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings
 
@@ -102,11 +102,7 @@ def is_loopback(broker: str | None) -> bool:
     """Whether the broker is at a loopback address, as one started by evictd always is."""
     if broker is None or is_owned(broker):
         return True
-    host = urlsplit(broker).hostname or ""
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
+    return is_loopback_host(urlsplit(broker).hostname or "")
 
 
 def rules_for(

@@ -38,7 +38,7 @@ class SourceLocation:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Problem:
+class ConfigProblem:
     """A configuration error or warning: its source location (`place`), key path and message."""
 
     place: SourceLocation
@@ -53,7 +53,9 @@ class Problem:
 class ConfigurationError(InputError):
     """An invalid configuration. It carries all errors, one per message line, and any warnings."""
 
-    def __init__(self, problems: Sequence[Problem], warnings: Sequence[Problem] = ()) -> None:
+    def __init__(
+        self, problems: Sequence[ConfigProblem], warnings: Sequence[ConfigProblem] = ()
+    ) -> None:
         super().__init__("\n".join(str(problem) for problem in problems))
         self.problems = tuple(problems)
         self.warnings = tuple(warnings)
@@ -70,8 +72,8 @@ def validate_entry_names(key: str, names: Sequence[str], entries_max: int) -> It
 
 
 def drop_follow_on_problems(
-    findings: Iterable[Problem], parse_errors: Iterable[Problem]
-) -> list[Problem]:
+    findings: Iterable[ConfigProblem], parse_errors: Iterable[ConfigProblem]
+) -> list[ConfigProblem]:
     """Drop findings about values that failed to parse, and about the sections containing them.
 
     For example, a section whose only key is misspelt should not also be reported as empty.
@@ -81,7 +83,7 @@ def drop_follow_on_problems(
     return [finding for finding in findings if finding.path not in paths]
 
 
-def sort_problems(problems: Iterable[Problem]) -> list[Problem]:
+def sort_problems(problems: Iterable[ConfigProblem]) -> list[ConfigProblem]:
     """Deduplicate problems and sort them by file position. Those without one come last."""
     unique = {str(problem): problem for problem in problems}
     return sorted(
@@ -97,16 +99,15 @@ def sort_problems(problems: Iterable[Problem]) -> list[Problem]:
 def nearest_location(
     locations: Mapping[KeyPath, SourceLocation], path: KeyPath
 ) -> SourceLocation | None:
-    """Return the source location of a value or of its nearest ancestor, or None if there
-    is none.
-    """
+    """Return the source location of a value or of its nearest ancestor, if there is one."""
     candidates = (locations.get(path[:length]) for length in range(len(path), -1, -1))
     return next((location for location in candidates if location is not None), None)
 
 
 def path_text(path: KeyPath) -> str:
-    """Format a key path, such as `nodes[0].evictionHard`. Names with special characters
-    are quoted.
+    """Format a key path, such as `nodes[0].evictionHard`.
+
+    Names with special characters are quoted.
     """
     text = ""
     for step in path:

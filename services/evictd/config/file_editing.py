@@ -74,8 +74,8 @@ def _load(text: str) -> Any:
     except (yaml.YAMLError, ValueError, RecursionError) as error:
         # PyYAML's message quotes the line, which may hold the password.
         mark = getattr(error, "problem_mark", None)
-        place = "" if mark is None else f" at line {mark.line + 1}"
-        raise InputError(f"invalid YAML{place}") from error
+        location = "" if mark is None else f" at line {mark.line + 1}"
+        raise InputError(f"invalid YAML{location}") from error
 
 
 def _merge(document: Any, path: Sequence[str], value: Any) -> Any:

@@ -10,9 +10,9 @@ from msgspec import inspect
 
 from evictd.config.connections import resolve_tls_paths
 from evictd.config.errors import (
+    ConfigProblem,
     ConfigurationError,
     KeyPath,
-    Problem,
     SourceLocation,
     drop_follow_on_problems,
     sort_problems,
@@ -34,7 +34,7 @@ class Loaded:
 
     configuration: Configuration
     places: abc.Mapping[KeyPath, SourceLocation]
-    warnings: tuple[Problem, ...] = ()
+    warnings: tuple[ConfigProblem, ...] = ()
 
 
 def load(
@@ -187,7 +187,7 @@ def merge_layers(lower: Node, upper: Node) -> Node:
     return Mapping(place=lower.place, entries=(*added, *merged))
 
 
-def override_warnings(lower: Node, upper: Node, path: KeyPath = ()) -> Iterator[Problem]:
+def override_warnings(lower: Node, upper: Node, path: KeyPath = ()) -> Iterator[ConfigProblem]:
     """Warn when an environment variable discards a file's per-signal setting or `sources` value.
 
     This is easy to miss: the Compose files set `sources` paths without the operator doing so.
@@ -199,7 +199,7 @@ def override_warnings(lower: Node, upper: Node, path: KeyPath = ()) -> Iterator[
                     yield from override_warnings(value, other, (*path, key.text))
                 elif len(path) == 1 and path[0] in SEPARATORS:
                     text = f"is ignored because {upper.place} replaces all of {path[0]}"
-                    yield Problem(place=key.place, path=(*path, key.text), text=text)
+                    yield ConfigProblem(place=key.place, path=(*path, key.text), text=text)
         case Scalar(text=old), Scalar(text=new) if path[:1] == ("sources",) and old != new:
             text = f"is ignored because {upper.place} sets it to {new}"
-            yield Problem(place=lower.place, path=path, text=text)
+            yield ConfigProblem(place=lower.place, path=path, text=text)

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from evictd.config.entry_merging import override, patch
-from evictd.config.errors import ConfigurationError, Problem, SourceLocation
+from evictd.config.errors import ConfigProblem, ConfigurationError, SourceLocation
 from evictd.config.kubelet.flags import Entry, as_sequence
 from evictd.config.parser import Items, Mapping, Node, Scalar, parse_document
 from evictd.core.signals import names
@@ -74,8 +74,8 @@ def split_user_data(text: str, source: str) -> Iterator[tuple[str, str]]:
         parts = []
     if not parts or any(part.defects for part in parts):
         message = "invalid MIME document; check the boundaries and the empty line after each header"
-        place = SourceLocation(source=source, line=1, column=1)
-        raise ConfigurationError([Problem(place=place, path=(), text=message)])
+        location = SourceLocation(source=source, line=1, column=1)
+        raise ConfigurationError([ConfigProblem(place=location, path=(), text=message)])
     position = 0
     for part in parts:
         if isinstance(payload := part.get_payload(decode=True), bytes):

@@ -14,7 +14,7 @@ from pathlib import Path
 from msgspec import inspect
 
 from evictd.config.errors import (
-    Problem,
+    ConfigProblem,
     SourceLocation,
     did_you_mean,
 )
@@ -51,7 +51,9 @@ FLOW_LIST = re.compile(r"""\[([^\[\]]*|\s*["'].*)\]""")
 """A YAML list such as `[a, b]`, as opposed to a pattern such as `[ab]-*`."""
 
 
-def parse_environment(variables: abc.Mapping[str, str]) -> tuple[Mapping, tuple[Problem, ...]]:
+def parse_environment(
+    variables: abc.Mapping[str, str],
+) -> tuple[Mapping, tuple[ConfigProblem, ...]]:
     """Return the settings from `EVICTD_*` variables, and a warning for each one that is ignored."""
     joined = {f"{PREFIX}{name.upper()}": name for name in _top_level_syntax()}
     keys = joined | {
@@ -67,13 +69,13 @@ def parse_environment(variables: abc.Mapping[str, str]) -> tuple[Mapping, tuple[
         name = keys.get(variable.removesuffix(FILE_SUFFIX) if is_file else variable)
         if name is None:
             warnings.append(
-                Problem(
+                ConfigProblem(
                     place=location, path=(), text=f"unknown variable{did_you_mean(variable, keys)}"
                 )
             )
         elif name in entries:
             ignored = f"is ignored because {entries[name][0].place} also sets {name}; unset one"
-            warnings.append(Problem(place=location, path=(), text=ignored))
+            warnings.append(ConfigProblem(place=location, path=(), text=ignored))
         else:
             entries[name] = _parse_entry(
                 name, _read_value_file(text, variable) if is_file else text, location

@@ -17,9 +17,9 @@ import yaml
 from msgspec import UNSET, inspect, structs
 
 from evictd.config.errors import (
+    ConfigProblem,
     ConfigurationError,
     KeyPath,
-    Problem,
     SourceLocation,
     did_you_mean,
     path_text,
@@ -77,8 +77,9 @@ SAFETY_KEYS = ("protect", "enable")
 
 @dataclass(frozen=True, kw_only=True)
 class Scalar:
-    """A YAML scalar as text. `plain` means unquoted, so it may also be a number, boolean
-    or null.
+    """A YAML scalar as text.
+
+    `plain` means unquoted, so it may also be a number, boolean or null.
     """
 
     place: SourceLocation
@@ -192,7 +193,7 @@ def _paste_hint(text: str) -> str:
 
 
 def _make_error(source: str, mark: yaml.Mark | None, text: str) -> ConfigurationError:
-    return ConfigurationError([Problem(place=_locate_mark(source, mark), path=(), text=text)])
+    return ConfigurationError([ConfigProblem(place=_locate_mark(source, mark), path=(), text=text)])
 
 
 def _locate_mark(source: str, mark: yaml.Mark | None) -> SourceLocation:
@@ -265,7 +266,7 @@ def _expand_merge_keys(entries: tuple[tuple[Scalar, Node], ...]) -> tuple[tuple[
         for source in value.items if isinstance(value, Items) else (value,):
             if not isinstance(source, Mapping):
                 text = "<< takes a mapping or a list of mappings, such as *base or [*a, *b]"
-                raise ConfigurationError([Problem(place=key.place, path=(), text=text)])
+                raise ConfigurationError([ConfigProblem(place=key.place, path=(), text=text)])
             merged += [entry for entry in source.entries if entry[0].text not in taken]
             taken.update(name.text for name, _ in source.entries)
     return tuple(merged)
@@ -275,13 +276,14 @@ def _expand_merge_keys(entries: tuple[tuple[Scalar, Node], ...]) -> tuple[tuple[
 class TreeReader:
     """Type-checks a YAML tree, collecting errors, warnings and the location of each value."""
 
-    problems: list[Problem] = field(default_factory=list)
-    warnings: list[Problem] = field(default_factory=list)
+    problems: list[ConfigProblem] = field(default_factory=list)
+    warnings: list[ConfigProblem] = field(default_factory=list)
     places: dict[KeyPath, SourceLocation] = field(default_factory=dict)
 
     def read(self, node: Node, kind: inspect.Type, path: KeyPath) -> Any:
-        """Convert a node to builtin Python values of type `kind`. Return `UNSET` if it is
-        invalid.
+        """Convert a node to builtin Python values of type `kind`.
+
+        Return `UNSET` if it is invalid.
         """
         self.places[path] = node.place
         expected = _unwrap_optional(kind)
@@ -301,7 +303,7 @@ class TreeReader:
 
     def reject(self, location: SourceLocation, path: KeyPath, text: str) -> Any:
         """Record an error and return `UNSET`, so that the value is treated as absent."""
-        self.problems.append(Problem(place=location, path=path, text=text))
+        self.problems.append(ConfigProblem(place=location, path=path, text=text))
         return UNSET
 
     def _read_null(self, node: Scalar, path: KeyPath) -> Any:
@@ -319,7 +321,7 @@ class TreeReader:
             )
         else:
             return None
-        self.warnings.append(Problem(place=node.place, path=path, text=text))
+        self.warnings.append(ConfigProblem(place=node.place, path=path, text=text))
         return None
 
     def _read_struct(self, node: Node, kind: inspect.StructType, path: KeyPath) -> Any:
@@ -447,9 +449,7 @@ def _convert_scalar(scalar: Scalar, kind: inspect.Type) -> Any:
 
 
 def _describe_mismatch(kind: inspect.Type, text: str) -> str:
-    """Describe the expected type as "not a ...", suggesting a similar valid value if
-    there is one.
-    """
+    """Describe the expected type as "not a ...", suggesting a similar valid value if any."""
     match kind:
         case inspect.BoolType():
             old = LEGACY_BOOLEANS.get(text.lower())

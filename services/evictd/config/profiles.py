@@ -91,9 +91,7 @@ HOST_SOFT = tuple(item for item in _HOST_THRESHOLDS if not item.hard)
 
 
 class ProfileSettings(Struct, frozen=True, kw_only=True):
-    """A named set of defaults (`host` or `kubelet`): behaviour switches, settings and
-    thresholds.
-    """
+    """The switches, settings and thresholds of a profile."""
 
     switches: Profile
     defaults: NodeSettings
@@ -136,9 +134,7 @@ PROFILES: Mapping[str, ProfileSettings] = {
 
 
 def profile_of(settings: NodeSettings) -> ProfileSettings:
-    """Return the set of defaults that the `profile` setting names: `kubelet`, or by
-    default `host`.
-    """
+    """Return the profile that the `profile` setting names; the default is `host`."""
     return PROFILES[settings.profile or "host"]
 
 

@@ -15,7 +15,7 @@ from evictd.controller.state_updates import target_of
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol import targets
 from evictd.core.protocol.conditions import Conditions, is_condition_true
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionType
+from evictd.core.protocol.constants import DEFAULT_RESPONDER, RequestConditionType
 from evictd.core.protocol.responders import active_responder_status
 from evictd.core.time import Now
 from evictd_schemas import Report
@@ -71,4 +71,4 @@ def simulate_restart(state: TargetState, update: ControllerInput) -> TargetState
 
 
 def _is_evicted(conditions: Conditions) -> bool:
-    return is_condition_true(conditions, ConditionType.TARGET_EVICTED)
+    return is_condition_true(conditions, RequestConditionType.TARGET_EVICTED)

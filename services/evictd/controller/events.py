@@ -9,7 +9,7 @@ from datetime import datetime
 
 import msgspec
 
-from evictd.controller.state import TargetState, TrackedRequest
+from evictd.controller.state import ReceivedRequest, TargetState
 from evictd.core.causes import CAUSE_ANNOTATION, GROWTH_ANNOTATION, cause_annotations
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import (
@@ -29,14 +29,19 @@ from evictd.core.protocol.conditions import (
     is_eviction_finished,
     transition_time,
 )
-from evictd.core.protocol.constants import ConditionReason, ConditionType, Intent, ResponderState
+from evictd.core.protocol.constants import (
+    ConditionReason,
+    Intent,
+    RequestConditionType,
+    ResponderState,
+)
 from evictd.core.protocol.metadata import eviction_topic, report_topic
 from evictd.core.protocol.responders import failed_responders, failure_suffix, responder_status
 from evictd.core.signals.names import SIGNALS, Resource
 from evictd.core.time import Now
 from evictd_schemas import Eviction, EvictionRequest, ResponderStatus, topics
 
-_EVICTED = ConditionType.TARGET_EVICTED
+_EVICTED = RequestConditionType.TARGET_EVICTED
 FAILURE_EVENT_REASONS = {
     ConditionReason.CANCELED: "EvictionCanceled",
     ConditionReason.DRY_RUN: "DryRunFinished",
@@ -78,15 +83,15 @@ def effects_of_change(
         yield from _stale_events(rules, new, now)
 
 
-def request_topic(node: str, tracked: TrackedRequest) -> str:
+def request_topic(node: str, tracked: ReceivedRequest) -> str:
     return topics.REQUEST.at(node, **_topic_levels(tracked))
 
 
-def status_topic(node: str, tracked: TrackedRequest) -> str:
+def status_topic(node: str, tracked: ReceivedRequest) -> str:
     return topics.REQUEST_STATUS.at(node, **_topic_levels(tracked))
 
 
-def _topic_levels(tracked: TrackedRequest) -> dict[str, str]:
+def _topic_levels(tracked: ReceivedRequest) -> dict[str, str]:
     requester, namespace, name = tracked.topic_levels
     return {**topics.levels(requester), "namespace": namespace, "name": name}
 
@@ -153,11 +158,11 @@ def _responder_states(eviction: Eviction) -> dict[str, str]:
     return {item.name: item.state for item in eviction.status.target_responders}
 
 
-def _has_eviction_intent(tracked: TrackedRequest) -> bool:
+def _has_eviction_intent(tracked: ReceivedRequest) -> bool:
     return tracked.request.spec.intent == Intent.EVICTION
 
 
-def _requested_event(rules: ControllerRules, tracked: TrackedRequest, now: Now) -> Emit:
+def _requested_event(rules: ControllerRules, tracked: ReceivedRequest, now: Now) -> Emit:
     spec, metadata = tracked.request.spec, tracked.request.metadata
     explanation = (
         "" if spec.reason is None else spec.reason.message.strip()[:EXPLANATION_LENGTH_MAX]
@@ -171,7 +176,7 @@ def _requested_event(rules: ControllerRules, tracked: TrackedRequest, now: Now) 
         about=metadata.uid,
         transition=str(tracked.status.generation),
         subject=_subject(tracked.request),
-        figures={
+        details={
             "requester": spec.requester,
             "request": metadata.name,
             "type": spec.type,
@@ -182,10 +187,10 @@ def _requested_event(rules: ControllerRules, tracked: TrackedRequest, now: Now) 
 
 
 def _refusal_events(
-    rules: ControllerRules, before: TrackedRequest | None, tracked: TrackedRequest, now: Now
+    rules: ControllerRules, before: ReceivedRequest | None, tracked: ReceivedRequest, now: Now
 ) -> Iterator[Emit]:
     """Emit `EvictionFailed` when a request becomes invalid or expires."""
-    condition = find_condition(tracked.status.conditions, ConditionType.FAILED)
+    condition = find_condition(tracked.status.conditions, RequestConditionType.FAILED)
     cause = failure_reason(tracked.status.conditions)
     if cause not in (ConditionReason.INVALID, ConditionReason.EXPIRED) or condition is None:
         return
@@ -200,7 +205,7 @@ def _refusal_events(
         about=metadata.uid,
         transition=str(metadata.generation),
         subject=_subject(tracked.request),
-        figures={"requester": spec.requester, "cause": str(cause)},
+        details={"requester": spec.requester, "cause": str(cause)},
     )
 
 
@@ -225,7 +230,7 @@ def _responder_event(
         message,
         now,
         transition=name,
-        figures={
+        details={
             "responder": name,
             "interruptedReason": entry.interrupted_reason,
             "deadlineTime": _format_time(entry.deadline_time),
@@ -258,7 +263,7 @@ def _evicted_event(rules: ControllerRules, eviction: Eviction, now: Now) -> Emit
         f"{action} {_subject(eviction)}{details}",
         now,
         transition="Evicted",
-        figures={
+        details={
             "pod": {"namespace": eviction.metadata.namespace, "name": pod.name, "uid": pod.uid},
             "signal": status.reason.signal if status.reason is not None else None,
             **({"cause": cause[:EXPLANATION_LENGTH_MAX]} if cause else {}),
@@ -285,7 +290,7 @@ def _cause_suffix(eviction: Eviction, requesters: list[str]) -> str:
 
 
 def _failed_event(rules: ControllerRules, eviction: Eviction, cause: str, now: Now) -> Emit:
-    condition = find_condition(eviction.status.conditions, ConditionType.FAILED)
+    condition = find_condition(eviction.status.conditions, RequestConditionType.FAILED)
     return _eviction_event(
         rules,
         eviction,
@@ -293,7 +298,7 @@ def _failed_event(rules: ControllerRules, eviction: Eviction, cause: str, now: N
         condition.message if condition is not None else "",
         now,
         transition=cause,
-        figures={
+        details={
             "cause": cause,
             "mode": str(rules.mode),
             "round": eviction.status.round,
@@ -316,7 +321,7 @@ def _stale_events(rules: ControllerRules, state: TargetState, now: Now) -> Itera
         f"{name} has sent no heartbeat since {_format_time(last)}",
         now,
         transition=f"{name}|{_format_time(last)}",
-        figures={"responder": name, "lastSignTime": _format_time(last)},
+        details={"responder": name, "lastSignTime": _format_time(last)},
     )
 
 
@@ -345,7 +350,7 @@ def _eviction_event(
     now: Now,
     *,
     transition: str,
-    figures: EventDetails,
+    details: EventDetails,
 ) -> Emit:
     return _event(
         rules,
@@ -355,10 +360,10 @@ def _eviction_event(
         about=eviction.metadata.uid,
         transition=transition,
         subject=_subject(eviction),
-        figures={
+        details={
             "eviction": eviction.metadata.name,
             "dryRun": eviction.status.dry_run,
-            **figures,
+            **details,
         },
     )
 
@@ -372,7 +377,7 @@ def _event(
     about: str,
     transition: str,
     subject: str,
-    figures: EventDetails,
+    details: EventDetails,
 ) -> Emit:
     return emit(
         node=rules.node,
@@ -383,7 +388,7 @@ def _event(
         about=about,
         transition=transition,
         subject=subject,
-        figures={"node": rules.node, **figures},
+        details={"node": rules.node, **details},
     )
 
 

@@ -25,8 +25,8 @@ from evictd.controller.request_sync import is_real_eviction_due, select_relevant
 from evictd.controller.state import (
     ChainCompletion,
     ChainState,
+    ReceivedRequest,
     TargetState,
-    TrackedRequest,
     evictions_of_kind,
     get_eviction,
     participating_requests,
@@ -37,7 +37,7 @@ from evictd.controller.state import (
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol import conditions, responders, targets
 from evictd.core.protocol.conditions import (
-    Verdict,
+    DesiredConditions,
     apply_verdict,
     failure,
     is_eviction_finished,
@@ -120,7 +120,7 @@ def sync_metadata(rules: ControllerRules, state: TargetState, eviction: Eviction
         metadata,
         labels=merge_labels(metadata.labels, computed),
         owner_references=merge_owner_references(
-            metadata.owner_references, requests, keep=rules.policy.keeps_owners
+            metadata.owner_references, requests, keep=rules.policy.keeps_deleted_owners
         ),
     )
     return with_eviction(state, structs.replace(eviction, metadata=metadata))
@@ -196,7 +196,7 @@ class RequestTerms(Struct, frozen=True, kw_only=True):
         return self.forced_by is not None
 
 
-def _merge_terms(active_requests: Sequence[TrackedRequest], now: datetime) -> RequestTerms:
+def _merge_terms(active_requests: Sequence[ReceivedRequest], now: datetime) -> RequestTerms:
     """Pick the strictest type, earliest deadline and shortest grace period of a pod's requests.
 
     Ties go to the earlier request.
@@ -256,7 +256,7 @@ def _with_terms(status: EvictionStatus, terms: RequestTerms, now: datetime) -> E
     )
 
 
-def _effective_type(tracked: TrackedRequest, now: datetime) -> RequestType:
+def _effective_type(tracked: ReceivedRequest, now: datetime) -> RequestType:
     """Return the request's type, which is Hard once its deadline has passed."""
     if tracked.deadline_time is not None and now >= tracked.deadline_time:
         return RequestType.HARD
@@ -284,7 +284,7 @@ class SyncOutcome(Struct, frozen=True, kw_only=True):
 
     context: SyncContext
     step: ChainStep
-    verdict: Verdict | None = None
+    verdict: DesiredConditions | None = None
 
 
 def sync_eviction(
@@ -348,7 +348,7 @@ def _is_other_running(other: Eviction, eviction: Eviction) -> bool:
 def _with_requesters(
     rules: ControllerRules,
     eviction: Eviction,
-    participating: tuple[TrackedRequest, ...],
+    participating: tuple[ReceivedRequest, ...],
     terms: RequestTerms,
     now: Now,
 ) -> Eviction:
@@ -365,7 +365,7 @@ def _with_requesters(
     return structs.replace(eviction, status=status)
 
 
-def _effective_request(tracked: TrackedRequest) -> EvictionRequest:
+def _effective_request(tracked: ReceivedRequest) -> EvictionRequest:
     """Return the request, as withdrawn if it has expired."""
     request = tracked.request
     if not tracked.expired:
@@ -397,7 +397,9 @@ def _record_termination(
     rules: ControllerRules, state: TargetState, eviction: Eviction, now: Now
 ) -> TargetState:
     """Record when the target was first seen terminated, in case the pod has no timestamp for it."""
-    terminated = state.gone or (rules.policy.remembers_terminal and targets.is_terminal(state.pod))
+    terminated = state.gone or (
+        rules.policy.tracks_terminal_phase_time and targets.is_terminal(state.pod)
+    )
     if not terminated or state.ended.get(eviction.metadata.uid) is not None:
         return state
     return structs.replace(state, ended=state.ended.put(eviction.metadata.uid, protocol_time(now)))
@@ -427,7 +429,7 @@ def _advance_responders(
         limit_of=partial(effective_deadline, rules, state, eviction, now),
         takes_part=lambda item: not status.dry_run or item.name in state.run.dry_able,
         is_lost=partial(is_lost, rules, state, now),
-        hands_over=not context.past_point_of_no_return,
+        activates_next=not context.past_point_of_no_return,
     )
 
 
@@ -494,7 +496,7 @@ def _record_handover(
 
 def _derive_verdict(
     rules: ControllerRules, state: TargetState, eviction: Eviction, outcome: SyncOutcome, now: Now
-) -> Verdict:
+) -> DesiredConditions:
     context, waiting = outcome.context, responders.active_responder(outcome.step.chain) is not None
     if eviction.status.dry_run:
         return _dry_run_verdict(rules, eviction, context, waiting=waiting)
@@ -517,22 +519,20 @@ def _is_withdrawn_too_late(
     """Return whether the withdrawn target is already terminating, which cannot be canceled."""
     is_terminating = state.pod is not None and state.pod.deletion_time is not None
     is_withdrawn = context.target is TargetPhase.UNWANTED
-    return rules.policy.waits_for_the_end and is_withdrawn and is_terminating
+    return rules.policy.waits_for_termination and is_withdrawn and is_terminating
 
 
 def _awaits_confirmation(rules: ControllerRules, state: TargetState, now: Now) -> bool:
-    """Return whether to wait for an observation that shows if the last responder evicted
-    the pod.
-    """
+    """Return whether to wait for an observation that shows if the pod was evicted."""
     finish = state.run.finish
-    if not rules.policy.waits_for_the_end or finish is None or finish.seen:
+    if not rules.policy.waits_for_termination or finish is None or finish.seen:
         return False
     return now.utc < finish.time + timedelta(seconds=CONFIRMATION_TIMEOUT_SECONDS)
 
 
 def _dry_run_verdict(
     rules: ControllerRules, eviction: Eviction, context: SyncContext, *, waiting: bool
-) -> Verdict:
+) -> DesiredConditions:
     """Derive the conditions of a dry run, which ends as Failed with what would have happened."""
     default = next(
         (item for item in eviction.status.target_responders if item.name == DEFAULT_RESPONDER),
@@ -553,7 +553,7 @@ def _dry_run_verdict(
     )
 
 
-def _with_conditions(eviction: Eviction, verdict: Verdict, now: Now) -> Eviction:
+def _with_conditions(eviction: Eviction, verdict: DesiredConditions, now: Now) -> Eviction:
     merged, _ = apply_verdict(eviction.status.conditions, verdict, protocol_time(now))
     status = structs.replace(
         eviction.status, conditions=merged, observed_generation=eviction.metadata.generation

@@ -13,11 +13,11 @@ from evictd.controller.request_sync import is_settled, natural_sort_key
 from evictd.controller.state import TargetState, evictions_of_kind, protocol_time
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.conditions import is_condition_true, is_eviction_finished, transition_time
-from evictd.core.protocol.constants import ConditionType, Policy
+from evictd.core.protocol.constants import Policy, RequestConditionType
 from evictd.core.time import Now
 from evictd_schemas import Eviction
 
-_EVICTED = ConditionType.TARGET_EVICTED
+_EVICTED = RequestConditionType.TARGET_EVICTED
 
 
 def collect_garbage(rules: ControllerRules, state: TargetState, now: Now) -> TargetState:
@@ -71,7 +71,7 @@ def _is_orphaned(policy: Policy, state: TargetState, eviction: Eviction) -> bool
     live = {tracked.request.metadata.uid for tracked in state.requests}
     if any(owner.uid in live for owner in owners):
         return False
-    if policy.collects_running:
+    if policy.collects_unfinished:
         return bool(owners)
     return is_eviction_finished(eviction.status.conditions)
 

@@ -111,9 +111,7 @@ def target_termination_time(state: TargetState, eviction: Eviction) -> datetime 
 
 
 def stale_time(state: TargetState, entry: ResponderStatus) -> datetime | None:
-    """Return when an Active responder's heartbeats become overdue, or None if it has not
-    started.
-    """
+    """Return when an Active responder's heartbeats are overdue; None if it has not started."""
     last = last_heartbeat(state, entry)
     if last is None:
         return None

@@ -14,7 +14,7 @@ from evictd.controller.state import (
 )
 from evictd.core.effects import without_revision
 from evictd.core.protocol.conditions import is_eviction_finished, transition_time
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionType, Policy
+from evictd.core.protocol.constants import DEFAULT_RESPONDER, Policy, RequestConditionType
 from evictd.core.protocol.responders import (
     DEFAULT_DEADLINES,
     activation_deadline,
@@ -184,10 +184,10 @@ def _merge_report(
 
 
 def _retry_status_in_utc(report: Report) -> RetryableFailure | None:
-    setback = report.setback
-    if setback is None or setback.next_try_time is None:
-        return setback
-    return structs.replace(setback, next_try_time=in_utc(setback.next_try_time))
+    failure = report.setback
+    if failure is None or failure.next_try_time is None:
+        return failure
+    return structs.replace(failure, next_try_time=in_utc(failure.next_try_time))
 
 
 def _update_heartbeats(
@@ -233,4 +233,4 @@ def _deactivation_time(state: TargetState, eviction: Eviction, responder: str) -
         return run.left_times[responder]
     if not is_eviction_finished(eviction.status.conditions):
         return None
-    return max(transition_time(eviction.status.conditions, kind) for kind in ConditionType)
+    return max(transition_time(eviction.status.conditions, kind) for kind in RequestConditionType)

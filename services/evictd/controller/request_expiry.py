@@ -10,7 +10,7 @@ from datetime import datetime
 from msgspec import structs
 
 from evictd.controller.heartbeat_deadlines import enforcement_start
-from evictd.controller.state import TargetState, TrackedRequest, find_own_eviction, with_request
+from evictd.controller.state import ReceivedRequest, TargetState, find_own_eviction, with_request
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.conditions import failure_reason, has_eviction_intent
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionReason
@@ -34,7 +34,7 @@ def next_expiration_time(rules: ControllerRules, state: TargetState, now: Now) -
     return min((time for _, time in _list_expiring(rules, state, now)), default=None)
 
 
-def _has_expired_status(tracked: TrackedRequest) -> bool:
+def _has_expired_status(tracked: ReceivedRequest) -> bool:
     """Return whether the request expired before a journal loss, whatever the clock says now."""
     status = tracked.status
     is_current = status.observed_generation == status.generation
@@ -43,7 +43,7 @@ def _has_expired_status(tracked: TrackedRequest) -> bool:
 
 def _list_expiring(
     rules: ControllerRules, state: TargetState, now: Now
-) -> Iterator[tuple[TrackedRequest, datetime]]:
+) -> Iterator[tuple[ReceivedRequest, datetime]]:
     """Yield each request that will expire, with the time on the target's steady clock.
 
     The built-in responder checks the time itself, so its report is awaited: a request whose

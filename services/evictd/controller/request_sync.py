@@ -15,8 +15,8 @@ from uuid import NAMESPACE_URL, uuid5
 from msgspec import Struct, structs
 
 from evictd.controller.state import (
+    ReceivedRequest,
     TargetState,
-    TrackedRequest,
     evictions_of_kind,
     find_own_eviction,
     find_running,
@@ -28,6 +28,7 @@ from evictd.controller.state import (
     with_request,
 )
 from evictd.core import pods
+from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
@@ -36,7 +37,7 @@ from evictd.core.protocol.conditions import (
     NEVER,
     PENDING,
     Conditions,
-    Verdict,
+    DesiredConditions,
     apply_verdict,
     copy_condition,
     failure,
@@ -50,9 +51,9 @@ from evictd.core.protocol.constants import (
     NODE_PRESSURE,
     PRESSURE_REQUESTERS,
     ConditionReason,
-    ConditionType,
     ParticipantRole,
     Policy,
+    RequestConditionType,
 )
 from evictd.core.protocol.metadata import eviction_name, next_number, owner_reference
 from evictd.core.protocol.responders import is_past_point_of_no_return
@@ -71,7 +72,7 @@ from evictd_schemas import (
 
 NaturalSortKey: TypeAlias = tuple[tuple[str, int], ...]
 
-_EVICTED = ConditionType.TARGET_EVICTED
+_EVICTED = RequestConditionType.TARGET_EVICTED
 _NUMBERS = re.compile(r"([0-9]+)")
 
 UNSUPPORTED = "Unsupported target type."
@@ -97,7 +98,9 @@ def select_relevant_eviction(evictions: Sequence[Eviction]) -> tuple[Eviction | 
     if running:
         return min(running, key=_creation_sort_key), False
     failed = max(
-        evictions, key=lambda item: _transition_sort_key(item, ConditionType.FAILED), default=None
+        evictions,
+        key=lambda item: _transition_sort_key(item, RequestConditionType.FAILED),
+        default=None,
     )
     return failed, True
 
@@ -153,7 +156,7 @@ def _check_protection(
     policy: Policy, pod: Pod | None, spec: EvictionRequestSpec, hard_requesters: tuple[str, ...]
 ) -> str | None:
     """Return why the pod may not be evicted, or not with so short a grace period; else None."""
-    if not policy.targets_may_be_refused or pod is None:
+    if not policy.refuses_protected_targets or pod is None:
         return None
     name = qualified_name(pod)
     if is_host_process(pod) and spec.requester != NODE_PRESSURE:
@@ -196,7 +199,7 @@ class Acceptance(Struct, frozen=True, kw_only=True):
 
 
 def check_acceptance(
-    rules: ControllerRules, state: TargetState, tracked: TrackedRequest
+    rules: ControllerRules, state: TargetState, tracked: ReceivedRequest
 ) -> Acceptance:
     """Decide whether to accept an EvictionRequest, refuse it or wait for the node's next pod list.
 
@@ -221,7 +224,7 @@ def check_acceptance(
     return Acceptance(outcome=AcceptanceOutcome.ACCEPTED)
 
 
-def is_settled(tracked: TrackedRequest) -> bool:
+def is_settled(tracked: ReceivedRequest) -> bool:
     """Return whether a request has a final status. Only a change to its spec reopens it."""
     status = tracked.status
     return (
@@ -257,7 +260,7 @@ def is_real_eviction_due(rules: ControllerRules, state: TargetState, now: Now) -
 def _is_in_backoff(
     rules: ControllerRules,
     state: TargetState,
-    active_requests: Sequence[TrackedRequest],
+    active_requests: Sequence[ReceivedRequest],
     last: Eviction | None,
     now: Now,
 ) -> bool:
@@ -271,7 +274,7 @@ def _is_in_backoff(
     return all(_was_served_by(tracked, last) for tracked in active_requests)
 
 
-def _was_served_by(tracked: TrackedRequest, last: Eviction | None) -> bool:
+def _was_served_by(tracked: ReceivedRequest, last: Eviction | None) -> bool:
     """Return whether the Eviction `last` already handled this generation of the EvictionRequest."""
     status = tracked.status
     if last is None or status.eviction is None or status.eviction.uid != last.metadata.uid:
@@ -282,11 +285,13 @@ def _was_served_by(tracked: TrackedRequest, last: Eviction | None) -> bool:
 def backoff_end(policy: Policy, failed: Eviction) -> datetime:
     """Return when a failed Eviction may be retried. Only `NoFurtherResponder` causes a delay."""
     conditions = failed.status.conditions
-    ended = transition_time(conditions, ConditionType.FAILED)
+    ended = transition_time(conditions, RequestConditionType.FAILED)
     if failure_reason(conditions) != ConditionReason.NO_FURTHER_RESPONDER:
         return ended
-    doubled = policy.round_pause_seconds * 2.0 ** min(failed.status.round, 32)
-    return ended + timedelta(seconds=min(doubled, policy.round_pause_seconds_max))
+    seconds = doubled_seconds(
+        policy.round_pause_seconds, policy.round_pause_seconds_max, failed.status.round
+    )
+    return ended + timedelta(seconds=seconds)
 
 
 def _needs_first_observation(
@@ -296,27 +301,29 @@ def _needs_first_observation(
 
     This happens after a journal loss, until the node's next observation arrives.
     """
-    if not rules.policy.needs_observation or state.pod is not None or state.gone:
+    if not rules.policy.requires_newer_observation or state.pod is not None or state.gone:
         return False
     _, may_create = select_relevant_eviction(evictions)
     return may_create
 
 
-def _is_presence_known(rules: ControllerRules, state: TargetState, tracked: TrackedRequest) -> bool:
-    if not rules.policy.needs_observation:
+def _is_presence_known(
+    rules: ControllerRules, state: TargetState, tracked: ReceivedRequest
+) -> bool:
+    if not rules.policy.requires_newer_observation:
         return True
     present = not targets.is_gone(tracked.request.spec.target, state.pod)
     return present or (tracked.evidence and state.absent)
 
 
 def sync_request(
-    rules: ControllerRules, state: TargetState, tracked: TrackedRequest, now: Now
+    rules: ControllerRules, state: TargetState, tracked: ReceivedRequest, now: Now
 ) -> TargetState:
     """Create an Eviction for a request if one is due, and update the request's status."""
     if is_settled(tracked):
         return state
     if rules.policy.keeps_success and is_condition_true(
-        tracked.status.conditions, ConditionType.TARGET_EVICTED
+        tracked.status.conditions, RequestConditionType.TARGET_EVICTED
     ):
         return _acknowledge_generation(state, tracked)
     if tracked.expired:
@@ -341,7 +348,7 @@ def sync_request(
     return _copy_eviction_conditions(state, tracked, last, now)
 
 
-def _sync_expired_request(state: TargetState, tracked: TrackedRequest, now: Now) -> TargetState:
+def _sync_expired_request(state: TargetState, tracked: ReceivedRequest, now: Now) -> TargetState:
     """Give an expired request its final status, unless its eviction can no longer be canceled."""
     own = find_own_eviction(state, tracked)
     if own is not None:
@@ -354,7 +361,7 @@ def _sync_expired_request(state: TargetState, tracked: TrackedRequest, now: Now)
     return _with_verdict(state, tracked, failure(ConditionReason.EXPIRED, message), own, now)
 
 
-def _unaccepted_verdict(result: Acceptance) -> Verdict:
+def _unaccepted_verdict(result: Acceptance) -> DesiredConditions:
     if result.outcome is AcceptanceOutcome.REFUSED:
         return failure(ConditionReason.INVALID, result.message)
     return structs.replace(PENDING, failed_message=result.message, evicted_message=result.message)
@@ -363,7 +370,7 @@ def _unaccepted_verdict(result: Acceptance) -> Verdict:
 def _is_eviction_due(
     rules: ControllerRules,
     state: TargetState,
-    tracked: TrackedRequest,
+    tracked: ReceivedRequest,
     last: Eviction | None,
     now: Now,
 ) -> bool:
@@ -388,7 +395,7 @@ def _is_eviction_due(
 def _create_eviction(
     rules: ControllerRules,
     state: TargetState,
-    tracked: TrackedRequest,
+    tracked: ReceivedRequest,
     last: Eviction | None,
     now: Now,
 ) -> Eviction:
@@ -428,24 +435,28 @@ def _next_round(last: Eviction | None) -> int:
 
 
 def _copy_eviction_conditions(
-    state: TargetState, tracked: TrackedRequest, last: Eviction | None, now: Now
+    state: TargetState, tracked: ReceivedRequest, last: Eviction | None, now: Now
 ) -> TargetState:
     """Copy the Eviction's Failed and TargetEvicted conditions to the request's status."""
     source = () if last is None else last.status.conditions
     conditions: Conditions = tracked.status.conditions
-    for kind in ConditionType:
+    for kind in RequestConditionType:
         conditions, _ = copy_condition(conditions, source, kind, protocol_time(now))
     return _with_status(state, tracked, conditions, last, now)
 
 
 def _with_verdict(
-    state: TargetState, tracked: TrackedRequest, verdict: Verdict, last: Eviction | None, now: Now
+    state: TargetState,
+    tracked: ReceivedRequest,
+    verdict: DesiredConditions,
+    last: Eviction | None,
+    now: Now,
 ) -> TargetState:
     conditions, _ = apply_verdict(tracked.status.conditions, verdict, protocol_time(now))
     return _with_status(state, tracked, conditions, last, now)
 
 
-def _acknowledge_generation(state: TargetState, tracked: TrackedRequest) -> TargetState:
+def _acknowledge_generation(state: TargetState, tracked: ReceivedRequest) -> TargetState:
     """Update the request's `observedGeneration` without changing its conditions."""
     status = structs.replace(tracked.status, observed_generation=tracked.status.generation)
     return with_request(state, structs.replace(tracked, status=status))
@@ -453,7 +464,7 @@ def _acknowledge_generation(state: TargetState, tracked: TrackedRequest) -> Targ
 
 def _with_status(
     state: TargetState,
-    tracked: TrackedRequest,
+    tracked: ReceivedRequest,
     conditions: Conditions,
     last: Eviction | None,
     now: Now,

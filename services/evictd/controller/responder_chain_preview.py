@@ -41,9 +41,7 @@ class PlannedResponder(Struct, frozen=True, kw_only=True):
 
 
 class ChainPreview(Struct, frozen=True, kw_only=True):
-    """A pod's responders in activation order, and its termination grace period (None if
-    unknown).
-    """
+    """A pod's responders in activation order, and its grace period (None if unknown)."""
 
     turns: tuple[PlannedResponder, ...]
     grace_seconds: float | None

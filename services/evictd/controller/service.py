@@ -158,15 +158,15 @@ class TargetQueue:
             if isinstance(entry.update, RequestUpdate) and is_pressure_request(
                 entry.update.request
             ):
-                self._inbox.pressing.add(entry.key)
+                self._inbox.urgent_keys.add(entry.key)
             self._inbox.feed(entry.key, entry.update, slot=entry.slot)
 
     def update_priority(self, key: str, state: TargetState) -> None:
         """Reconcile a workload first while it has a node-pressure eviction request."""
         if any(is_pressure_request(tracked.request) for tracked in state.requests):
-            self._inbox.pressing.add(key)
+            self._inbox.urgent_keys.add(key)
         else:
-            self._inbox.pressing.discard(key)
+            self._inbox.urgent_keys.discard(key)
 
 
 class Controller:
@@ -178,27 +178,27 @@ class Controller:
 
     def __init__(
         self,
-        outside: WorkerContext[TargetState, ControllerInput, ControllerEffect],
+        context: WorkerContext[TargetState, ControllerInput, ControllerEffect],
         *,
         boot_id: str | None = None,
     ) -> None:
-        self._context = outside
+        self._context = context
         self._boot_id = boot_id
-        self.publisher = Publisher(outside.bus, outside.epoch, self, outside.inbox.wake_at)
-        self.reception = MessageDecoder(
-            Role.CONTROLLER, self.publisher, outside.clock, self._validate
+        self.publisher = Publisher(context.bus, context.epoch, self, context.inbox.wake_at)
+        self.decoder = MessageDecoder(
+            Role.CONTROLLER, self.publisher, context.clock, self._validate
         )
-        self.notices = Notices(outside.node, Role.CONTROLLER, self.publisher, outside.clock)
+        self.notices = Notices(context.node, Role.CONTROLLER, self.publisher, context.clock)
         self.cases: dict[str, TargetState] = {}
         """The current state of each target, by target key."""
         self.ignored = 0
         """The number of responder reports dropped without a rejection, such as late ones."""
-        self.succession = RevisionTracker()
+        self.revisions = RevisionTracker()
         self._router = MessageRouter(self.cases)
-        self._queue = TargetQueue(outside.inbox)
+        self._queue = TargetQueue(context.inbox)
         self._nodes: dict[str, float] = {}
         """When each node was last observed (or else first seen), in seconds since boot."""
-        self.served = ServedNodes(outside.node, outside.rules, self._nodes)
+        self.served = ServedNodes(context.node, context.rules, self._nodes)
         self._startup = StartupSnapshot()
         self._enforce_deadlines_from: float | None = None
 
@@ -229,12 +229,12 @@ class Controller:
                 await run_steps(self._step, TargetState(), self._context, self._perform, self.cases)
             tasks.cancel_scope.cancel()
 
-    def figures(self) -> Mapping[str, float]:
+    def statistics(self) -> Mapping[str, float]:
         """Return the counters published in the worker's status."""
         return {
             "nodes": len(self._nodes),
             "refused": self.served.refused,
-            "rejected": self.reception.rejected,
+            "rejected": self.decoder.rejected,
             "ignored": self.ignored,
         }
 
@@ -246,7 +246,7 @@ class Controller:
         self._track_report(parsed, delivery)
         if self._startup.buffer(parsed.kind, delivery):
             return
-        decoded = self.reception.open(delivery)
+        decoded = self.decoder.open(delivery)
         if decoded is None or not self._is_current(delivery.topic, decoded):
             return
         if parsed.kind is topics.REQUEST:
@@ -334,14 +334,14 @@ class Controller:
     ) -> Iterator[tuple[Delivery, DecodedMessage]]:
         """Validate lazily, so that each request counts toward the limits of the next one."""
         for delivery in deliveries:
-            decoded = self.reception.open(delivery)
+            decoded = self.decoder.open(delivery)
             if decoded is not None and self._is_current(delivery.topic, decoded):
                 yield delivery, decoded
 
     def _is_current(self, topic: str, decoded: DecodedMessage) -> bool:
         """Return False for a duplicate or out-of-order revision of a request or report."""
         has_revision = decoded.place.kind in (topics.REQUEST, topics.REPORT)
-        return not has_revision or self.succession.is_newer(topic, decoded.message)
+        return not has_revision or self.revisions.is_newer(topic, decoded.message)
 
     def _handle_report(self, delivery: Delivery, decoded: DecodedMessage) -> None:
         """Queue, ignore or reject a responder's report.
@@ -366,7 +366,7 @@ class Controller:
                 self.notices.publish(delivery.topic, "OtherEviction", reason)
         else:
             reason = self._router.explain_rejected_report(parsed)
-            self.reception.reject(parsed, delivery, (Problem(field="topic", reason=reason),))
+            self.decoder.reject(parsed, delivery, (Problem(field="topic", reason=reason),))
 
     def _recover(self, topic: str, decoded: DecodedMessage) -> None:
         """Recover a retained Eviction or request status that is missing from the journal."""

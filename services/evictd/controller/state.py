@@ -83,8 +83,9 @@ class RequestUnconfirmed(Struct, frozen=True, kw_only=True, tag="Unconfirmed"):
 
 
 class ReportUpdate(Struct, frozen=True, kw_only=True, tag="Reported"):
-    """A responder's progress report. `listed` means it arrived as a retained message on
-    subscribe.
+    """A responder's progress report.
+
+    `listed` means it arrived as a retained message on subscribe.
     """
 
     namespace: str
@@ -130,7 +131,7 @@ ControllerInput: TypeAlias = (
 )
 
 
-class TrackedRequest(Struct, frozen=True, kw_only=True):
+class ReceivedRequest(Struct, frozen=True, kw_only=True):
     """An EvictionRequest with controller-assigned metadata, its status and bookkeeping.
 
     - `received_boot_seconds`: when the latest spec arrived.
@@ -217,7 +218,7 @@ class TargetState(Struct, frozen=True, kw_only=True):
     - `orphaned`: when each Eviction lost its last owning request.
     """
 
-    requests: tuple[TrackedRequest, ...] = ()
+    requests: tuple[ReceivedRequest, ...] = ()
     evictions: tuple[Eviction, ...] = ()
     pod: Pod | None = None
     absent: bool = False
@@ -248,7 +249,7 @@ def is_dry_run(rules: ControllerRules, request: EvictionRequest) -> bool:
     return request.spec.dry_run or rules.mode is not Mode.ACT
 
 
-def is_refused(tracked: TrackedRequest) -> bool:
+def is_refused(tracked: ReceivedRequest) -> bool:
     """Return whether the request's current spec was found invalid."""
     status = tracked.status
     current = status.observed_generation == status.generation
@@ -257,19 +258,17 @@ def is_refused(tracked: TrackedRequest) -> bool:
 
 def participating_requests(
     rules: ControllerRules, state: TargetState, *, is_dry: bool
-) -> tuple[TrackedRequest, ...]:
-    """Return the requests that count toward a dry-run or real Eviction, including
-    withdrawn ones.
-    """
+) -> tuple[ReceivedRequest, ...]:
+    """Return the requests, also withdrawn ones, that count toward a dry-run or real Eviction."""
     return tuple(
         tracked
         for tracked in state.requests
         if is_dry_run(rules, tracked.request) == is_dry
-        and (rules.policy.refused_count or not is_refused(tracked))
+        and (rules.policy.counts_refused_requests or not is_refused(tracked))
     )
 
 
-def with_eviction_intent(requests: Iterable[TrackedRequest]) -> tuple[TrackedRequest, ...]:
+def with_eviction_intent(requests: Iterable[ReceivedRequest]) -> tuple[ReceivedRequest, ...]:
     """Return the requests that are not withdrawn, expired or being deleted."""
     return tuple(
         item for item in requests if has_eviction_intent(item.request) and not item.expired
@@ -288,7 +287,7 @@ def find_running(evictions: Iterable[Eviction]) -> Eviction | None:
     )
 
 
-def find_own_eviction(state: TargetState, tracked: TrackedRequest) -> Eviction | None:
+def find_own_eviction(state: TargetState, tracked: ReceivedRequest) -> Eviction | None:
     """Return the Eviction that a request's status refers to, if it still exists."""
     reference = tracked.status.eviction
     uid = None if reference is None else reference.uid
@@ -306,7 +305,7 @@ def with_eviction(state: TargetState, eviction: Eviction) -> TargetState:
     return structs.replace(state, evictions=merged)
 
 
-def with_request(state: TargetState, tracked: TrackedRequest) -> TargetState:
+def with_request(state: TargetState, tracked: ReceivedRequest) -> TargetState:
     """Return a copy of a workload's controller state with the EvictionRequest added or replaced."""
     if not any(item.topic_levels == tracked.topic_levels for item in state.requests):
         return structs.replace(state, requests=(*state.requests, tracked))

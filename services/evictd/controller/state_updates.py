@@ -16,13 +16,13 @@ from evictd.controller.state import (
     EvictionsRecovered,
     NodeExpired,
     PodObserved,
+    ReceivedRequest,
     RegistrationUpdate,
     ReportUpdate,
     RequestDeleted,
     RequestUnconfirmed,
     RequestUpdate,
     TargetState,
-    TrackedRequest,
     evictions_of_kind,
     find_running,
     is_dry_run,
@@ -93,7 +93,7 @@ def _apply_recovered(
 
 def _track_request(
     rules: ControllerRules, state: TargetState, update: RequestUpdate, now: Now
-) -> TrackedRequest:
+) -> ReceivedRequest:
     previous = next(
         (
             tracked
@@ -108,7 +108,7 @@ def _track_request(
     if request.spec == previous.request.spec:
         return structs.replace(previous, request=request, unconfirmed=False)
     status = structs.replace(previous.status, generation=previous.status.generation + 1)
-    return TrackedRequest(
+    return ReceivedRequest(
         request=_with_controller_metadata(update, status),
         status=status,
         received_boot_seconds=now.boot_seconds,
@@ -118,7 +118,7 @@ def _track_request(
 
 def _track_new_request(
     rules: ControllerRules, state: TargetState, update: RequestUpdate, now: Now
-) -> TrackedRequest:
+) -> ReceivedRequest:
     """Assign a UID and creation time to a new request, unless its recovered status has them."""
     topic = topics.REQUEST.path.format(
         **topics.levels(update.requester), namespace=update.namespace, name=update.name
@@ -136,7 +136,7 @@ def _track_new_request(
         # The deadline may have been added after the request was created. After a journal loss, only
         # the published Eviction records that.
         deadline_time = max(deadline_time, published_deadline)
-    return TrackedRequest(
+    return ReceivedRequest(
         request=request,
         status=status,
         received_boot_seconds=now.boot_seconds,

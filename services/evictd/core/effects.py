@@ -198,7 +198,7 @@ def emit(
     about: str,
     transition: str,
     subject: str | None = None,
-    figures: EventDetails | None = None,
+    details: EventDetails | None = None,
 ) -> Emit:
     """Build an event with a deterministic ID, so that a repeat after a crash can be deduplicated.
 
@@ -212,7 +212,7 @@ def emit(
         type=f"evictd.{reason}.v1",
         time=time,
         subject=subject,
-        data={"reason": reason, "message": message, **(figures or {})},
+        data={"reason": reason, "message": message, **(details or {})},
     )
     return Emit(topic=topics.EVENT.at(node, worker=worker.value, reason=reason), event=event)
 

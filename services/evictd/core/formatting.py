@@ -8,7 +8,7 @@ from evictd.core.signals.quantities import (
     is_expression,
     parse_quantity,
 )
-from evictd_schemas import Pod, PodReference, Term, ThresholdStatus
+from evictd_schemas import Pod, PodReference, ThresholdStatus, ThresholdTerm
 
 
 def qualified_name(pod: Pod | PodReference) -> str:
@@ -48,7 +48,7 @@ def threshold_kind(threshold: ThresholdStatus) -> str:
     return "hard" if threshold.grace_period_seconds == 0 else "soft"
 
 
-def format_limit(condition: ThresholdStatus | Term) -> str:
+def format_limit(condition: ThresholdStatus | ThresholdTerm) -> str:
     """Format a condition's configured value, or its result if it is an expression."""
     if condition.quantity is None or not is_expression(condition.value):
         return condition.value

@@ -14,7 +14,7 @@ from msgspec import structs
 from evictd.core.signals.quantities import DurationError, parse_duration
 from evictd.core.time import add_seconds, in_utc
 from evictd.core.validation.decoding import decode
-from evictd_schemas import Wish
+from evictd_schemas import OperatorCommand
 
 FILE_HOLD_SECONDS_MAX = 86_400.0
 """Lifetime of a hold file without an expiry, measured from its last modification. A forgotten file
@@ -30,12 +30,14 @@ class CommandVerb(StrEnum):
     FORGET = "Forget"
 
 
-def is_hold_active(command: Wish, utc: datetime) -> bool:
-    """Whether the operator command is a pause of evictions (Hold) that has not expired."""
+def is_hold_active(command: OperatorCommand, utc: datetime) -> bool:
+    """Whether the operator command is a hold that has not expired."""
     return command.verb == CommandVerb.HOLD and (command.until is None or command.until > utc)
 
 
-def find_hold(commands: Iterable[Wish], name: str, *, hard: bool, utc: datetime) -> Wish | None:
+def find_hold(
+    commands: Iterable[OperatorCommand], name: str, *, hard: bool, utc: datetime
+) -> OperatorCommand | None:
     """Return an active hold that blocks evicting `name` (`namespace/name`), or None.
 
     A hold blocks hard evictions only if it sets `include_hard`.
@@ -47,19 +49,19 @@ def find_hold(commands: Iterable[Wish], name: str, *, hard: bool, utc: datetime)
     return None
 
 
-def format_hold_expiry(command: Wish) -> str:
+def format_hold_expiry(command: OperatorCommand) -> str:
     """Describe when a hold expires, as a phrase starting with "until"."""
     if command.until is None:
         return "until released"
     return f"until {in_utc(command.until):%Y-%m-%dT%H:%M:%SZ}"
 
 
-def parse_hold_file(text: str, modified: datetime) -> tuple[Wish, ...]:
+def parse_hold_file(text: str, modified: datetime) -> tuple[OperatorCommand, ...]:
     """Parse the file with which an operator pauses (holds) evictions; `modified` is its mtime.
 
     - Empty: hold all workloads.
     - An RFC 3339 time, or a duration counted from `modified`: hold all workloads until then.
-    - JSON: one `Wish` or a list of them.
+    - JSON: one `OperatorCommand` or a list of them.
 
     Invalid content counts as empty, because the operator intended some hold. Holds without an
     expiry last for `FILE_HOLD_SECONDS_MAX`.
@@ -73,21 +75,23 @@ def parse_hold_file(text: str, modified: datetime) -> tuple[Wish, ...]:
     )
 
 
-def _parse_commands(text: str, modified: datetime) -> tuple[Wish, ...]:
+def _parse_commands(text: str, modified: datetime) -> tuple[OperatorCommand, ...]:
     if text.startswith(("{", "[")):
-        hold_all = Wish(verb=CommandVerb.HOLD)
+        hold_all = OperatorCommand(verb=CommandVerb.HOLD)
         document = text if text.startswith("[") else f"[{text}]"
         try:
-            decoded = msgspec.json.decode(text, type=Wish | tuple[Wish, ...])
+            decoded = msgspec.json.decode(text, type=OperatorCommand | tuple[OperatorCommand, ...])
             entries = msgspec.json.decode(document, type=list[msgspec.Raw])
         except (msgspec.MsgspecError, RecursionError):
             return (hold_all,)
         commands = decoded if isinstance(decoded, tuple) else (decoded,)
         # A near miss of a safety field is invalid content, as on the bus. The decoded holds stay,
         # so that a typo cannot lift a longer hold or one that includes hard evictions.
-        is_invalid = any(decode(Wish, bytes(entry), node="").problems for entry in entries)
+        is_invalid = any(
+            decode(OperatorCommand, bytes(entry), node="").problems for entry in entries
+        )
         return (*commands, hold_all) if is_invalid else commands
-    return (Wish(verb=CommandVerb.HOLD, until=_parse_expiry(text, modified)),)
+    return (OperatorCommand(verb=CommandVerb.HOLD, until=_parse_expiry(text, modified)),)
 
 
 def _parse_expiry(text: str, modified: datetime) -> datetime | None:

@@ -17,7 +17,7 @@ OPT_IN_RECLAIM_STEPS = (UNUSED_IMAGES, DEAD_CONTAINERS, TRUNCATE_LOGS)
 
 
 class OrderKind(StrEnum):
-    """A task the evictor gives the responder: free disk space, restore or forget a workload."""
+    """What an order asks the responder to do."""
 
     RECLAIM = "Reclaim"
     RESTORE = "Restore"
@@ -26,7 +26,7 @@ class OrderKind(StrEnum):
 
 
 class OrderState(StrEnum):
-    """The responder's progress on a task such as a disk cleanup. All but Running are final."""
+    """The responder's progress on an order. All but Running are final."""
 
     RUNNING = "Running"
     FINISHED = "Finished"

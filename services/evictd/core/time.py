@@ -1,8 +1,8 @@
-"""Clock arithmetic and retry backoff for code that receives the time as an argument.
+"""Clock arithmetic for code that receives the time as an argument.
 
 `Now` is the worker's clock; `Moment` is the time of an observation. Durations use monotonic boot
 time. Wall clock times, which may come from different hosts, are subtracted only if the observations
-have no common boot clock. The evictor and the responder share the backoff.
+have no common boot clock.
 """
 
 from datetime import UTC, datetime, timedelta
@@ -11,27 +11,9 @@ from msgspec import Struct
 
 from evictd_schemas import Moment, Observation
 
-BACK_OFF_SECONDS = 60.0
-"""The delay before the first retry. It doubles with each further failure."""
-BACK_OFF_SECONDS_MAX = 3_600.0
-"""The longest retry delay, so that added capacity is noticed within an hour."""
-
-_DOUBLINGS_MAX = 16
-"""Bounds the backoff exponent. The delay has reached its maximum by then."""
-
-
 EARLIEST_TIME = datetime.min.replace(tzinfo=UTC)
 LATEST_TIME = datetime.max.replace(microsecond=0, tzinfo=UTC)
 """Upper bound for clamping, since received timestamps may be at the limits of `datetime`."""
-
-
-def back_off_seconds(tries: int) -> float:
-    """Return the exponential backoff delay after `tries` failed attempts, or 0 if there
-    were none.
-    """
-    if tries <= 0:
-        return 0.0
-    return min(BACK_OFF_SECONDS_MAX, BACK_OFF_SECONDS * 2.0 ** min(tries - 1, _DOUBLINGS_MAX))
 
 
 class Now(Struct, frozen=True, kw_only=True):

@@ -10,7 +10,7 @@ from string import Formatter
 
 from msgspec import Struct
 
-from evictd_schemas.topics import is_outside, segment_problem
+from evictd_schemas.topics import is_external, segment_problem
 
 PLACEHOLDERS = ("namespace", "name", "node")
 TEMPLATE_BYTES_MAX = 1_000
@@ -60,9 +60,7 @@ def template_filter(template: str) -> str:
 
 
 def can_overlap(one: str, other: str) -> bool:
-    """Whether the filters of two templates match a common topic, so that their ACLs would
-    overlap.
-    """
+    """Return whether two templates match a common topic, so that their ACLs would overlap."""
     levels, others = template_filter(one).split("/"), template_filter(other).split("/")
     return len(levels) == len(others) and all(
         level == another or "+" in (level, another)
@@ -90,6 +88,6 @@ def _level_problem(text: str) -> str | None:
         return "two placeholders in one topic level are ambiguous; put a / between them"
     if "{" in first:
         return "the first topic level must be fixed text, as in plant/{name}"
-    if not is_outside(text):
+    if not is_external(text):
         return "topics under evictd/ are reserved; use another prefix, as in plant/{name}/evict"
     return None

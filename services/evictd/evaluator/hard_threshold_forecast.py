@@ -27,8 +27,9 @@ INTERVAL_SECONDS_MAX = 30.0
 
 
 class Sample(Struct, frozen=True, kw_only=True):
-    """A signal's value at the observation time `at`. `time`, the reading's timestamp, detects
-    repeats.
+    """A signal's value at the observation time `at`.
+
+    `time`, the reading's timestamp, detects repeats.
     """
 
     at: Moment

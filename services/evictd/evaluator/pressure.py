@@ -28,8 +28,8 @@ from evictd_schemas import (
     Observation,
     Pressure,
     SignalReading,
-    Term,
     ThresholdStatus,
+    ThresholdTerm,
     topics,
 )
 
@@ -47,8 +47,9 @@ REASONS: dict[ConditionType, tuple[str, str]] = {
 def build_pressure(
     rules: Rules, state: EvaluatorState, evaluation: Evaluation, observation: Observation, now: Now
 ) -> Pressure:
-    """Build the Pressure message for one evaluation. `state` is the state before that
-    evaluation.
+    """Build the Pressure message for one evaluation.
+
+    `state` is the state before that evaluation.
     """
     statuses = tuple(
         _build_threshold_status(rules, evaluation, threshold) for threshold in evaluation.thresholds
@@ -141,7 +142,7 @@ def condition_events(state: EvaluatorState, pressure: Pressure) -> Iterator[Emit
             time=pressure.time,
             about=pressure.node,
             transition=condition.last_transition_time.isoformat(),
-            figures={
+            details={
                 "condition": condition.type,
                 "thresholds": list(_threshold_details(pressure, kind)),
             },
@@ -158,7 +159,7 @@ def stale_event(pressure: Pressure) -> Emit:
         time=pressure.time,
         about=pressure.node,
         transition=str(pressure.sequence),
-        figures={"sequence": pressure.sequence, "intervalSeconds": pressure.interval_seconds},
+        details={"sequence": pressure.sequence, "intervalSeconds": pressure.interval_seconds},
     )
 
 
@@ -222,9 +223,7 @@ def _describe_condition(
 def _describe_first_breach(
     evaluation: Evaluation, statuses: Iterable[ThresholdStatus], kind: ConditionType
 ) -> str:
-    """Describe a condition's first met threshold, preferring one whose grace period was
-    cut short.
-    """
+    """Describe a condition's first met threshold, preferring one whose grace was cut short."""
     met = [
         (threshold_key(threshold), status)
         for threshold, status in zip(evaluation.thresholds, statuses, strict=True)
@@ -306,11 +305,11 @@ def _resolve_quantity(
 
 def _build_terms(
     comparator: ThresholdComparator, parts: tuple[Part, ...], evaluation: Evaluation
-) -> tuple[Term, ...] | None:
+) -> tuple[ThresholdTerm, ...] | None:
     if not parts:
         return None
     return tuple(
-        Term(
+        ThresholdTerm(
             signal=part.signal,
             value=value_text(part.value, part.signal),
             available=None

@@ -33,27 +33,27 @@ from evictd.infra.worker.loop import run_steps
 from evictd.infra.worker.node_ownership import ServedNodes
 from evictd.infra.worker.publisher import Publisher
 from evictd_schemas import Observation, Pressure, topics
-from evictd_schemas.topics import Place, Role
+from evictd_schemas.topics import ParsedTopic, Role
 
 
 class Evaluator:
     """The worker that validates observations and publishes node pressure.
 
-    `outside` is the worker context, whose inbox is keyed by node name. `reception` decodes and
+    `outside` is the worker context, whose inbox is keyed by node name. `decoder` decodes and
     validates incoming messages.
     """
 
-    def __init__(self, outside: WorkerContext[EvaluatorState, EvaluatorInput, BusEffect]) -> None:
-        self._context = outside
-        self.publisher = Publisher(outside.bus, outside.epoch, self, outside.inbox.wake_at)
-        self.reception = MessageDecoder(
-            Role.EVALUATOR, self.publisher, outside.clock, self._validate, self._complete
+    def __init__(self, context: WorkerContext[EvaluatorState, EvaluatorInput, BusEffect]) -> None:
+        self._context = context
+        self.publisher = Publisher(context.bus, context.epoch, self, context.inbox.wake_at)
+        self.decoder = MessageDecoder(
+            Role.EVALUATOR, self.publisher, context.clock, self._validate, self._complete
         )
-        self.notices = Notices(outside.node, Role.EVALUATOR, self.publisher, outside.clock)
-        self.watches: dict[str, EvaluatorState] = {}
+        self.notices = Notices(context.node, Role.EVALUATOR, self.publisher, context.clock)
+        self.states: dict[str, EvaluatorState] = {}
         """The evaluator state of each node, exposed for status displays."""
-        self._nodes: set[str] = {outside.node}
-        self.served = ServedNodes(outside.node, outside.rules, self._nodes)
+        self._nodes: set[str] = {context.node}
+        self.served = ServedNodes(context.node, context.rules, self._nodes)
         self._observations: dict[str, Observation] = {}
         self._running: dict[str, set[str]] = {}
         """By node, the UIDs of pods in hand-written observations that have not been evicted since.
@@ -61,9 +61,7 @@ class Evaluator:
 
     @property
     def filters(self) -> Sequence[str]:
-        """Topic filters for observations, previously published pressure, and reclaim and eviction
-        results.
-        """
+        """Topic filters for observations, earlier pressure, and reclaim and eviction results."""
         scope = self._context.scope
         return (
             topics.OBSERVATION.everywhere(scope),
@@ -76,23 +74,23 @@ class Evaluator:
         """Serve until the inbox is closed or the task is cancelled."""
         with attached(self._context.bus, self):
             await run_steps(
-                self._step, EvaluatorState(), self._context, self.publisher.perform, self.watches
+                self._step, EvaluatorState(), self._context, self.publisher.perform, self.states
             )
 
-    def figures(self) -> Mapping[str, float]:
+    def statistics(self) -> Mapping[str, float]:
         """Return the counters to include in the worker's status message."""
         return {
-            "nodes": len(self.watches),
+            "nodes": len(self.states),
             "refused": self.served.refused,
-            "rejected": self.reception.rejected,
+            "rejected": self.decoder.rejected,
         }
 
     def deliver(self, delivery: Delivery) -> None:
         """Decode a message and queue it for its node."""
-        parsed_topic = topics.place(delivery.topic)
+        parsed_topic = topics.parse(delivery.topic)
         if parsed_topic is None or not self._serves(parsed_topic.node):
             return
-        decoded = self.reception.open(delivery)
+        decoded = self.decoder.open(delivery)
         if decoded is None:
             return
         if decoded.is_shorthand:
@@ -156,7 +154,7 @@ class Evaluator:
             self._forget(node)
             self._context.inbox.feed(node, NodeRemoved())
 
-    def _recover(self, parsed_topic: Place[Any], decoded: DecodedMessage) -> None:
+    def _recover(self, parsed_topic: ParsedTopic[Any], decoded: DecodedMessage) -> None:
         """Recover state from a previous run's retained Pressure message.
 
         Live messages from other publishers on this topic are handled by the bus connection.
@@ -168,7 +166,7 @@ class Evaluator:
             self._context.epoch.raise_above(pressure.epoch)
             self._context.inbox.feed(parsed_topic.node, RecoveredPressure(pressure=pressure))
 
-    def _validate(self, parsed_topic: Place[Any], message: Any) -> Sequence[Problem]:
+    def _validate(self, parsed_topic: ParsedTopic[Any], message: Any) -> Sequence[Problem]:
         if parsed_topic.kind is not topics.OBSERVATION:
             return ()
         return observation_problems(
@@ -176,8 +174,9 @@ class Evaluator:
         )
 
     def _serves(self, node: str) -> bool:
-        """Whether this evaluator serves the node. If it no longer does, schedule the node's
-        cleanup.
+        """Whether this evaluator serves the node.
+
+        If it no longer does, schedule the node's cleanup.
         """
         if self.served.accepts(node):
             self._nodes.add(node)

@@ -10,7 +10,15 @@ from evictd.core.signals.names import ConditionType
 from evictd.core.signals.thresholds import Part, Threshold, Value, threshold_identity, value_text
 from evictd.evaluator.hard_threshold_forecast import SampleHistory
 from evictd.evaluator.reading_plausibility import Evidence
-from evictd_schemas import Layout, Moment, Observation, OrderStatus, Pressure, Term, ThresholdStatus
+from evictd_schemas import (
+    Layout,
+    Moment,
+    Observation,
+    OrderStatus,
+    Pressure,
+    ThresholdStatus,
+    ThresholdTerm,
+)
 
 
 class ConditionMemory(Struct, frozen=True, kw_only=True):
@@ -94,9 +102,7 @@ def threshold_key(threshold: Threshold) -> str:
 
 
 def is_status_of(threshold: Threshold, status: ThresholdStatus) -> bool:
-    """Whether a published status describes this configured threshold, going by its
-    visible fields.
-    """
+    """Return whether a published status describes this threshold, by its visible fields."""
     return (
         threshold.signal == status.signal
         and threshold.operator == status.operator
@@ -108,7 +114,7 @@ def is_status_of(threshold: Threshold, status: ThresholdStatus) -> bool:
     )
 
 
-def _has_same_parts(parts: tuple[Part, ...], terms: tuple[Term, ...] | None) -> bool:
+def _has_same_parts(parts: tuple[Part, ...], terms: tuple[ThresholdTerm, ...] | None) -> bool:
     configured = [(part.signal, value_text(part.value, part.signal)) for part in parts]
     return configured == [(term.signal, term.value) for term in terms or ()]
 

@@ -34,35 +34,35 @@ from evictd_schemas import Layout, Moment, Observation, OrderStatus, Pressure, t
 
 
 def evaluate(
-    rules: Rules, watch: EvaluatorState, given: EvaluatorInput, now: Now
+    rules: Rules, state: EvaluatorState, update: EvaluatorInput, now: Now
 ) -> tuple[EvaluatorState, BusEffects]:
     """Apply the input `given` to a node's state `watch`, and return the new state and effects.
 
     A new observation produces a Pressure message with threshold statuses, node conditions and the
     delay until the next sample.
     """
-    match given:
+    match update:
         case ObservationUpdate(observation=observation, listed=True):
-            return _record_observation(watch, observation, now)
+            return _record_observation(state, observation, now)
         case ObservationUpdate(observation=observation):
-            return _handle_observation(rules, watch, observation, now)
+            return _handle_observation(rules, state, observation, now)
         case RecoveredPressure(pressure=pressure):
-            return _handle_recovery(rules, watch, pressure, now)
+            return _handle_recovery(rules, state, pressure, now)
         case ReclaimUpdate(status=status):
-            return _handle_reclaim(rules, watch, status), ()
+            return _handle_reclaim(rules, state, status), ()
         case NodeRemoved():
             return forget_node(rules.node)
         case Tick():
-            return _handle_tick(watch, now)
+            return _handle_tick(state, now)
         case _:
-            assert_never(given)
+            assert_never(update)
 
 
-def is_node_expired(watch: EvaluatorState, now: Now) -> bool:
+def is_node_expired(state: EvaluatorState, now: Now) -> bool:
     """Whether the node has sent no observation for a day, after which a remote node is dropped."""
     return (
-        watch.received_boot_seconds is not None
-        and now.boot_seconds - watch.received_boot_seconds >= NODE_EXPIRY_SECONDS
+        state.received_boot_seconds is not None
+        and now.boot_seconds - state.received_boot_seconds >= NODE_EXPIRY_SECONDS
     )
 
 

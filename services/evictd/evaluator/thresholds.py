@@ -259,8 +259,9 @@ def find_recent_conditions(
 
 
 def is_fresh_reading(reading: SignalReading | None, last: SignalReading | None) -> bool:
-    """Whether a reading is newer than that of the previous pass. True if either has no
-    timestamp.
+    """Whether a reading is newer than that of the previous pass.
+
+    True if either has no timestamp.
     """
     if reading is None:
         return False

@@ -17,12 +17,12 @@ from evictd.evictor.mode import describe_mode_fallback
 from evictd.evictor.state import EvictorState
 from evictd_schemas import (
     Decision,
-    Loss,
+    DiskDecline,
     Pressure,
     RankedPod,
     Shortfall,
-    Term,
     ThresholdStatus,
+    ThresholdTerm,
     topics,
 )
 
@@ -78,14 +78,14 @@ def publish_decision(
         reliefs=state.reliefs,
         leaks=state.leaks,
         reclaims=tuple(state.reclaimed.values()),
-        losses=tuple(_truncate_loss(loss) for loss in state.losses),
+        losses=tuple(_truncate_loss(decline) for decline in state.losses),
     )
     publish = Publish(topic=topics.DECISION.at(rules.node), message=decision)
     return structs.replace(state, decision=decision), publish
 
 
-def _truncate_loss(loss: Loss) -> Loss:
-    return structs.replace(loss, growing=loss.growing[:ROWS_MAX])
+def _truncate_loss(decline: DiskDecline) -> DiskDecline:
+    return structs.replace(decline, growing=decline.growing[:ROWS_MAX])
 
 
 def describe_memory_views(rules: Rules, update: PressureUpdate, signal: str | None) -> str:
@@ -160,11 +160,11 @@ def _describe_partial_breach(threshold: ThresholdStatus) -> str | None:
     return f"{describe_breach(threshold)}, but {share}: {', '.join(missing)}"
 
 
-def _describe_unmet_terms(terms: Sequence[Term]) -> str:
+def _describe_unmet_terms(terms: Sequence[ThresholdTerm]) -> str:
     texts = [_format_term(term) for term in terms]
     return f"neither {' nor '.join(texts)}" if len(texts) > 1 else f"not {texts[0]}"
 
 
-def _format_term(term: Term) -> str:
+def _format_term(term: ThresholdTerm) -> str:
     within = f" within {term.within_seconds:g} s" if term.within_seconds else ""
     return f"{term.signal}<{format_limit(term)}{within}"

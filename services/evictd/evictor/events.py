@@ -16,6 +16,7 @@ from evictd.core.time import Now
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.state import EvictorState
 from evictd_schemas import (
+    OperatorCommandStatus,
     OrderStatus,
     Pod,
     PodReference,
@@ -23,7 +24,6 @@ from evictd_schemas import (
     Stopped,
     SuspectedLeak,
     ThresholdStatus,
-    WishAnswer,
     topics,
 )
 
@@ -42,7 +42,7 @@ class EventReason(StrEnum):
     LEAK_SUSPECTED = "LeakSuspected"
     RESTORED = "Restored"
     FORGOTTEN = "Forgotten"
-    WISH_ANSWERED = "WishAnswered"
+    COMMAND_ANSWERED = "WishAnswered"
 
 
 def threshold_met(
@@ -289,13 +289,13 @@ def _build_stopped_event(
     )
 
 
-def command_answered(rules: Rules, topic: str, answer: WishAnswer, now: Now) -> Emit:
+def command_answered(rules: Rules, topic: str, answer: OperatorCommandStatus, now: Now) -> Emit:
     """Build the `WishAnswered` event, which reports a state change of an operator command."""
     until = "" if answer.until is None else answer.until.isoformat()
     return _build_event(
         rules,
         now,
-        reason=EventReason.WISH_ANSWERED,
+        reason=EventReason.COMMAND_ANSWERED,
         message=f"{answer.verb} command {answer.wish}: {answer.message}",
         about=topic,
         transition=f"{answer.verb}|{answer.target}|{until}|{answer.state}",
@@ -343,5 +343,5 @@ def _build_event(
         about=about or rules.node,
         transition=transition,
         subject=subject,
-        figures=details,
+        details=details,
     )

@@ -31,7 +31,7 @@ log = structlog.get_logger(__name__)
 
 def build_topic(node: str, name: str) -> str:
     """Return the topic of the command `domain/key/name`."""
-    return f"{topics.ROOT}/{node}/{topics.WISH.levels[0]}/{name}"
+    return f"{topics.ROOT}/{node}/{topics.OPERATOR_COMMAND.levels[0]}/{name}"
 
 
 class HoldStore:
@@ -144,5 +144,5 @@ def read_file(path: Path) -> dict[str, AcceptedHolds]:
         topics.HOLDS.at(node)
         for name in accepted.holds:
             domain, key, last = name.split("/")
-            topics.WISH.at(node, domain=domain, key=key, name=last)
+            topics.OPERATOR_COMMAND.at(node, domain=domain, key=key, name=last)
     return stored

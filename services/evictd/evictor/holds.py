@@ -17,12 +17,13 @@ import anyio
 import msgspec
 import structlog
 
+from evictd.core.bounded import keep_newest
 from evictd.core.holds import is_hold_active
 from evictd.evictor.hold_store import HoldStore, build_topic
-from evictd.evictor.state import keep_newest
+from evictd.evictor.state import ENTRIES_MAX
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.decoder import DecodedMessage
-from evictd_schemas import AcceptedHolds, Wish, topics
+from evictd_schemas import AcceptedHolds, OperatorCommand, topics
 
 HOLDS_MAX = 500
 """Holds stored per node, so that their list fits in one message. Further holds still apply."""
@@ -41,14 +42,14 @@ class HoldKeeper:
         self,
         context: WorkerContext[Any, Any, Any],
         store: HoldStore,
-        apply: Callable[[str, str, Wish | None], None],
+        apply: Callable[[str, str, OperatorCommand | None], None],
     ) -> None:
         self._context = context
         self._store = store
         self._apply = apply
         self._accepted: dict[str, AcceptedHolds] = {}
         self._broker_lists: dict[str, AcceptedHolds] = {}
-        self._broker_commands: dict[str, dict[str, Wish | None]] = {}
+        self._broker_commands: dict[str, dict[str, OperatorCommand | None]] = {}
         """By node and name, what the current snapshot has on each hold's topic."""
         self._repaired_seconds: dict[str, float] = {}
         self._is_loaded = False
@@ -127,9 +128,11 @@ class HoldKeeper:
             listed = None if topics.HOLDS.at(node) in lost_topics else lists.get(node)
             self._merge(node, retained | lost, listed or AcceptedHolds())
 
-    def _merge(self, node: str, commands: dict[str, Wish | None], listed: AcceptedHolds) -> None:
+    def _merge(
+        self, node: str, commands: dict[str, OperatorCommand | None], listed: AcceptedHolds
+    ) -> None:
         accepted = self._get_accepted(node)
-        changes: dict[str, Wish | None] = {}
+        changes: dict[str, OperatorCommand | None] = {}
         for name, command in commands.items():
             topic, hold = build_topic(node, name), accepted.holds.get(name)
             if listed.revision >= accepted.revision or command != listed.holds.get(name):
@@ -146,7 +149,10 @@ class HoldKeeper:
         self._accept(node, changes, listed)
 
     def _accept(
-        self, node: str, changes: dict[str, Wish | None], listed: AcceptedHolds | None = None
+        self,
+        node: str,
+        changes: dict[str, OperatorCommand | None],
+        listed: AcceptedHolds | None = None,
     ) -> None:
         """Store and publish a node's holds if they have changed, or differ from `listed`."""
         before = self._get_accepted(node)
@@ -158,11 +164,11 @@ class HoldKeeper:
         revision = max(before.revision, 0 if listed is None else listed.revision) + 1
         accepted = AcceptedHolds(revision=revision, holds=holds)
         self._accepted.pop(node, None)
-        self._accepted = keep_newest({**self._accepted, node: accepted})
+        self._accepted = keep_newest({**self._accepted, node: accepted}, ENTRIES_MAX)
         self._store.save(self._accepted)
         self._publish(topics.HOLDS.at(node), accepted)
 
-    def _publish(self, topic: str, message: Wish | AcceptedHolds | None) -> None:
+    def _publish(self, topic: str, message: OperatorCommand | AcceptedHolds | None) -> None:
         """Publish without owning the topic, so that the broker's copy is delivered on reconnect."""
         payload = b"" if message is None else msgspec.json.encode(message)
         self.is_publishing = True
@@ -174,7 +180,7 @@ class HoldKeeper:
     def _get_accepted(self, node: str) -> AcceptedHolds:
         return self._accepted.get(node) or AcceptedHolds()
 
-    def _is_storable(self, command: Wish | None) -> bool:
+    def _is_storable(self, command: OperatorCommand | None) -> bool:
         return (
             command is not None
             and is_hold_active(command, self._context.clock.now().utc)

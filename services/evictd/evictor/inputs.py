@@ -24,6 +24,7 @@ from evictd_schemas import (
     Layout,
     Number,
     Observation,
+    OperatorCommand,
     OrderStatus,
     Pod,
     Pressure,
@@ -32,7 +33,6 @@ from evictd_schemas import (
     SignalReading,
     Stopped,
     ThresholdStatus,
-    Wish,
 )
 
 
@@ -79,7 +79,7 @@ class CommandUpdate(Struct, frozen=True, kw_only=True):
     """
 
     topic: str
-    wish: Wish | None
+    wish: OperatorCommand | None
 
 
 class StoppedUpdate(Struct, frozen=True, kw_only=True):
@@ -231,9 +231,7 @@ class PassContext(Struct, frozen=True, kw_only=True, dict=True):
 
     @property
     def rankable(self) -> bool:
-        """Whether pods can be ranked; false for a split image file system without its
-        feature gate.
-        """
+        """Whether pods can be ranked: not on a split image file system without its gate."""
         return not is_layout_unsupported(self.rules, self.layout)
 
 

@@ -10,7 +10,7 @@ from evictd.core.validation import fields
 from evictd.core.validation.fields import invalid, too_many
 from evictd.core.validation.messages import enum_problems
 from evictd.core.validation_problem import Problem
-from evictd_schemas import OrderStatus, Pressure, Stopped, Wish
+from evictd_schemas import OperatorCommand, OrderStatus, Pressure, Stopped
 
 THRESHOLDS_MAX = 1_000
 """Maximum number of thresholds in a Pressure. Nine signals, hard and soft, need only 18."""
@@ -29,7 +29,7 @@ def validate_message(node: str, message: Any) -> tuple[Problem, ...]:
             return tuple(_validate_order_status(message))
         case Stopped():
             return tuple(_validate_stopped(message))
-        case Wish():
+        case OperatorCommand():
             return tuple(_validate_command(message))
         case _:
             return ()
@@ -56,7 +56,7 @@ def _validate_stopped(stopped: Stopped) -> Iterator[Problem]:
         yield invalid("attempts", "must not be negative")
 
 
-def _validate_command(command: Wish) -> Iterator[Problem]:
+def _validate_command(command: OperatorCommand) -> Iterator[Problem]:
     yield from enum_problems("verb", command.verb, CommandVerb)
     if command.target is not None and _NAME.fullmatch(command.target) is None:
         yield invalid("target", f"{command.target[:80]!r} is not in the form namespace/name")

@@ -1,4 +1,4 @@
-"""Track operator commands (`Wish` messages) and report their status.
+"""Track operator commands (`OperatorCommand` messages) and report their status.
 
 A Hold applies until it is cleared or expires. Restore and Forget are carried out once.
 """
@@ -9,6 +9,7 @@ from enum import StrEnum
 
 from msgspec import structs
 
+from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect
 from evictd.core.holds import CommandVerb, format_hold_expiry
@@ -16,8 +17,8 @@ from evictd.core.time import Now, in_utc
 from evictd.evictor import events
 from evictd.evictor.restore.conditions import RestoreOverrides, depends_on
 from evictd.evictor.restore.state import StoppedWorkload
-from evictd.evictor.state import EvictorState, Step, keep_newest
-from evictd_schemas import Wish, WishAnswer, topics
+from evictd.evictor.state import ENTRIES_MAX, EvictorState, Step
+from evictd_schemas import OperatorCommand, OperatorCommandStatus, topics
 
 NAME_PARTS = 3
 """Number of parts in an operator command's identifier, `domain/key/name`."""
@@ -37,7 +38,9 @@ FINAL_COMMAND_STATES = frozenset({CommandState.DONE, CommandState.REFUSED, Comma
 """States in which an operator command has no further effect until it is changed."""
 
 
-def record_command(state: EvictorState, topic: str, command: Wish | None) -> EvictorState:
+def record_command(
+    state: EvictorState, topic: str, command: OperatorCommand | None
+) -> EvictorState:
     """Record a new, changed or cleared (None) operator command.
 
     After a restart its status may be recovered before the command arrives, and is then kept.
@@ -53,10 +56,12 @@ def record_command(state: EvictorState, topic: str, command: Wish | None) -> Evi
         earlier = state.answers.get(topic)
         if topic not in state.wishes and earlier is not None and is_answer_to(earlier, command):
             answers[topic] = earlier
-    return structs.replace(state, wishes=keep_newest(commands), answers=keep_newest(answers))
+    return structs.replace(
+        state, wishes=keep_newest(commands, ENTRIES_MAX), answers=keep_newest(answers, ENTRIES_MAX)
+    )
 
 
-def _clear_refusals(state: EvictorState, command: Wish) -> EvictorState:
+def _clear_refusals(state: EvictorState, command: OperatorCommand) -> EvictorState:
     restores = state.returns
     for name, workload in _stopped_targets(state, command).items():
         if workload.refusal:
@@ -65,7 +70,7 @@ def _clear_refusals(state: EvictorState, command: Wish) -> EvictorState:
 
 
 def recover_answers(
-    state: EvictorState, answers: tuple[WishAnswer, ...], node: str
+    state: EvictorState, answers: tuple[OperatorCommandStatus, ...], node: str
 ) -> EvictorState:
     """Recover command statuses from the retained Decision, unless the command has changed."""
     recovered = {
@@ -78,7 +83,7 @@ def recover_answers(
         for topic, answer in recovered.items()
         if topic not in state.wishes or is_answer_to(answer, state.wishes[topic])
     }
-    return structs.replace(state, answers=keep_newest({**state.answers, **matching}))
+    return structs.replace(state, answers=keep_newest({**state.answers, **matching}, ENTRIES_MAX))
 
 
 def restore_overrides(state: EvictorState, now: Now) -> RestoreOverrides:
@@ -121,7 +126,9 @@ def update_answers(rules: Rules, state: EvictorState, now: Now, *, observed: boo
     )
 
 
-def _pending_commands(state: EvictorState, verb: CommandVerb, now: Now) -> Iterator[Wish]:
+def _pending_commands(
+    state: EvictorState, verb: CommandVerb, now: Now
+) -> Iterator[OperatorCommand]:
     """Yield the operator commands with this verb that are neither finished nor expired."""
     for topic, command in state.wishes.items():
         answer = state.answers.get(topic)
@@ -134,12 +141,12 @@ def _pending_commands(state: EvictorState, verb: CommandVerb, now: Now) -> Itera
 def _compute_answer(
     state: EvictorState,
     topic: str,
-    command: Wish,
-    before: WishAnswer | None,
+    command: OperatorCommand,
+    before: OperatorCommandStatus | None,
     now: Now,
     *,
     observed: bool,
-) -> WishAnswer | None:
+) -> OperatorCommandStatus | None:
     if before is not None and before.state in FINAL_COMMAND_STATES:
         return before
     if command.until is not None and command.until <= now.utc:
@@ -166,16 +173,16 @@ def _compute_answer(
     return _build_answer(topic, command, CommandState.REFUSED, refusal)
 
 
-def _stopped_targets(state: EvictorState, command: Wish) -> dict[str, StoppedWorkload]:
+def _stopped_targets(state: EvictorState, command: OperatorCommand) -> dict[str, StoppedWorkload]:
     """Return the stopped workloads that a command targets.
 
     For Forget, a workload whose `Stopped` record is already cleared does not count.
     """
-    absent = state.returns.absent
+    stopped = state.returns.absent
     if command.target is None:
-        return absent
-    workload = absent.get(command.target)
-    if workload is None or (workload.lifted and command.verb == CommandVerb.FORGET):
+        return stopped
+    workload = stopped.get(command.target)
+    if workload is None or (workload.record_cleared and command.verb == CommandVerb.FORGET):
         return {}
     return {command.target: workload}
 
@@ -190,28 +197,32 @@ def _explain_unstartable(state: EvictorState, stopped: dict[str, StoppedWorkload
     return f"cannot restore {refused[0]}{others}: {stopped[refused[0]].refusal}"
 
 
-def describe_hold(command: Wish) -> str:
-    """Describe an operator's eviction pause: its target, expiry and effect on hard evictions."""
+def describe_hold(command: OperatorCommand) -> str:
+    """Describe a hold: its target, expiry and effect on hard evictions."""
     target = command.target or "every workload"
     kind = "" if command.include_hard else ", except for hard evictions"
     return f"{target} is on hold {format_hold_expiry(command)}{kind}"
 
 
-def _describe_waiting(command: Wish, stopped: dict[str, StoppedWorkload], *, observed: bool) -> str:
+def _describe_waiting(
+    command: OperatorCommand, stopped: dict[str, StoppedWorkload], *, observed: bool
+) -> str:
     """Describe what a pending operator command is waiting for.
 
     The blocking reason is shown only after an observation, because it may predate the command.
     """
     if command.verb == CommandVerb.FORGET:
         return f"{command.target} is about to be forgotten"
-    name, absent = next(iter(stopped.items()))
+    name, workload = next(iter(stopped.items()))
     target = f"{name} and {len(stopped) - 1} more" if len(stopped) > 1 else name
     if not observed:
         return f"restore of {target} queued"
-    return f"restore of {target} is waiting: {absent.why}" if absent.why else f"restoring {target}"
+    return (
+        f"restore of {target} is waiting: {workload.why}" if workload.why else f"restoring {target}"
+    )
 
 
-def _describe_completion(command: Wish) -> str:
+def _describe_completion(command: OperatorCommand) -> str:
     if not command.target:
         return "no workloads remain stopped"
     target = command.target
@@ -220,10 +231,12 @@ def _describe_completion(command: Wish) -> str:
     return f"{target} is no longer stopped"
 
 
-def _build_answer(topic: str, command: Wish, state: CommandState, message: str) -> WishAnswer:
-    parsed = topics.place(topic)
+def _build_answer(
+    topic: str, command: OperatorCommand, state: CommandState, message: str
+) -> OperatorCommandStatus:
+    parsed = topics.parse(topic)
     names = {} if parsed is None else parsed.names
-    return WishAnswer(
+    return OperatorCommandStatus(
         wish="/".join((names.get("domain", ""), names.get("key", ""), names.get("name", ""))),
         verb=command.verb,
         state=state,
@@ -233,16 +246,16 @@ def _build_answer(topic: str, command: Wish, state: CommandState, message: str) 
     )
 
 
-def _expiry_in_utc(command: Wish) -> datetime | None:
+def _expiry_in_utc(command: OperatorCommand) -> datetime | None:
     return None if command.until is None else in_utc(command.until)
 
 
-def is_answer_to(answer: WishAnswer, command: Wish) -> bool:
+def is_answer_to(answer: OperatorCommandStatus, command: OperatorCommand) -> bool:
     """Whether a status was computed for this version of a command."""
     expected = (command.verb, command.target, _expiry_in_utc(command))
     return (answer.verb, answer.target, answer.until) == expected
 
 
-def _command_topic(node: str, answer: WishAnswer) -> str:
+def _command_topic(node: str, answer: OperatorCommandStatus) -> str:
     domain, key, name = answer.wish.split("/")
-    return topics.WISH.at(node, domain=domain, key=key, name=name)
+    return topics.OPERATOR_COMMAND.at(node, domain=domain, key=key, name=name)

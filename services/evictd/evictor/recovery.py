@@ -25,9 +25,9 @@ from evictd.evictor.requests.history import export_evictions, recover_evictions
 from evictd.evictor.requests.progress import is_from_other_mode, retract_matching
 from evictd.evictor.restore.conditions import restore_delay_seconds
 from evictd.evictor.restore.orders import STOP_COUNT_RESET_SECONDS, add_stop
-from evictd.evictor.restore.state import RestoreState, StopHistory, instance_reference
+from evictd.evictor.restore.state import RecentStops, RestoreState, instance_reference
 from evictd.evictor.state import EvictorState, PendingReclaim, Step
-from evictd_schemas import AbsentPod, Decision, Fall, PodReference
+from evictd_schemas import Decision, PendingRestore, PodReference, StopHistory
 
 
 def attach_state(state: EvictorState, effects: tuple[BusEffect, ...], now: Now) -> Step:
@@ -62,9 +62,9 @@ def _recover_stops_and_commands(
     for name, stop in state.returns.falls.items():
         if name in recent:
             merged[name] = _merge_stops(recent[name], stop)
-            if (absent := state.returns.absent.get(name)) is not None:
+            if (workload := state.returns.absent.get(name)) is not None:
                 loop = loops.detect_stop_loop(
-                    rules, absent.stopped, recent[name], merged[name], now
+                    rules, workload.stopped, recent[name], merged[name], now
                 )
                 effects.extend(loop)
     plans = {qualified_name(plan.pod): plan for plan in decision.restore_plans}
@@ -73,7 +73,7 @@ def _recover_stops_and_commands(
     return operator_commands.recover_answers(state, decision.wishes, decision.node), tuple(effects)
 
 
-def _merge_stops(earlier: StopHistory, current: StopHistory) -> StopHistory:
+def _merge_stops(earlier: RecentStops, current: RecentStops) -> RecentStops:
     """Combine a workload's stop count from before an evictor restart with its latest stop.
 
     That stop adds one only if it concerns a new pod UID.
@@ -83,8 +83,8 @@ def _merge_stops(earlier: StopHistory, current: StopHistory) -> StopHistory:
     return add_stop(earlier, current.told.pod, current.boot_seconds, current.told.time)
 
 
-def _import_stops(stop: Fall, now: Now) -> StopHistory:
-    return StopHistory(
+def _import_stops(stop: StopHistory, now: Now) -> RecentStops:
+    return RecentStops(
         told=stop,
         first_boot_seconds=past_boot_seconds(stop.first_time, now),
         boot_seconds=past_boot_seconds(stop.time, now),
@@ -118,16 +118,16 @@ def _with_persistent_state(state: EvictorState, decision: Decision, now: Now) ->
     )
 
 
-def _export_stopped(restores: RestoreState, name: str) -> AbsentPod:
+def _export_stopped(restores: RestoreState, name: str) -> PendingRestore:
     """Summarize a stopped workload for operators: what blocks its restore and the next attempt."""
-    absent, stops = restores.absent[name], restores.falls.get(name)
-    stopped = absent.stopped
+    workload, stops = restores.absent[name], restores.falls.get(name)
+    stopped = workload.stopped
     times = [] if stopped.next_try_time is None else [stopped.next_try_time]
-    if (pause := restore_delay_seconds(restores, name)) and not absent.failures:
+    if (pause := restore_delay_seconds(restores, name)) and not workload.failures:
         times.append(add_seconds(stopped.time, pause))
-    return AbsentPod(
+    return PendingRestore(
         pod=instance_reference(name, stopped.uid),
-        why=absent.why,
+        why=workload.why,
         next_try_time=max(times, default=None),
         falls=1 if stops is None else stops.told.count,
     )
@@ -163,9 +163,7 @@ def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, n
 
 
 def _disk_victims_from_decision(rules: Rules, decision: Decision | None) -> dict[str, PodReference]:
-    """Return the workloads stopped for disk pressure, ignoring those of a dry run that
-    has ended.
-    """
+    """Return the workloads stopped for disk pressure, except by a dry run that has ended."""
     if decision is None:
         return {}
     dry_run_ended = decision.mode == Mode.DRY_RUN and rules.mode is not Mode.DRY_RUN

@@ -52,14 +52,14 @@ from evictd.infra.worker.decoder import DecodedMessage, MessageDecoder
 from evictd.infra.worker.loop import run_steps
 from evictd.infra.worker.node_ownership import ServedNodes
 from evictd.infra.worker.publisher import Publisher
-from evictd_schemas import Decision, EvictionRequest, Observation, Pressure, Wish, topics
-from evictd_schemas.topics import Place, Role, Topic
+from evictd_schemas import Decision, EvictionRequest, Observation, OperatorCommand, Pressure, topics
+from evictd_schemas.topics import ParsedTopic, Role, Topic
 
 HOLDS_WAIT_SECONDS = 1.0
 """How long startup, shutdown and the reply to a command wait for the file of accepted holds."""
 
 
-def to_input(topic: str, parsed: Place[Any], message: Any) -> EvictorInput | None:
+def to_input(topic: str, parsed: ParsedTopic[Any], message: Any) -> EvictorInput | None:
     """Convert a message to an evictor input, or None if it is irrelevant.
 
     A `message` of None means that the topic was cleared. Observations and Pressure messages go
@@ -81,7 +81,7 @@ def to_input(topic: str, parsed: Place[Any], message: Any) -> EvictorInput | Non
             return StoppedUpdate(namespace=names["namespace"], name=names["name"], stopped=message)
         case topics.REGISTRATION:
             return RegistrationUpdate(name=parsed.participant, registration=message)
-        case topics.WISH:
+        case topics.OPERATOR_COMMAND:
             return CommandUpdate(topic=topic, wish=message)
         case _:
             return None
@@ -200,32 +200,32 @@ MessageHandler = Callable[[str, DecodedMessage], None]
 class Evictor:
     """The worker that decides what to reclaim, evict and restore on each served node.
 
-    Its inbox is keyed by node. It also validates Pressure, Stopped, OrderStatus and Wish messages.
+    Its inbox is keyed by node. It also validates Pressure, Stopped, OrderStatus and commands.
     `outside` supplies the bus, clock, inbox and configuration. Holds are stored in `holds_path`,
     and the local node's usage history in `usage_path`.
     """
 
     def __init__(
         self,
-        outside: WorkerContext[EvictorState, EvictorInput, BusEffect],
+        context: WorkerContext[EvictorState, EvictorInput, BusEffect],
         holds_path: Path | None = None,
         usage_path: Path | None = None,
     ) -> None:
-        self._context = outside
-        self.publisher = Publisher(outside.bus, outside.epoch, self, outside.inbox.wake_at)
-        self.reception = MessageDecoder(Role.EVICTOR, self.publisher, outside.clock, self._validate)
+        self._context = context
+        self.publisher = Publisher(context.bus, context.epoch, self, context.inbox.wake_at)
+        self.decoder = MessageDecoder(Role.EVICTOR, self.publisher, context.clock, self._validate)
         self.plans: dict[str, EvictorState] = {}
         """The evictor's current state for each node, exposed for inspection."""
         self._pairings: dict[str, PressureJoiner] = {}
-        self.served = ServedNodes(outside.node, outside.rules, self._pairings)
+        self.served = ServedNodes(context.node, context.rules, self._pairings)
         self._recoveries: dict[str, Recovery] = {}
         self._snapshot_count = 0
-        self._outages = WorkerOutages(is_standalone=outside.is_standalone)
+        self._outages = WorkerOutages(is_standalone=context.is_standalone)
         self._registration_budget = ByteBudget(REGISTRATION_BYTES_MAX)
         self._usage_path = usage_path
         self._holds_path = holds_path
-        self._hold_store = HoldStore(holds_path, outside.run_blocking)
-        self._holds = HoldKeeper(outside, self._hold_store, self._feed_command)
+        self._hold_store = HoldStore(holds_path, context.run_blocking)
+        self._holds = HoldKeeper(context, self._hold_store, self._feed_command)
         self._handlers: Mapping[Topic[Any], MessageHandler] = {
             topics.OBSERVATION: self._handle_observation,
             topics.PRESSURE: self._handle_pressure,
@@ -234,7 +234,7 @@ class Evictor:
             topics.ORDER_STATUS: self._handle_update,
             topics.STOPPED: self._handle_update,
             topics.REGISTRATION: self._handle_update,
-            topics.WISH: self._holds.receive_command,
+            topics.OPERATOR_COMMAND: self._holds.receive_command,
             topics.HOLDS: self._holds.receive_list,
             topics.WORKER: self._handle_worker_status,
             topics.DECISION: self._recover_decision,
@@ -256,7 +256,7 @@ class Evictor:
             topics.ORDER_STATUS.everywhere(scope),
             topics.STOPPED.everywhere(scope),
             topics.REGISTRATION.everywhere(scope),
-            topics.WISH.everywhere(scope),
+            topics.OPERATOR_COMMAND.everywhere(scope),
             topics.HOLDS.everywhere(scope),
             topics.DECISION.everywhere(scope),
             topics.WORKER.at(self._context.node, worker=Role.CONTROLLER),
@@ -306,7 +306,7 @@ class Evictor:
         if (
             self._hold_store.is_writing
             and isinstance(effect, Emit)
-            and effect.event.data.get("reason") == EventReason.WISH_ANSWERED
+            and effect.event.data.get("reason") == EventReason.COMMAND_ANSWERED
         ):
             tasks.start_soon(self._emit_when_stored, effect)
         else:
@@ -316,27 +316,27 @@ class Evictor:
         await self._hold_store.wait_until_written(HOLDS_WAIT_SECONDS)
         self.publisher.emit(effect.topic, effect.event)
 
-    def troubles(self) -> Sequence[str]:
+    def problems(self) -> Sequence[str]:
         """Describe why holds might be lost."""
         return self._holds.describe_problems()
 
-    def figures(self) -> Mapping[str, float]:
+    def statistics(self) -> Mapping[str, float]:
         """Return the counters published in the worker's status."""
         return {
             "nodes": len(self._pairings),
             "refused": self.served.refused,
-            "rejected": self.reception.rejected,
+            "rejected": self.decoder.rejected,
         }
 
     def deliver(self, delivery: Delivery) -> None:
         """Decode an MQTT message and queue it in its node's inbox."""
-        parsed = topics.place(delivery.topic)
+        parsed = topics.parse(delivery.topic)
         if parsed is None or self._holds.is_publishing or not self.served.accepts(parsed.node):
             return
         if parsed.kind is topics.REGISTRATION and not self._admit_registration(delivery):
             return  # The controller reports that it is over the limit.
         handler = self._handlers.get(parsed.kind)
-        decoded = None if handler is None else self.reception.open(delivery)
+        decoded = None if handler is None else self.decoder.open(delivery)
         if handler is not None and decoded is not None:
             handler(delivery.topic, decoded)
 
@@ -382,7 +382,7 @@ class Evictor:
     def _handle_worker_status(self, topic: str, decoded: DecodedMessage) -> None:
         self._outages.record_status(topic, decoded.message, self._context.clock.now().boot_seconds)
 
-    def _feed_command(self, node: str, topic: str, command: Wish | None) -> None:
+    def _feed_command(self, node: str, topic: str, command: OperatorCommand | None) -> None:
         self._feed(node, CommandUpdate(topic=topic, wish=command), topic)
 
     def _feed_if_ready(self, node: str, ready: EvictorInput | None) -> None:
@@ -390,9 +390,7 @@ class Evictor:
             self._feed(node, ready)
 
     def _handle_update(self, topic: str, decoded: DecodedMessage) -> None:
-        """Queue a message as an input, buffering retained statuses until state recovery is
-        complete.
-        """
+        """Queue a message as an input, buffering retained statuses until recovery ends."""
         update = to_input(topic, decoded.place, decoded.message)
         if update is None:
             return
@@ -412,7 +410,7 @@ class Evictor:
     def _recover_superseded(self, payloads: Mapping[str, bytes]) -> None:
         """Save the previous process's Decisions if a pass ran before the broker was reached."""
         for topic, payload in payloads.items():
-            decoded = self.reception.open(Delivery(topic=topic, payload=payload, listed=True))
+            decoded = self.decoder.open(Delivery(topic=topic, payload=payload, listed=True))
             if decoded is not None and decoded.message is not None:
                 self._recovery(decoded.place.node).decision(decoded.message)
 
@@ -423,7 +421,7 @@ class Evictor:
     def _adopt_if_from_previous_run(self, topic: str, decoded: DecodedMessage) -> bool:
         """Return whether an earlier evictor process left this retained MQTT message.
 
-        If so, raise this process's epoch (generation number) so that its own messages count as
+        If so, raise this process's epoch so that its own messages count as
         newer.
         """
         if not decoded.listed or decoded.message is None or topic in self.publisher.published:
@@ -437,14 +435,14 @@ class Evictor:
     def _feed(self, node: str, update: EvictorInput, slot: Hashable = None) -> None:
         self._context.inbox.feed(node, update, slot=slot)
 
-    def _validate(self, parsed: Place[Any], message: Any) -> Sequence[Problem]:
+    def _validate(self, parsed: ParsedTopic[Any], message: Any) -> Sequence[Problem]:
         if parsed.kind is topics.OBSERVATION:
             pairing = self._pairings.get(parsed.node)
             return observation_problems(
                 parsed.node, message, None if pairing is None else pairing.view
             )
         problems = validate_message(parsed.node, message)
-        if parsed.kind is topics.WISH:
+        if parsed.kind is topics.OPERATOR_COMMAND:
             return (*participant_problems("topic", parsed.participant, outsider=False), *problems)
         return problems
 

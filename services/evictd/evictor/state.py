@@ -27,10 +27,12 @@ from evictd.evictor.requests.history import EvictionHistory
 from evictd.evictor.restore.state import RestoreState
 from evictd_schemas import (
     Decision,
+    DiskDecline,
     EvictionRequest,
     Layout,
-    Loss,
     Moment,
+    OperatorCommand,
+    OperatorCommandStatus,
     OrderStatus,
     Pod,
     PodReference,
@@ -40,8 +42,6 @@ from evictd_schemas import (
     Relief,
     SuspectedLeak,
     ThresholdStatus,
-    Wish,
-    WishAnswer,
 )
 
 V = TypeVar("V")
@@ -222,8 +222,8 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     victims: dict[str, Victim] = {}
     evicted: tuple[str, ...] = ()
     following: tuple[FollowerQueue, ...] = ()
-    wishes: dict[str, Wish] = {}
-    answers: dict[str, WishAnswer] = {}
+    wishes: dict[str, OperatorCommand] = {}
+    answers: dict[str, OperatorCommandStatus] = {}
     reclaiming: PendingReclaim | None = None
     gone: Instant | None = None
     exhausted: dict[str, float] = {}
@@ -231,7 +231,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     clear_since: dict[str, Moment] = {}
     spent: dict[str, str] = {}
     writing: GrowthTracker | None = None
-    losses: tuple[Loss, ...] = ()
+    losses: tuple[DiskDecline, ...] = ()
     relieved: dict[str, PodReference] = {}
     fruitless: dict[str, dict[str, float]] = {}
     reclaimed: dict[str, ReclaimOutcome] = {}
@@ -252,11 +252,11 @@ class EvictorState(Struct, frozen=True, kw_only=True):
         """Return the evictor's request on this topic, if any."""
         return next((tracked for tracked in self.own if tracked.topic == topic), None)
 
-    def hold(self, pod: Pod | PodReference, *, hard: bool, now: Now) -> Wish | None:
+    def hold(self, pod: Pod | PodReference, *, hard: bool, now: Now) -> OperatorCommand | None:
         """Return the operator's Hold command that prevents the pod's eviction, if any."""
         return find_hold(self.wishes.values(), qualified_name(pod), hard=hard, utc=now.utc)
 
-    def with_holds(self, holds: Iterable[Wish]) -> "EvictorState":
+    def with_holds(self, holds: Iterable[OperatorCommand]) -> "EvictorState":
         """Return a copy that also obeys holds which have no topic, for display only."""
         added = {f"hold {index}": hold for index, hold in enumerate(holds)}
         return structs.replace(self, wishes={**self.wishes, **added})
@@ -272,7 +272,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
             self, own=tuple(tracked for tracked in self.own if tracked.topic != topic)
         )
 
-    def as_told(self, decision: Decision | None) -> "EvictorState":
+    def with_published_growth(self, decision: Decision | None) -> "EvictorState":
         """Return a copy with the disk growth published in a Decision, for display only.
 
         The evictor itself measures again after a restart, because those writes may have ended.
@@ -287,13 +287,8 @@ def apply_restore_step(
     state: EvictorState, step: tuple[RestoreState, tuple[BusEffect, ...]]
 ) -> Step:
     """Merge the restore logic's result into the evictor's state, passing on its messages."""
-    returns, effects = step
-    return structs.replace(state, returns=returns), effects
-
-
-def keep_newest(entries: dict[str, V]) -> dict[str, V]:
-    """Return the `ENTRIES_MAX` most recently inserted entries."""
-    return dict(list(entries.items())[-ENTRIES_MAX:])
+    restores, effects = step
+    return structs.replace(state, returns=restores), effects
 
 
 def pressure_sort_key(pressure: Pressure) -> tuple[int, int, int]:

@@ -8,6 +8,7 @@ from typing import assert_never
 
 from msgspec import structs
 
+from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Retract, Tick
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
@@ -40,10 +41,10 @@ from evictd.evictor.restore.conditions import RestoreContext
 from evictd.evictor.restore.plans import plan_restores
 from evictd.evictor.selection import groups
 from evictd.evictor.state import (
+    ENTRIES_MAX,
     EvictorState,
     Step,
     apply_restore_step,
-    keep_newest,
     pressure_sort_key,
 )
 from evictd_schemas import Layout, topics
@@ -152,16 +153,16 @@ def _resolve_layout(state: EvictorState, update: PressureUpdate) -> Layout | Non
     return state.layout if layout.error is not None else layout
 
 
-def decide(rules: Rules, plan: EvictorState, given: EvictorInput | Tick, now: Now) -> Step:
+def decide(rules: Rules, state: EvictorState, update: EvictorInput | Tick, now: Now) -> Step:
     """Apply one input (`given`) to a node's state (`plan`); return the new state and effects.
 
     Each eviction pass selects at most one victim for node pressure.
     """
-    plan, effects = _dispatch(rules, plan, given, now)
-    if not isinstance(given, Tick | EvictionUpdate | RequestStatusUpdate | NodeRemoved):
-        plan, more = _apply_commands(rules, plan, given, now)
+    state, effects = _dispatch(rules, state, update, now)
+    if not isinstance(update, Tick | EvictionUpdate | RequestStatusUpdate | NodeRemoved):
+        state, more = _apply_commands(rules, state, update, now)
         effects = (*effects, *more)
-    return recovery.attach_state(plan, effects, now)
+    return recovery.attach_state(state, effects, now)
 
 
 def _dispatch(  # noqa: C901 - one case for each type of input
@@ -203,7 +204,7 @@ def _store(state: EvictorState, update: RegistrationUpdate | SavedUsage) -> Evic
     responders = {name: item for name, item in state.responders.items() if name != update.name}
     if update.registration is not None and update.name != DEFAULT_RESPONDER:
         responders[update.name] = update.registration
-    return structs.replace(state, responders=keep_newest(responders))
+    return structs.replace(state, responders=keep_newest(responders, ENTRIES_MAX))
 
 
 def _handle_order_status(

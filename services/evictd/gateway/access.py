@@ -22,6 +22,7 @@ from evictd.config.listen_address import parse_listen_address
 from evictd.config.overrides import SECRET_BYTES_MAX
 from evictd.config.validation.integrations import TOKEN, TOKEN_RULE
 from evictd.core.errors import InputError
+from evictd.core.hosts import is_loopback_host
 from evictd.gateway.routing import Access, ApiError
 from evictd.gateway.sessions import Sessions
 from evictd_schemas.integrations import Gateway
@@ -78,8 +79,8 @@ class AccessPolicy:
         peer = request.remote or ""
         # Rootless Podman forwards a published port from the container's own address.
         own_address = request.get_extra_info("sockname", (None,))[0]
-        is_from_host = _is_loopback(peer) or peer == own_address or peer in self.host_addresses
-        return is_from_host and _is_loopback(host)
+        is_from_host = is_loopback_host(peer) or peer == own_address or peer in self.host_addresses
+        return is_from_host and is_loopback_host(host)
 
     def check_token(self, request: web.Request) -> None:
         """Raise `ApiError` unless the request has the token itself."""
@@ -147,7 +148,3 @@ def _parse_ip(text: str) -> IPv4Address | IPv6Address | None:
         return ip_address(text)
     except ValueError:
         return None
-
-
-def _is_loopback(host: str) -> bool:
-    return host == "localhost" or ((ip := _parse_ip(host)) is not None and ip.is_loopback)

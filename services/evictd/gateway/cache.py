@@ -18,7 +18,7 @@ import msgspec
 import structlog
 from msgspec import structs
 
-from evictd.client import Bus, Change, Delivery, Mirror, RetainedSnapshot
+from evictd.client import Bus, Cache, Change, Delivery, RetainedSnapshot
 from evictd.core import bridge_topics
 from evictd_schemas import Observation, topics
 
@@ -33,7 +33,7 @@ UNUSED_TOPICS = (topics.REPORT, topics.ORDER, topics.ORDER_STATUS, topics.HOLDS)
 log = structlog.get_logger(__name__)
 
 
-class DeferredCache(Mirror):
+class DeferredCache(Cache):
     """Applies messages while `run` is running, and passes each change to `on_change`."""
 
     def __init__(self, bus: Bus, scope: str, on_change: Callable[[Change], None]) -> None:
@@ -67,17 +67,14 @@ class DeferredCache(Mirror):
     def listed(self, listing: RetainedSnapshot) -> None:
         self._enqueue(listing)
 
-    def select(self, node: str, *, with_workloads: bool = True) -> Mirror:
+    def select(self, node: str, *, with_workloads: bool = True) -> Cache:
         """Return a short-lived view of one node, for functions that scan a whole cache."""
         entries, topic = self._nodes.get(node, {}), topics.OBSERVATION.at(node)
         if with_workloads and topic in entries:
             payload = zlib.decompress(entries[topic].payload)
             complete = msgspec.json.decode(payload, type=Observation)
             entries = {**entries, topic: replace(entries[topic], message=complete, payload=payload)}
-        view = Mirror(self._bus, node)
-        view._nodes = {node: entries}  # noqa: SLF001 - the base class's index
-        view._bridges = self._bridges  # noqa: SLF001 - as above
-        return view
+        return self._build_view(node, entries)
 
     async def run(self) -> None:
         while True:

@@ -2,17 +2,17 @@
 
 from datetime import UTC, datetime, timedelta
 
-from evictd.client import Change, Mirror
+from evictd.client import Cache, Change
 from evictd.core.holds import CommandVerb
 from evictd.core.protocol.conditions import is_request_finished
 from evictd.evictor.operator_commands import FINAL_COMMAND_STATES
 from evictd.infra.broker.acl import GATEWAY
 from evictd.operations.holds import clear_holds, find_retained_holds, find_unretained_holds
 from evictd.operations.operator_commands import (
-    OperatorCommand,
+    AddressedCommand,
     build_command_name,
 )
-from evictd_schemas import Wish, topics
+from evictd_schemas import OperatorCommand, topics
 
 
 def build_command(
@@ -23,42 +23,44 @@ def build_command(
     *,
     include_hard: bool = False,
     force: bool = False,
-) -> OperatorCommand:
+) -> AddressedCommand:
     """Build a command that expires after `seconds`, for `namespace/name` or else the whole node."""
     until = datetime.now(UTC) + timedelta(seconds=seconds)
-    wish = Wish(verb=verb, target=target, until=until, include_hard=include_hard, force=force)
-    return OperatorCommand(
-        node=node, name=build_command_name(verb, target), wish=wish, sender=GATEWAY
+    command = OperatorCommand(
+        verb=verb, target=target, until=until, include_hard=include_hard, force=force
+    )
+    return AddressedCommand(
+        node=node, name=build_command_name(verb, target), message=command, sender=GATEWAY
     )
 
 
-def end_holds(mirror: Mirror, node: str, target: str | None = None) -> tuple[str, ...]:
+def end_holds(cache: Cache, node: str, target: str | None = None) -> tuple[str, ...]:
     """Remove the gateway's hold on one workload, or all its holds, and return their topics."""
     holds = [
-        *find_retained_holds(mirror, GATEWAY, node, target),
-        *find_unretained_holds(mirror, GATEWAY, node, target),
+        *find_retained_holds(cache, GATEWAY, node, target),
+        *find_unretained_holds(cache, GATEWAY, node, target),
     ]
-    clear_holds(mirror, holds)
+    clear_holds(cache, holds)
     return tuple(entry.topic for entry in holds)
 
 
-def clear_finished(mirror: Mirror, change: Change) -> None:
+def clear_finished(cache: Cache, change: Change) -> None:
     """Clear the gateway's retained requests and commands once they have a final answer.
 
     This is the sender's job, and the HTTP client has usually disconnected by then.
     """
-    place, node = change.place, change.place.node
+    parsed_topic, node = change.place, change.place.node
     if change.found is None:
         return
-    if place.kind is topics.REQUEST_STATUS and place.participant == GATEWAY:
+    if parsed_topic.kind is topics.REQUEST_STATUS and parsed_topic.participant == GATEWAY:
         if is_request_finished(change.found.message.conditions):
-            mirror.clear(topics.REQUEST, node, **place.names)
-    elif place.kind is topics.DECISION:
+            cache.clear(topics.REQUEST, node, **parsed_topic.names)
+    elif parsed_topic.kind is topics.DECISION:
         answers = change.found.message.wishes
         finished = {
             (item.wish, item.until) for item in answers if item.state in FINAL_COMMAND_STATES
         }
-        for entry in mirror.objects(topics.WISH, node):
+        for entry in cache.objects(topics.OPERATOR_COMMAND, node):
             key = (f"{GATEWAY}/{entry.place.names['name']}", entry.message.until)
             if entry.place.participant == GATEWAY and key in finished:
-                mirror.clear(topics.WISH, node, **entry.place.names)
+                cache.clear(topics.OPERATOR_COMMAND, node, **entry.place.names)

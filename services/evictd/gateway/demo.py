@@ -12,7 +12,7 @@ from http import HTTPStatus
 
 import msgspec
 
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.demo_node_detection import TRY_IT_NODE
 from evictd.core.protocol.constants import Intent
 from evictd.core.protocol.responders import active_responder
@@ -78,23 +78,23 @@ async def publish_example(call: Call) -> PublishedExample:
             f"{TRY_IT_NODE} is not a demo node here; it must not be a real host's name, and needs "
             'an entry under `nodes` with `match: "demo-*"` and `demo: true`',
         )
-    messages = build_messages(call.body.example, state.mirror)
+    messages = build_messages(call.body.example, state.cache)
     for message in messages:
         state.bus.relay(message.topic, message.payload, retain=message.retain)
     command = "\n".join(message.format_command() for message in messages)
     return PublishedExample(node=TRY_IT_NODE, command=command)
 
 
-def build_messages(example: Example, mirror: Mirror) -> list[Message]:
+def build_messages(example: Example, cache: Cache) -> list[Message]:
     """Return an example's messages. Raise `ApiError` for a report if no responder is active."""
     web = _build_pod("web", request="256Mi", usage="512Mi")
     db = _build_pod("db", request="256Mi", usage="2Gi") | {"critical": True}
-    cache = _build_pod("cache", request="512Mi", usage="128Mi")
+    cache_pod = _build_pod("cache", request="512Mi", usage="128Mi")
     match example:
         case Example.MEMORY_PRESSURE:
-            message = _build_observation("400Mi", web, db, cache)
+            message = _build_observation("400Mi", web, db, cache_pod)
         case Example.MEMORY_RECOVERED:
-            message = _build_observation("912Mi", db, cache)
+            message = _build_observation("912Mi", db, cache_pod)
         case Example.WORKLOAD_WITH_RESPONDERS:
             chain = [
                 {"name": name, "priority": value} for name, value in RESPONDER_PRIORITIES.items()
@@ -105,9 +105,9 @@ def build_messages(example: Example, mirror: Mirror) -> list[Message]:
         case Example.REQUEST_WITHDRAWN:
             message = _build_request(Intent.WITHDRAWN)
         case Example.HEARTBEAT:
-            message = _build_report(mirror, message="closing connections")
+            message = _build_report(cache, message="closing connections")
         case Example.COMPLETE:
-            message = _build_report(mirror, completionTime=datetime.now(UTC).replace(microsecond=0))
+            message = _build_report(cache, completionTime=datetime.now(UTC).replace(microsecond=0))
         case Example.REMOVE:
             return [Message(topic, retain=True) for topic in (REQUEST_TOPIC, OBSERVATION_TOPIC)]
     return [message]
@@ -133,8 +133,8 @@ def _build_request(intent: Intent) -> Message:
     return Message(REQUEST_TOPIC, _encode(spec=spec), retain=True)
 
 
-def _build_report(mirror: Mirror, **fields: object) -> Message:
-    for cached in mirror.objects(topics.EVICTION, TRY_IT_NODE):
+def _build_report(cache: Cache, **fields: object) -> Message:
+    for cached in cache.objects(topics.EVICTION, TRY_IT_NODE):
         responder = active_responder(cached.message.status.target_responders)
         if responder is not None and responder.name in RESPONDER_PRIORITIES:
             topic = topics.REPORT.at(

@@ -274,8 +274,10 @@ class HoldQuery(Input, frozen=True, kw_only=True):
 
 
 class NewRequest(Input, frozen=True, kw_only=True):
-    """The options of `evictd request`. `type` defaults to Soft or, with a deadline,
-    SoftWithDeadline. No stop begins after `expirationTime`.
+    """The options of `evictd request`.
+
+    `type` defaults to Soft or, with a deadline, SoftWithDeadline. No stop begins after
+    `expirationTime`.
     """
 
     workload: WorkloadName

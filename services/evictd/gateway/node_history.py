@@ -9,14 +9,15 @@ import msgspec
 import structlog
 from msgspec import structs
 
+from evictd.app import event_log
 from evictd.controller.events import was_oom_killed
+from evictd.core.bounded import drop_oldest
 from evictd.core.causes import CAUSE_ANNOTATION, cause_annotations
 from evictd.core.errors import EvictdError
 from evictd.core.protocol.conditions import is_condition_true
-from evictd.core.protocol.constants import ConditionType
+from evictd.core.protocol.constants import RequestConditionType
 from evictd.gateway.models import FinishedEviction, NodeEvent, ResponderResult
 from evictd.gateway.signal_history import SignalHistory
-from evictd.infra import event_log
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.journal.store import read_history
 from evictd.views import history
@@ -74,7 +75,9 @@ class NodeHistory:
         # Later revisions lose their requesters as the finished requests are cleared.
         if row.uid not in self._evictions or self._evictions[row.uid].outcome != row.outcome:
             self._store(self._evictions, row.uid, row)
-            is_evicted = is_condition_true(eviction.status.conditions, ConditionType.TARGET_EVICTED)
+            is_evicted = is_condition_true(
+                eviction.status.conditions, RequestConditionType.TARGET_EVICTED
+            )
             if pod is not None and is_evicted and len(self.evicted_uids) < self._items_max:
                 self.evicted_uids.add(pod.uid)
 
@@ -109,8 +112,7 @@ class NodeHistory:
 
     def _store(self, items: dict[str, T], key: str, item: T) -> None:
         items[key] = item
-        if len(items) > self._items_max:
-            del items[next(iter(items))]
+        drop_oldest(items, self._items_max)
 
 
 def _list_responders(eviction: Eviction) -> Iterator[ResponderResult]:

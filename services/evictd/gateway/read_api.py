@@ -62,7 +62,7 @@ async def list_nodes(call: Call) -> NodeList:
 async def get_node(call: Call) -> NodeDetail:
     """Return a node's status, signals, thresholds, ranking and Evictions."""
     state, node = call.state, call.node
-    pressure = state.mirror.get(topics.PRESSURE, node)
+    pressure = state.cache.get(topics.PRESSURE, node)
     return NodeDetail(
         summary=state.summarize(node),
         status=_build_status(state, node),
@@ -83,7 +83,7 @@ async def get_ranking(call: Call) -> Ranking:
 
 async def list_evictions(call: Call) -> EvictionList:
     """List a node's running and recently finished Evictions."""
-    cached = call.state.mirror.objects(topics.EVICTION, call.node)
+    cached = call.state.cache.objects(topics.EVICTION, call.node)
     return EvictionList(items=tuple(entry.message for entry in cached))
 
 
@@ -104,7 +104,7 @@ async def list_events(call: Call) -> EventList:
 
 
 def _build_status(state: GatewayState, node: str) -> NodeStatus:
-    view, rules, now = state.mirror.select(node), state.get_rules(node), datetime.now(UTC)
+    view, rules, now = state.cache.select(node), state.get_rules(node), datetime.now(UTC)
     status, evicted = build_status(view, rules, node, now), state.nodes[node].evicted_uids
     if not evicted:
         return status
@@ -115,23 +115,23 @@ def _build_status(state: GatewayState, node: str) -> NodeStatus:
 
 
 def _build_ranking(state: GatewayState, node: str, signal: str | None) -> Ranking:
-    observation = state.mirror.select(node).get(topics.OBSERVATION, node)
-    pressure = state.mirror.get(topics.PRESSURE, node)
+    observation = state.cache.select(node).get(topics.OBSERVATION, node)
+    pressure = state.cache.get(topics.PRESSURE, node)
     if observation is None or pressure is None:
         return Ranking(signal=signal or SIGNAL_ALIASES["memory"], items=())
     evicted = state.nodes[node].evicted_uids
     running = tuple(pod for pod in observation.pods or () if pod.uid not in evicted)
     observation = structs.replace(observation, pods=running)
     update = PressureUpdate(pressure=pressure, observation=observation)
-    rules = with_published_candidates(state.mirror, state.get_rules(node))
-    snapshot = recover_snapshot(state.mirror, rules, update, SystemClock().now())
+    rules = with_published_candidates(state.cache, state.get_rules(node))
+    snapshot = recover_snapshot(state.cache, rules, update, SystemClock().now())
     explanation = explain_ranking(snapshot, signal)
     candidates, positions = list_candidates(explanation), number_candidates(explanation)
     reasons = {
         row.pod.uid: explain_order(snapshot, explanation, row, following)
         for row, following in pairwise(candidates)
     }
-    pods = {entry.pod.uid: entry.pod for entry in explanation.places}
+    pods = {entry.pod.uid: entry.pod for entry in explanation.entries}
     exempt = (row for row in explanation.ranking if row.pod.uid not in positions)
     rows = (
         RankingRow(

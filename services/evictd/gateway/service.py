@@ -16,6 +16,7 @@ import structlog
 from evictd.app.credentials import state_directory_of
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.config.listen_address import format_url, parse_listen_address
+from evictd.core.backoff import BackOff
 from evictd.core.errors import EvictdError, HostError
 from evictd.gateway import demo, read_api, write_api
 from evictd.gateway.access import load_policy
@@ -34,7 +35,7 @@ from evictd.gateway.static_files import load_static_routes
 from evictd.gateway.stream import Stream
 from evictd.gateway.usage_api import UsageApi
 from evictd.gateway.web_app import build_app
-from evictd.infra.concurrency import BackOff, in_thread
+from evictd.infra.concurrency import in_thread
 from evictd.infra.files import write_atomically
 from evictd.infra.worker.context import WorkerContext
 
@@ -45,8 +46,10 @@ log = structlog.get_logger(__name__)
 
 
 class Gateway:
-    """A `standalone` gateway has its own process: it follows every node on the broker, serves
-    requests at full speed, and exits if it cannot listen.
+    """The worker that serves the API, the dashboard and the integrations.
+
+    A `standalone` gateway has its own process: it follows every node on the broker, serves requests
+    at full speed, and exits if it cannot listen.
     """
 
     def __init__(
@@ -62,7 +65,7 @@ class Gateway:
         self._directory = state_directory_of(configuration)
         scope = "+" if standalone else context.scope
         self.state = GatewayState(live, context.bus, scope, context.is_connected)
-        self.state.subscribe(partial(clear_finished, self.state.mirror))
+        self.state.subscribe(partial(clear_finished, self.state.cache))
         self.url: str | None = None
         """The dashboard's address, or None until the gateway is listening."""
         self._saved_reliefs = b"[]"
@@ -76,7 +79,7 @@ class Gateway:
             Metrics(self.state).route,
         ]
         self._tasks: list[Callable[[], Awaitable[None]]] = [
-            self.state.mirror.run,
+            self.state.cache.run,
             self._stream.run,
             self._save_periodically,
         ]

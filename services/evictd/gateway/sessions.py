@@ -17,6 +17,7 @@ import msgspec
 import structlog
 from aiohttp import web
 
+from evictd.core.bounded import drop_oldest
 from evictd.core.errors import HostError
 from evictd.gateway.routing import ApiError
 from evictd.infra.concurrency import DECODE_ERRORS, in_thread
@@ -55,7 +56,7 @@ class Sessions:
         self._expiry_times.pop(self._sign("id", _get_id(request)), None)
         session_id = secrets.token_urlsafe()
         self._expiry_times[self._sign("id", session_id)] = time.time() + SESSION_SECONDS
-        self._expiry_times = dict(list(self._expiry_times.items())[-SESSIONS_MAX:])
+        drop_oldest(self._expiry_times, SESSIONS_MAX)
         await self._save()
         return _format_cookie(request, session_id, SESSION_SECONDS), self._sign("csrf", session_id)
 

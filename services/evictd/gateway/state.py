@@ -31,7 +31,7 @@ log = structlog.get_logger(__name__)
 
 
 class GatewayState:
-    """The retained messages (`mirror`) and the history of the nodes in `scope`: a name or `+`."""
+    """The retained messages (`cache`) and the history of the nodes in `scope`: a name or `+`."""
 
     def __init__(
         self,
@@ -43,7 +43,7 @@ class GatewayState:
         self._live = live
         self.local_node = live.home
         self.bus = bus
-        self.mirror = DeferredCache(bus, scope, self._handle_change)
+        self.cache = DeferredCache(bus, scope, self._handle_change)
         self.local_history = NodeHistory(live.home, LOCAL_ITEMS_MAX)
         self.nodes: dict[str, NodeHistory] = {}
         """The nodes on the bus."""
@@ -52,7 +52,7 @@ class GatewayState:
         """Increases with every change."""
         self._is_connected = is_connected
         self._listeners: list[Callable[[Change], None]] = []
-        bus.attach(self.mirror)
+        bus.attach(self.cache)
 
     @property
     def configuration(self) -> Configuration:
@@ -61,7 +61,7 @@ class GatewayState:
     @property
     def is_ready(self) -> bool:
         """Whether the broker is connected and its retained messages have been applied."""
-        return self.mirror.is_complete and self._is_connected()
+        return self.cache.is_complete and self._is_connected()
 
     def subscribe(self, listener: Callable[[Change], None]) -> None:
         """Call `listener` after each change, except for repeated events. It must not block."""
@@ -86,7 +86,7 @@ class GatewayState:
 
     def list_signals(self, node: str) -> tuple[Signal, ...]:
         """Return a node's latest signals, with memory calculated as its profile does."""
-        observation = self.mirror.get(topics.OBSERVATION, node)
+        observation = self.cache.get(topics.OBSERVATION, node)
         if observation is None:
             return ()
         view = self.get_rules(node).profile.memory_view or ""
@@ -100,11 +100,11 @@ class GatewayState:
         )
 
     def summarize(self, node: str) -> NodeSummary:
-        mirror, now = self.mirror, datetime.now(UTC)
-        observation = mirror.get(topics.OBSERVATION, node)
-        pressure = mirror.get(topics.PRESSURE, node)
-        decision = mirror.get(topics.DECISION, node)
-        health, message = assess_node(mirror, node, now)
+        cache, now = self.cache, datetime.now(UTC)
+        observation = cache.get(topics.OBSERVATION, node)
+        pressure = cache.get(topics.PRESSURE, node)
+        decision = cache.get(topics.DECISION, node)
+        health, message = assess_node(cache, node, now)
         return NodeSummary(
             node=node,
             health=health,
@@ -115,10 +115,10 @@ class GatewayState:
             mode=None if decision is None else decision.mode,
             demo=self.is_demo(node),
             observed=None if observation is None else observation.time,
-            age_seconds=observation_age_seconds(mirror, node, now),
-            workloads=mirror.workload_counts.get(node, 0),
-            stopped=len(mirror.objects(topics.STOPPED, node)),
-            evictions=len(find_evicting_uids(mirror, node)),
+            age_seconds=observation_age_seconds(cache, node, now),
+            workloads=cache.workload_counts.get(node, 0),
+            stopped=len(cache.objects(topics.STOPPED, node)),
+            evictions=len(find_evicting_uids(cache, node)),
         )
 
     def list_nodes(self, names: Iterable[str] | None = None) -> NodeList:
@@ -135,7 +135,7 @@ class GatewayState:
     def _get_kind(self, node: str) -> NodeKind:
         if node == self.local_node:
             return NodeKind.HOST
-        workers = self.mirror.objects(topics.WORKER, node)
+        workers = self.cache.objects(topics.WORKER, node)
         return node_kind(node, (entry.message.machine for entry in workers))
 
     def _handle_change(self, change: Change) -> None:
@@ -159,7 +159,7 @@ class GatewayState:
                 log.exception("a gateway listener failed", topic=change.topic)
 
     def _update_membership(self, node: str) -> None:
-        if not list_node_names(self.mirror.select(node, with_workloads=False)):
+        if not list_node_names(self.cache.select(node, with_workloads=False)):
             self.nodes.pop(node, None)
             self.usage.forget(node)
         elif node == self.local_node:
@@ -174,7 +174,7 @@ class GatewayState:
         now = datetime.now(UTC)
         if observation.pods is not None:
             history.evicted_uids.clear()
-        if (observation_age_seconds(self.mirror, node, now) or 0.0) < SILENCE_SECONDS_MIN:
+        if (observation_age_seconds(self.cache, node, now) or 0.0) < SILENCE_SECONDS_MIN:
             sample = {entry.signal: entry.available for entry in self.list_signals(node)}
             history.signals.add(now.timestamp(), sample)
             if observation.pods is not None:

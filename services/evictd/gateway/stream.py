@@ -144,7 +144,7 @@ class Stream:
     def _find_silent_nodes(self) -> None:
         """Mark nodes that have become unreachable as changed, since silence causes no message."""
         state, now = self._state, datetime.now(UTC)
-        unreachable = {node for node in state.nodes if explain_unreachable(state.mirror, node, now)}
+        unreachable = {node for node in state.nodes if explain_unreachable(state.cache, node, now)}
         self._changed |= unreachable - self._unreachable
         self._unreachable = unreachable
 

@@ -82,7 +82,7 @@ class UsageApi:
 
 async def _build_usage(call: Call, saved: UsageHistory) -> Usage:
     node, query = call.node, call.query
-    recent, decision = call.state.usage.read(node), call.state.mirror.get(topics.DECISION, node)
+    recent, decision = call.state.usage.read(node), call.state.cache.get(topics.DECISION, node)
     leaks = {
         qualified_name(leak.pod): leak
         for leak in (() if decision is None else decision.leaks)

@@ -12,6 +12,7 @@ from datetime import datetime
 
 from msgspec import structs
 
+from evictd.core.bounded import drop_oldest
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active
 from evictd.core.signals.names import MEMORY_AVAILABLE
@@ -93,8 +94,7 @@ class UsageRecorder:
         if node == self._local_node:
             return self._local.read()
         self._others[node] = self._others.pop(node, _NodeRecord())
-        if len(self._others) > OTHER_NODES_MAX:
-            del self._others[next(iter(self._others))]
+        drop_oldest(self._others, OTHER_NODES_MAX)
         return self._others[node].read()
 
     def forget(self, node: str) -> None:

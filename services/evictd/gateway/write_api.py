@@ -37,7 +37,7 @@ from evictd.operations.name_lookup import find_stopped_pod, list_stopped_pods, r
 from evictd.operations.operator_commands import (
     REPLY_TIMEOUT_SECONDS,
     RESTORE_EXPIRY_SECONDS,
-    OperatorCommand,
+    AddressedCommand,
     resolve_hold_target,
     send_command,
 )
@@ -46,30 +46,30 @@ from evictd_schemas import topics
 
 async def create_request(call: Call) -> AcceptedRequest:
     """Request a workload's eviction. Fails with 409 if the node refuses the request."""
-    node, mirror = await _get_writable_node(call), call.state.mirror
+    node, cache = await _get_writable_node(call), call.state.cache
     options = _build_options(call.body)
     with field_errors("workload"):
-        observed_node, target = resolve_target(mirror.select(node), options)
+        observed_node, target = resolve_target(cache.select(node), options)
     if observed_node is None:
         raise ApiError(
             HTTPStatus.NOT_FOUND, f"{options.pod!r} has no instance with this UID", "uid"
         )
     with field_errors("expirationTime"):
-        check_expiration_support(mirror, node, options)
+        check_expiration_support(cache, node, options)
     request = build_handle(node, target, options)
-    watcher = RequestWatcher(mirror, request)
+    watcher = RequestWatcher(cache, request)
     try:
-        await publish_request(mirror, request, watcher, options.build_request(target))
+        await publish_request(cache, request, watcher, options.build_request(target))
         outcome = await wait_for_first_status(watcher)
     finally:
         await watcher.close()
-    status = request.status(mirror)
+    status = request.status(cache)
     if outcome is not None and outcome.exit_code:
-        mirror.clear(topics.REQUEST, node, **request.levels)
+        cache.clear(topics.REQUEST, node, **request.levels)
         raise ApiError(HTTPStatus.CONFLICT, outcome.text)
     now = datetime.now(UTC)
-    delay = "" if status else describe_delay(mirror, request, now)
-    progress = delay or format_progress(status, request.eviction(mirror), now)
+    delay = "" if status else describe_delay(cache, request, now)
+    progress = delay or format_progress(status, request.eviction(cache), now)
     return AcceptedRequest(
         namespace=request.namespace,
         name=request.name,
@@ -81,12 +81,10 @@ async def create_request(call: Call) -> AcceptedRequest:
 
 async def withdraw_request(call: Call) -> Removed:
     """Withdraw a request made through this API, by its own name or its workload's."""
-    node, mirror, path = await _get_writable_node(call), call.state.mirror, call.request.match_info
+    node, cache, path = await _get_writable_node(call), call.state.cache, call.request.match_info
     with field_errors("name"):
-        found = find_own_request(
-            mirror.select(node), f"{path['namespace']}/{path['name']}", GATEWAY
-        )
-    mirror.clear(topics.REQUEST, node, **found.place.names)
+        found = find_own_request(cache.select(node), f"{path['namespace']}/{path['name']}", GATEWAY)
+    cache.clear(topics.REQUEST, node, **found.place.names)
     return Removed(removed=(found.topic,))
 
 
@@ -94,7 +92,7 @@ async def create_hold(call: Call) -> CommandResult:
     """Pause evictions and restores on a node, or for one workload."""
     node, body = await _get_writable_node(call), call.body
     with field_errors("workload"):
-        _, target = resolve_hold_target(call.state.mirror.select(node), body.workload, node)
+        _, target = resolve_hold_target(call.state.cache.select(node), body.workload, node)
     hold = build_command(
         node, CommandVerb.HOLD, body.seconds, target, include_hard=body.include_hard
     )
@@ -103,16 +101,16 @@ async def create_hold(call: Call) -> CommandResult:
 
 async def delete_holds(call: Call) -> Removed:
     """End the gateway's hold on one workload, or all its holds on the node."""
-    node, mirror, workload = await _get_writable_node(call), call.state.mirror, call.query.workload
+    node, cache, workload = await _get_writable_node(call), call.state.cache, call.query.workload
     with field_errors("workload"):
-        target = None if workload is None else resolve_name(mirror.select(node), workload)
-    return Removed(removed=end_holds(mirror, node, target))
+        target = None if workload is None else resolve_name(cache.select(node), workload)
+    return Removed(removed=end_holds(cache, node, target))
 
 
 async def create_restore(call: Call) -> CommandResult:
     """Start a workload that evictd stopped. Fails with 409 if the node refuses."""
     node, body = await _get_writable_node(call), call.body
-    view = call.state.mirror.select(node)
+    view = call.state.cache.select(node)
     with field_errors("workload"):
         _, pod = find_stopped_pod([*list_stopped_pods(view)], resolve_name(view, body.workload))
     decision = view.get(topics.DECISION, node)
@@ -152,14 +150,14 @@ def _build_options(body: NewRequest) -> RequestOptions:
     )
 
 
-async def _send(call: Call, command: OperatorCommand) -> CommandResult:
+async def _send(call: Call, command: AddressedCommand) -> CommandResult:
     progress = ["no evictor has replied yet"]
-    reply = await send_command(call.state.mirror, command, REPLY_TIMEOUT_SECONDS, progress.append)
+    reply = await send_command(call.state.cache, command, REPLY_TIMEOUT_SECONDS, progress.append)
     if reply is not None and not reply.done:
         raise ApiError(HTTPStatus.CONFLICT, reply.text)
     return CommandResult(
         node=command.node,
-        target=command.wish.target,
+        target=command.message.target,
         done=reply is not None,
         message=progress[-1] if reply is None else reply.text,
     )

@@ -1,4 +1,4 @@
-"""Helpers for worker threads, task cancellation, stop signals and retry backoff."""
+"""Helpers for worker threads, task cancellation and stop signals."""
 
 import asyncio
 import signal
@@ -11,13 +11,6 @@ from anyio import to_thread
 
 from evictd.core.errors import HostError
 
-INITIAL_BACKOFF_SECONDS = 0.5
-"""First retry delay; usually long enough for a broker to restart."""
-BACKOFF_SECONDS_MAX = 30.0
-"""Longest retry delay, so that evictd reconnects soon after an outage is fixed."""
-BACKOFF_RESET_SECONDS = 30.0
-"""The backoff resets once a connection or process has stayed up for longer than this."""
-
 THREAD_START_TIMEOUT_SECONDS = 5.0
 """How long to retry starting a thread.
 
@@ -29,21 +22,6 @@ T = TypeVar("T")
 
 DECODE_ERRORS = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
 """Exceptions that decoding an untrusted payload or file can raise."""
-
-
-class BackOff:
-    """Exponential backoff for reopening a connection or restarting a process."""
-
-    def __init__(self) -> None:
-        self._next_seconds = INITIAL_BACKOFF_SECONDS
-
-    def pause_seconds(self, uptime_seconds: float) -> float:
-        """Return the delay before the next attempt, given how long the previous one stayed up."""
-        if uptime_seconds > BACKOFF_RESET_SECONDS:
-            self._next_seconds = INITIAL_BACKOFF_SECONDS
-        pause_seconds = self._next_seconds
-        self._next_seconds = min(2 * pause_seconds, BACKOFF_SECONDS_MAX)
-        return pause_seconds
 
 
 class RunBlocking(Protocol):

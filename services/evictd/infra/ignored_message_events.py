@@ -24,9 +24,7 @@ class Notices:
         self._expiry: dict[tuple[str, str], float] = {}
 
     def reserve(self, topic: str, cause: str) -> bool:
-        """Return whether the rate limit allows another `MessageIgnored` event, and count
-        it if so.
-        """
+        """Return whether the rate limit allows another event, and count it if so."""
         now_seconds = self._clock.now().boot_seconds
         self._expiry = {key: end for key, end in self._expiry.items() if end > now_seconds}
         if (topic, cause) in self._expiry or len(self._expiry) >= NOTICES_PER_WINDOW_MAX:
@@ -53,7 +51,7 @@ class Notices:
             time=time,
             about=topic,
             transition=f"{cause} {time}",
-            figures={"topic": topic, "cause": cause},
+            details={"topic": topic, "cause": cause},
         )
         # The publisher keeps a counter per source, so arbitrary node names must not become sources.
         source = f"{ROOT}/{self._node}/{self._role}"

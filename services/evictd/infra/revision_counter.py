@@ -27,15 +27,14 @@ class Epoch:
         return self.rev
 
     def on_raise(self, republish: Callable[[], None]) -> None:
-        """Register a callback for when this process's generation number (epoch) increases.
+        """Register a callback for when this process's epoch increases.
 
         Workers use it to republish their retained messages with the new number.
         """
         self._callbacks.append(republish)
 
     def raise_above(self, epoch: int) -> None:
-        """Raise this process's generation number above `epoch`, so that its messages count as
-        newer.
+        """Raise this process's epoch above `epoch`, so that its messages count as newer.
 
         Values above `EPOCH_MAX` are ignored.
         """
@@ -47,7 +46,7 @@ class Epoch:
 
 
 def first_epoch(wall_milliseconds: int, *previous: int) -> int:
-    """Choose a starting process's generation number, which must exceed those of earlier runs.
+    """Choose a starting process's epoch, which must exceed those of earlier runs.
 
     This is the current time in milliseconds, or the highest previous number plus one if greater.
     """

@@ -13,7 +13,7 @@ from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     ConditionReason,
     ConditionStatus,
-    ConditionType,
+    RequestConditionType,
 )
 from evictd.kubernetes_adapter.resources import Resource
 from evictd_schemas import Eviction, topics
@@ -55,7 +55,7 @@ def build_events(eviction: Eviction, now: datetime) -> Iterator[Resource]:
             },
             "type": "Warning" if reason in WARNINGS else "Normal",
             "reason": reason,
-            "message": topics.cut(message, MESSAGE_BYTES_MAX),
+            "message": topics.truncate(message, MESSAGE_BYTES_MAX),
             "source": {"component": "evictd", "host": eviction.status.node},
             "firstTimestamp": time,
             "lastTimestamp": time,
@@ -85,7 +85,7 @@ def _list_milestones(eviction: Eviction) -> Iterator[_Milestone]:
             yield _Milestone("EvictionBlocked", entry.message, time, name)
     for condition in status.conditions:
         if condition.status == ConditionStatus.TRUE:
-            is_evicted = condition.type == ConditionType.TARGET_EVICTED
+            is_evicted = condition.type == RequestConditionType.TARGET_EVICTED
             reason = (
                 "Evicted" if is_evicted else FAILURE_REASONS.get(condition.reason, "EvictionFailed")
             )

@@ -12,7 +12,7 @@ import msgspec
 
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.conditions import is_condition_true, is_request_finished
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionType
+from evictd.core.protocol.constants import DEFAULT_RESPONDER, RequestConditionType
 from evictd.core.protocol.responders import active_responder
 from evictd.core.validation.messages import published_request_problems
 from evictd_schemas import (
@@ -79,7 +79,7 @@ def is_settled(request: Resource) -> bool:
     """Whether a request has its final status. Editing a failed one reopens it."""
     conditions = read_conditions(request)
     is_current = request["status"].get("observedGeneration") == request["metadata"]["generation"]
-    return is_condition_true(conditions, ConditionType.TARGET_EVICTED) or (
+    return is_condition_true(conditions, RequestConditionType.TARGET_EVICTED) or (
         is_current and is_request_finished(conditions)
     )
 

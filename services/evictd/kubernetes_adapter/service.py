@@ -16,7 +16,7 @@ import anyio
 import structlog
 from msgspec import UNSET, Raw, UnsetType
 
-from evictd.client import Change, Mirror
+from evictd.client import Cache, Change
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.conditions import apply_verdict, failure
 from evictd.core.protocol.constants import ConditionReason, Intent
@@ -53,7 +53,7 @@ def _resource_key(eviction: Eviction) -> tuple[str, str]:
     return eviction.metadata.namespace, resources.unique_name(eviction.metadata)
 
 
-class _BusCache(Mirror):
+class _BusCache(Cache):
     """The node's requests, Evictions and reports, without its large observations."""
 
     def __init__(self, router: Router, node: str, changed: asyncio.Event) -> None:

@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager
 import anyio
 import structlog
 
-from evictd.client import Change, Mirror
+from evictd.client import Cache, Change
 from evictd.core.observations import active_conditions, all_conditions_unknown
 from evictd.infra.bus import Router
 from evictd.infra.bus.address import Address
@@ -29,7 +29,7 @@ SHUTDOWN_SECONDS = 5.0
 log = structlog.get_logger(__name__)
 
 
-class PressureCache(Mirror):
+class PressureCache(Cache):
     """Follows whether the node is under pressure."""
 
     def __init__(self, router: Router, node: str, interval_seconds: float) -> None:

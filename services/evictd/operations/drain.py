@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import anyio
 from msgspec import structs
 
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active, pod_reference
@@ -37,13 +37,13 @@ LASTING_CAUSES = (RetryCause.BUDGET, RetryCause.REFUSED)
 """Refusals that rarely end by themselves. A PodDisruptionBudget does, as pods are rescheduled."""
 
 
-def explain_undrainable(mirror: Mirror, node: str) -> str:
+def explain_undrainable(cache: Cache, node: str) -> str:
     """Explain why a node cannot evict workloads now; empty if it can."""
-    if unreachable := explain_unreachable(mirror, node, datetime.now(UTC)):
+    if unreachable := explain_unreachable(cache, node, datetime.now(UTC)):
         return f"its status is Unknown: {unreachable}"
-    if offline := find_offline_roles(mirror, node):
+    if offline := find_offline_roles(cache, node):
         return f"the {offline[0]} is not connected to the broker"
-    decision = mirror.get(topics.DECISION, node)
+    decision = cache.get(topics.DECISION, node)
     if decision is not None and decision.mode != Mode.ACT:
         return f"mode is {decision.mode}; set `mode: act` on the node"
     return ""
@@ -56,7 +56,7 @@ class Drain:
     `options` are the terms of every request. `on_progress` is called when a step changes.
     """
 
-    mirror: Mirror
+    cache: Cache
     node: str
     steps: Sequence[DrainStep]
     options: RequestOptions
@@ -90,7 +90,7 @@ class Drain:
         healthy_seconds = anyio.current_time()
         for event in finished:
             while not event.is_set():
-                if not (problem := explain_undrainable(self.mirror, self.node)):
+                if not (problem := explain_undrainable(self.cache, self.node)):
                     healthy_seconds = anyio.current_time()
                 elif anyio.current_time() - healthy_seconds > OUTAGE_SECONDS_MAX:
                     return problem
@@ -121,18 +121,18 @@ class Drain:
         # A separate name keeps a pending `evictd request` for the same workload intact.
         name = request_name(structs.replace(target, name=f"drain-{pod.name}"))
         request = replace(build_handle(self.node, target, self.options), name=name)
-        watcher = RequestWatcher(self.mirror, request)
+        watcher = RequestWatcher(self.cache, request)
         try:
-            await publish_request(self.mirror, request, watcher, self.options.build_request(target))
+            await publish_request(self.cache, request, watcher, self.options.build_request(target))
             return await self._follow(step, request, watcher)
         finally:
-            self.mirror.clear(topics.REQUEST, self.node, **request.levels)
+            self.cache.clear(topics.REQUEST, self.node, **request.levels)
             with anyio.CancelScope(shield=True):
                 await watcher.close()
 
     def _find_running_instance(self, step: DrainStep) -> Pod | None:
         """Look the workload up again, since it may have exited or restarted during the drain."""
-        workloads = list_node_workloads(self.mirror, self.node)
+        workloads = list_node_workloads(self.cache, self.node)
         matching = (pod for pod in workloads.pods if qualified_name(pod) == step.name)
         return next(filter(is_active, matching), step.pod if workloads.problem else None)
 
@@ -144,7 +144,7 @@ class Drain:
             if not watcher.answered and anyio.current_time() > answer_deadline:
                 return DrainState.BLOCKED, "no answer; check that this login may publish requests"
             text, status = summarize_progress(
-                request.status(self.mirror), request.eviction(self.mirror)
+                request.status(self.cache), request.eviction(self.cache)
             )
             responder = None if status is None else active_responder_status(status)
             if responder is not None and responder.setback is not None:

@@ -14,7 +14,7 @@ from evictd.core.pods import KUBERNETES_RUNTIME, is_active, is_critical, is_neve
 from evictd.evictor.selection.candidates import find_exemption
 from evictd.evictor.selection.groups import sort_dependents_first
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads, first_violation
-from evictd_schemas import Pod, Wish
+from evictd_schemas import OperatorCommand, Pod
 
 
 class DrainState(StrEnum):
@@ -27,7 +27,7 @@ class DrainState(StrEnum):
     CANCELED = "Canceled"
 
 
-class Loss(StrEnum):
+class DrainRisk(StrEnum):
     """What the eviction of a Kubernetes pod destroys. The value is the flag that accepts it."""
 
     POD = "--force"
@@ -35,8 +35,8 @@ class Loss(StrEnum):
 
 
 LOSS_DESCRIPTIONS = {
-    Loss.POD: "no controller would recreate it",
-    Loss.EMPTY_DIR: "its emptyDir data would be deleted",
+    DrainRisk.POD: "no controller would recreate it",
+    DrainRisk.EMPTY_DIR: "its emptyDir data would be deleted",
 }
 
 
@@ -57,7 +57,7 @@ class DrainStep:
 
 
 def plan_drain(
-    rules: Rules, workloads: NodeWorkloads, commands: Sequence[Wish], now: datetime
+    rules: Rules, workloads: NodeWorkloads, commands: Sequence[OperatorCommand], now: datetime
 ) -> list[DrainStep]:
     """Return a step for each running workload: dependents first, then lowest priority first."""
     stopped = {pod.uid for pod in workloads.away}
@@ -85,23 +85,23 @@ def _explain_exemption(rules: Rules, pod: Pod) -> str | None:
     return None if exemption is None else exemption[1]
 
 
-def list_losses(pod: Pod) -> list[Loss]:
+def list_losses(pod: Pod) -> list[DrainRisk]:
     """Return what evicting the pod destroys. As for kubectl, an emptyDir in memory counts too."""
     if pod.runtime != KUBERNETES_RUNTIME:
         return []
     applies = {
-        Loss.POD: not pod.owner,
-        Loss.EMPTY_DIR: any(volume.kind == "emptyDir" for volume in pod.volumes),
+        DrainRisk.POD: not pod.owner,
+        DrainRisk.EMPTY_DIR: any(volume.kind == "emptyDir" for volume in pod.volumes),
     }
-    return [loss for loss in Loss if applies[loss]]
+    return [loss for loss in DrainRisk if applies[loss]]
 
 
-def block_unaccepted_losses(steps: Sequence[DrainStep], accepted: Collection[Loss]) -> str:
+def block_unaccepted_losses(steps: Sequence[DrainStep], accepted: Collection[DrainRisk]) -> str:
     """Block the planned steps that would cause a loss which is not `accepted`.
 
     Return why the whole drain must then be refused, or an empty string.
     """
-    names: dict[Loss, list[str]] = {loss: [] for loss in Loss if loss not in accepted}
+    names: dict[DrainRisk, list[str]] = {loss: [] for loss in DrainRisk if loss not in accepted}
     for step in steps:
         losses = [loss for loss in list_losses(step.pod) if loss in names]
         if losses and step.state is DrainState.PLANNED:

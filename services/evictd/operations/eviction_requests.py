@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from evictd.client import Found, Mirror
+from evictd.client import Cache, CacheEntry
 from evictd.core.errors import InputError
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.conditions import (
@@ -21,8 +21,8 @@ from evictd.core.protocol.conditions import (
 from evictd.core.protocol.constants import (
     ONLINE_STATUSES,
     ConditionReason,
-    ConditionType,
     Intent,
+    RequestConditionType,
     RequestType,
     ResponderState,
 )
@@ -101,9 +101,7 @@ class RequestHandle:
 
     @property
     def levels(self) -> dict[str, str]:
-        """The requester, namespace and name that fill the placeholders of the request's
-        MQTT topic.
-        """
+        """The requester, namespace and name in the request's topic."""
         names = {"namespace": self.namespace, "name": self.name}
         return {**topics.levels(self.requester), **names}
 
@@ -112,17 +110,17 @@ class RequestHandle:
         """The MQTT topic on which the request is retained."""
         return topics.REQUEST.at(self.node, **self.levels)
 
-    def status(self, mirror: Mirror) -> RequestStatus | None:
+    def status(self, cache: Cache) -> RequestStatus | None:
         """Return the request's status, or None if the controller has not published one yet."""
-        return mirror.get(topics.REQUEST_STATUS, self.node, **self.levels)
+        return cache.get(topics.REQUEST_STATUS, self.node, **self.levels)
 
-    def eviction(self, mirror: Mirror) -> Eviction | None:
+    def eviction(self, cache: Cache) -> Eviction | None:
         """Return the Eviction created for this request, or None if it is not on the bus."""
-        status = self.status(mirror)
+        status = self.status(cache)
         if status is None or status.eviction is None:
             return None
         reference = status.eviction
-        eviction = mirror.get(
+        eviction = cache.get(
             topics.EVICTION, self.node, namespace=reference.namespace, name=reference.name
         )
         return eviction if eviction is not None and eviction.metadata.uid == reference.uid else None
@@ -131,9 +129,9 @@ class RequestHandle:
 class RequestWatcher(ChangeWatcher):
     """Tracks one eviction request. Create it before publishing to miss no reply."""
 
-    def __init__(self, mirror: Mirror, request: RequestHandle) -> None:
-        super().__init__(mirror, *WATCHED_TOPICS)
-        self._mirror = mirror
+    def __init__(self, cache: Cache, request: RequestHandle) -> None:
+        super().__init__(cache, *WATCHED_TOPICS)
+        self._cache = cache
         self._request = request
         self._answered = False
         self._rejection: str | None = None
@@ -141,7 +139,7 @@ class RequestWatcher(ChangeWatcher):
     @property
     def answered(self) -> bool:
         """Whether the controller has published a status or a rejection for the request."""
-        return self._rejection is not None or self._request.status(self._mirror) is not None
+        return self._rejection is not None or self._request.status(self._cache) is not None
 
     async def wait_for_change(self, seconds: float) -> bool:
         """Wait for any request status, Eviction or event. Return False on timeout."""
@@ -156,11 +154,11 @@ class RequestWatcher(ChangeWatcher):
         """Return the request's outcome, or None while it is pending."""
         if self._rejection is not None:
             return RequestOutcome(text=self._rejection, exit_code=1)
-        status = self._request.status(self._mirror)
+        status = self._request.status(self._cache)
         if status is None:
             return _WITHDRAWN if self._answered else self._find_unreported_expiry()
         self._answered = True
-        outcome = determine_outcome(self._request, status, self._request.eviction(self._mirror))
+        outcome = determine_outcome(self._request, status, self._request.eviction(self._cache))
         return outcome or self._find_unreported_expiry()
 
     def _find_unreported_expiry(self) -> RequestOutcome | None:
@@ -168,7 +166,7 @@ class RequestWatcher(ChangeWatcher):
         request, now = self._request, datetime.now(UTC)
         if request.expiration_time is None or now < request.expiration_time:
             return None
-        if not (problem := explain_unresponsive(self._mirror, request.node, Role.CONTROLLER, now)):
+        if not (problem := explain_unresponsive(self._cache, request.node, Role.CONTROLLER, now)):
             return None
         text = f"the request expired, and {request.node} has reported no result: {problem}"
         return RequestOutcome(text=text, exit_code=1)
@@ -196,12 +194,12 @@ def determine_outcome(
     controller retries them.
     """
     conditions = status.conditions
-    if is_condition_true(conditions, ConditionType.TARGET_EVICTED):
+    if is_condition_true(conditions, RequestConditionType.TARGET_EVICTED):
         text = f"{request.namespace}/{request.pod} was evicted{_describe_duration(eviction)}"
         return RequestOutcome(text=text + _describe_failures(eviction), exit_code=0)
     cause, message = (
         failure_reason(conditions),
-        _get_condition_message(conditions, ConditionType.FAILED),
+        _get_condition_message(conditions, RequestConditionType.FAILED),
     )
     if cause == ConditionReason.INVALID:
         return RequestOutcome(text=f"refused: {message}", exit_code=1)
@@ -225,14 +223,14 @@ def _describe_failures(eviction: Eviction | None) -> str:
 def _describe_duration(eviction: Eviction | None) -> str:
     if eviction is None or eviction.metadata.creation_timestamp is None:
         return ""
-    evicted = find_condition(eviction.status.conditions, ConditionType.TARGET_EVICTED)
+    evicted = find_condition(eviction.status.conditions, RequestConditionType.TARGET_EVICTED)
     if evicted is None or evicted.last_transition_time is None:
         return ""
     duration = evicted.last_transition_time - eviction.metadata.creation_timestamp
     return f" after {format_duration(duration.total_seconds())}"
 
 
-def _get_condition_message(conditions: tuple[Condition, ...], kind: ConditionType) -> str:
+def _get_condition_message(conditions: tuple[Condition, ...], kind: RequestConditionType) -> str:
     condition = find_condition(conditions, kind)
     return "" if condition is None else condition.message or condition.reason
 
@@ -250,7 +248,7 @@ def summarize_progress(
     if cause == ConditionReason.NO_FURTHER_RESPONDER:
         return "no responder evicted the workload; the responder chain will be retried", None
     if eviction is None:
-        condition = find_condition(status.conditions, ConditionType.TARGET_EVICTED)
+        condition = find_condition(status.conditions, RequestConditionType.TARGET_EVICTED)
         waiting = f": {condition.message}" if condition is not None and condition.message else ""
         return f"no Eviction yet{waiting}", None
     entry = active_responder_status(eviction.status)
@@ -334,11 +332,11 @@ def build_handle(node: str, target: PodReference, options: RequestOptions) -> Re
     )
 
 
-def check_expiration_support(mirror: Mirror, node: str, options: RequestOptions) -> None:
+def check_expiration_support(cache: Cache, node: str, options: RequestOptions) -> None:
     """Raise `InputError` if the node runs a release that ignores the expiration time."""
     if options.expiration_time is None:
         return
-    workers = list_protecting_workers(mirror, node)
+    workers = list_protecting_workers(cache, node)
     online = [status for status in workers if status.status in ONLINE_STATUSES]
     for status in online or workers:
         if status.version.startswith("0.1."):
@@ -349,41 +347,41 @@ def check_expiration_support(mirror: Mirror, node: str, options: RequestOptions)
 
 
 async def publish_request(
-    mirror: Mirror, request: RequestHandle, watcher: RequestWatcher, message: EvictionRequest
+    cache: Cache, request: RequestHandle, watcher: RequestWatcher, message: EvictionRequest
 ) -> None:
     """Publish an eviction request, replacing a finished one with the same name."""
-    await clear_previous_request(mirror, request, watcher)
-    mirror.publish(topics.REQUEST, message, request.node, **request.levels)
+    await clear_previous_request(cache, request, watcher)
+    cache.publish(topics.REQUEST, message, request.node, **request.levels)
 
 
-def resolve_target(mirror: Mirror, options: RequestOptions) -> tuple[str | None, PodReference]:
+def resolve_target(cache: Cache, options: RequestOptions) -> tuple[str | None, PodReference]:
     """Return the node and workload instance to evict. Raises `NotFoundError`.
 
     An unobserved workload can be targeted by full name and UID. Its node is then None, and the
     controller decides whether the request is valid.
     """
     workloads = [
-        workload for workload in list_known_pods(mirror) if options.uid in (None, workload[1].uid)
+        workload for workload in list_known_pods(cache) if options.uid in (None, workload[1].uid)
     ]
-    text = resolve_name(mirror, options.pod)
+    text = resolve_name(cache, options.pod)
     namespace, _, name = text.partition("/")
     known = any(text in tuple(pod_names(workload)) for workload in workloads)
     if options.uid is not None and name and not known:
         return None, PodReference(namespace=namespace, name=name, uid=options.uid)
-    node, pod = find_workload(mirror, text, workloads)
+    node, pod = find_workload(cache, text, workloads)
     return node, PodReference(namespace=pod.namespace, name=pod.name, uid=pod.uid)
 
 
 async def clear_previous_request(
-    mirror: Mirror, request: RequestHandle, watcher: RequestWatcher
+    cache: Cache, request: RequestHandle, watcher: RequestWatcher
 ) -> None:
     """Clear a finished request with the same name; republishing alone would not restart it."""
-    status = request.status(mirror)
+    status = request.status(cache)
     if status is None or not is_request_finished(status.conditions):
         return
-    mirror.clear(topics.REQUEST, request.node, **request.levels)
+    cache.clear(topics.REQUEST, request.node, **request.levels)
     deadline = asyncio.get_running_loop().time() + CLEAR_TIMEOUT_SECONDS
-    while request.status(mirror) is not None:
+    while request.status(cache) is not None:
         remaining = deadline - asyncio.get_running_loop().time()
         if remaining <= 0 or not await watcher.wait_for_change(remaining):
             break
@@ -400,7 +398,7 @@ async def wait_for_first_status(watcher: RequestWatcher) -> RequestOutcome | Non
 
 
 async def wait_for_outcome(
-    mirror: Mirror,
+    cache: Cache,
     request: RequestHandle,
     watcher: RequestWatcher,
     seconds: float | None,
@@ -414,7 +412,7 @@ async def wait_for_outcome(
     )  # Report a missing status only if it persists.
     next_report = loop.time() + FIRST_STATUS_TIMEOUT_SECONDS
     while (outcome := watcher.outcome()) is None:
-        progress = summarize_progress(request.status(mirror), request.eviction(mirror))
+        progress = summarize_progress(request.status(cache), request.eviction(cache))
         if progress != reported or loop.time() >= next_report:
             reported, next_report = progress, loop.time() + PROGRESS_INTERVAL_SECONDS
             on_progress()
@@ -425,9 +423,9 @@ async def wait_for_outcome(
     return outcome
 
 
-def describe_delay(mirror: Mirror, request: RequestHandle, now: datetime) -> str:
+def describe_delay(cache: Cache, request: RequestHandle, now: datetime) -> str:
     """Say why a node may not act on a request now and how long it will wait; empty if it can."""
-    if not (problem := explain_unresponsive(mirror, request.node, Role.CONTROLLER, now)):
+    if not (problem := explain_unresponsive(cache, request.node, Role.CONTROLLER, now)):
         return ""
     return f"{request.node} is unreachable: {problem}; {describe_wait(request)}"
 
@@ -446,55 +444,55 @@ def describe_pending(request: RequestHandle) -> str:
     return f"the request is still pending; cancel it with `{command}`"
 
 
-def clear_if_final(mirror: Mirror, request: RequestHandle, outcome: RequestOutcome) -> None:
+def clear_if_final(cache: Cache, request: RequestHandle, outcome: RequestOutcome) -> None:
     """Clear the retained request once it has finished, which is the requester's job."""
     if outcome.final:
-        mirror.clear(topics.REQUEST, request.node, **request.levels)
+        cache.clear(topics.REQUEST, request.node, **request.levels)
 
 
-def withdraw_requests(mirror: Mirror, name: str | None) -> list[str]:
+def withdraw_requests(cache: Cache, name: str | None) -> list[str]:
     """Clear the CLI request `name`, or all finished ones if None, and return their topics."""
-    chosen = [*list_finished_requests(mirror)] if name is None else [find_own_request(mirror, name)]
+    chosen = [*list_finished_requests(cache)] if name is None else [find_own_request(cache, name)]
     for request in chosen:
-        mirror.clear(topics.REQUEST, request.place.node, **request.place.names)
+        cache.clear(topics.REQUEST, request.place.node, **request.place.names)
     return [request.topic for request in chosen]
 
 
-def list_own_requests(mirror: Mirror, requester: str) -> Iterator[Found[EvictionRequest]]:
+def list_own_requests(cache: Cache, requester: str) -> Iterator[CacheEntry[EvictionRequest]]:
     """Yield the eviction requests of one requester."""
-    for entry in mirror.objects(topics.REQUEST):
+    for entry in cache.objects(topics.REQUEST):
         if entry.place.participant == requester:
             yield entry
 
 
 def list_finished_requests(
-    mirror: Mirror, requester: str = PARTICIPANT
-) -> Iterator[Found[EvictionRequest]]:
+    cache: Cache, requester: str = PARTICIPANT
+) -> Iterator[CacheEntry[EvictionRequest]]:
     """Yield a requester's eviction requests that have a final status."""
-    for entry in list_own_requests(mirror, requester):
-        status = get_request_status(mirror, entry)
+    for entry in list_own_requests(cache, requester):
+        status = get_request_status(cache, entry)
         if status is not None and is_request_finished(status.conditions):
             yield entry
 
 
 def find_own_request(
-    mirror: Mirror, name: str, requester: str = PARTICIPANT
-) -> Found[EvictionRequest]:
+    cache: Cache, name: str, requester: str = PARTICIPANT
+) -> CacheEntry[EvictionRequest]:
     """Find a requester's request by name, preferring a pending one to a finished one.
 
     Raises `NotFoundError`, or `InputError` if the request belongs to another requester.
     """
-    requests = [*list_own_requests(mirror, requester)]
+    requests = [*list_own_requests(cache, requester)]
     if not any(name in request_names(entry) for entry in requests):
-        name = resolve_name(mirror, name)
+        name = resolve_name(cache, name)
     matches = [entry for entry in requests if name in request_names(entry)]
     if not matches:
-        for entry in mirror.objects(topics.REQUEST):
+        for entry in cache.objects(topics.REQUEST):
             if name in request_names(entry):
                 raise InputError(
                     f"{name} can only be withdrawn by its requester, {entry.place.participant}"
                 )
-    finished = {entry.topic for entry in list_finished_requests(mirror, requester)}
+    finished = {entry.topic for entry in list_finished_requests(cache, requester)}
     pending = [entry for entry in matches if entry.topic not in finished]
     kind = "CLI request" if requester == PARTICIPANT else "request"
     return find_one(kind, name, pending or requests, request_names)

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TypeVar
 
-from evictd.client import Found, Mirror
+from evictd.client import Cache, CacheEntry
 from evictd.core.errors import NotFoundError
 from evictd.core.formatting import qualified_name
 from evictd.core.protocol.targets import is_terminal
@@ -91,21 +91,21 @@ def resolve_container(text: str, workloads: Iterable[tuple[str, Pod | Stopped | 
     return next(iter(matches), text)
 
 
-def resolve_name(mirror: Mirror, text: str) -> str:
+def resolve_name(cache: Cache, text: str) -> str:
     """Translate a container name or ID to a workload's `namespace/name`, using retained messages.
 
     Prefers each workload's newest record and strips a prefix such as `pod/`. Other text is returned
     unchanged.
     """
     records: dict[tuple[str, str], Pod | Stopped | None] = {}
-    for decision in mirror.objects(topics.DECISION):
+    for decision in cache.objects(topics.DECISION):
         for row in decision.message.ranking:
             records[decision.place.node, qualified_name(row.pod)] = None
-    for eviction in mirror.objects(topics.EVICTION):
+    for eviction in cache.objects(topics.EVICTION):
         records[eviction.place.node, target_of(eviction)] = None
-    for stopped in mirror.objects(topics.STOPPED):
+    for stopped in cache.objects(topics.STOPPED):
         records[stopped.place.node, stopped.place.namespaced_name] = stopped.message
-    for observation in mirror.objects(topics.OBSERVATION):
+    for observation in cache.objects(topics.OBSERVATION):
         for pod in observation.message.pods or ():
             records[observation.place.node, qualified_name(pod)] = pod
     kind, _, rest = text.partition("/")
@@ -118,13 +118,13 @@ def resolve_name(mirror: Mirror, text: str) -> str:
     return resolve_container(text, ((name, record) for (_, name), record in records.items()))
 
 
-def eviction_names(entry: Found[Eviction]) -> Iterable[str]:
+def eviction_names(entry: CacheEntry[Eviction]) -> Iterable[str]:
     """Return the names by which a user can select an Eviction, including its topic and workload."""
     name = entry.place.namespaced_name
     return f"{entry.place.node} {name}", name, *_short_names(entry)
 
 
-def request_names(entry: Found[EvictionRequest]) -> Iterable[str]:
+def request_names(entry: CacheEntry[EvictionRequest]) -> Iterable[str]:
     """Return the names by which a user can select an eviction request.
 
     The full name includes the requester.
@@ -134,7 +134,7 @@ def request_names(entry: Found[EvictionRequest]) -> Iterable[str]:
     return f"{entry.place.node} {full_name}", full_name, name, *_short_names(entry)
 
 
-def _short_names(entry: Found[Eviction] | Found[EvictionRequest]) -> Iterable[str]:
+def _short_names(entry: CacheEntry[Eviction] | CacheEntry[EvictionRequest]) -> Iterable[str]:
     target = target_of(entry)
     return entry.place.names["name"], target, target.partition("/")[2], entry.topic
 
@@ -145,25 +145,25 @@ def pod_names(entry: tuple[str, Pod | PodReference]) -> Iterable[str]:
     return f"{node} {qualified_name(pod)}", qualified_name(pod), pod.name, pod.uid
 
 
-def find_running_pod(mirror: Mirror, name: str) -> tuple[str, Pod]:
+def find_running_pod(cache: Cache, name: str) -> tuple[str, Pod]:
     """Return the running workload called `name` with its node. Raises `NotFoundError`."""
-    name = resolve_name(mirror, name)
+    name = resolve_name(cache, name)
     running = [
         (entry.place.node, pod)
-        for entry in mirror.objects(topics.OBSERVATION)
+        for entry in cache.objects(topics.OBSERVATION)
         for pod in entry.message.pods or ()
         if not is_terminal(pod)
     ]
-    return find_workload(mirror, name, running)
+    return find_workload(cache, name, running)
 
 
-def find_workload(mirror: Mirror, name: str, running: Sequence[tuple[str, P]]) -> tuple[str, P]:
+def find_workload(cache: Cache, name: str, running: Sequence[tuple[str, P]]) -> tuple[str, P]:
     """Find a running workload by name and return it with its node.
 
     Raises `NotFoundError`, which suggests `evictd restore` if evictd has stopped the workload.
     """
     stopped = next(
-        (item for item in list_stopped_pods(mirror) if name in tuple(pod_names(item))), None
+        (item for item in list_stopped_pods(cache) if name in tuple(pod_names(item))), None
     )
     if stopped is not None and not any(name in tuple(pod_names(item)) for item in running):
         node, reference = stopped
@@ -186,24 +186,24 @@ def find_stopped_pod(
     return find_one("workload", name, stopped, pod_names)
 
 
-def list_known_pods(mirror: Mirror) -> Iterator[tuple[str, Pod | PodReference]]:
+def list_known_pods(cache: Cache) -> Iterator[tuple[str, Pod | PodReference]]:
     """Yield each observed workload with its node.
 
     If a node has no retained observation, as after a manual publish, use the workloads in its
     latest decision.
     """
-    for entry in mirror.objects(topics.OBSERVATION):
+    for entry in cache.objects(topics.OBSERVATION):
         for pod in entry.message.pods or ():
             yield entry.place.node, pod
-    for decision in mirror.objects(topics.DECISION):
-        if mirror.get(topics.OBSERVATION, decision.place.node) is None:
+    for decision in cache.objects(topics.DECISION):
+        if cache.get(topics.OBSERVATION, decision.place.node) is None:
             for row in decision.message.ranking:
                 yield decision.place.node, row.pod
 
 
-def list_stopped_pods(mirror: Mirror) -> Iterator[tuple[str, PodReference]]:
+def list_stopped_pods(cache: Cache) -> Iterator[tuple[str, PodReference]]:
     """Yield each workload stopped by evictd, with its node."""
-    for entry in mirror.objects(topics.STOPPED):
+    for entry in cache.objects(topics.STOPPED):
         names = entry.place.names
         pod = PodReference(namespace=names["namespace"], name=names["name"], uid=entry.message.uid)
         yield entry.place.node, pod

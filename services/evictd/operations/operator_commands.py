@@ -1,7 +1,7 @@
 """Send hold, restore and forget commands and wait for the evictor's reply.
 
-An operator command is a retained `Wish` message. The evictor replies with an event and also lists
-the command's state in its Decisions.
+A command is a retained message. The evictor replies with an event, and also lists the command's
+state in its Decisions.
 """
 
 import asyncio
@@ -11,7 +11,7 @@ from uuid import NAMESPACE_URL, uuid5
 
 import msgspec
 
-from evictd.client import Change, Found, Mirror
+from evictd.client import Cache, CacheEntry, Change
 from evictd.core.formatting import qualified_name
 from evictd.evictor.operator_commands import FINAL_COMMAND_STATES, CommandState
 from evictd.operations.name_lookup import (
@@ -27,7 +27,7 @@ from evictd.operations.reply_watcher import (
     explain_early_expiry,
     is_rejection,
 )
-from evictd_schemas import Wish, WishAnswer, topics
+from evictd_schemas import OperatorCommand, OperatorCommandStatus, topics
 
 ANSWERED_REASON = "WishAnswered"
 RESTORED_REASON = "Restored"
@@ -42,15 +42,15 @@ NAME_BYTES_MAX = 200
 
 
 @dataclass(frozen=True, kw_only=True)
-class OperatorCommand:
+class AddressedCommand:
     """An operator's command to pause evictions, or to restore or forget a stopped workload.
 
-    `wish` is the message; `node`, `sender` and `name` determine its MQTT topic.
+    `message` is the message; `node`, `sender` and `name` determine its MQTT topic.
     """
 
     node: str
     name: str
-    wish: Wish
+    message: OperatorCommand
     sender: str = PARTICIPANT
 
     @property
@@ -66,7 +66,7 @@ class OperatorCommand:
     @property
     def topic(self) -> str:
         """The MQTT topic on which the command is retained."""
-        return topics.WISH.at(self.node, **self.levels)
+        return topics.OPERATOR_COMMAND.at(self.node, **self.levels)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -85,27 +85,27 @@ def build_command_name(verb: str, target: str | None) -> str:
     """
     if target is None:
         return verb.lower()
-    name = topics.cut(target.partition("/")[2], NAME_BYTES_MAX)
+    name = topics.truncate(target.partition("/")[2], NAME_BYTES_MAX)
     return f"{verb.lower()}-{name}-{uuid5(NAMESPACE_URL, target).hex[:8]}"
 
 
-def resolve_hold_target(mirror: Mirror, pod: str | None, node: str) -> tuple[str, str | None]:
+def resolve_hold_target(cache: Cache, pod: str | None, node: str) -> tuple[str, str | None]:
     """Return the node and `namespace/name` of the running or stopped workload to put on hold.
 
     Without `pod`, the hold covers all of `node` and the name is None.
     """
     if pod is None:
         return node, None
-    workloads = [*list_known_pods(mirror), *list_stopped_pods(mirror)]
-    workload_node, workload = find_one("workload", resolve_name(mirror, pod), workloads, pod_names)
+    workloads = [*list_known_pods(cache), *list_stopped_pods(cache)]
+    workload_node, workload = find_one("workload", resolve_name(cache, pod), workloads, pod_names)
     return workload_node, qualified_name(workload)
 
 
 def list_own_commands(
-    mirror: Mirror, verb: str, node: str | None = None, sender: str = PARTICIPANT
-) -> Iterator[Found[Wish]]:
+    cache: Cache, verb: str, node: str | None = None, sender: str = PARTICIPANT
+) -> Iterator[CacheEntry[OperatorCommand]]:
     """Yield a sender's retained commands of one type: hold, restore or forget."""
-    for entry in mirror.objects(topics.WISH, node):
+    for entry in cache.objects(topics.OPERATOR_COMMAND, node):
         if entry.place.participant == sender and entry.message.verb == verb:
             yield entry
 
@@ -113,8 +113,8 @@ def list_own_commands(
 class ReplyWatcher(ChangeWatcher):
     """Receives the replies to one operator command. Create it before publishing to miss none."""
 
-    def __init__(self, mirror: Mirror, command: OperatorCommand) -> None:
-        super().__init__(mirror, topics.EVENT, topics.DECISION)
+    def __init__(self, cache: Cache, command: AddressedCommand) -> None:
+        super().__init__(cache, topics.EVENT, topics.DECISION)
         self._command = command
         self._restored = ""
 
@@ -135,8 +135,8 @@ class ReplyWatcher(ChangeWatcher):
 
 
 async def send_command(
-    mirror: Mirror,
-    command: OperatorCommand,
+    cache: Cache,
+    command: AddressedCommand,
     seconds: float | None,
     on_progress: Callable[[str], None],
 ) -> Reply | None:
@@ -146,9 +146,9 @@ async def send_command(
     """
     loop = asyncio.get_running_loop()
     deadline = loop.time() + (float("inf") if seconds is None else seconds)
-    watcher = ReplyWatcher(mirror, command)
+    watcher = ReplyWatcher(cache, command)
     try:
-        mirror.publish(topics.WISH, command.wish, command.node, **command.levels)
+        cache.publish(topics.OPERATOR_COMMAND, command.message, command.node, **command.levels)
         reply = await watcher.next_reply(min(REPLY_TIMEOUT_SECONDS, deadline - loop.time()))
         while reply is not None and not reply.final:
             on_progress(reply.text)
@@ -160,13 +160,13 @@ async def send_command(
         await watcher.close()
 
 
-def _parse_reply(change: Change, command: OperatorCommand) -> Reply | None:
+def _parse_reply(change: Change, command: AddressedCommand) -> Reply | None:
     """Extract the reply to `command` from a Decision or event, or return None if it has none."""
     if change.found is None or change.place.node != command.node:
         return None
     message = change.found.message
     if change.place.kind is topics.DECISION:
-        answers: Iterable[WishAnswer] = message.wishes
+        answers: Iterable[OperatorCommandStatus] = message.wishes
         matching = (answer for answer in answers if answer.wish == command.full_name)
         return next(
             (_to_reply(answer) for answer in matching if _is_answer_to(answer, command)), None
@@ -177,13 +177,13 @@ def _parse_reply(change: Change, command: OperatorCommand) -> Reply | None:
     if data.get("reason") != ANSWERED_REASON:
         return None
     try:
-        answer = msgspec.convert(data.get("wish"), WishAnswer)
+        answer = msgspec.convert(data.get("wish"), OperatorCommandStatus)
     except msgspec.ValidationError:  # Event data is untrusted.
         return None
     return _to_reply(answer) if _is_answer_to(answer, command) else None
 
 
-def _to_reply(answer: WishAnswer) -> Reply:
+def _to_reply(answer: OperatorCommandStatus) -> Reply:
     in_force = answer.state == CommandState.IN_FORCE
     final = in_force or answer.state in FINAL_COMMAND_STATES
     hint = explain_early_expiry(answer.until) if answer.state == CommandState.EXPIRED else ""
@@ -192,15 +192,17 @@ def _to_reply(answer: WishAnswer) -> Reply:
     )
 
 
-def _is_answer_to(answer: WishAnswer, command: OperatorCommand) -> bool:
+def _is_answer_to(answer: OperatorCommandStatus, command: AddressedCommand) -> bool:
     key = (answer.wish, answer.verb, answer.until)
-    return key == (command.full_name, command.wish.verb, command.wish.until)
+    return key == (command.full_name, command.message.verb, command.message.until)
 
 
-def _extract_restore_message(change: Change, command: OperatorCommand) -> str:
+def _extract_restore_message(change: Change, command: AddressedCommand) -> str:
     """Return the message of a `Restored` event for the command's target, or an empty string."""
     if change.found is None or change.place.kind is not topics.EVENT:
         return ""
     event = change.found.message
-    matches = event.data.get("reason") == RESTORED_REASON and event.subject == command.wish.target
+    matches = (
+        event.data.get("reason") == RESTORED_REASON and event.subject == command.message.target
+    )
     return str(event.data.get("message")) if matches else ""

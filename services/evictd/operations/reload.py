@@ -5,7 +5,7 @@ from uuid import uuid4
 import anyio
 from msgspec import Struct
 
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.errors import InputError, PeerError
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.operations.reply_watcher import ChangeWatcher, TimedOutError
@@ -27,27 +27,27 @@ class ReloadResult(Struct, frozen=True, kw_only=True, rename="camel"):
     offline: tuple[str, ...]
 
 
-async def reload_node(mirror: Mirror, node: str, file_version: str, seconds: float) -> ReloadResult:
+async def reload_node(cache: Cache, node: str, file_version: str, seconds: float) -> ReloadResult:
     """Reload every connected worker of a node.
 
     Raises `InputError` if one rejects the file, and `PeerError` if one cannot or does not answer.
     """
-    workers = _list_statuses(mirror, node)
+    workers = _list_statuses(cache, node)
     if not workers:
         raise PeerError(f"no worker of node {node} is connected to the broker; start evictd")
     if outdated := [worker for worker, status in workers.items() if status is None]:
         raise PeerError(f"{format_list(outdated)}: this version cannot reload; restart evictd")
     request = ReloadRequest(uid=str(uuid4()), file_version=file_version)
     answers: dict[str, ConfigurationStatus] = {}
-    watcher = ChangeWatcher(mirror, topics.WORKER)
+    watcher = ChangeWatcher(cache, topics.WORKER)
     try:
-        mirror.publish(topics.RELOAD, request, node)
+        cache.publish(topics.RELOAD, request, node)
         with anyio.move_on_after(seconds):
             while workers.keys() - answers.keys():
                 await watcher.next_change(RECHECK_SECONDS)
                 answers |= {
                     worker: status
-                    for worker, status in _list_statuses(mirror, node).items()
+                    for worker, status in _list_statuses(cache, node).items()
                     if status is not None and status.reload_uid == request.uid
                 }
     finally:
@@ -60,12 +60,12 @@ async def reload_node(mirror: Mirror, node: str, file_version: str, seconds: flo
         workers=tuple(answers),
         changes=tuple(dict.fromkeys(text for status in statuses for text in status.changes)),
         needs_restart=tuple(sorted({key for status in statuses for key in status.needs_restart})),
-        offline=tuple(role.value for role in find_offline_roles(mirror, node)),
+        offline=tuple(role.value for role in find_offline_roles(cache, node)),
     )
 
 
-def _list_statuses(mirror: Mirror, node: str) -> dict[str, ConfigurationStatus | None]:
-    statuses = (entry.message for entry in mirror.objects(topics.WORKER, node))
+def _list_statuses(cache: Cache, node: str) -> dict[str, ConfigurationStatus | None]:
+    statuses = (entry.message for entry in cache.objects(topics.WORKER, node))
     return {item.worker: item.configuration for item in statuses if item.status in ONLINE_STATUSES}
 
 

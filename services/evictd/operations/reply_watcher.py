@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Mapping
 from datetime import UTC, datetime
 from typing import Any, ClassVar
 
-from evictd.client import Change, Mirror
+from evictd.client import Cache, Change
 from evictd.core.errors import PeerError
 from evictd.infra.concurrency import cancel_and_wait
 from evictd.views.formatting import format_duration
@@ -25,14 +25,12 @@ class TimedOutError(PeerError):
 class ChangeWatcher:
     """Receives changes on the given topics. Create it before publishing to miss no reply."""
 
-    def __init__(self, mirror: Mirror, *kinds: Topic[Any]) -> None:
-        self._changes: AsyncIterator[Change] = mirror.watch(*kinds)
+    def __init__(self, cache: Cache, *kinds: Topic[Any]) -> None:
+        self._changes: AsyncIterator[Change] = cache.watch(*kinds)
         self._next: asyncio.Future[Change] = asyncio.ensure_future(anext(self._changes))
 
     async def next_change(self, seconds: float) -> Change | None:
-        """Return the next update on the watched MQTT topics, or None after `seconds`
-        without one.
-        """
+        """Return the next change on the watched topics, or None after `seconds`."""
         done, _ = await asyncio.wait([self._next], timeout=seconds)
         if not done:
             return None

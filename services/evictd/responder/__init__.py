@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 from evictd.core.errors import EvictdError, InputError
 from evictd.infra.bus.workload_topics import TopicSubscription
 from evictd.responder.api import Expected, Respond, Responder, Work
-from evictd.responder.handler_state_machine import Ending
+from evictd.responder.handler_state_machine import CancelReason
 
 if TYPE_CHECKING:
     from evictd.infra.bus.address import Address
@@ -42,7 +42,7 @@ __all__ = [
     "serve",
 ]
 
-CancelReason = Ending
+Ending = CancelReason  # the name in release 0.1.0
 
 _LAZY_MODULES = {
     "Address": "evictd.infra.bus.address",

@@ -18,13 +18,12 @@ from datetime import datetime, timedelta
 from typing import TypeAlias
 
 from evictd.core.errors import InputError
+from evictd.core.protocol.constants import HEARTBEAT_SECONDS
 from evictd.core.validation.messages import registration_problems
 from evictd.infra.bus.workload_topics import ExternalTopics, TopicSubscription, filter_problem
-from evictd.responder.handler_state_machine import Ending
+from evictd.responder.handler_state_machine import CancelReason
 from evictd_schemas import Eviction, LabelSelector, PodReference, Reason, Registration
 
-HEARTBEAT_SECONDS = 180.0
-"""How often a handler is expected to report progress, as in the Kubernetes EvictionRequest API."""
 TIMEOUT_SECONDS = 600.0
 """Default timeout of a command, webhook or topic responder. It is half the default heartbeat
 deadline, so the responder reports the timeout before the controller interrupts it.
@@ -56,21 +55,22 @@ class Work:
         """The latest known version of the Eviction."""
         self.resumed = resumed
         """True if a crash, restart or lost connection interrupted an earlier attempt."""
-        self.ending: Ending | None = None
+        self.ending: CancelReason | None = None
         """Why the handler was cancelled, or None if it was not."""
         self._report_progress = tell
         self._commit = commit
         self._external_topics = foreign
 
     @property
-    def cancel_reason(self) -> Ending | None:
+    def cancel_reason(self) -> CancelReason | None:
         """Why the handler was cancelled, or None if it was not. An alias of `ending`."""
         return self.ending
 
     @property
     def pod(self) -> PodReference:
-        """The workload instance to evict. Check its UID first: a newer one may have the
-        same name.
+        """The workload instance to evict.
+
+        Check its UID first: a newer one may have the same name.
         """
         target = self.eviction.spec.target.pod
         assert target is not None  # noqa: S101 - the runner skips Evictions without a pod
@@ -89,9 +89,7 @@ class Work:
 
     @property
     def deadline(self) -> datetime | None:
-        """When the eviction becomes Hard and interrupts the handler; None if there is no
-        deadline.
-        """
+        """When the eviction becomes Hard and interrupts the handler; None for never."""
         return self.eviction.status.deadline_time
 
     def progress(self, message: str, *, expected_completion: Expected = None) -> None:
@@ -120,7 +118,7 @@ class Work:
 
         Raises `ValueError` for a topic under `evictd/`, which is reserved.
         """
-        self._external_topics.say(topic, payload)
+        self._external_topics.publish(topic, payload)
 
     def subscribe(self, topic: str) -> AbstractContextManager[TopicSubscription]:
         """Receive messages from an application's MQTT topic for the duration of a `with` block.
@@ -128,7 +126,7 @@ class Work:
         The topic must match one of `Responder.subscriptions`. Retained messages are skipped. The
         subscription's `take()` returns None after a reconnect, when messages may have been lost.
         """
-        return self._external_topics.hear(topic)
+        return self._external_topics.subscribe(topic)
 
     def say(self, topic: str, payload: bytes) -> None:
         """Publish to an application's MQTT topic. A backward-compatible alias of `publish`."""

@@ -19,7 +19,7 @@ import anyio
 import msgspec
 import structlog
 
-from evictd.client import Mirror, connect
+from evictd.client import Cache, connect
 from evictd.core.errors import EvictdError, PeerError
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.protocol.responders import DEFAULT_DEADLINE_SECONDS, active_responder
@@ -178,22 +178,22 @@ async def _serve_after_handover(responder: Responder, broker: str | Address, nod
     Taking over earlier would run the handler twice for the same Eviction.
     """
     with suppress(PeerError), anyio.move_on_after(DEFAULT_DEADLINE_SECONDS):
-        async with connect(broker, node, seconds=HANDOVER_CONNECT_SECONDS) as mirror:
-            if _is_active_in_worker(mirror, responder.name):
+        async with connect(broker, node, seconds=HANDOVER_CONNECT_SECONDS) as cache:
+            if _is_active_in_worker(cache, responder.name):
                 log.info(
                     "waiting for the embedded responder to finish before taking over",
                     responder=responder.name,
                 )
-            while _is_active_in_worker(mirror, responder.name):  # noqa: ASYNC110 - polls a local cache
+            while _is_active_in_worker(cache, responder.name):  # noqa: ASYNC110 - polls a local cache
                 await anyio.sleep(POLL_SECONDS)
     await serve(responder, broker, node)
 
 
-def _is_active_in_worker(mirror: Mirror, name: str) -> bool:
-    for eviction in mirror.objects(topics.EVICTION):
+def _is_active_in_worker(cache: Cache, name: str) -> bool:
+    for eviction in cache.objects(topics.EVICTION):
         current = active_responder(eviction.message.status.target_responders)
         if current is not None and current.name == name:
-            holder = mirror.get(topics.REGISTRATION, eviction.place.node, **topics.levels(name))
+            holder = cache.get(topics.REGISTRATION, eviction.place.node, **topics.levels(name))
             if holder is not None and holder.embedded and holder.status in ONLINE_STATUSES:
                 return True
     return False
@@ -282,14 +282,14 @@ class _NodeDiscovery:
 
     def deliver(self, delivery: Delivery) -> None:
         """Take the node name from an MQTT message's topic and queue it if it is new."""
-        place = topics.place(delivery.topic)
-        if place is None or place.node in self._known or not delivery.payload:
+        parsed_topic = topics.parse(delivery.topic)
+        if parsed_topic is None or parsed_topic.node in self._known or not delivery.payload:
             return
         if len(self._known) >= NODES_MAX:
-            log.warning("node limit reached; not serving this node", node=place.node)
+            log.warning("node limit reached; not serving this node", node=parsed_topic.node)
             return
-        self._known.add(place.node)
-        self._new.put_nowait(place.node)
+        self._known.add(parsed_topic.node)
+        self._new.put_nowait(parsed_topic.node)
 
     def listed(self, listing: RetainedSnapshot) -> None:
         """Do nothing: every retained message has already passed through `deliver`."""

@@ -18,6 +18,7 @@ import anyio
 from anyio.abc import ByteReceiveStream, Process
 
 from evictd.core.errors import HostError
+from evictd.core.protocol.constants import MESSAGE_LENGTH_MAX
 from evictd.infra.concurrency import in_thread
 from evictd.infra.kernel_values import read_kernel_integer
 from evictd.responder.api import TIMEOUT_SECONDS, Work
@@ -27,7 +28,7 @@ GRACE_SECONDS = 5.0
 """Time between SIGTERM and SIGKILL when the command's process group is terminated."""
 OUTPUT_DRAIN_SECONDS = 1.0
 """How long to read output after the command exits; a background child may keep the pipe open."""
-LINE_BYTES_MAX = 4_000
+LINE_BYTES_MAX = MESSAGE_LENGTH_MAX
 """Output lines are truncated to the maximum size of a report message."""
 CONCURRENT_COMMANDS_MAX = 4
 """Limit on concurrent commands per process, because the host may already be low on memory."""

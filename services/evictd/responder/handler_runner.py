@@ -34,9 +34,9 @@ from evictd.responder.handler_state_machine import (
     ActivationRules,
     ActivationState,
     CancelHandler,
+    CancelReason,
     CommitRequested,
     ConfirmCommit,
-    Ending,
     HandlerExited,
     Progressed,
     ReportRecovered,
@@ -63,9 +63,9 @@ class _Job:
         self.committed = anyio.Event()
         self.expected: datetime | None = None
 
-    def cancel(self, ending: Ending) -> None:
+    def cancel(self, cancel_reason: CancelReason) -> None:
         """Record the reason and request cancellation, without waiting for the handler to exit."""
-        self.work.ending = ending
+        self.work.ending = cancel_reason
         self.scope.cancel()
 
 
@@ -132,7 +132,7 @@ class ResponderRunner:
                 self._bus.detach(self)
                 self._bus.detach(self._external_topics)
                 for job in self._jobs.values():
-                    job.cancel(Ending.STOPPING)
+                    job.cancel(CancelReason.STOPPING)
                 self._closing.set()
 
     async def _host_handlers(self, *, task_status: TaskStatus[None]) -> None:
@@ -229,7 +229,7 @@ class ResponderRunner:
             case StartHandler(eviction=eviction, resumed=resumed):
                 self._start_job(key, eviction, resumed=resumed)
             case RunRestore(eviction=eviction):
-                self._start_job(key, eviction, resumed=True, ending=Ending.CANCELED)
+                self._start_job(key, eviction, resumed=True, cancel_reason=CancelReason.CANCELED)
             case ConfirmCommit(uid=uid):
                 if uid in self._jobs:  # the handler may have just returned
                     self._jobs[uid].committed.set()
@@ -240,9 +240,14 @@ class ResponderRunner:
                 await self._publisher.perform(key, effect)
 
     def _start_job(
-        self, key: str, eviction: Eviction, *, resumed: bool, ending: Ending | None = None
+        self,
+        key: str,
+        eviction: Eviction,
+        *,
+        resumed: bool,
+        cancel_reason: CancelReason | None = None,
     ) -> None:
-        """Start the handler or, if `ending` is set, only the cleanup of an earlier attempt."""
+        """Start the handler or, with a `cancel_reason`, only an earlier attempt's cleanup."""
         uid = eviction.metadata.uid
         work = Work(
             self._node,
@@ -252,7 +257,7 @@ class ResponderRunner:
             commit=partial(self._commit, key, uid),
             foreign=self._external_topics,
         )
-        work.ending = ending
+        work.ending = cancel_reason
         self._jobs[uid] = _Job(work)
         assert self._tasks is not None  # noqa: S101 - set by `run`
         self._tasks.start_soon(self._run_job, key, uid, self._jobs[uid])
@@ -311,7 +316,7 @@ class ResponderRunner:
                 return await self._call(self._responder.respond, work)
             return HandlerExited(uid=work.eviction.metadata.uid)
         finally:
-            if work.ending is Ending.CANCELED:
+            if work.ending is CancelReason.CANCELED:
                 with anyio.CancelScope(shield=True):
                     await self._call(self._responder.restore, work)
 

@@ -44,7 +44,7 @@ STARTED_MESSAGE = "started"
 DRY_RUN_UNSUPPORTED_MESSAGE = "skipped: this responder does not support dry runs"
 
 
-class Ending(StrEnum):
+class CancelReason(StrEnum):
     """The reason why a handler was cancelled. Also exported as `CancelReason`."""
 
     CANCELED = "canceled"
@@ -156,7 +156,7 @@ class CancelHandler(Struct, frozen=True, kw_only=True, tag=True):
     """Effect: cancel the handler of the Eviction with this UID."""
 
     uid: str
-    ending: Ending
+    ending: CancelReason
 
 
 ActivationInput: TypeAlias = (
@@ -283,8 +283,9 @@ def _on_commit_requested(state: ActivationState, uid: str, now: Now) -> Activati
 def _on_handler_exited(
     rules: ActivationRules, state: ActivationState, update: HandlerExited, now: Now
 ) -> ActivationState:
-    """Record the handler's exit. A cancelled handler is not complete even if it returned
-    normally.
+    """Record the handler's exit.
+
+    A cancelled handler is not complete even if it returned normally.
     """
     current = state.eviction
     if current is None or current.metadata.uid != update.uid:
@@ -337,13 +338,13 @@ def _reconcile_handler(rules: ActivationRules, state: ActivationState, now: Now)
     if state.phase is Phase.WORKING:
         if _is_committed(rules, state):
             return state, (ConfirmCommit(uid=uid),)
-        ending = _cancel_reason(rules, state)
-        if ending is None:
+        cancel_reason = _cancel_reason(rules, state)
+        if cancel_reason is None:
             return state, ()
         cancelling = structs.replace(
-            state, phase=Phase.CANCELLING, undone=ending is Ending.CANCELED
+            state, phase=Phase.CANCELLING, undone=cancel_reason is CancelReason.CANCELED
         )
-        return cancelling, (CancelHandler(uid=uid, ending=ending),)
+        return cancelling, (CancelHandler(uid=uid, ending=cancel_reason),)
     if state.phase is Phase.IDLE and rules.connected:
         if is_active(rules, state):
             return _start_handler(rules, state, state.eviction, now)
@@ -428,16 +429,16 @@ def _expire_state(rules: ActivationRules, state: ActivationState, now: Now) -> S
     return ActivationState(), effects
 
 
-def _cancel_reason(rules: ActivationRules, state: ActivationState) -> Ending | None:
+def _cancel_reason(rules: ActivationRules, state: ActivationState) -> CancelReason | None:
     """Return why the handler must be cancelled, or None if it may continue."""
     if state.gone_boot_seconds is not None:
-        return Ending.GONE
+        return CancelReason.GONE
     if is_active(rules, state):
-        return None if rules.connected else Ending.OUT_OF_CONTACT
+        return None if rules.connected else CancelReason.OUT_OF_CONTACT
     return (
-        Ending.CANCELED
+        CancelReason.CANCELED
         if _chain_state(rules, state) == ResponderState.CANCELED
-        else Ending.INTERRUPTED
+        else CancelReason.INTERRUPTED
     )
 
 

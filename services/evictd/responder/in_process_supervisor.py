@@ -20,12 +20,13 @@ import anyio
 import msgspec
 import structlog
 
+from evictd.core.backoff import BackOff
 from evictd.core.protocol.constants import ONLINE_STATUSES, PresenceStatus
 from evictd.infra.bus import Delivery, RetainedSnapshot, Router
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.bus.presence import Replaced, StatusVerdict
-from evictd.infra.concurrency import DECODE_ERRORS, BackOff, leaf_exceptions
+from evictd.infra.concurrency import DECODE_ERRORS, leaf_exceptions
 from evictd.infra.revision_counter import Epoch
 from evictd.responder.api import Responder
 from evictd.responder.broker_connection import (
@@ -193,7 +194,7 @@ class _EmbeddedPresence(ResponderPresence):
     def take_over(self, statuses: Iterable[WorkerStatus]) -> None:  # noqa: ARG002 - may be standalone
         """Take over the responder's registration from a previous worker process.
 
-        The epoch (a generation number; the highest wins) is raised above that worker's, but never
+        The epoch is raised above that worker's, but never
         above a standalone responder's, which must keep precedence.
         """
         if self._previous is not None and self._previous.embedded:

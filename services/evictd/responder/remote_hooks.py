@@ -24,11 +24,11 @@ from aiohttp import ClientResponse, ClientSession, ClientTimeout
 from anyio.abc import TaskGroup
 
 from evictd.core.errors import InputError, PeerError
-from evictd.core.protocol.constants import ResponderState
+from evictd.core.protocol.constants import HEARTBEAT_SECONDS, MESSAGE_LENGTH_MAX, ResponderState
 from evictd.core.topic_templates import TopicPair, render_topic, template_filter
 from evictd.core.validation.decoding import decode
 from evictd.infra.bus.workload_topics import EXTERNAL_PAYLOAD_BYTES_MAX, TopicSubscription
-from evictd.responder.api import HEARTBEAT_SECONDS, TIMEOUT_SECONDS, Work
+from evictd.responder.api import TIMEOUT_SECONDS, Work
 from evictd_schemas import Eviction, Report
 
 REQUEST_TIMEOUT_SECONDS = 60.0
@@ -43,7 +43,7 @@ RETRY_AFTER_SECONDS_MIN = 0.5
 RETRY_AFTER_SECONDS_MAX = 300.0
 """Upper bound on `Retry-After`, because the responder must keep reporting progress."""
 
-RESPONSE_BYTES_MAX = 4_000
+RESPONSE_BYTES_MAX = MESSAGE_LENGTH_MAX
 """Response bodies are truncated to the maximum size of a report message."""
 
 COMPLETE_STATUSES = (200, 201)

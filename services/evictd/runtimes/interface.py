@@ -32,8 +32,7 @@ ShouldContinue: TypeAlias = Callable[[], Awaitable[bool]]
 
 
 class StopOperation(ABC):
-    """A workload stop in progress, shared by concurrent callers that want the same workload
-    stopped.
+    """A stop in progress, shared by concurrent callers that stop the same workload.
 
     The first caller uses `run`, and the rest wait with `join`.
     """
@@ -85,9 +84,7 @@ class StopOperation(ABC):
 
     @abstractmethod
     async def _stop(self) -> StopOutcome:
-        """Terminate the workload, sending SIGKILL at `_deadline_seconds`, which `join` may move
-        earlier.
-        """
+        """Terminate the workload, with SIGKILL at `_deadline_seconds`, which may move up."""
 
 
 class WritableMount(Struct, frozen=True, kw_only=True):
@@ -250,7 +247,7 @@ class OomReporter(Protocol):
 
 
 @runtime_checkable
-class Reclaimer(Protocol):
+class SpaceReclaimer(Protocol):
     """A runtime that can reclaim disk space without stopping workloads.
 
     The `stopped` argument holds the runtime IDs of workloads stopped by evictd, or None if unknown.
@@ -262,19 +259,20 @@ class Reclaimer(Protocol):
         ...
 
     async def reclaim(
-        self, step: str, *, stopped: Collection[str] | None, go_on: ShouldContinue
+        self, step: str, *, stopped: Collection[str] | None, should_continue: ShouldContinue
     ) -> StepOutcome:
-        """Run a reclaim step while `go_on` returns True. Errors are returned in the outcome.
+        """Run a reclaim step while `should_continue` returns True.
 
-        Sizes are the runtime's estimates; the caller measures the space actually freed.
+        Errors are returned in the outcome. Sizes are the runtime's estimates; the caller measures
+        the space actually freed.
         """
         ...
 
-    async def rehearse(self, step: str, *, stopped: Collection[str] | None) -> StepOutcome:
+    async def preview_reclaim(self, step: str, *, stopped: Collection[str] | None) -> StepOutcome:
         """Dry-run a reclaim step, reporting what it would remove. Never raises."""
         ...
 
-    async def attend(self) -> None:
+    async def track_usage(self) -> None:
         """Run the background tracking that reclaim steps need, such as image usage."""
         ...
 
@@ -283,7 +281,7 @@ class Reclaimer(Protocol):
 class StoppedLister(Protocol):
     """A runtime that can check whether a stopped workload still exists."""
 
-    async def keeps(self, namespace: str, name: str, runtime_id: str) -> bool | None:
+    async def exists(self, namespace: str, name: str, runtime_id: str) -> bool | None:
         """Return whether a stopped workload, or its replacement, still exists and could be started.
 
         Returns None if the workload belongs to another runtime or the check fails. Never raises.
@@ -314,7 +312,7 @@ class DetachedWorkloads(Struct, frozen=True, kw_only=True):
 class NetworkSharer(Protocol):
     """A runtime whose workloads can share a network namespace."""
 
-    async def bereft(self, namespace: str, name: str, runtime_id: str) -> DetachedWorkloads:
+    async def find_detached(self, namespace: str, name: str, runtime_id: str) -> DetachedWorkloads:
         """Find workloads still in the network namespace of this workload's previous instance.
 
         Errors are returned in the result, not raised.

@@ -35,8 +35,7 @@ class StateFile:
         self._last_problem = ""
 
     async def read(self, decode: Callable[[bytes], T | None], timeout_seconds: float) -> T | None:
-        """Return the decoded content, or None if the file is missing or invalid or reading times
-        out.
+        """Return the decoded content, or None if it is missing, invalid or too slow to read.
 
         `decode` runs in a thread and may raise `ValueError`.
         """

@@ -57,7 +57,7 @@ def restore_causal_order(messages: Iterable[NumberedMessage]) -> Iterator[Number
 
 
 def _identify(message: RecordedMessage) -> _Sample | None:
-    parsed = topics.place(message.topic)
+    parsed = topics.parse(message.topic)
     if parsed is None or parsed.kind not in STAGES:
         return None
     try:

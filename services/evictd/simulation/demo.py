@@ -70,7 +70,7 @@ class DrainResponder:
         return (topics.EVICTION.everywhere(self._node),)
 
     def deliver(self, delivery: Delivery) -> None:
-        parsed = topics.place(delivery.topic)
+        parsed = topics.parse(delivery.topic)
         if parsed is None or self._tasks is None:
             return
         eviction = (
@@ -84,9 +84,7 @@ class DrainResponder:
             self._draining.pop(eviction.metadata.uid).cancel()
 
     def listed(self, listing: RetainedSnapshot) -> None:
-        """Do nothing once all retained messages have arrived: this responder has no state to
-        recover.
-        """
+        """Do nothing: this responder has no state to recover."""
 
     async def run(self) -> None:
         """Respond to Evictions until cancelled."""
@@ -164,9 +162,7 @@ def build_machine(*, drains: bool = True) -> SimulatedMachine:
 
 
 def rules_for(node: str) -> Callable[[str], Rules | None]:
-    """Return a function that maps `node` to the demo's eviction settings, and other nodes
-    to None.
-    """
+    """Return a function that maps `node` to the demo's rules, and other nodes to None."""
     return lambda name: _build_rules(node) if name == node else None
 
 
@@ -211,7 +207,7 @@ class EventPrinter:
         )
 
     def deliver(self, delivery: Delivery) -> None:
-        parsed = topics.place(delivery.topic)
+        parsed = topics.parse(delivery.topic)
         if parsed is None or not delivery.payload:
             return
         message = msgspec.json.decode(delivery.payload, type=parsed.kind.message)

@@ -20,10 +20,10 @@ from msgspec import UNSET, Struct, inspect
 
 from evictd.collector.sources import memory, pids, psi
 from evictd.config import (
+    ConfigProblem,
     ConfigurationError,
     KeyPath,
     Loaded,
-    Problem,
     SourceLocation,
     bytes_of,
     load,
@@ -289,7 +289,7 @@ class _ScenarioLoader:
         except InputError as error:
             location = root.place if section is None else section.place
             self._reader.problems.append(
-                Problem(place=location, path=(CONFIGURATION,), text=str(error))
+                ConfigProblem(place=location, path=(CONFIGURATION,), text=str(error))
             )
         return None
 
@@ -335,8 +335,7 @@ class _ScenarioLoader:
         return self._apply_source(step, (*path, sources[0])) if sources else step
 
     def _apply_source(self, step: Step, path: KeyPath) -> Step:
-        """Fill a scenario step's readings from its `/proc` snapshot, kubelet Summary or
-        Observation.
+        """Fill a step's readings from its `/proc` snapshot, kubelet Summary or Observation.
 
         Values that the step lists under `signals` take precedence.
         """

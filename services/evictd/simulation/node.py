@@ -18,6 +18,7 @@ from uuid import UUID, uuid5
 import anyio
 import msgspec
 
+from evictd.app.extensions import NodeExtensions
 from evictd.controller.service import Controller
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import SIMULATED_MACHINE
@@ -35,7 +36,7 @@ from evictd.infra.revision_counter import Epoch
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.inbox import Inbox
 from evictd.infra.worker.supervisor import Process, WorkerSpec, run_workers
-from evictd.responder.builtin.policy.state import ResponderEffect, ResponderState
+from evictd.responder.builtin.policy.state import ResponderEffect, StopState
 from evictd.responder.builtin.service import DefaultResponder
 from evictd.runtimes import Change, ChangeKind, Listing, Workload
 from evictd_schemas import (
@@ -345,9 +346,7 @@ class SimulatedNode:
     journals: dict[Role, Journal[Any, Any]] = field(default_factory=dict)
 
     def worker(self, role: Role) -> Worker:
-        """Create a worker as if it had restarted, keeping its journal and raising its restart
-        counter.
-        """
+        """Create a worker as after a restart, keeping its journal and raising its epoch."""
         self.epoch += 1
         inbox: Inbox[Any] = Inbox(self.clock)
         context: WorkerContext[Any, Any, Any] = WorkerContext(
@@ -402,7 +401,7 @@ async def run_simulated_node(
         WorkerSpec(
             role=Role.RESPONDER,
             build=lambda context: DefaultResponder(context, (machine,)),
-            state=ResponderState,
+            state=StopState,
             effects=ResponderEffect,
             home_only=True,
         ),
@@ -413,6 +412,7 @@ async def run_simulated_node(
         rules=rules,
         state_folder=state_directory,
         machine=SIMULATED_MACHINE,
+        extensions=NodeExtensions(),
     )
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(_stop_on_signal, stopping)

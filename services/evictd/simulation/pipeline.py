@@ -44,15 +44,11 @@ class DecisionPipeline:
         self.evaluate(ObservationUpdate(observation=received), now)
 
     def apply_order_status(self, status: OrderStatus, now: Now) -> None:
-        """Report the result of a simulated action, such as a disk cleanup, to the threshold
-        evaluator.
-        """
+        """Report the result of a simulated order to the evaluator."""
         self.evaluate(ReclaimUpdate(status=round_trip(status)), now)
 
     def evaluate(self, update: EvaluatorInput, now: Now) -> None:
-        """Feed one input to the threshold evaluator, and pass any pressure update to the
-        evictor.
-        """
+        """Feed one input to the evaluator, and pass any pressure update to the evictor."""
         self.evaluator_state, effects = evaluate(self.rules, self.evaluator_state, update, now)
         for effect in effects:
             if isinstance(effect, Publish) and isinstance(effect.message, Pressure):
@@ -61,9 +57,7 @@ class DecisionPipeline:
                 self._perform(Role.EVALUATOR, effect, now)
 
     def decide(self, update: EvictorInput | Tick, now: Now) -> None:
-        """Feed one input to the eviction logic, and dispatch the messages and timers it
-        produces.
-        """
+        """Feed one input to the evictor, and dispatch its effects."""
         self.evictor_state, effects = decide(self.rules, self.evictor_state, update, now)
         for effect in effects:
             self._perform(Role.EVICTOR, effect, now)

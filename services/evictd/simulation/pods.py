@@ -102,9 +102,7 @@ def _name(entry: PodEntry) -> Name:
 
 
 def build_pod(entry: PodEntry, instance: int = 1) -> Pod:
-    """Convert a scenario entry to a Pod, deriving a missing UID from its name and
-    instance number.
-    """
+    """Convert a scenario entry to a Pod, deriving a missing UID from its name and instance."""
     values: dict[str, Any] = {key: value for key, value in entry.items() if key not in SHORT_FORMS}
     values.setdefault("namespace", "default")
     if not values.get("uid"):

@@ -14,6 +14,7 @@ import msgspec
 from msgspec import Struct, structs
 
 from evictd.config import rules_of
+from evictd.core.bounded import drop_oldest
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.effects import BusEffect, Publish, Tick, without_revision
@@ -40,7 +41,7 @@ from evictd.simulation.lost_statuses import LostStatuses
 from evictd.simulation.recording import RULES_REVISION, RecordedMessage, Recording
 from evictd_schemas import Decision, Observation, Pressure, topics
 from evictd_schemas.configuration import Configuration
-from evictd_schemas.topics import Place
+from evictd_schemas.topics import ParsedTopic
 
 OBSERVATIONS_MAX = 100
 """Observations kept per node. A healthy worker never lags further behind than this."""
@@ -75,9 +76,7 @@ class Report(Struct, frozen=True, kw_only=True):
 
 
 def _kind_of(recording: Recording, node: str) -> NodeKind:
-    """Return whether a recorded node is a real host or a demo node, based on its worker
-    statuses.
-    """
+    """Return whether a recorded node is a real host or a demo, from its worker statuses."""
     workers = topics.WORKER.everywhere(node)
     statuses = (
         read_status(line.content) for line in recording.lines if topics.matches(workers, line.topic)
@@ -90,7 +89,7 @@ def replay(recording: Recording, configuration: Configuration | None = None) -> 
     effective = recording.header.configuration if configuration is None else configuration
     nodes: dict[str, _NodeReplay] = {}
     for number, line in restore_causal_order(enumerate(recording.lines, start=2)):
-        parsed = topics.place(line.topic)
+        parsed = topics.parse(line.topic)
         if parsed is not None:
             if parsed.node not in nodes:
                 nodes[parsed.node] = _NodeReplay(
@@ -140,14 +139,14 @@ class _NodeReplay:
         self._requests: dict[str, Any] = {}
         self._lost_statuses = LostStatuses()
         self._recovery: Recovery | None = Recovery()
-        self._handlers: dict[str, Callable[[int, RecordedMessage, Place[Any], Any], None]] = {
+        self._handlers: dict[str, Callable[[int, RecordedMessage, ParsedTopic[Any], Any], None]] = {
             topics.OBSERVATION.path: self._on_observation,
             topics.PRESSURE.path: self._on_pressure,
             topics.DECISION.path: self._on_decision,
             topics.REQUEST.path: self._on_request,
         }
 
-    def process(self, number: int, line: RecordedMessage, parsed: Place[Any]) -> None:
+    def process(self, number: int, line: RecordedMessage, parsed: ParsedTopic[Any]) -> None:
         """Process a recorded message, ignoring undecodable payloads as the workers did."""
         message = None
         if line.content:
@@ -164,28 +163,25 @@ class _NodeReplay:
             self._on_other_message(line, parsed, message)
 
     def _recover(self, now: Now) -> None:
-        """Rebuild the evictor's state from the recording's retained messages, once, as at
-        startup.
-        """
+        """Rebuild the evictor's state from the retained messages, once, as at startup."""
         recovery, self._recovery = self._recovery, None
         if recovery is not None:
             for _, update in recovery.complete():
                 self._step(update, now)
 
     def _on_observation(
-        self, _number: int, line: RecordedMessage, parsed: Place[Any], message: Any
+        self, _number: int, line: RecordedMessage, parsed: ParsedTopic[Any], message: Any
     ) -> None:
         if message is None or observation_problems(parsed.node, message, self._view):
             return
         self._view = merge_observation(self._view, message)
         self._observations[sequence_of(message)] = (message, self._view)
-        while len(self._observations) > OBSERVATIONS_MAX:
-            del self._observations[next(iter(self._observations))]
+        drop_oldest(self._observations, OBSERVATIONS_MAX)
         if line.listed:
             self._evaluate(ObservationUpdate(observation=message, listed=True), _receipt_time(line))
 
     def _on_pressure(
-        self, number: int, line: RecordedMessage, _parsed: Place[Any], message: Any
+        self, number: int, line: RecordedMessage, _parsed: ParsedTopic[Any], message: Any
     ) -> None:
         if not isinstance(message, Pressure):
             return
@@ -211,8 +207,7 @@ class _NodeReplay:
     def _recompute_pressure(
         self, recorded: Pressure, previous: Pressure | None, now: Now
     ) -> Pressure | None:
-        """Recompute a recorded Pressure message by evaluating the thresholds on the same host
-        sample.
+        """Recompute a recorded Pressure from the same observation.
 
         If there is no new sample, simulate the evaluator's timer instead.
         """
@@ -223,7 +218,7 @@ class _NodeReplay:
         return self._evaluate(ObservationUpdate(observation=sample[0]), now)
 
     def _on_decision(
-        self, number: int, line: RecordedMessage, _parsed: Place[Any], message: Any
+        self, number: int, line: RecordedMessage, _parsed: ParsedTopic[Any], message: Any
     ) -> None:
         if not isinstance(message, Decision):
             return
@@ -309,7 +304,7 @@ class _NodeReplay:
             self._step(update, now)
 
     def _on_request(
-        self, _number: int, line: RecordedMessage, parsed: Place[Any], message: Any
+        self, _number: int, line: RecordedMessage, parsed: ParsedTopic[Any], message: Any
     ) -> None:
         """Remember the evictor's recorded eviction requests, to reload them at a simulated restart.
 
@@ -324,7 +319,9 @@ class _NodeReplay:
             if line.listed and self._recovery is not None:
                 self._recovery.request(line.topic, message)
 
-    def _on_other_message(self, line: RecordedMessage, parsed: Place[Any], message: Any) -> None:
+    def _on_other_message(
+        self, line: RecordedMessage, parsed: ParsedTopic[Any], message: Any
+    ) -> None:
         """Feed a recorded message, such as a status or operator command, to the replayed evictor.
 
         Retained statuses are deferred until the requests that they refer to have been loaded.

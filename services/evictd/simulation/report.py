@@ -79,9 +79,7 @@ class Timeline:
 
     @property
     def has_pending(self) -> bool:
-        """Whether any eviction requests, events or disk cleanup steps are waiting for an output
-        row.
-        """
+        """Whether any requests, events or reclaim steps are waiting for an output row."""
         return bool(self._requests or self._messages or self._reclaim)
 
     def add_message(self, message: str) -> None:
@@ -95,9 +93,7 @@ class Timeline:
             self._messages.append(f"{event.data['reason']}: {event.data['message']}")
 
     def add_order(self, order: Order) -> None:
-        """Add a command to free disk space, or to restore or forget a pod, to the simulation
-        output.
-        """
+        """Add an order to the output."""
         self._reclaim = order.steps
         if order.target is not None:
             action = "forget" if order.kind == OrderKind.FORGET else "restore"
@@ -119,9 +115,7 @@ class Timeline:
     def add_entry(
         self, seconds: float, pipeline: DecisionPipeline, decision: Decision | None
     ) -> None:
-        """Append an output row with the current resource readings and buffered requests
-        and events.
-        """
+        """Append a row with the current readings and the buffered requests and events."""
         evaluated = pipeline.evaluator_state.judged
         readings = {} if evaluated is None else evaluated.signals
         self.entries.append(
@@ -139,9 +133,7 @@ class Timeline:
         self._requests, self._messages, self._reclaim = [], [], ()
 
     def flush(self) -> None:
-        """Move the buffered eviction requests and events to the last row of the
-        simulation output.
-        """
+        """Move the buffered requests and events to the last row."""
         last = self.entries[-1]
         self.entries[-1] = msgspec.structs.replace(
             last,

@@ -14,7 +14,7 @@ from uuid import NAMESPACE_OID, uuid5
 
 from msgspec import Struct
 
-from evictd.config import ConfigurationError, Problem
+from evictd.config import ConfigProblem, ConfigurationError
 from evictd.core.admission import is_admitted
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
 from evictd.core.observations import observation_problems
@@ -24,8 +24,12 @@ from evictd.core.pods import (
     restore_memory_bytes,
     restore_process_count,
 )
-from evictd.core.protocol.constants import ConditionReason, ConditionStatus, Intent
-from evictd.core.protocol.constants import ConditionType as RequestConditionType
+from evictd.core.protocol.constants import (
+    ConditionReason,
+    ConditionStatus,
+    Intent,
+    RequestConditionType,
+)
 from evictd.core.signals.names import ConditionType, Resource, resource_of
 from evictd.core.time import Now
 from evictd.core.workload_policy import EvictionAction, allows_restart
@@ -128,9 +132,7 @@ class SimulatedExecutor:
         return [stop.due_seconds for stop in self._stops]
 
     def settle(self) -> None:
-        """Send the queued results of simulated actions to the evictor, including any they
-        trigger.
-        """
+        """Send queued results to the evictor, including any that they trigger."""
         for _ in range(REPLIES_MAX):
             if not self._replies:
                 return
@@ -243,9 +245,7 @@ class SimulatedExecutor:
     def _report(
         self, order: Order, name: str, state: str, steps: tuple[StepOutcome, ...] = ()
     ) -> None:
-        """Report the result of a simulated cleanup, restore or forget to the evaluator
-        and evictor.
-        """
+        """Report the result of a simulated order to the evaluator and the evictor."""
         status = OrderStatus(
             order_uid=order.uid, state=state, steps=steps, finished=self._time.moment
         )
@@ -273,9 +273,7 @@ class SimulatedExecutor:
         )
 
     def _build_stopped_record(self, stop: PendingStop) -> Stopped | None:
-        """Build the record needed to restore an evicted pod, or None if the pod has
-        already exited.
-        """
+        """Build the `Stopped` record of an evicted pod, or None if it has already exited."""
         pod = self._pods.find_pod(stop.pod)
         if pod is None:
             return None
@@ -291,9 +289,7 @@ class SimulatedExecutor:
         )
 
     def _publish_stopped(self, pod: PodReference, stopped: Stopped | None) -> None:
-        """Notify the evictor that a pod was stopped and can be restored; None deletes
-        that record.
-        """
+        """Give the evictor a pod's `Stopped` record; None deletes it."""
         update = StoppedUpdate(namespace=pod.namespace, name=pod.name, stopped=stopped)
         self._pipeline.decide(update, self._time.now)
 
@@ -400,7 +396,7 @@ class ScenarioRunner:
         self._update_pods(step)
         for name, command in form.wishes.items():
             levels = {"domain": "evictd.io", "key": "simulation", "name": name}
-            topic = topics.WISH.at(self._rules.node, **levels)
+            topic = topics.OPERATOR_COMMAND.at(self._rules.node, **levels)
             self._pipeline.decide(CommandUpdate(topic=topic, wish=command), self._time.now)
 
     def _update_pods(self, step: Step) -> None:
@@ -490,4 +486,4 @@ class ScenarioRunner:
 
 
 def _step_error(step: Step, field: str, reason: str) -> ConfigurationError:
-    return ConfigurationError([Problem(place=step.place, path=(), text=f"{field}: {reason}")])
+    return ConfigurationError([ConfigProblem(place=step.place, path=(), text=f"{field}: {reason}")])

@@ -11,13 +11,21 @@ from typing import Any, TypeAlias
 import msgspec
 from msgspec import Struct, field
 
-from evictd.config import Problem, SourceLocation
+from evictd.config import ConfigProblem, SourceLocation
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.kubelet_summary import NodeSummary, Summary, notifier_usage_bytes, readings
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE
 from evictd.core.signals.thresholds import ThresholdComparator
 from evictd.runtimes.settings import SettingsFor
-from evictd_schemas import Layout, Number, Pod, PodStatistics, Resources, SignalReading, Wish
+from evictd_schemas import (
+    Layout,
+    Number,
+    OperatorCommand,
+    Pod,
+    PodStatistics,
+    Resources,
+    SignalReading,
+)
 from evictd_schemas.common import Timestamp
 from evictd_schemas.section import Section
 
@@ -154,7 +162,7 @@ class StepForm(Section, frozen=True, kw_only=True):
     """Pods to remove, as `namespace/name` or `name`."""
     pods_complete: bool = True
     reclaim: ReclaimForm | None = None
-    wishes: dict[str, Wish | None] = field(default_factory=dict)
+    wishes: dict[str, OperatorCommand | None] = field(default_factory=dict)
     reboot: bool = False
     wall_clock: Number | str = 0
     """How far to move the wall clock forward. The boot clock is unaffected."""
@@ -236,7 +244,7 @@ class Scenario(Struct, frozen=True, kw_only=True):
     pods: tuple[PodEntry, ...]
     admission_pods: tuple[PodEntry, ...]
     steps: tuple[Step, ...]
-    warnings: tuple[Problem, ...] = ()
+    warnings: tuple[ConfigProblem, ...] = ()
     """Warnings from loading the scenario's configuration."""
 
 

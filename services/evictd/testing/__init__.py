@@ -11,7 +11,7 @@ from evictd.infra.bus import Router
 from evictd.infra.clock import LoopClock
 from evictd.runtimes import Change, ChangeKind, Listing, Workload
 from evictd.testing.fake_runtime import FakeRuntime
-from evictd.testing.harness import Stage, staged
+from evictd.testing.harness import ResponderHarness, responder_harness
 
 __all__ = [
     "Change",
@@ -31,5 +31,6 @@ __all__ = [
     "staged",
 ]
 
-ResponderHarness = Stage
-responder_harness = staged
+# The names of release 0.1.0 remain supported.
+Stage = ResponderHarness
+staged = responder_harness

@@ -10,6 +10,7 @@ from itertools import count
 import anyio
 from msgspec import structs
 
+from evictd.core.bounded import store_recent
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.runtimes import Change, ChangeKind, Listing, Workload, instance_uid
 from evictd_schemas import Pod, PodReference
@@ -81,9 +82,7 @@ class FakeRuntime:
     def end(self, namespace: str, name: str) -> None:
         """Simulate a workload exiting without evictd stopping it."""
         instance = self._running.pop((namespace, name))
-        if len(self._exited) >= ENDED_MAX:
-            self._exited.pop(next(iter(self._exited)))
-        self._exited[namespace, name] = instance
+        store_recent(self._exited, (namespace, name), instance, ENDED_MAX)
         instance.exited = True
         instance.end_by(0.0)
         runtime_id = instance.workload.pod.runtime_id
@@ -141,7 +140,7 @@ class FakeRuntime:
         self.begin(ended.workload.pod, stops_in_seconds=ended.stops_in_seconds)
         return StartOutcome(result=StartResult.STARTED)
 
-    async def keeps(self, namespace: str, name: str, runtime_id: str) -> bool | None:
+    async def exists(self, namespace: str, name: str, runtime_id: str) -> bool | None:
         """Return whether the workload still exists, either running or exited."""
         del runtime_id
         return (namespace, name) in self._running or (namespace, name) in self._exited

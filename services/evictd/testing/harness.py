@@ -20,6 +20,7 @@ from anyio.abc import TaskGroup
 from msgspec import structs
 
 from evictd.controller.service import Controller
+from evictd.core.backoff import BackOff
 from evictd.core.compiled_config import Mode, Rules
 from evictd.infra.bus import Delivery, RetainedSnapshot, Router
 from evictd.infra.clock import LoopClock
@@ -61,7 +62,7 @@ UNTIL_SECONDS = 7_200.0
 """Default timeout of `until`, long enough for the deadlines of three responders to expire."""
 
 
-class Stage:
+class ResponderHarness:
     """An in-memory node for testing a responder. Also exported as `ResponderHarness`.
 
     `name` arguments are workload names in the namespace `shop`.
@@ -210,11 +211,10 @@ class Stage:
 
     async def until(self, holds: Callable[[], object], seconds: float = UNTIL_SECONDS) -> None:
         """Wait until `holds()` is true. Raises `TimeoutError` after `seconds`."""
-        pause_seconds = POLL_SECONDS
+        back_off = BackOff(POLL_SECONDS, POLL_SECONDS_MAX)
         with anyio.fail_after(seconds):
-            while not holds():
-                await anyio.sleep(pause_seconds)
-                pause_seconds = min(2 * pause_seconds, POLL_SECONDS_MAX)
+            while not holds():  # noqa: ASYNC110 - an arbitrary condition has no event
+                await anyio.sleep(back_off.pause_seconds())
 
     async def settle(self) -> None:
         """Sleep briefly so that the controller and responder process their queued messages."""
@@ -295,13 +295,13 @@ class Stage:
 
 
 @asynccontextmanager
-async def staged(responder: Responder) -> AsyncIterator[Stage]:
+async def responder_harness(responder: Responder) -> AsyncIterator[ResponderHarness]:
     """Run a responder on an in-memory node for the duration of the block.
 
     Also exported as `responder_harness`.
     """
     async with anyio.create_task_group() as tasks:
-        harness = Stage(responder, tasks)
+        harness = ResponderHarness(responder, tasks)
         harness.bus.attach(harness)
         tasks.start_soon(harness.controller().run)
         await harness.settle()

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from msgspec import Struct
 
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.admission import is_admitted
 from evictd.core.compiled_config import Rules
 from evictd.core.pods import MEMORY
@@ -38,15 +38,15 @@ class Admission(Struct, frozen=True, kw_only=True, rename="camel"):
     headroom_bytes: int | None = None
 
 
-def explain_outdated(mirror: Mirror, node: str, now: datetime) -> str:
+def explain_outdated(cache: Cache, node: str, now: datetime) -> str:
     """Explain why a node's published pressure cannot decide an admission; empty if it can."""
-    if problem := explain_unreachable(mirror, node, now):
+    if problem := explain_unreachable(cache, node, now):
         return problem
-    observation, pressure = mirror.get(topics.OBSERVATION, node), mirror.get(topics.PRESSURE, node)
+    observation, pressure = cache.get(topics.OBSERVATION, node), cache.get(topics.PRESSURE, node)
     if observation is None or pressure is None:
         return f"node {node} has not reported its pressure"
     evaluated = pressure.time if pressure.observed is None else pressure.observed.time
-    if (observation.time - evaluated).total_seconds() > get_silence_limit_seconds(mirror, node):
+    if (observation.time - evaluated).total_seconds() > get_silence_limit_seconds(cache, node):
         return "the evaluator has stopped evaluating observations"
     return _explain_unknown_memory(pressure)
 

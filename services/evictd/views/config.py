@@ -13,7 +13,7 @@ import msgspec
 
 from evictd.config.compile import override_of, rules_of, served_patterns, settings_of
 from evictd.config.credential_redaction import redact_for_display
-from evictd.config.errors import KeyPath, Note, Problem, path_text
+from evictd.config.errors import ConfigProblem, KeyPath, Note, path_text
 from evictd.config.loader import Loaded
 from evictd.config.profiles import (
     OWNED,
@@ -105,7 +105,7 @@ def threshold_rows(rules: Rules, observation: Observation) -> Iterator[Threshold
         )
 
 
-def host_warnings(loaded: Loaded, observation: Observation) -> tuple[Problem, ...]:
+def host_warnings(loaded: Loaded, observation: Observation) -> tuple[ConfigProblem, ...]:
     """Return warnings about settings that do not fit the observed host or its workloads."""
     configuration, node = loaded.configuration, observation.node
     rules, settings = rules_of(configuration, node), settings_of(configuration, node)

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
-from evictd.client import Found, Mirror
+from evictd.client import Cache, CacheEntry
 from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.protocol.responders import active_responder
 from evictd.core.signals.names import MEMORY_AVAILABLE
@@ -31,11 +31,11 @@ from evictd.views.responders import format_chain
 from evictd.views.workloads import find_evicting_uids, format_verdict, memory_used
 from evictd_schemas import (
     Condition,
+    DiskDecline,
     Event,
     Eviction,
     EvictionRequest,
     EvictionStatus,
-    Loss,
     Pod,
     topics,
 )
@@ -62,7 +62,7 @@ def format_field(label: str, value: object) -> str:
     return f"{label + ':':<{LABEL_WIDTH}}{sanitize_text(str(value))}"
 
 
-def describe_eviction(eviction: Found[Eviction], now: datetime) -> Iterator[str]:
+def describe_eviction(eviction: CacheEntry[Eviction], now: datetime) -> Iterator[str]:
     """Yield an Eviction's target, requesters, conditions and responder chain."""
     status, metadata = eviction.message.status, eviction.message.metadata
     pod = eviction.message.spec.target.pod
@@ -90,10 +90,10 @@ def describe_eviction(eviction: Found[Eviction], now: datetime) -> Iterator[str]
     yield from format_chain(status.target_responders, status.responders, now)
 
 
-def describe_responder(mirror: Mirror, item: Item, now: datetime) -> Iterator[str]:
+def describe_responder(cache: Cache, item: Item, now: datetime) -> Iterator[str]:
     """Yield a responder's settings and each Eviction in which it is Active."""
     yield from map(format_field, RESPONDER_LABELS, (*item.cells, *item.wide))
-    for eviction in mirror.objects(topics.EVICTION, item.cells[0]):
+    for eviction in cache.objects(topics.EVICTION, item.cells[0]):
         active = active_responder(eviction.message.status.target_responders)
         if active is not None and active.name == item.name:
             yield ""
@@ -131,10 +131,10 @@ def _format_conditions(conditions: Iterable[Condition], now: datetime) -> Iterat
 
 
 def describe_request(
-    mirror: Mirror, request: Found[EvictionRequest], now: datetime
+    cache: Cache, request: CacheEntry[EvictionRequest], now: datetime
 ) -> Iterator[str]:
     """Yield an eviction request's spec, its status and the resulting Eviction."""
-    spec, status = request.message.spec, get_request_status(mirror, request)
+    spec, status = request.message.spec, get_request_status(cache, request)
     pod = spec.target.pod
     yield format_field("Request", request.place.namespaced_name)
     yield format_field("Node", request.place.node)
@@ -159,25 +159,25 @@ def describe_request(
     yield format_field("Received", _format_time(status.creation_timestamp, now))
     yield ""
     yield from _format_conditions(status.conditions, now)
-    yield from _describe_resulting_eviction(mirror, request, now)
+    yield from _describe_resulting_eviction(cache, request, now)
 
 
 def _describe_resulting_eviction(
-    mirror: Mirror, request: Found[EvictionRequest], now: datetime
+    cache: Cache, request: CacheEntry[EvictionRequest], now: datetime
 ) -> Iterator[str]:
-    status = get_request_status(mirror, request)
+    status = get_request_status(cache, request)
     if status is None or status.eviction is None:
         return
-    for eviction in mirror.objects(topics.EVICTION, request.place.node):
+    for eviction in cache.objects(topics.EVICTION, request.place.node):
         if eviction.message.metadata.uid == status.eviction.uid:
             yield ""
             yield from describe_eviction(eviction, now)
 
 
-def describe_workload(mirror: Mirror, node: str, pod: Pod, now: datetime) -> Iterator[str]:
+def describe_workload(cache: Cache, node: str, pod: Pod, now: datetime) -> Iterator[str]:
     """Yield a workload's settings, resource usage, latest rank and Evictions."""
-    observation = mirror.get(topics.OBSERVATION, node)
-    decision = mirror.get(topics.DECISION, node)
+    observation = cache.get(topics.OBSERVATION, node)
+    decision = cache.get(topics.DECISION, node)
     ranking = () if decision is None else decision.ranking
     rank = next((index for index, row in enumerate(ranking) if row.pod.uid == pod.uid), None)
     yield format_field("Workload", qualified_name(pod))
@@ -185,7 +185,7 @@ def describe_workload(mirror: Mirror, node: str, pod: Pod, now: datetime) -> Ite
     yield format_field("UID", pod.uid)
     yield format_field("Runtime", f"{pod.runtime or EMPTY_CELL} {pod.runtime_id}".rstrip())
     yield format_field(
-        "State", "Leaving" if pod.uid in find_evicting_uids(mirror, node) else pod.phase
+        "State", "Leaving" if pod.uid in find_evicting_uids(cache, node) else pod.phase
     )
     yield format_field("Started", _format_time(pod.start_time, now))
     yield format_field("Priority", pod.priority or 0)
@@ -203,7 +203,7 @@ def describe_workload(mirror: Mirror, node: str, pod: Pod, now: datetime) -> Ite
         row = ranking[rank]
         position = f"number {rank + 1} of {decision.ranking_total} for {decision.signal}"
         yield format_field("Last decision", f"{format_verdict(pod, row)}, {position}: {row.why}")
-    for eviction in mirror.objects(topics.EVICTION, node):
+    for eviction in cache.objects(topics.EVICTION, node):
         target = eviction.message.spec.target.pod
         if target is not None and target.uid == pod.uid:
             yield ""
@@ -221,7 +221,7 @@ def format_protection(pod: Pod) -> str:
     return (" and ".join(words) or "no") + through
 
 
-def _format_usage(pod: Pod, losses: Sequence[Loss]) -> Iterator[str]:
+def _format_usage(pod: Pod, losses: Sequence[DiskDecline]) -> Iterator[str]:
     request = format_amount(MEMORY_AVAILABLE, pod.requests.get("memory"))
     limit = format_amount(MEMORY_AVAILABLE, pod.limits.get("memory"))
     usage = format_amount(MEMORY_AVAILABLE, memory_used(pod))

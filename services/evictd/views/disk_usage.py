@@ -18,7 +18,7 @@ from evictd.evictor.disk.growth import growth_of
 from evictd.evictor.disk.selection import describe_growth, format_rate, format_writes
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot
 from evictd.views.formatting import EMPTY_CELL, format_age, format_list
-from evictd_schemas import Loss, Pod, ReclaimOutcome, StepOutcome
+from evictd_schemas import DiskDecline, Pod, ReclaimOutcome, StepOutcome
 
 WRITES_COLUMN = "WRITES"
 USAGE_ERRORS_MAX = 3
@@ -37,11 +37,11 @@ def _describe_pressure(snapshot: NodeSnapshot, explanation: Explanation) -> Iter
     if decision is not None and decision.signal == explanation.signal:
         yield f"decided {format_age(decision.time, now)} ago: {decision.action}: {decision.reason}"
     yield from _describe_reclaim(explanation, now)
-    errors = Counter(entry.pod.disk_usage_error for entry in explanation.places)
+    errors = Counter(entry.pod.disk_usage_error for entry in explanation.entries)
     del errors[None]
     if resource_of(explanation.signal) in DISK_RESOURCES:
         for error, count in errors.most_common(USAGE_ERRORS_MAX):
-            affected = f"{count} of {len(explanation.places)} workloads"
+            affected = f"{count} of {len(explanation.entries)} workloads"
             yield f"disk usage is unknown or incomplete for {affected}: {error}"
     if explanation.spared:
         if not errors or explanation.loss or any(row.usage for row in explanation.ranking):
@@ -61,18 +61,18 @@ def describe_disk_growth(
     """Yield how fast a workload fills each filesystem and how that affects its selection."""
     if explanation.spared:
         yield _explain_growth(explanation, uid)
-    for loss in snapshot.state.losses:
-        growth = growth_of(loss, uid)
-        if growth is not None and loss != explanation.loss:
-            yield f"{loss.signal}: {format_writes(loss.signal, growth)}"
+    for decline in snapshot.state.losses:
+        growth = growth_of(decline, uid)
+        if growth is not None and decline != explanation.loss:
+            yield f"{decline.signal}: {format_writes(decline.signal, growth)}"
 
 
-def format_write_rates(losses: Sequence[Loss], uid: str) -> str:
+def format_write_rates(losses: Sequence[DiskDecline], uid: str) -> str:
     """Format the rates at which a workload consumes bytes and inodes on each filesystem."""
     return format_list(
-        format_rate(loss.signal, growth.per_second)
-        for loss in losses
-        if (growth := growth_of(loss, uid)) is not None
+        format_rate(decline.signal, growth.per_second)
+        for decline in losses
+        if (growth := growth_of(decline, uid)) is not None
     )
 
 
@@ -112,7 +112,7 @@ def build_disk_document(explanation: Explanation) -> dict[str, Any]:
 
 
 def _explain_growth(explanation: Explanation, uid: str) -> str:
-    entry = explanation.places[explanation.place_of(uid)]
+    entry = explanation.entries[explanation.index_of(uid)]
     growth = growth_of(explanation.loss, uid)
     if growth is None and entry.pod.disk_usage_error and not entry.usage:
         return "its growth is unknown because its disk usage cannot be measured"
@@ -123,13 +123,15 @@ def _explain_growth(explanation: Explanation, uid: str) -> str:
     return describe_growth(explanation.loss, growth)
 
 
-def _describe_loss(signal: str, loss: Loss | None) -> str:
-    if loss is None:
+def _describe_loss(signal: str, decline: DiskDecline | None) -> str:
+    if decline is None:
         return "write rates are unknown until disk usage has been scanned twice"
-    if loss.lost <= 0:
-        return f"disk usage did not grow in {loss.seconds:.0f} s"
-    total, unknown = (format_with_unit(signal, part) for part in (loss.lost, loss.unattributed))
-    return f"disk usage grew by {total} in {loss.seconds:.0f} s, {unknown} of it unattributed"
+    if decline.lost <= 0:
+        return f"disk usage did not grow in {decline.seconds:.0f} s"
+    total, unknown = (
+        format_with_unit(signal, part) for part in (decline.lost, decline.unattributed)
+    )
+    return f"disk usage grew by {total} in {decline.seconds:.0f} s, {unknown} of it unattributed"
 
 
 def _describe_reclaim(explanation: Explanation, now: datetime) -> Iterator[str]:

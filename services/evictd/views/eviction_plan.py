@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.controller.responder_chain_preview import ChainPreview, PlannedResponder, preview_chain
 from evictd.core.compiled_config import Budget
 from evictd.core.formatting import qualified_name
@@ -39,20 +39,20 @@ class EvictionPlan:
     budgets: Sequence[tuple[Budget, str | None]] = ()
 
 
-def build_plan(mirror: Mirror, node: str, pod: Pod, budgets: Sequence[Budget]) -> EvictionPlan:
+def build_plan(cache: Cache, node: str, pod: Pod, budgets: Sequence[Budget]) -> EvictionPlan:
     """Work out which responders would run, and which budgets apply, if a workload were evicted."""
     return EvictionPlan(
         node=node,
         pod=pod,
-        chain=preview_chain(EVICTD, pod, _index_registrations(mirror, node)),
-        budgets=tuple(check_budgets(budgets, pod, list_node_workloads(mirror, node))),
+        chain=preview_chain(EVICTD, pod, _index_registrations(cache, node)),
+        budgets=tuple(check_budgets(budgets, pod, list_node_workloads(cache, node))),
     )
 
 
-def list_node_workloads(mirror: Mirror, node: str) -> NodeWorkloads:
+def list_node_workloads(cache: Cache, node: str) -> NodeWorkloads:
     """Collect a node's observed and stopped workloads for the disruption budget check."""
-    observation = mirror.get(topics.OBSERVATION, node)
-    stopped = mirror.objects(topics.STOPPED, node)
+    observation = cache.get(topics.OBSERVATION, node)
+    stopped = cache.objects(topics.STOPPED, node)
     complete = (
         observation is not None and observation.pods is not None and observation.pods_complete
     )
@@ -63,11 +63,10 @@ def list_node_workloads(mirror: Mirror, node: str) -> NodeWorkloads:
     )
 
 
-def _index_registrations(mirror: Mirror, node: str) -> dict[str, Registration]:
+def _index_registrations(cache: Cache, node: str) -> dict[str, Registration]:
     """Return a node's responder registrations by name."""
     return {
-        entry.place.participant: entry.message
-        for entry in mirror.objects(topics.REGISTRATION, node)
+        entry.place.participant: entry.message for entry in cache.objects(topics.REGISTRATION, node)
     }
 
 

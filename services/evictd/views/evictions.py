@@ -6,9 +6,14 @@ from typing import Any
 
 import msgspec
 
-from evictd.client import Found, Mirror
+from evictd.client import Cache, CacheEntry
 from evictd.core.protocol.conditions import failure_reason, find_condition, is_condition_true
-from evictd.core.protocol.constants import ConditionReason, ConditionType, Intent, RequestType
+from evictd.core.protocol.constants import (
+    ConditionReason,
+    Intent,
+    RequestConditionType,
+    RequestType,
+)
 from evictd.core.protocol.responders import active_responder_status
 from evictd.views.formatting import (
     EMPTY_CELL,
@@ -30,13 +35,13 @@ from evictd_schemas import (
 NO_STATUS = "no status yet"
 
 
-def build_message_document(cached: Found[Any], **extra: Any) -> dict[str, Any]:
+def build_message_document(cached: CacheEntry[Any], **extra: Any) -> dict[str, Any]:
     """Convert a bus message to a dictionary, adding its node, topic and `extra` fields."""
     fields = msgspec.to_builtins(cached.message)
     return {"node": cached.place.node, "topic": cached.topic, **fields, **extra}
 
 
-def target_of(cached: Found[Eviction] | Found[EvictionRequest]) -> str:
+def target_of(cached: CacheEntry[Eviction] | CacheEntry[EvictionRequest]) -> str:
     """Return the `namespace/name` of the workload that a cached Eviction or request targets."""
     return format_target(cached.place.names["namespace"], cached.message)
 
@@ -57,7 +62,7 @@ def format_state(conditions: Iterable[Condition], *, dry_run: bool = False) -> s
     """Summarize an eviction's conditions for the STATE column."""
     known = tuple(conditions)
     cause = failure_reason(known)
-    if is_condition_true(known, ConditionType.TARGET_EVICTED):
+    if is_condition_true(known, RequestConditionType.TARGET_EVICTED):
         return "Evicted"
     if cause == ConditionReason.CANCELED:
         return "Canceled"
@@ -70,7 +75,7 @@ def format_state(conditions: Iterable[Condition], *, dry_run: bool = False) -> s
 
 def end_time(status: EvictionStatus) -> datetime | None:
     """Return when an Eviction succeeded or failed, or None while it is running."""
-    for kind in ConditionType:
+    for kind in RequestConditionType:
         if is_condition_true(status.conditions, kind):
             condition = find_condition(status.conditions, kind)
             return None if condition is None else condition.last_transition_time
@@ -95,9 +100,9 @@ def next_deadline(status: EvictionStatus) -> datetime | None:
     return min((time for time in times if time is not None), default=None)
 
 
-def get_request_status(mirror: Mirror, cached: Found[EvictionRequest]) -> RequestStatus | None:
+def get_request_status(cache: Cache, cached: CacheEntry[EvictionRequest]) -> RequestStatus | None:
     """Return a request's status, or None if the controller has not published one yet."""
-    return mirror.get(topics.REQUEST_STATUS, cached.place.node, **cached.place.names)
+    return cache.get(topics.REQUEST_STATUS, cached.place.node, **cached.place.names)
 
 
 def format_request_state(intent: str, status: RequestStatus | None) -> str:
@@ -112,13 +117,13 @@ def format_request_state(intent: str, status: RequestStatus | None) -> str:
     return "Awaiting" if status.eviction is None else state
 
 
-def list_evictions(mirror: Mirror, now: datetime) -> Iterator[Item]:
+def list_evictions(cache: Cache, now: datetime) -> Iterator[Item]:
     """Yield a table row for each Eviction on the bus."""
-    for cached in mirror.objects(topics.EVICTION):
+    for cached in cache.objects(topics.EVICTION):
         yield build_eviction_item(cached, now)
 
 
-def build_eviction_item(cached: Found[Eviction], now: datetime) -> Item:
+def build_eviction_item(cached: CacheEntry[Eviction], now: datetime) -> Item:
     """Build the table row for an Eviction."""
     status, metadata = cached.message.status, cached.message.metadata
     entry = active_responder_status(status)
@@ -146,14 +151,14 @@ def build_eviction_item(cached: Found[Eviction], now: datetime) -> Item:
     )
 
 
-def list_requests(mirror: Mirror, now: datetime) -> Iterator[Item]:
+def list_requests(cache: Cache, now: datetime) -> Iterator[Item]:
     """Yield a table row for each eviction request on the bus."""
-    for cached in mirror.objects(topics.REQUEST):
-        yield build_request_item(cached, get_request_status(mirror, cached), now)
+    for cached in cache.objects(topics.REQUEST):
+        yield build_request_item(cached, get_request_status(cache, cached), now)
 
 
 def build_request_item(
-    cached: Found[EvictionRequest], status: RequestStatus | None, now: datetime
+    cached: CacheEntry[EvictionRequest], status: RequestStatus | None, now: datetime
 ) -> Item:
     """Build the table row for an eviction request and its status."""
     spec = cached.message.spec

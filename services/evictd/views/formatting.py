@@ -17,7 +17,7 @@ from evictd.core.signals.quantities import format_reading
 from evictd_schemas import Number
 
 if TYPE_CHECKING:
-    from evictd.client import Mirror
+    from evictd.client import Cache
 
 EMPTY_CELL = "-"
 GAP = "  "
@@ -172,5 +172,5 @@ class ResourceTable:
 
     columns: tuple[str, ...]
     wide_columns: tuple[str, ...]
-    items: Callable[["Mirror", datetime], Iterator[Item]]
+    items: Callable[["Cache", datetime], Iterator[Item]]
     """Builds all rows from the client cache and the current time."""

@@ -12,6 +12,7 @@ from pathlib import Path
 import msgspec
 
 from evictd.app.credentials import state_directory_of
+from evictd.app.event_log import read_events
 from evictd.controller import demo_responder
 from evictd.controller.events import last_started_responder, was_oom_killed
 from evictd.controller.state import TargetState
@@ -19,16 +20,15 @@ from evictd.core.errors import HostError, NotFoundError
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
 from evictd.core.protocol.responders import failure_suffix
 from evictd.core.workload_policy import RestorePolicy
-from evictd.infra.event_log import read_events
 from evictd.infra.files import find_quarantined
 from evictd.infra.journal.store import read_events as read_journal_events
 from evictd.infra.journal.store import read_history, read_states
-from evictd.responder.builtin.policy.state import ResponderState
+from evictd.responder.builtin.policy.state import StopState
 from evictd.views.evictions import end_time, format_state, format_target
 from evictd.views.formatting import EMPTY_CELL, Item, format_duration, format_list, format_timestamp
 from evictd_schemas import Event, Eviction, Pod, topics
 from evictd_schemas.configuration import Configuration
-from evictd_schemas.topics import Place, Role
+from evictd_schemas.topics import ParsedTopic, Role
 
 EVENT_COLUMNS = ("TIME", "NODE", "WORKER", "REASON", "MESSAGE")
 EVENT_WIDE_COLUMNS = ("SUBJECT", "ID")
@@ -37,30 +37,30 @@ HISTORY_COLUMNS = ("ENDED", "NODE", "WORKLOAD", "OUTCOME", "REQUESTERS", "RESPON
 HISTORY_WIDE_COLUMNS = ("TYPE", "FORCED BY", "ROUND", "EVICTION", "UID")
 
 
-def build_event_item(topic: str, place: Place[Event], event: Event) -> Item:
+def build_event_item(topic: str, parsed_topic: ParsedTopic[Event], event: Event) -> Item:
     """Build the row for one event."""
     return Item(
-        name=place.names["reason"],
+        name=parsed_topic.names["reason"],
         cells=(
             format_timestamp(event.time),
-            place.node,
-            place.names["worker"],
-            place.names["reason"],
+            parsed_topic.node,
+            parsed_topic.names["worker"],
+            parsed_topic.names["reason"],
             str(event.data.get("message", EMPTY_CELL)),
         ),
         wide=(event.subject or EMPTY_CELL, event.id),
-        document={"node": place.node, "topic": topic, **msgspec.to_builtins(event)},
+        document={"node": parsed_topic.node, "topic": topic, **msgspec.to_builtins(event)},
     )
 
 
 def read_event_items(directory: Path, node: str | None) -> list[Item]:
     """Read the event log in `directory`, for `node` or for all nodes. Blocking."""
     return [
-        build_event_item(entry.topic, place, entry.event)
+        build_event_item(entry.topic, parsed_topic, entry.event)
         for entry in read_events(directory)
-        if (place := topics.place(entry.topic)) is not None
-        and place.kind is topics.EVENT
-        and node in (None, place.node)
+        if (parsed_topic := topics.parse(entry.topic)) is not None
+        and parsed_topic.kind is topics.EVENT
+        and node in (None, parsed_topic.node)
     ]
 
 
@@ -129,7 +129,7 @@ def read_manual_restores(journal: Path) -> Iterator[Pod]:
     """
     responder_journal = find_journal(journal.parent, Role.RESPONDER)
     if is_readable(responder_journal):
-        for state in read_states(responder_journal, ResponderState).values():
+        for state in read_states(responder_journal, StopState).values():
             if state.pod is not None and state.pod.restore != RestorePolicy.AUTO:
                 yield state.pod
 

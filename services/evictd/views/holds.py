@@ -8,72 +8,76 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.holds import CommandVerb, is_hold_active
 from evictd.evictor.operator_commands import CommandState, describe_hold, is_answer_to
 from evictd.views.node_health import explain_unreachable
-from evictd_schemas import Wish, topics
+from evictd_schemas import OperatorCommand, topics
 
 BY_HOLD_FILE = ", by the node's hold file"
 
 
 @dataclass(frozen=True, kw_only=True)
 class Hold:
-    """A hold, with the sender and name in its topic. `wish.include_hard` may be unknown (False)."""
+    """A hold, with its topic's sender and name. `message.include_hard` is False if unknown."""
 
     sender: str
     name: str
-    wish: Wish
+    message: OperatorCommand
     description: str
 
 
-def list_holds_in_force(mirror: Mirror, node: str) -> Iterator[Hold]:
+def list_holds_in_force(cache: Cache, node: str) -> Iterator[Hold]:
     """Yield the holds that the node's last Decision lists as in force, wherever they were made."""
-    decision = mirror.get(topics.DECISION, node)
+    decision = cache.get(topics.DECISION, node)
     for answer in () if decision is None else decision.wishes:
         sender, _, name = answer.wish.rpartition("/")
         if answer.state == CommandState.IN_FORCE and not topics.segment_problem(name):
-            wish = Wish(verb=CommandVerb.HOLD, target=answer.target, until=answer.until)
-            yield Hold(sender=sender, name=name, wish=wish, description=answer.message)
+            command = OperatorCommand(
+                verb=CommandVerb.HOLD, target=answer.target, until=answer.until
+            )
+            yield Hold(sender=sender, name=name, message=command, description=answer.message)
 
 
-def list_holds(mirror: Mirror, node: str, now: datetime) -> Iterator[Hold]:
+def list_holds(cache: Cache, node: str, now: datetime) -> Iterator[Hold]:
     """Yield the holds in force, then the unexpired ones that the node has not answered.
 
     While the node reports, its own clock decides whether a hold has expired.
     """
-    is_reporting = not explain_unreachable(mirror, node, now)
-    for hold in list_holds_in_force(mirror, node):
-        if is_reporting or is_hold_active(hold.wish, now):
+    is_reporting = not explain_unreachable(cache, node, now)
+    for hold in list_holds_in_force(cache, node):
+        if is_reporting or is_hold_active(hold.message, now):
             yield hold
-    decision = mirror.get(topics.DECISION, node)
+    decision = cache.get(topics.DECISION, node)
     answers = () if decision is None else decision.wishes
     answered = {answer.wish: answer for answer in answers}
-    for entry in mirror.objects(topics.WISH, node):
-        wish, sender, name = entry.message, entry.place.participant, entry.place.names["name"]
+    for entry in cache.objects(topics.OPERATOR_COMMAND, node):
+        command, sender, name = entry.message, entry.place.participant, entry.place.names["name"]
         answer = answered.get(f"{sender}/{name}")
-        if is_hold_active(wish, now) and not (answer and is_answer_to(answer, wish)):
-            yield Hold(sender=sender, name=name, wish=wish, description=describe_hold(wish))
+        if is_hold_active(command, now) and not (answer and is_answer_to(answer, command)):
+            yield Hold(
+                sender=sender, name=name, message=command, description=describe_hold(command)
+            )
 
 
-def get_file_holds(mirror: Mirror, node: str) -> tuple[Wish, ...] | None:
+def get_file_holds(cache: Cache, node: str) -> tuple[OperatorCommand, ...] | None:
     """Return the holds that the responder last saw in the hold file, or None if it has not said."""
-    statuses = (entry.message for entry in mirror.objects(topics.WORKER, node))
+    statuses = (entry.message for entry in cache.objects(topics.WORKER, node))
     reports = [status for status in statuses if status.file_holds is not None]
     return max(reports, key=lambda status: status.epoch).file_holds if reports else None
 
 
-def list_file_holds(mirror: Mirror, node: str, now: datetime) -> list[Wish]:
+def list_file_holds(cache: Cache, node: str, now: datetime) -> list[OperatorCommand]:
     """Return the holds in a node's hold file, by the node's own clock while it reports."""
-    is_reporting = not explain_unreachable(mirror, node, now)
-    holds = get_file_holds(mirror, node) or ()
+    is_reporting = not explain_unreachable(cache, node, now)
+    holds = get_file_holds(cache, node) or ()
     return [hold for hold in holds if is_reporting or is_hold_active(hold, now)]
 
 
-def list_all_holds(mirror: Mirror, node: str, now: datetime) -> list[Wish]:
+def list_all_holds(cache: Cache, node: str, now: datetime) -> list[OperatorCommand]:
     """Return every hold that may block an eviction on a node."""
-    commands = (hold.wish for hold in list_holds(mirror, node, now))
-    return [*commands, *list_file_holds(mirror, node, now)]
+    commands = (hold.message for hold in list_holds(cache, node, now))
+    return [*commands, *list_file_holds(cache, node, now)]
 
 
 def merge_descriptions(commands: Iterable[str], file_holds: Iterable[str]) -> tuple[str, ...]:
@@ -83,15 +87,15 @@ def merge_descriptions(commands: Iterable[str], file_holds: Iterable[str]) -> tu
     return (*first, *(text for text in file_holds if text.partition(", by ")[0] not in known))
 
 
-def describe_holds(mirror: Mirror, node: str, now: datetime) -> Iterator[str]:
+def describe_holds(cache: Cache, node: str, now: datetime) -> Iterator[str]:
     """Describe each hold on a node, with the client or file that set it."""
-    in_file = (describe_hold(hold) + BY_HOLD_FILE for hold in list_file_holds(mirror, node, now))
-    yield from merge_descriptions(_describe_commands(mirror, node, now), in_file)
+    in_file = (describe_hold(hold) + BY_HOLD_FILE for hold in list_file_holds(cache, node, now))
+    yield from merge_descriptions(_describe_commands(cache, node, now), in_file)
 
 
-def _describe_commands(mirror: Mirror, node: str, now: datetime) -> Iterator[str]:
-    has_decision = mirror.get(topics.DECISION, node) is not None
-    in_force = set(list_holds_in_force(mirror, node))
-    for hold in list_holds(mirror, node, now):
+def _describe_commands(cache: Cache, node: str, now: datetime) -> Iterator[str]:
+    has_decision = cache.get(topics.DECISION, node) is not None
+    in_force = set(list_holds_in_force(cache, node))
+    for hold in list_holds(cache, node, now):
         note = " (not confirmed by the node)" if has_decision and hold not in in_force else ""
         yield f"{hold.description}, by {hold.sender}{note}"

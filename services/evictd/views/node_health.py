@@ -12,7 +12,7 @@ from enum import StrEnum
 import anyio
 from msgspec import structs
 
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.demo_node_detection import SIMULATED_MACHINE
 from evictd.core.observations import GAP_INTERVALS
 from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
@@ -44,29 +44,29 @@ class NodeHealth(StrEnum):
     HEALTHY = "Healthy"
 
 
-def observation_age_seconds(mirror: Mirror, node: str, now: datetime) -> float | None:
+def observation_age_seconds(cache: Cache, node: str, now: datetime) -> float | None:
     """Return the age of a node's observation, or None if it has none.
 
     The node's clock matters only for a message that was already retained when the cache connected.
     """
-    for entry in mirror.objects(topics.OBSERVATION, node):
+    for entry in cache.objects(topics.OBSERVATION, node):
         cached_seconds = time.monotonic() - entry.received_seconds
         stamped_seconds = (now - entry.message.time).total_seconds() if entry.listed else 0.0
         return max(cached_seconds, stamped_seconds)
     return None
 
 
-def list_protecting_workers(mirror: Mirror, node: str) -> list[WorkerStatus]:
+def list_protecting_workers(cache: Cache, node: str) -> list[WorkerStatus]:
     """Return the statuses of the workers on which a node's evictions depend."""
-    statuses = (entry.message for entry in mirror.objects(topics.WORKER, node))
+    statuses = (entry.message for entry in cache.objects(topics.WORKER, node))
     return [status for status in statuses if status.worker != Role.GATEWAY]
 
 
-def find_offline_roles(mirror: Mirror, node: str) -> list[Role]:
+def find_offline_roles(cache: Cache, node: str) -> list[Role]:
     """Return the roles that once ran on a real node and have no connected worker now."""
     statuses = [
         status
-        for status in list_protecting_workers(mirror, node)
+        for status in list_protecting_workers(cache, node)
         if status.machine != SIMULATED_MACHINE
     ]
     known = {status.worker for status in statuses}
@@ -74,66 +74,66 @@ def find_offline_roles(mirror: Mirror, node: str) -> list[Role]:
     return [role for role in REQUIRED_ROLES if known & {role, ALL} and not online & {role, ALL}]
 
 
-def explain_unreachable(mirror: Mirror, node: str, now: datetime) -> str:
+def explain_unreachable(cache: Cache, node: str, now: datetime) -> str:
     """Explain why a node counts as disconnected or silent; empty if it is reporting.
 
     An observation without a sampling interval, such as a hand-written one, never expires.
     """
-    if mirror.is_bridge_down(node):
+    if cache.is_bridge_down(node):
         return "its bridge to this broker is disconnected"
-    offline = find_offline_roles(mirror, node)
+    offline = find_offline_roles(cache, node)
     if len(offline) == len(REQUIRED_ROLES):
         return "evictd is not connected to the broker"
     for role in (Role.COLLECTOR, Role.EVALUATOR):
         if role in offline:
             return f"the {role} is not connected to the broker"
-    limit_seconds = get_silence_limit_seconds(mirror, node)
-    if (observation_age_seconds(mirror, node, now) or 0.0) <= limit_seconds:
+    limit_seconds = get_silence_limit_seconds(cache, node)
+    if (observation_age_seconds(cache, node, now) or 0.0) <= limit_seconds:
         return ""
     is_certain = any(
         time.monotonic() - entry.received_seconds > limit_seconds
-        for entry in mirror.objects(topics.OBSERVATION, node)
+        for entry in cache.objects(topics.OBSERVATION, node)
     )
     return f"no observation for more than {limit_seconds:g} s{'' if is_certain else CLOCK_HINT}"
 
 
-def get_silence_limit_seconds(mirror: Mirror, node: str) -> float:
+def get_silence_limit_seconds(cache: Cache, node: str) -> float:
     """Return the age at which a node's observation expires, which may be infinite."""
-    observation = mirror.get(topics.OBSERVATION, node)
+    observation = cache.get(topics.OBSERVATION, node)
     if observation is None or observation.interval_seconds is None:
         return math.inf
     return max(GAP_INTERVALS * observation.interval_seconds, SILENCE_SECONDS_MIN)
 
 
-async def rule_out_clock_skew(mirror: Mirror, node: str, seconds: float = math.inf) -> None:
+async def rule_out_clock_skew(cache: Cache, node: str, seconds: float = math.inf) -> None:
     """Wait up to `seconds` for a live observation if only its timestamp makes a node look silent.
 
     The age of a live observation does not depend on the node's clock.
     """
     with anyio.move_on_after(seconds):
-        while explain_unreachable(mirror, node, datetime.now(UTC)).endswith(CLOCK_HINT):  # noqa: ASYNC110 - also ends by the passing of time
+        while explain_unreachable(cache, node, datetime.now(UTC)).endswith(CLOCK_HINT):  # noqa: ASYNC110 - also ends by the passing of time
             await anyio.sleep(POLL_SECONDS)
 
 
-def explain_unresponsive(mirror: Mirror, node: str, role: Role, now: datetime) -> str:
+def explain_unresponsive(cache: Cache, node: str, role: Role, now: datetime) -> str:
     """Explain why a node's worker may not answer a message now; empty if it should."""
-    if role in find_offline_roles(mirror, node) and not mirror.is_bridge_down(node):
+    if role in find_offline_roles(cache, node) and not cache.is_bridge_down(node):
         return f"the {role} is not connected to the broker"
-    return explain_unreachable(mirror, node, now)
+    return explain_unreachable(cache, node, now)
 
 
-def get_bridge_state(mirror: Mirror, node: str) -> BridgeState | None:
+def get_bridge_state(cache: Cache, node: str) -> BridgeState | None:
     """Return the state of a node's bridge to the central broker, or None if it has no bridge."""
-    is_connected = mirror.is_bridge_connected(node)
+    is_connected = cache.is_bridge_connected(node)
     if is_connected is None:
         return None
     return BridgeState.CONNECTED if is_connected else BridgeState.DISCONNECTED
 
 
-def get_current_pressure(mirror: Mirror, node: str, now: datetime) -> Pressure | None:
+def get_current_pressure(cache: Cache, node: str, now: datetime) -> Pressure | None:
     """Return a node's Pressure message, with Unknown conditions if the node is unreachable."""
-    pressure = mirror.get(topics.PRESSURE, node)
-    if pressure is None or not (message := explain_unreachable(mirror, node, now)):
+    pressure = cache.get(topics.PRESSURE, node)
+    if pressure is None or not (message := explain_unreachable(cache, node, now)):
         return pressure
     conditions = tuple(
         condition

@@ -2,7 +2,7 @@
 
 from msgspec import structs
 
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.config.errors import did_you_mean
 from evictd.core.compiled_config import Candidates, Rules
 from evictd.core.errors import InputError
@@ -45,41 +45,41 @@ def parse_signal(signal: str | None) -> str | None:
     return signal
 
 
-def with_published_candidates(mirror: Mirror, rules: Rules) -> Rules:
+def with_published_candidates(cache: Cache, rules: Rules) -> Rules:
     """Apply the node's own `candidates` setting, which a remote client's configuration lacks."""
-    decision = mirror.get(topics.DECISION, rules.node)
+    decision = cache.get(topics.DECISION, rules.node)
     published = None if decision is None else decision.candidates
     candidates = next((value for value in Candidates if value == published), rules.candidates)
     return structs.replace(rules, candidates=candidates)
 
 
-def recover_snapshot(
-    mirror: Mirror, rules: Rules, update: PressureUpdate, now: Now
-) -> NodeSnapshot:
+def recover_snapshot(cache: Cache, rules: Rules, update: PressureUpdate, now: Now) -> NodeSnapshot:
     """Combine a node's latest sample with the state that a restarted evictor would recover."""
     state = EvictorState()
-    for recovered in _build_recovery_inputs(mirror, rules.node):
+    for recovered in _build_recovery_inputs(cache, rules.node):
         state, _ = decide(rules, state, recovered, now)
-    state = state.with_holds(list_all_holds(mirror, rules.node, now.utc))
-    return NodeSnapshot(rules=rules, state=state.as_told(state.decision), update=update, now=now)
+    state = state.with_holds(list_all_holds(cache, rules.node, now.utc))
+    return NodeSnapshot(
+        rules=rules, state=state.with_published_growth(state.decision), update=update, now=now
+    )
 
 
-def _build_recovery_inputs(mirror: Mirror, node: str) -> list[EvictorInput]:
+def _build_recovery_inputs(cache: Cache, node: str) -> list[EvictorInput]:
     """Convert a node's retained messages to the inputs that a restarted evictor would receive."""
     requests = tuple(
         RetainedRequest(topic=entry.topic, request=entry.message)
-        for entry in mirror.objects(topics.REQUEST, node)
+        for entry in cache.objects(topics.REQUEST, node)
         if entry.place.participant in PRESSURE_REQUESTERS
     )
     return [
-        RecoveredState(decision=mirror.get(topics.DECISION, node), requests=requests),
+        RecoveredState(decision=cache.get(topics.DECISION, node), requests=requests),
         *(
             EvictionUpdate(
                 namespace=entry.place.names["namespace"],
                 name=entry.place.names["name"],
                 eviction=entry.message,
             )
-            for entry in mirror.objects(topics.EVICTION, node)
+            for entry in cache.objects(topics.EVICTION, node)
         ),
         *(
             StoppedUpdate(
@@ -87,10 +87,10 @@ def _build_recovery_inputs(mirror: Mirror, node: str) -> list[EvictorInput]:
                 name=entry.place.names["name"],
                 stopped=entry.message,
             )
-            for entry in mirror.objects(topics.STOPPED, node)
+            for entry in cache.objects(topics.STOPPED, node)
         ),
         *(
             CommandUpdate(topic=entry.topic, wish=entry.message)
-            for entry in mirror.objects(topics.WISH, node)
+            for entry in cache.objects(topics.OPERATOR_COMMAND, node)
         ),
     ]

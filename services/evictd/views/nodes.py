@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from evictd.client import Found, Mirror
+from evictd.client import Cache, CacheEntry
 from evictd.core.formatting import format_limit
 from evictd.core.observations import active_conditions, all_conditions_unknown
 from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
@@ -40,10 +40,10 @@ from evictd_schemas import (
 from evictd_schemas.topics import Role, Topic
 
 
-def list_signals(mirror: Mirror, now: datetime) -> Iterator[Item]:
+def list_signals(cache: Cache, now: datetime) -> Iterator[Item]:
     """Yield a row for each observed signal, with built-in signals before custom ones."""
-    for cached in mirror.objects(topics.OBSERVATION):
-        pressure = mirror.get(topics.PRESSURE, cached.place.node)
+    for cached in cache.objects(topics.OBSERVATION):
+        pressure = cache.get(topics.PRESSURE, cached.place.node)
         known = [name for name in KNOWN_SIGNALS if name in cached.message.signals]
         others = sorted(cached.message.signals.keys() - KNOWN_SIGNALS.keys())
         for name in (*known, *others):
@@ -51,7 +51,7 @@ def list_signals(mirror: Mirror, now: datetime) -> Iterator[Item]:
 
 
 def _build_signal_item(
-    cached: Found[Observation], pressure: Pressure | None, name: str, now: datetime
+    cached: CacheEntry[Observation], pressure: Pressure | None, name: str, now: datetime
 ) -> Item:
     reading = cached.message.signals[name]
     thresholds = [] if pressure is None else [*_describe_thresholds(pressure, name)]
@@ -105,10 +105,10 @@ def format_threshold(threshold: ThresholdStatus) -> str:
     return f"{kind} <{format_limit(threshold)}{'!' if threshold.met else ''}"
 
 
-def list_conditions(mirror: Mirror, now: datetime) -> Iterator[Item]:
+def list_conditions(cache: Cache, now: datetime) -> Iterator[Item]:
     """Yield a row for each pressure condition of each evaluated node."""
-    for cached in mirror.objects(topics.PRESSURE):
-        pressure = get_current_pressure(mirror, cached.place.node, now) or cached.message
+    for cached in cache.objects(topics.PRESSURE):
+        pressure = get_current_pressure(cache, cached.place.node, now) or cached.message
         for condition in pressure.conditions:
             yield Item(
                 name=condition.type,
@@ -124,13 +124,13 @@ def list_conditions(mirror: Mirror, now: datetime) -> Iterator[Item]:
             )
 
 
-def list_nodes(mirror: Mirror, now: datetime) -> Iterator[Item]:
+def list_nodes(cache: Cache, now: datetime) -> Iterator[Item]:
     """Yield a row for each node on the bus."""
-    for node in list_node_names(mirror):
-        yield _build_node_item(mirror, node, now)
+    for node in list_node_names(cache):
+        yield _build_node_item(cache, node, now)
 
 
-def list_node_names(mirror: Mirror) -> Sequence[str]:
+def list_node_names(cache: Cache) -> Sequence[str]:
     """Return the sorted nodes that have an observation, pressure state, worker or Eviction.
 
     A host that runs only a gateway is not a node, unless its configuration is invalid.
@@ -145,7 +145,7 @@ def list_node_names(mirror: Mirror) -> Sequence[str]:
         {
             cached.place.node
             for kind in kinds
-            for cached in mirror.objects(kind)
+            for cached in cache.objects(kind)
             if cached.place.names.get("worker") != Role.GATEWAY
             or (cached.message.configuration and cached.message.configuration.error)
         }
@@ -159,41 +159,41 @@ def summarize_conditions(pressure: Pressure | None) -> tuple[str, ...]:
     return active_conditions(pressure)
 
 
-def assess_node(mirror: Mirror, node: str, now: datetime) -> tuple[NodeHealth, str]:
+def assess_node(cache: Cache, node: str, now: datetime) -> tuple[NodeHealth, str]:
     """Return a node's health, and what is wrong with evictd on it (empty if nothing is)."""
-    pressure, reason = mirror.get(topics.PRESSURE, node), explain_unreachable(mirror, node, now)
+    pressure, reason = cache.get(topics.PRESSURE, node), explain_unreachable(cache, node, now)
     if reason or pressure is None or not pressure.conditions:
         reason = reason or "no observation has been evaluated"
         # A running gateway may know why the other workers cannot start.
-        gateway = mirror.get(topics.WORKER, node, worker=Role.GATEWAY)
+        gateway = cache.get(topics.WORKER, node, worker=Role.GATEWAY)
         if gateway is not None and gateway.status in ONLINE_STATUSES and gateway.message:
             reason = f"{reason}; {gateway.message}"
         return NodeHealth.UNKNOWN, reason
     if all_conditions_unknown(pressure):
         return NodeHealth.UNKNOWN, pressure.conditions[0].message
     problems = [
-        f"the {role} is not connected to the broker" for role in find_offline_roles(mirror, node)
+        f"the {role} is not connected to the broker" for role in find_offline_roles(cache, node)
     ]
     problems += dict.fromkeys(
         status.message
-        for status in list_protecting_workers(mirror, node)
+        for status in list_protecting_workers(cache, node)
         if status.message and status.status in ONLINE_STATUSES
     )
-    if mirror.is_bridge_connected(node) is False:
+    if cache.is_bridge_connected(node) is False:
         problems.append("the bridge to the central broker is disconnected")
     if active_conditions(pressure):
         return NodeHealth.PRESSURE, "; ".join(problems)
     return NodeHealth.DEGRADED if problems else NodeHealth.HEALTHY, "; ".join(problems)
 
 
-def _build_node_item(mirror: Mirror, node: str, now: datetime) -> Item:
-    observation = mirror.get(topics.OBSERVATION, node)
-    pressure = get_current_pressure(mirror, node, now)
-    decision = mirror.get(topics.DECISION, node)
+def _build_node_item(cache: Cache, node: str, now: datetime) -> Item:
+    observation = cache.get(topics.OBSERVATION, node)
+    pressure = get_current_pressure(cache, node, now)
+    decision = cache.get(topics.DECISION, node)
     pods = () if observation is None else observation.pods or ()
-    workers = mirror.objects(topics.WORKER, node)
-    running = find_evicting_uids(mirror, node)
-    stopped = mirror.objects(topics.STOPPED, node)
+    workers = cache.objects(topics.WORKER, node)
+    running = find_evicting_uids(cache, node)
+    stopped = cache.objects(topics.STOPPED, node)
     summary: dict[str, Any] = {
         "node": node,
         "mode": None if decision is None else decision.mode,
@@ -203,7 +203,7 @@ def _build_node_item(mirror: Mirror, node: str, now: datetime) -> Item:
         "evictions": len(running),
         "observed": None if observation is None else msgspec.to_builtins(observation.time),
     }
-    if bridge := get_bridge_state(mirror, node):
+    if bridge := get_bridge_state(cache, node):
         summary["bridge"] = bridge.value
     return Item(
         name=node,
@@ -226,9 +226,9 @@ def _build_node_item(mirror: Mirror, node: str, now: datetime) -> Item:
     )
 
 
-def list_workers(mirror: Mirror, now: datetime) -> Iterator[Item]:
+def list_workers(cache: Cache, now: datetime) -> Iterator[Item]:
     """Yield a row for each worker status on the bus."""
-    for cached in mirror.objects(topics.WORKER):
+    for cached in cache.objects(topics.WORKER):
         message = cached.message
         statistics = [f"{name}={value:g}" for name, value in message.lag.items() if value]
         yield Item(

@@ -7,10 +7,7 @@ from datetime import datetime
 
 from msgspec import Struct
 
-from evictd.core.demo_node_detection import NodeKind, node_kind
-from evictd.core.formatting import sanitize_text
-from evictd.core.protocol.constants import ConditionStatus
-from evictd.infra.pressure_log import (
+from evictd.app.pressure_log import (
     EVICTED,
     OUTCOMES,
     REQUESTED,
@@ -20,6 +17,9 @@ from evictd.infra.pressure_log import (
     ConditionChange,
     Record,
 )
+from evictd.core.demo_node_detection import NodeKind, node_kind
+from evictd.core.formatting import sanitize_text
+from evictd.core.protocol.constants import ConditionStatus
 from evictd.views.formatting import format_duration, format_list, format_table, format_timestamp
 
 COLUMNS = ("TIME", "EVENT", "WORKLOAD", "MESSAGE")
@@ -124,8 +124,7 @@ def _find_episodes(changes: Iterable[ConditionChange]) -> list[Episode]:
 
 
 def _assign_events(episodes: Sequence[Episode], events: Iterable[Activity]) -> list[Activity]:
-    """Attach each logged event to its episode (period of pressure), and return the unmatched
-    events.
+    """Attach each logged event to its episode, and return the unmatched events.
 
     An eviction's outcome and restore belong to the episode that caused the eviction. A diagnosis
     that was logged again after a restart is listed once.
@@ -157,9 +156,7 @@ def _episode_at(timeline: Sequence[Episode], time: datetime) -> Episode | None:
 
 
 def format_report(report: PressureReport) -> Iterator[str]:
-    """Yield the text of `evictd report`: totals, each pressure period's events, then
-    other events.
-    """
+    """Yield the text of `evictd report`: totals, each episode's events, then other events."""
     summary = report.summary
     yield f"Pressure episodes since {format_timestamp(report.since)}: {summary.episodes}"
     yield (

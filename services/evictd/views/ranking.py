@@ -38,9 +38,7 @@ LAST_RESORTS = {
 
 
 def list_candidates(explanation: Explanation) -> list[RankedPod]:
-    """Return the workloads that can be evicted, starting with the one that would be
-    evicted next.
-    """
+    """Return the workloads that can be evicted, in eviction order."""
     rows = (
         row for row in explanation.ranking if row.verdict in (Verdict.VICTIM, *ELIGIBLE_VERDICTS)
     )
@@ -68,7 +66,7 @@ def explain_order(
     """Explain why `first` is evicted before `second`."""
     if second.unhelpful:
         return f"{qualified_name(second.pod)} is skipped: {second.unhelpful}"
-    earlier, later = (explanation.place_of(row.pod.uid) for row in (first, second))
+    earlier, later = (explanation.index_of(row.pod.uid) for row in (first, second))
     if earlier > later:
         reason = (
             "its growth accounts for the drop in free space" if explanation.spared else first.why
@@ -77,7 +75,7 @@ def explain_order(
     signal = explanation.threshold.rank_by or explanation.signal
     return "".join(
         ranking_explain_order(
-            snapshot.rules, signal, (explanation.places[earlier], explanation.places[later])
+            snapshot.rules, signal, (explanation.entries[earlier], explanation.entries[later])
         )
     )
 
@@ -87,9 +85,7 @@ def filter_namespace(rows: Iterable[RankedPod], namespace: str | None) -> list[R
 
 
 def format_node_summary(snapshot: NodeSnapshot, signal: str) -> Iterator[str]:
-    """Yield the header of `evictd rank`: the free resource, pressure conditions and
-    eviction mode.
-    """
+    """Yield the header of `evictd rank`: the free resource, the conditions and the mode."""
     observation = snapshot.update.observation
     reading = observation.signals.get(signal)
     amount = "is not observed"
@@ -230,7 +226,7 @@ def _describe_exemption(pod: Pod, row: RankedPod) -> str:
 
 
 def _index_pods(explanation: Explanation) -> dict[str, Pod]:
-    return {entry.pod.uid: entry.pod for entry in explanation.places}
+    return {entry.pod.uid: entry.pod for entry in explanation.entries}
 
 
 def build_ranking_document(
@@ -266,7 +262,7 @@ def format_workloads_block(
     """Yield a YAML `workloads:` block with the current settings, for the operator to edit."""
     yield f"# Eviction order on {snapshot.rules.node} for {explanation.signal}."
     yield "# Listed workloads can be evicted, lower priority first, unless protect is true."
-    own = {place.pod.uid for place in explanation.places if place.pod.managed_by in OWN_COMPONENTS}
+    own = {entry.pod.uid for entry in explanation.entries if entry.pod.managed_by in OWN_COMPONENTS}
     rows = [
         row for row in filter_namespace(explanation.ranking, namespace) if row.pod.uid not in own
     ]
@@ -319,7 +315,7 @@ def summarize_position(explanation: Explanation, index: int) -> str:
     if _is_shielded(row):
         return f"{name} is {ONLY_AS_CAUSE}."
     if row.pod.uid not in numbers:
-        status = format_rank_status(explanation.places[index].pod, row)
+        status = format_rank_status(explanation.entries[index].pod, row)
         return f"{name} is exempt from pressure evictions: {status.lower()}."
     sentence = f"{name} is candidate {numbers[row.pod.uid]} of {len(numbers)} for {signal}"
     if row.verdict == Verdict.VICTIM:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
-from evictd.client import Found, Mirror
+from evictd.client import Cache, CacheEntry
 from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import (
     DEFAULT_PRIORITY,
@@ -91,54 +91,54 @@ def _format_report(entry: ResponderStatus, now: datetime) -> str:
     return " ".join(parts) or EMPTY_CELL
 
 
-def responder_warnings(mirror: Mirror, configuration: Configuration, node: str) -> tuple[str, ...]:
+def responder_warnings(cache: Cache, configuration: Configuration, node: str) -> tuple[str, ...]:
     """Return a warning for each configured responder that is not running on the node."""
     return tuple(
         f"configured responder {entry.name} is not running, so evictions skip it; restart evictd "
         "if the configuration changed, or check the responder log and the broker's access list"
         for entry in configuration.responders
-        if not _is_running(mirror, node, entry.name)
+        if not _is_running(cache, node, entry.name)
     )
 
 
-def _is_running(mirror: Mirror, node: str, name: str) -> bool:
-    registration = mirror.get(topics.REGISTRATION, node, **topics.levels(name))
+def _is_running(cache: Cache, node: str, name: str) -> bool:
+    registration = cache.get(topics.REGISTRATION, node, **topics.levels(name))
     return registration is not None and registration.status in ONLINE_STATUSES
 
 
-def list_responders(mirror: Mirror, now: datetime) -> Iterator[Item]:
+def list_responders(cache: Cache, now: datetime) -> Iterator[Item]:
     """Yield rows for built-in responders, registered ones and those only declared by workloads."""
     del now
-    nodes = sorted({cached.place.node for cached in mirror.objects(topics.WORKER)})
+    nodes = sorted({cached.place.node for cached in cache.objects(topics.WORKER)})
     for node in nodes:
-        yield from _list_builtin(mirror, node)
+        yield from _list_builtin(cache, node)
     registered = {}
-    for cached in mirror.objects(topics.REGISTRATION):
+    for cached in cache.objects(topics.REGISTRATION):
         name = cached.place.participant
         registered[cached.place.node, name] = cached
-        yield _build_registered_item(mirror, cached, name)
-    for (node, name), pods in sorted(_group_pods_by_responder(mirror).items()):
+        yield _build_registered_item(cache, cached, name)
+    for (node, name), pods in sorted(_group_pods_by_responder(cache).items()):
         if (node, name) not in registered:
-            yield _build_unregistered_item(mirror, node, name, pods)
+            yield _build_unregistered_item(cache, node, name, pods)
 
 
-def format_active_evictions(mirror: Mirror, node: str, responder: str) -> str:
+def format_active_evictions(cache: Cache, node: str, responder: str) -> str:
     """List the names of the Evictions in which a responder is Active."""
     return format_list(
         cached.message.metadata.name
-        for cached in mirror.objects(topics.EVICTION, node)
+        for cached in cache.objects(topics.EVICTION, node)
         for item in cached.message.status.target_responders
         if item.name == responder and item.state == ResponderState.ACTIVE
     )
 
 
-def _list_builtin(mirror: Mirror, node: str) -> Iterator[Item]:
+def _list_builtin(cache: Cache, node: str) -> Iterator[Item]:
     """Yield the `evictd get responders` row for the built-in responder, which stops workloads.
 
     It publishes no registration, so the row shows the status of the worker process that runs it.
     """
     for worker in (Role.RESPONDER.value, ALL):
-        status = mirror.get(topics.WORKER, node, worker=worker)
+        status = cache.get(topics.WORKER, node, worker=worker)
         if status is not None:
             yield Item(
                 name=DEFAULT_RESPONDER,
@@ -148,7 +148,7 @@ def _list_builtin(mirror: Mirror, node: str) -> Iterator[Item]:
                     status.status,
                     str(DEFAULT_PRIORITY),
                     "all",
-                    format_active_evictions(mirror, node, DEFAULT_RESPONDER),
+                    format_active_evictions(cache, node, DEFAULT_RESPONDER),
                 ),
                 wide=(DEFAULT_DEADLINE, DEFAULT_DEADLINE, "yes"),
                 document={"node": node, "name": DEFAULT_RESPONDER, "status": status.status},
@@ -156,7 +156,7 @@ def _list_builtin(mirror: Mirror, node: str) -> Iterator[Item]:
             return
 
 
-def _build_registered_item(mirror: Mirror, cached: Found[Registration], name: str) -> Item:
+def _build_registered_item(cache: Cache, cached: CacheEntry[Registration], name: str) -> Item:
     message, node = cached.message, cached.place.node
     start, heartbeat = message.start_deadline_seconds, message.heartbeat_deadline_seconds
     return Item(
@@ -167,7 +167,7 @@ def _build_registered_item(mirror: Mirror, cached: Found[Registration], name: st
             message.status,
             str(message.priority or REGISTERED_PRIORITY),
             _format_selector(message),
-            format_active_evictions(mirror, node, name),
+            format_active_evictions(cache, node, name),
         ),
         wide=(
             DEFAULT_DEADLINE if start is None else format_duration(start),
@@ -185,16 +185,16 @@ def _format_selector(message: Registration) -> str:
     return ", ".join((*namespaces, *texts)) or "all"
 
 
-def _group_pods_by_responder(mirror: Mirror) -> dict[tuple[str, str], list[Pod]]:
+def _group_pods_by_responder(cache: Cache) -> dict[tuple[str, str], list[Pod]]:
     pods: dict[tuple[str, str], list[Pod]] = {}
-    for observed in mirror.objects(topics.OBSERVATION):
+    for observed in cache.objects(topics.OBSERVATION):
         for pod in observed.message.pods or ():
             for responder in pod.eviction_responders:
                 pods.setdefault((observed.place.node, responder.name), []).append(pod)
     return pods
 
 
-def _build_unregistered_item(mirror: Mirror, node: str, name: str, pods: list[Pod]) -> Item:
+def _build_unregistered_item(cache: Cache, node: str, name: str, pods: list[Pod]) -> Item:
     priorities = {
         str(item.priority) for pod in pods for item in pod.eviction_responders if item.name == name
     }
@@ -207,7 +207,7 @@ def _build_unregistered_item(mirror: Mirror, node: str, name: str, pods: list[Po
             "not registered",
             format_list(sorted(priorities)),
             format_list(names),
-            format_active_evictions(mirror, node, name),
+            format_active_evictions(cache, node, name),
         ),
         wide=(EMPTY_CELL, EMPTY_CELL, EMPTY_CELL),
         document={"node": node, "name": name, "declaredBy": names},

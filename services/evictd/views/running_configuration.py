@@ -4,14 +4,14 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from evictd.app.config_files import read_version, select_file
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd_schemas import topics
 
 
-def describe_unapplied_changes(mirror: Mirror, node: str) -> Iterator[str]:
+def describe_unapplied_changes(cache: Cache, node: str) -> Iterator[str]:
     """Yield a warning for edits to the local node's file that are not in effect. Blocks."""
-    workers = (entry.message for entry in mirror.objects(topics.WORKER, node))
+    workers = (entry.message for entry in cache.objects(topics.WORKER, node))
     statuses = [
         worker.configuration
         for worker in workers

@@ -9,7 +9,7 @@ from fnmatch import fnmatchcase
 
 from msgspec import Struct
 
-from evictd.client import Mirror
+from evictd.client import Cache
 from evictd.core.compiled_config import Rules
 from evictd.core.observations import all_conditions_unknown
 from evictd.core.protocol.constants import ConditionStatus, PresenceStatus
@@ -153,14 +153,14 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     steered: tuple[Cause, ...] = ()
 
 
-def build_status(mirror: Mirror, rules: Rules, node: str, now: datetime) -> NodeStatus:
+def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeStatus:
     """Build a node's status from the retained messages on the bus."""
-    pressure = get_current_pressure(mirror, node, now)
-    decision = mirror.get(topics.DECISION, node)
-    observation = mirror.get(topics.OBSERVATION, node)
-    statuses = list_protecting_workers(mirror, node)
+    pressure = get_current_pressure(cache, node, now)
+    decision = cache.get(topics.DECISION, node)
+    observation = cache.get(topics.OBSERVATION, node)
+    statuses = list_protecting_workers(cache, node)
     names = {status.worker for status in statuses}
-    running = tuple(_list_running_evictions(mirror, node))
+    running = tuple(_list_running_evictions(cache, node))
     return NodeStatus(
         node=node,
         source="bus",
@@ -169,20 +169,20 @@ def build_status(mirror: Mirror, rules: Rules, node: str, now: datetime) -> Node
         known=is_pressure_known(pressure),
         conditions=tuple(list_notable_conditions(pressure)),
         leaving=running,
-        down=tuple(_list_stopped(mirror, node, now)),
-        holds=tuple(describe_holds(mirror, node, now)),
-        next=find_next_victim(get_ranking(mirror, rules, node, now), running),
+        down=tuple(_list_stopped(cache, node, now)),
+        holds=tuple(describe_holds(cache, node, now)),
+        next=find_next_victim(get_ranking(cache, rules, node, now), running),
         workers=tuple(
             status.worker for status in statuses if status.status == PresenceStatus.READY
         ),
-        served_by=() if statuses else tuple(list_serving_nodes(mirror, node)),
+        served_by=() if statuses else tuple(list_serving_nodes(cache, node)),
         late=tuple(describe_worker_problems(statuses)),
         missing=()
         if ALL in names or not names
         else tuple(role.value for role in REQUIRED_ROLES if role not in names),
-        others=tuple(list_other_nodes(mirror, node, now)),
-        unreachable=explain_unreachable(mirror, node, now),
-        bridge=get_bridge_state(mirror, node),
+        others=tuple(list_other_nodes(cache, node, now)),
+        unreachable=explain_unreachable(cache, node, now),
+        bridge=get_bridge_state(cache, node),
         signal=None if decision is None else decision.signal,
         shortfall=None if decision is None else decision.shortfall,
         reliefs=() if decision is None else decision.reliefs,
@@ -224,16 +224,16 @@ def summarize_running_eviction(eviction: Eviction, namespace: str) -> RunningEvi
     )
 
 
-def _list_running_evictions(mirror: Mirror, node: str) -> Iterator[RunningEviction]:
-    for cached in mirror.objects(topics.EVICTION, node):
+def _list_running_evictions(cache: Cache, node: str) -> Iterator[RunningEviction]:
+    for cached in cache.objects(topics.EVICTION, node):
         running = summarize_running_eviction(cached.message, cached.place.names["namespace"])
         if running is not None:
             yield running
 
 
-def _list_stopped(mirror: Mirror, node: str, now: datetime) -> Iterator[StoppedWorkload]:
-    restore_states = workloads.get_restore_states(mirror, node)
-    for cached in mirror.objects(topics.STOPPED, node):
+def _list_stopped(cache: Cache, node: str, now: datetime) -> Iterator[StoppedWorkload]:
+    restore_states = workloads.get_restore_states(cache, node)
+    for cached in cache.objects(topics.STOPPED, node):
         stopped, names = cached.message, cached.place.names
         namespace, name = names["namespace"], names["name"]
         yield StoppedWorkload(
@@ -262,20 +262,20 @@ def find_next_victim(
     return NextVictim(namespace=row.pod.namespace, name=row.pod.name, why=row.why)
 
 
-def get_ranking(mirror: Mirror, rules: Rules, node: str, now: datetime) -> tuple[RankedPod, ...]:
+def get_ranking(cache: Cache, rules: Rules, node: str, now: datetime) -> tuple[RankedPod, ...]:
     """Return a node's workloads in eviction order, as last published or else computed locally."""
-    decision = mirror.get(topics.DECISION, node)
+    decision = cache.get(topics.DECISION, node)
     if decision is not None and decision.ranking:
         return filter_eligible(
             decision.ranking, spared=stops_only_writer(rules, decision.signal or "")
         )
-    observation = mirror.get(topics.OBSERVATION, node)
-    pressure = mirror.get(topics.PRESSURE, node)
+    observation = cache.get(topics.OBSERVATION, node)
+    pressure = cache.get(topics.PRESSURE, node)
     if observation is None or pressure is None:
         return ()
     update = PressureUpdate(pressure=pressure, observation=observation)
     moment = Now(boot_seconds=observation.uptime_seconds or 0.0, utc=now)
-    state = EvictorState().with_holds(list_all_holds(mirror, node, now))
+    state = EvictorState().with_holds(list_all_holds(cache, node, now))
     explanation = explain_ranking(NodeSnapshot(rules=rules, state=state, update=update, now=moment))
     return filter_eligible(explanation.ranking, spared=explanation.spared)
 
@@ -326,9 +326,9 @@ def _describe_lag(name: str, seconds: float) -> str:
     return ""
 
 
-def list_serving_nodes(mirror: Mirror, node: str) -> list[str]:
+def list_serving_nodes(cache: Cache, node: str) -> list[str]:
     """Return the nodes whose running evictd workers are configured to make decisions for `node`."""
-    workers = ((cached.place.node, cached.message) for cached in mirror.objects(topics.WORKER))
+    workers = ((cached.place.node, cached.message) for cached in cache.objects(topics.WORKER))
     return sorted(
         {
             host
@@ -339,10 +339,10 @@ def list_serving_nodes(mirror: Mirror, node: str) -> list[str]:
     )
 
 
-def list_other_nodes(mirror: Mirror, node: str, now: datetime) -> Iterator[OtherNode]:
+def list_other_nodes(cache: Cache, node: str, now: datetime) -> Iterator[OtherNode]:
     """Yield every node on the bus except `node`."""
-    for name in list_node_names(mirror):
+    for name in list_node_names(cache):
         if name != node:
             yield OtherNode(
-                node=name, conditions=summarize_conditions(get_current_pressure(mirror, name, now))
+                node=name, conditions=summarize_conditions(get_current_pressure(cache, name, now))
             )

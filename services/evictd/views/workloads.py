@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 
 from evictd.app import hold_file
-from evictd.client import Found, Mirror
+from evictd.client import Cache, CacheEntry
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import MEMORY, is_active
@@ -26,7 +26,16 @@ from evictd.views.formatting import (
     format_deadline,
     format_list,
 )
-from evictd_schemas import AbsentPod, Decision, Number, Pod, RankedPod, Stopped, Wish, topics
+from evictd_schemas import (
+    Decision,
+    Number,
+    OperatorCommand,
+    PendingRestore,
+    Pod,
+    RankedPod,
+    Stopped,
+    topics,
+)
 
 RESTORE_AUTOMATIC, RESTORE_MANUAL = "when there is enough headroom", "only manually"
 """Descriptions of when a stopped workload restarts, with and without automatic restore."""
@@ -35,13 +44,13 @@ NOT_OPTED_IN = "no candidate"
 """Start of `RankedPod.why` for a workload that is exempt only for lack of a label or entry."""
 
 
-def get_restore_states(mirror: Mirror, node: str) -> dict[str, AbsentPod]:
+def get_restore_states(cache: Cache, node: str) -> dict[str, PendingRestore]:
     """Map each stopped workload's `namespace/name` to its next restart time and what blocks it."""
-    decision = mirror.get(topics.DECISION, node)
+    decision = cache.get(topics.DECISION, node)
     return {} if decision is None else {qualified_name(row.pod): row for row in decision.absent}
 
 
-def describe_restore(stopped: Stopped, state: AbsentPod | None, now: datetime) -> str:
+def describe_restore(stopped: Stopped, state: PendingRestore | None, now: datetime) -> str:
     """Describe when a stopped workload will restart.
 
     evictd restores automatically only if restarting would not immediately bring the pressure back.
@@ -63,7 +72,7 @@ def describe_restore(stopped: Stopped, state: AbsentPod | None, now: datetime) -
     return f"when unblocked: {state.why}{suffix}" if state.why else f"immediately{suffix}"
 
 
-def read_file_holds(state_directory: Path, now: datetime) -> tuple[Wish, ...]:
+def read_file_holds(state_directory: Path, now: datetime) -> tuple[OperatorCommand, ...]:
     """Return the holds in the local hold file, or none if it is unreadable."""
     path = hold_file.locate(state_directory)
     try:
@@ -78,29 +87,29 @@ def describe_file_holds(state_directory: Path, now: datetime) -> Iterator[str]:
         yield f"{describe_hold(hold)}, by the file {hold_file.locate(state_directory)}"
 
 
-def list_workloads(mirror: Mirror, now: datetime) -> Iterator[Item]:
+def list_workloads(cache: Cache, now: datetime) -> Iterator[Item]:
     """Yield a row for each observed workload and each workload stopped by evictd."""
-    for cached in mirror.objects(topics.OBSERVATION):
+    for cached in cache.objects(topics.OBSERVATION):
         node = cached.place.node
-        decision = mirror.get(topics.DECISION, node)
-        evicting = find_evicting_uids(mirror, node)
+        decision = cache.get(topics.DECISION, node)
+        evicting = find_evicting_uids(cache, node)
         seen = set()
-        stopped_uids = {item.message.uid for item in mirror.objects(topics.STOPPED, node)}
+        stopped_uids = {item.message.uid for item in cache.objects(topics.STOPPED, node)}
         for pod in cached.message.pods or ():
             if not is_active(pod) and pod.uid in stopped_uids:
                 continue
             seen.add(qualified_name(pod))
             yield _build_workload_item(node, pod, decision, evicting, now)
-        for stopped in mirror.objects(topics.STOPPED, node):
+        for stopped in cache.objects(topics.STOPPED, node):
             if stopped.place.namespaced_name not in seen:
                 yield _build_stopped_item(stopped, now)
 
 
-def find_evicting_uids(mirror: Mirror, node: str) -> frozenset[str]:
+def find_evicting_uids(cache: Cache, node: str) -> frozenset[str]:
     """Return the UIDs of a node's workloads that are being evicted, excluding dry runs."""
     return frozenset(
         cached.message.spec.target.pod.uid
-        for cached in mirror.objects(topics.EVICTION, node)
+        for cached in cache.objects(topics.EVICTION, node)
         if cached.message.spec.target.pod is not None
         and end_time(cached.message.status) is None
         and not cached.message.status.dry_run
@@ -157,7 +166,7 @@ def format_verdict(pod: Pod, row: RankedPod | None) -> str:
     return "Protected" if pod.protected else EMPTY_CELL
 
 
-def _build_stopped_item(cached: Found[Stopped], now: datetime) -> Item:
+def _build_stopped_item(cached: CacheEntry[Stopped], now: datetime) -> Item:
     message, name = cached.message, cached.place.namespaced_name
     return Item(
         name=name,

@@ -27,7 +27,7 @@ async def test_budget_refuses_growth_until_a_request_is_deleted(harness: Control
     await harness.withdraw("a")
     await harness.request("c", reason=LARGE)
     await harness.request(requester="evictd.io/node-pressure", type="Hard", reason=LARGE)
-    assert harness.worker.reception.rejected == 1
+    assert harness.worker.decoder.rejected == 1
     assert harness.states() == {DEFAULT: "Active"}
 
 
@@ -46,7 +46,7 @@ async def test_registrations_have_a_budget(harness: ControllerHarness) -> None:
     await harness.begin()
     for name in "aba":
         await harness.register(f"acme.io/{name}", status="ready", priority=10_000)
-    assert harness.worker.reception.rejected == 1
+    assert harness.worker.decoder.rejected == 1
     assert "registrations already use" in harness.event("MessageRejected")["data"]["message"]
 
 

@@ -376,9 +376,9 @@ async def test_queue_priority_survives_restart_and_ends_with_pressure_request(
 ) -> None:
     await harness.begin()
     await harness.request(requester="evictd.io/node-pressure", type="Hard")
-    assert len(harness.inbox.pressing) == 1
+    assert len(harness.inbox.urgent_keys) == 1
     await harness.kill()
     await harness.start()
-    assert len(harness.inbox.pressing) == 1
+    assert len(harness.inbox.urgent_keys) == 1
     await harness.withdraw(requester="evictd.io/node-pressure")
-    assert not harness.inbox.pressing
+    assert not harness.inbox.urgent_keys

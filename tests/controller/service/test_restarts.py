@@ -136,7 +136,7 @@ async def test_deadlines_are_suspended_until_snapshot_completes(harness: Control
     await harness.observe(web_with_drain(startDeadlineSeconds=60))
     await harness.request()
     await harness.kill()
-    harness.router.mirror(SilentBroker())
+    harness.router.attach_link(SilentBroker())
     await harness.advance(100)
     await harness.start()
     await harness.advance(100)
@@ -275,7 +275,7 @@ async def test_broker_data_loss_withdraws_no_request(harness: ControllerHarness)
     await harness.kill()
     harness.router = Router()
     harness.router.attach(harness.recorder)
-    harness.router.mirror(SilentBroker())
+    harness.router.attach_link(SilentBroker())
     await harness.start()
     assert harness.states() == {DEFAULT: "Active"}, "the Eviction is republished immediately"
     harness.router.listing(RetainedSnapshot(authoritative=False))
@@ -297,7 +297,7 @@ async def test_request_unconfirmed_after_reconnect_survives_restart(
     harness: ControllerHarness,
 ) -> None:
     """The broker lost its data; the next snapshot is authoritative but still lacks the request."""
-    harness.router.mirror(SilentBroker())
+    harness.router.attach_link(SilentBroker())
     await harness.begin()
     harness.router.listing(RetainedSnapshot(authoritative=True))
     await harness.request()
@@ -307,7 +307,7 @@ async def test_request_unconfirmed_after_reconnect_survives_restart(
     await harness.kill()
     harness.router = Router()
     harness.router.attach(harness.recorder)
-    harness.router.mirror(SilentBroker())
+    harness.router.attach_link(SilentBroker())
     await harness.start()
     harness.router.listing(RetainedSnapshot(authoritative=True))
     await harness.advance(1)
@@ -319,7 +319,7 @@ async def test_request_unconfirmed_after_reconnect_survives_restart(
 
 async def test_report_before_first_snapshot_is_not_rejected(harness: ControllerHarness) -> None:
     """The report's Eviction may be missing from the journal but still be on the broker."""
-    harness.router.mirror(SilentBroker())
+    harness.router.attach_link(SilentBroker())
     await harness.begin()
     await harness.report(DEFAULT, heartbeatTime=harness.time())
     assert "MessageRejected" not in harness.reasons()
@@ -330,7 +330,7 @@ async def test_report_before_first_snapshot_is_not_rejected(harness: ControllerH
 
 async def test_unresponsive_broker_delays_retained_request_by_two_seconds() -> None:
     harness = ControllerHarness()
-    harness.router.mirror(SilentBroker())
+    harness.router.attach_link(SilentBroker())
     await harness.observe(web())
     await harness.request()
     await harness.start()
@@ -343,7 +343,7 @@ async def test_unresponsive_broker_delays_retained_request_by_two_seconds() -> N
 
 async def test_live_request_does_not_wait_for_snapshot() -> None:
     harness = ControllerHarness()
-    harness.router.mirror(SilentBroker())
+    harness.router.attach_link(SilentBroker())
     await harness.begin()
     await harness.request()
     assert harness.states() == {DEFAULT: "Active"}

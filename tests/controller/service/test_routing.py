@@ -64,7 +64,7 @@ async def test_repeated_invalid_payload_gets_one_rejection_event(
     for _ in range(3):
         await harness.request(uid="no uid")
     assert harness.reasons().count("MessageRejected") == 1
-    assert harness.worker.reception.rejected == 3
+    assert harness.worker.decoder.rejected == 3
 
 
 async def test_changing_target_requires_deleting_request_first(harness: ControllerHarness) -> None:
@@ -147,7 +147,6 @@ async def test_older_revision_never_replaces_newer(harness: ControllerHarness) -
     await harness.publish(topic, {**withdrawn, "epoch": 7, "rev": 1})
     await harness.publish(topic, {**withdrawn, "epoch": 6, "rev": 9})
     assert harness.eviction_result() == ("False", "AwaitingEviction")
-    assert harness.worker.succession.ignored == 2
     await harness.publish(topic, {**withdrawn, "epoch": 7, "rev": 3})
     assert harness.eviction_result() == ("True", "CanceledDueToNoRequesters")
 

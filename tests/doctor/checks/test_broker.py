@@ -8,8 +8,8 @@ import pytest
 from evictd.doctor.checks import broker
 from evictd.doctor.checks.broker import BrokerFacts
 from evictd.doctor.checks.findings import Finding, Severity
+from evictd.doctor.probes.broker_connection import BrokerProbe
 from evictd.infra.broker.mosquitto import CONFIGURATION
-from evictd.infra.bus.connection_check import BrokerProbe
 
 ROOT = Path(__file__).parents[3]
 FIXTURES = ROOT / "tests" / "fixtures" / "mosquitto"

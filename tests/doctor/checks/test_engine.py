@@ -9,7 +9,7 @@ import pytest
 from evictd.doctor.checks import engine
 from evictd.doctor.checks.engine import REQUIRED_ENDPOINTS, EngineFacts, SocketFacts
 from evictd.doctor.checks.findings import Finding, Severity
-from evictd.runtimes.docker.api_access_probe import (
+from evictd.doctor.probes.engine_api import (
     EndpointResult,
     EngineCapabilities,
     EngineProbe,

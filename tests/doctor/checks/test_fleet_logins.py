@@ -3,8 +3,8 @@
 import pytest
 
 from evictd.doctor.checks.broker import BrokerFacts, check_broker
+from evictd.doctor.probes.broker_connection import BrokerProbe
 from evictd.fleet.logins import LoginRole
-from evictd.infra.bus.connection_check import BrokerProbe
 
 
 @pytest.mark.parametrize("role", LoginRole)

@@ -10,7 +10,7 @@ from evictd.doctor.checks import broker, disks, oom, running_workers
 from evictd.doctor.checks.findings import Severity, note
 from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import host
-from evictd.infra.bus.connection_check import BrokerProbe
+from evictd.doctor.probes.broker_connection import BrokerProbe
 from evictd.infra.files import quarantine_path
 from evictd_schemas import Pod, WorkerStatus
 from evictd_schemas.sources import FileSystemSources, Sources

@@ -158,9 +158,11 @@ def test_corrupt_oom_killer_configuration_is_tolerated(name: str, configuration:
     assert all(str(finding) for finding in oom.check_oom_killers(killers, THRESHOLDS))
 
 
-@pytest.mark.parametrize("given", ["/", "**x", ".", "..", "/etc/[", "x" * 5_000])
-def test_invalid_config_argument_is_ignored(tmp_path: Path, write: FileWriter, given: str) -> None:
-    write("proc/9/cmdline", f"nohang\0--config={given}\0")
+@pytest.mark.parametrize("argument", ["/", "**x", ".", "..", "/etc/[", "x" * 5_000])
+def test_invalid_config_argument_is_ignored(
+    tmp_path: Path, write: FileWriter, argument: str
+) -> None:
+    write("proc/9/cmdline", f"nohang\0--config={argument}\0")
     killers = processes.find_oom_killers(processes.list_processes(tmp_path / "proc"), tmp_path)
     assert {killer.name: killer.configuration for killer in killers}["nohang"] == ""
 

@@ -131,7 +131,7 @@ def _run_workers(directory: Path) -> Iterator[Deployment]:
     broker = Mosquitto(directory)
     broker.start()
     try:
-        instance = Deployment(folder=directory, settings=settings(), broker=broker.url)
+        instance = Deployment(directory=directory, settings=settings(), broker=broker.url)
         instance.settings["sources"]["intervalSeconds"] = SAMPLE_INTERVAL_SECONDS
         instance.settings["serve"].append("remote-*")
         with instance.running(*ROLES):

@@ -33,7 +33,7 @@ def host(request: Any, cgroups: FakeCgroups, broker: Any, tmp_path: Path) -> Ite
     )
     separate = request.param == "separate"
     deployment = Deployment(
-        folder=tmp_path, settings=config, broker=broker.url if separate else None
+        directory=tmp_path, settings=config, broker=broker.url if separate else None
     )
     with deployment.running(*(ROLES if separate else ("up",))):
         until("a Decision is published", lambda: deployment.subscriber.latest(f"{ROOT}/decision"))

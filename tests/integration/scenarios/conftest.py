@@ -62,9 +62,7 @@ def uid(name: str) -> str:
 
 
 def settings(**overrides: Any) -> dict[str, Any]:
-    """Return settings that act on demo nodes and, unless overridden, only observe the
-    local host.
-    """
+    """Return settings that act on demo nodes and, by default, only observe the local host."""
     return {
         "sources": {
             "intervalSeconds": IDLE_INTERVAL_SECONDS,
@@ -88,15 +86,13 @@ def settings(**overrides: Any) -> dict[str, Any]:
 @pytest.fixture
 def separate(broker: Any, tmp_path: Path) -> Deployment:
     """An unstarted deployment on an external broker, which allows separate worker processes."""
-    return Deployment(folder=tmp_path, settings=settings(), broker=broker.url)
+    return Deployment(directory=tmp_path, settings=settings(), broker=broker.url)
 
 
 @pytest.fixture
 def combined(tmp_path: Path) -> Deployment:
-    """An unstarted deployment for `evictd up`: all workers in one process, with a managed
-    broker.
-    """
-    return Deployment(folder=tmp_path, settings=settings())
+    """An unstarted `evictd up`: all workers in one process, with a managed broker."""
+    return Deployment(directory=tmp_path, settings=settings())
 
 
 @pytest.fixture

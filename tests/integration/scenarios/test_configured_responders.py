@@ -43,7 +43,7 @@ def wait_for_workloads(deployment: Deployment) -> None:
 @contextmanager
 def standalone(deployment: Deployment) -> Iterator[None]:
     """Run `evictd respond` and check that it is never displaced."""
-    with (deployment.folder / "respond.log").open("wb") as log:
+    with (deployment.directory / "respond.log").open("wb") as log:
         process = subprocess.Popen(
             [sys.executable, "-m", "evictd", "respond"],
             env={**deployment.environment, "RUNNER": "standalone"},
@@ -84,7 +84,7 @@ def test_status_warns_only_about_the_responder_that_is_not_running(separate: Dep
     with separate.running("responder", "collector"):
         wait_for_registration(separate, embedded=True)
         separate.settings["responders"].append({"name": "acme.io/new", "exec": ["true"]})
-        (separate.folder / "evictd.yaml").write_text(json.dumps(separate.settings))
+        (separate.directory / "evictd.yaml").write_text(json.dumps(separate.settings))
         output = separate.call("status").stdout
         assert "acme.io/new is not running" in output
         assert NAME not in output
@@ -96,7 +96,7 @@ def test_each_command_runs_once_as_a_standalone_process_comes_and_goes(
     separate.settings = act_settings() | responders(DRAIN)
     for name in "abc":
         cgroups.start(name)
-    runs, block = separate.folder / "runs", separate.folder / "block"
+    runs, block = separate.directory / "runs", separate.directory / "block"
     block.touch()
     with separate.running("up"):
         wait_for_registration(separate, embedded=True)

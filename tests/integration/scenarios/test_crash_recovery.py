@@ -139,7 +139,7 @@ def crash_evictd(deployment: Deployment) -> None:
 
 
 def managed_broker_pid(deployment: Deployment) -> int:
-    record = json.loads((deployment.folder / "state" / "broker-record.json").read_text())
+    record = json.loads((deployment.directory / "state" / "broker-record.json").read_text())
     return int(record["pid"])
 
 

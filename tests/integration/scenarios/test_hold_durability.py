@@ -53,7 +53,7 @@ class Node:
 
     def save_broker(self) -> None:
         self.broker.signal(signal.SIGUSR1)
-        until("the broker has saved", (self.deployment.folder / "mosquitto.db").exists)
+        until("the broker has saved", (self.deployment.directory / "mosquitto.db").exists)
 
     def is_retained(self) -> bool:
         command = [*self.deployment.subscriber.command, "-t", TOPIC, "-C", "1", "-W", "1"]
@@ -88,7 +88,7 @@ def node(tmp_path: Path, cgroups: FakeCgroups) -> Iterator[Node]:
     }
     job = cgroups.start("job")
     try:
-        with Deployment(folder=tmp_path, settings=configured, broker=broker.url).running(
+        with Deployment(directory=tmp_path, settings=configured, broker=broker.url).running(
             "up"
         ) as up:
             yield Node(up, broker, job)
@@ -124,7 +124,7 @@ def test_old_broker_data_does_not_revive_an_ended_hold(node: Node) -> None:
     node.hold()
     node.save_broker()
     node.end()
-    file = node.deployment.folder / "state" / "accepted-holds.json"
+    file = node.deployment.directory / "state" / "accepted-holds.json"
     until("the end is stored", lambda: b"acme.io" not in file.read_bytes())
     with node.killed():
         node.kill_broker()
@@ -135,7 +135,7 @@ def test_old_broker_data_does_not_revive_an_ended_hold(node: Node) -> None:
 def test_lost_holds_of_the_cli_and_the_api_can_be_seen_and_ended(tmp_path: Path) -> None:
     """The managed broker enforces the access list, and is killed before its first save."""
     configured = settings(gateway=GATEWAY | {"allowWrites": True})
-    with Deployment(folder=tmp_path, settings=configured).running("up") as up:
+    with Deployment(directory=tmp_path, settings=configured).running("up") as up:
         up.call("hold", "1h")
         assert Api(up).call("POST", f"{LOCAL_NODE}/holds", seconds=600)[0] == 202
         epoch = up.status("up")["epoch"]

@@ -24,7 +24,7 @@ def test_empty_hold_file_postpones_eviction(
             "an observation is published", lambda: combined.subscriber.latest(f"{ROOT}/observation")
         )
         (pod,) = combined.subscriber.latest(f"{ROOT}/observation")["pods"]
-        file = combined.folder / "state" / "hold"
+        file = combined.directory / "state" / "hold"
         file.touch()
         target = {"pod": {"name": "greedy", "uid": pod["uid"]}}
         spec = {"target": target, "requester": "acme.io/mover", "intent": "Eviction"}

@@ -46,7 +46,7 @@ def test_live_and_replay_decide_the_same(
     deployment: Deployment = request.getfixturevalue(
         "combined" if workers == ("up",) else "separate"
     )
-    file = deployment.folder / "recording.jsonl"
+    file = deployment.directory / "recording.jsonl"
     with deployment.running(*workers):
         recorder = subprocess.Popen(
             [sys.executable, "-m", "evictd", "record", file],

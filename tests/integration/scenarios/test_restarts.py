@@ -25,7 +25,7 @@ def memory_pressure(deployment: Deployment) -> tuple[Any, Any]:
 def test_pressure_transition_period_survives_restart(broker: Mosquitto, tmp_path: Path) -> None:
     """The evaluator recovers its retained Pressure before evaluating the first sample."""
     deployment = Deployment(
-        folder=tmp_path, settings=ALWAYS_BREACHED, broker=broker.url, node="restart-1"
+        directory=tmp_path, settings=ALWAYS_BREACHED, broker=broker.url, node="restart-1"
     )
     with deployment.running("up"):
         until("MemoryPressure is True", lambda: memory_pressure(deployment)[0] == "True")

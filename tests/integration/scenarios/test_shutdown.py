@@ -30,7 +30,7 @@ def test_a_newer_process_of_a_role_replaces_the_older_one(
     with separate.running(older):
         first = separate.processes.pop(older)
         epoch = separate.status(older)["epoch"]
-        directory = separate.folder / "another"
+        directory = separate.directory / "another"
         separate.start(
             newer,
             EVICTD_STATEFOLDER=str(directory / "state"),
@@ -57,7 +57,7 @@ def test_replacement_continues_eviction(separate: Deployment) -> None:
         until("the eviction starts", lambda: separate.subscriber.events(DEMO, "ResponderActive"))
         first = separate.processes.pop("up")
         epoch = separate.status("up")["epoch"]
-        separate.start("up", EVICTD_STATEFOLDER=str(separate.folder / "another"))
+        separate.start("up", EVICTD_STATEFOLDER=str(separate.directory / "another"))
         assert first.wait(STOP_SECONDS) == EXIT_REPLACED
         separate.await_ready("up", after_epoch=epoch)
         separate.publish(factory.topic, factory.observation(10, 912), retain=True)
@@ -88,12 +88,12 @@ def test_signal_causes_clean_shutdown(
 @pytest.mark.parametrize("command", [("up",), ("run", "evictor")])
 def test_invalid_config_prevents_startup(command: tuple[str, ...], separate: Deployment) -> None:
     """Every error is printed with its location, and a service manager can use the exit code."""
-    file = separate.folder / "evictd.yaml"
+    file = separate.directory / "evictd.yaml"
     file.write_text("mode: acting\nevictionHard:\n  memory.availble: 500Mi\n")
     result = separate.ends(*command)
     assert result.returncode == EXIT_INVALID_CONFIG
     lines = [line for line in result.stderr.splitlines() if not line.startswith("warning: ")]
     assert [line.split(": ")[0] for line in lines] == [f"{file}:1:7", f"{file}:3:3"]
     assert "memory.available" in lines[1]
-    assert not (separate.folder / "state").exists()
+    assert not (separate.directory / "state").exists()
     assert result.stdout == ""

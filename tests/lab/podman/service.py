@@ -49,15 +49,15 @@ def podman_service(user: str, **extra: str) -> Iterator[PodmanService]:
     `extra` goes to podman.sh as environment variables. A small storage gets no base image.
     """
     name = f"podman-{user}-{os.getpid()}"
-    folder = ENGINE_CACHE / name
+    directory = ENGINE_CACHE / name
     environment = {
         **os.environ,
         **extra,
         "ENGINE_CACHE": str(ENGINE_CACHE),
         "DOCKER_CONFIG": str(ENGINE_CACHE / "client"),
-        "DOCKER_HOST": f"unix://{folder}/run/podman/podman.sock",
+        "DOCKER_HOST": f"unix://{directory}/run/podman/podman.sock",
         "PODMAN_CACHE": str(ENGINE_CACHE),
-        "PODMAN_FOLDER": str(folder),
+        "PODMAN_FOLDER": str(directory),
         "PODMAN_USER": user,
     }
 
@@ -73,7 +73,7 @@ def podman_service(user: str, **extra: str) -> Iterator[PodmanService]:
         if "PODMAN_DATA_MIB" not in extra:
             script(SCRIPT, "image", str(ENGINE_CACHE / "base.tar"))
         yield PodmanService(
-            socket=folder / "run" / "podman" / "podman.sock",
+            socket=directory / "run" / "podman" / "podman.sock",
             cgroup=f"evictd-{name}",
             parent=f"/evictd-{name}" if user == "root" else None,
             environment=environment,

@@ -19,7 +19,7 @@ from evictd.infra.revision_counter import Epoch
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.inbox import Inbox
 from evictd.responder.builtin.disk_reclaim import Disks
-from evictd.responder.builtin.policy.state import ResponderEffect, ResponderInput, ResponderState
+from evictd.responder.builtin.policy.state import ResponderEffect, ResponderInput, StopState
 from evictd.responder.builtin.service import DefaultResponder
 from evictd.testing.fake_runtime import FakeRuntime
 from evictd_schemas import (
@@ -84,7 +84,7 @@ class FakeNode:
         self.bus = Router()
         self.runtime = FakeRuntime()
         self.runtimes = runtimes or (self.runtime,)
-        self.journal: MemoryJournal[ResponderState, ResponderEffect] = MemoryJournal()
+        self.journal: MemoryJournal[StopState, ResponderEffect] = MemoryJournal()
         self.rules = Rules(node=NODE, mode=mode)
         self.hold_file: Path | None = None
         self.disks: Disks | None = None

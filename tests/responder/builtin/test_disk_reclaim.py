@@ -54,12 +54,12 @@ class ReclaimingRuntime(FakeRuntime):
         return frozenset(self.steps)
 
     async def reclaim(
-        self, step: str, *, stopped: Collection[str] | None, go_on: ShouldContinue
+        self, step: str, *, stopped: Collection[str] | None, should_continue: ShouldContinue
     ) -> StepOutcome:
         self.stopped = stopped
         taken = 0
         for size in self.steps[step]:
-            if not await go_on():
+            if not await should_continue():
                 break
             await asyncio.sleep(1)
             if self.late_seconds:
@@ -70,12 +70,12 @@ class ReclaimingRuntime(FakeRuntime):
             taken += 1
         return StepOutcome(step=step, listed_bytes=7 * taken, taken_total=taken)
 
-    async def rehearse(self, step: str, *, stopped: Collection[str] | None) -> StepOutcome:
+    async def preview_reclaim(self, step: str, *, stopped: Collection[str] | None) -> StepOutcome:
         del stopped
         await asyncio.sleep(100)
         return StepOutcome(step=step)
 
-    async def attend(self) -> None:
+    async def track_usage(self) -> None:
         """Do nothing: this fake needs no background tracking."""
 
 

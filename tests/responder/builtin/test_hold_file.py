@@ -16,7 +16,7 @@ from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.responder.builtin import hold_file
 from evictd.responder.builtin.hold_file import HoldFile
-from evictd_schemas import Wish
+from evictd_schemas import OperatorCommand
 
 T = TypeVar("T")
 
@@ -24,8 +24,10 @@ MODIFIED = datetime(2026, 1, 1, tzinfo=UTC)
 DAY = MODIFIED + timedelta(seconds=FILE_HOLD_SECONDS_MAX)
 
 
-def hold(target: str | None = None, *, until: datetime = DAY, hard: bool = False) -> Wish:
-    return Wish(verb="Hold", target=target, until=until, include_hard=hard)
+def hold(
+    target: str | None = None, *, until: datetime = DAY, hard: bool = False
+) -> OperatorCommand:
+    return OperatorCommand(verb="Hold", target=target, until=until, include_hard=hard)
 
 
 @pytest.mark.parametrize(
@@ -53,7 +55,7 @@ def hold(target: str | None = None, *, until: datetime = DAY, hard: bool = False
         ("[]", ()),
     ],
 )
-def test_accepted_formats(text: str, expected: tuple[Wish, ...]) -> None:
+def test_accepted_formats(text: str, expected: tuple[OperatorCommand, ...]) -> None:
     """Unparseable content holds the whole node, since the operator clearly intended a hold."""
     assert parse_hold_file(text, MODIFIED) == expected
 

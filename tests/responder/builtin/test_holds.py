@@ -12,7 +12,7 @@ from tests.responder.builtin.test_restore import RECORD, evict_web, observation,
 from evictd.core.compiled_config import Mode
 from evictd.core.holds import parse_hold_file
 from evictd.responder.builtin.hold_file import HoldFile
-from evictd_schemas import Eviction, Order, OrderStatus, PodReference, Wish, topics
+from evictd_schemas import Eviction, OperatorCommand, Order, OrderStatus, PodReference, topics
 
 pytestmark = pytest.mark.looptime
 
@@ -25,7 +25,7 @@ class FakeHoldFile:
     """An in-memory hold file, since real I/O does not work with virtual time."""
 
     def __init__(self) -> None:
-        self.holds: tuple[Wish, ...] = ()
+        self.holds: tuple[OperatorCommand, ...] = ()
 
     def write(self, text: str = "", *, changed: float = 0.0) -> None:
         """Set the contents, with a modification time `changed` seconds after `START`."""
@@ -228,10 +228,10 @@ async def test_record_survives_briefly_missing_workload(
         await evict_web(node)
         answers = iter((False, True, False, None, False, True))
 
-        async def keeps(*_: str) -> bool | None:
+        async def exists(*_: str) -> bool | None:
             return next(answers)
 
-        monkeypatch.setattr(node.runtime, "keeps", keeps)
+        monkeypatch.setattr(node.runtime, "exists", exists)
         for number in range(1, 7):
             node.publish(observation(sequence=number), topics.OBSERVATION.at(NODE))
             await asyncio.sleep(6)

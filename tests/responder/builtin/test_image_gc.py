@@ -35,16 +35,16 @@ class ImageStore(ReclaimingRuntime):
     runs = 0
 
     async def reclaim(
-        self, step: str, *, stopped: Collection[str] | None, go_on: ShouldContinue
+        self, step: str, *, stopped: Collection[str] | None, should_continue: ShouldContinue
     ) -> StepOutcome:
-        outcome = await super().reclaim(step, stopped=stopped, go_on=go_on)
+        outcome = await super().reclaim(step, stopped=stopped, should_continue=should_continue)
         del self.steps[step][: outcome.taken_total]
         if step != "unusedImages":
             return outcome
         self.runs += 1
         return structs.replace(outcome, kept=(KEPT,))
 
-    async def rehearse(self, step: str, *, stopped: Collection[str] | None) -> StepOutcome:
+    async def preview_reclaim(self, step: str, *, stopped: Collection[str] | None) -> StepOutcome:
         del stopped
         sizes = self.steps[step]
         return StepOutcome(step=step, listed_bytes=sum(sizes), taken_total=len(sizes))

@@ -11,7 +11,7 @@ from tests.responder.builtin.fake_node import NODE, FakeNode, eviction
 from evictd.core.effects import StartOutcome, StopOutcome
 from evictd.infra.journal.interface import MemoryJournal, Row
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads
-from evictd.responder.builtin.policy.state import ResponderEffect, ResponderState
+from evictd.responder.builtin.policy.state import ResponderEffect, StopState
 from evictd.runtimes import DetachedWorkloads
 from evictd.testing.fake_runtime import FakeRuntime
 from evictd_schemas import Order, OrderStatus, Pod, PodReference, Stopped, topics
@@ -59,7 +59,7 @@ class SharedNetworkRuntime(FakeRuntime):
         )
         return outcome
 
-    async def bereft(self, namespace: str, name: str, runtime_id: str) -> DetachedWorkloads:
+    async def find_detached(self, namespace: str, name: str, runtime_id: str) -> DetachedWorkloads:
         del namespace, runtime_id
         await asyncio.sleep(0.25)
         listed = {workload.pod.name: workload.pod for workload in (await self.list()).workloads}
@@ -83,10 +83,10 @@ class SharedNetworkRuntime(FakeRuntime):
         return await (asyncio.shield(task) if self.survives_cancel else task)
 
 
-class SlowJournal(MemoryJournal[ResponderState, ResponderEffect]):
+class SlowJournal(MemoryJournal[StopState, ResponderEffect]):
     """A journal whose commits take 250 ms."""
 
-    async def commit(self, rows: Sequence[Row[ResponderState, ResponderEffect]]) -> None:
+    async def commit(self, rows: Sequence[Row[StopState, ResponderEffect]]) -> None:
         await asyncio.sleep(0.25)
         await super().commit(rows)
 

@@ -24,11 +24,11 @@ class ReclaimingRuntime(FakeRuntime):
         await asyncio.sleep(3)
         return StepOutcome(step=step, listed_bytes=7)
 
-    async def rehearse(self, step: str, **options: Any) -> StepOutcome:
+    async def preview_reclaim(self, step: str, **options: Any) -> StepOutcome:
         del options
         return StepOutcome(step=step, listed_bytes=8, taken=("a:1",), taken_total=1)
 
-    async def attend(self) -> None:
+    async def track_usage(self) -> None:
         """Do nothing: this fake needs no background tracking."""
 
 

@@ -10,7 +10,7 @@ from tests.responder.builtin.fake_node import NODE, WEB, FakeNode, eviction, rep
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.infra.journal.interface import Codec
-from evictd.responder.builtin.policy.state import ResponderEffect, ResponderState
+from evictd.responder.builtin.policy.state import ResponderEffect, StopState
 from evictd.testing.fake_runtime import FakeRuntime
 from evictd_schemas import Event, Pod, PodReference
 
@@ -149,9 +149,7 @@ async def test_shorter_grace_period_applies_to_running_stop() -> None:
 
 
 async def test_stop_resumes_after_crash_with_remaining_grace_period() -> None:
-    """The journal replays the 240 s left at the last heartbeat; the next step corrects it
-    to 200 s.
-    """
+    """The journal replays the 240 s left at the last heartbeat; the next step makes it 200 s."""
     node = FakeNode()
     web = node.runtime.begin(WEB, stops_in_seconds=None)
     async with node.run_responder():
@@ -283,7 +281,7 @@ async def test_invalid_eviction_is_rejected_once() -> None:
 async def test_journal_rows_round_trip() -> None:
     node = FakeNode()
     web = node.runtime.begin(WEB, stops_in_seconds=50)
-    codec: Codec[ResponderState, ResponderEffect] = Codec(ResponderState, ResponderEffect)
+    codec: Codec[StopState, ResponderEffect] = Codec(StopState, ResponderEffect)
     async with node.run_responder():
         node.publish(eviction(web))
         for _ in range(12):

@@ -12,7 +12,7 @@ from tests.integration.conftest import free_port
 from tests.integration.test_doctor import parse_findings, run_cli
 from tests.worker_processes import until
 
-from evictd.infra.bus.feature_check import Feature
+from evictd.doctor.probes.broker_features import Feature
 
 
 def is_listening(port: int) -> bool:

@@ -40,7 +40,7 @@ def parse_arguments() -> argparse.Namespace:
 
 
 def run_node(scenario: Scenario, rounds: list[Round]) -> Counter[str]:
-    name = scenario.deployment.folder.name
+    name = scenario.deployment.directory.name
     try:
         with scenario.node.running():
             for plan in rounds:

@@ -26,7 +26,7 @@ class Node:
         self.state_directory = directory / "state"
         self.broker = None if layout == "embedded" else Mosquitto(directory)
         self.deployment = Deployment(
-            folder=directory,
+            directory=directory,
             settings=settings,
             node=layout,
             broker=None if self.broker is None else self.broker.url,

@@ -286,7 +286,7 @@ class Scenario:
         received = self.deployment.subscriber.messages
         messages = received[:]
         del received[: len(messages)]
-        with (self.deployment.folder / "messages.txt").open("a") as file:
+        with (self.deployment.directory / "messages.txt").open("a") as file:
             print(f"round {plan.number}", file=file)
             for message in messages:
                 print(

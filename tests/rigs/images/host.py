@@ -27,7 +27,7 @@ class Host:
     docker: Callable[..., str]
     socket: Path
     disk: Path
-    folder: Path
+    directory: Path
 
     def usage_percent(self) -> int:
         stats = os.statvfs(self.disk)
@@ -39,8 +39,8 @@ class Host:
 
     def load(self, size: int, *name: str) -> None:
         """Import an image, which no registry has."""
-        (self.folder / "layer.tar").write_bytes(build_layer(size))
-        self.docker("import", str(self.folder / "layer.tar"), *name)
+        (self.directory / "layer.tar").write_bytes(build_layer(size))
+        self.docker("import", str(self.directory / "layer.tar"), *name)
 
     def start(self, name: str, image: str) -> None:
         """Run a workload that evictd may evict."""
@@ -68,31 +68,31 @@ class Host:
             "fileSystems": {"nodefs": str(self.disk)},
             "runtimes": {"docker": {"socket": str(self.socket)}},
         }
-        self.folder.chmod(0o711)
-        folder = Path(tempfile.mkdtemp(dir=self.folder))
-        return Node(folder=folder, settings={"mode": "act", "sources": sources, **settings})
+        self.directory.chmod(0o711)
+        directory = Path(tempfile.mkdtemp(dir=self.directory))
+        return Node(directory=directory, settings={"mode": "act", "sources": sources, **settings})
 
 
-def connect(engine: DockerEngine, folder: Path) -> Host:
+def connect(engine: DockerEngine, directory: Path) -> Host:
     """Wrap a Docker Engine that was started with `ENGINE_DATA_MIB`."""
     process = (engine.socket.parent / "dockerd.pid").read_text()
     disk = Path(f"/proc/{process}/root{engine.socket.parent}/small")
-    return Host(docker=engine.docker, socket=engine.socket, disk=disk, folder=folder)
+    return Host(docker=engine.docker, socket=engine.socket, disk=disk, directory=directory)
 
 
 @contextmanager
-def run_host(store: str, registry: Registry, folder: Path) -> Iterator[Host]:
+def run_host(store: str, registry: Registry, directory: Path) -> Iterator[Host]:
     """Run an engine with one of the `STORES`."""
     if store == "podman":
         options = {"PODMAN_DATA_MIB": str(DISK_MIB), "PODMAN_REGISTRY": registry.address}
         with podman_service("root", DOCKER_BUILDKIT="0", **options) as podman:
             root = podman.socket.parents[2]
             disk = Path(f"/proc/{(root / 'service.pid').read_text().strip()}/root{root}/storage")
-            yield Host(docker=podman.docker, socket=podman.socket, disk=disk, folder=folder)
+            yield Host(docker=podman.docker, socket=podman.socket, disk=disk, directory=directory)
         return
     options = {"ENGINE_CONTAINERD_STORE": "1"} if store == "containerd" else {}
     with make_engine(ENGINE_DATA_MIB=str(DISK_MIB), **options) as engine:
         engine.restart("host")  # to reach the registry
         status = engine.docker("info", "--format={{.DriverStatus}}")
         assert ("io.containerd.snapshotter" in status) == (store == "containerd")
-        yield connect(engine, folder)
+        yield connect(engine, directory)

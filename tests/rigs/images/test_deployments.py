@@ -63,7 +63,7 @@ def deploy(host: Host, node: Node, fetch: Callable[[int], str], high_percent: in
 
 
 def build(host: Host, name: str, size: int) -> str:
-    context = host.folder / "context"
+    context = host.directory / "context"
     with tarfile.open(fileobj=io.BytesIO(build_layer(size))) as layer:
         layer.extractall(context / "root", filter="tar")
     (context / "Dockerfile").write_text("FROM scratch\nCOPY root /\n")

@@ -190,7 +190,7 @@ def test_soft_eviction_precedes_the_kubelet_and_rankings_match(
         "kubeletUrl": f"https://{NODE}:10250",
     }
     evictd = WorkerProcesses(
-        folder=tmp_path,
+        directory=tmp_path,
         node=namespace.name,
         settings={
             "mode": "act",

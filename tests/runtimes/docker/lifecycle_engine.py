@@ -1,6 +1,4 @@
-"""A fake engine that simulates container lifecycles: signals, grace periods, restarts and
-events.
-"""
+"""A fake engine that simulates signals, grace periods, restarts and events."""
 
 import asyncio
 import json

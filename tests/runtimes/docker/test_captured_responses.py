@@ -125,7 +125,7 @@ async def test_oom_kill_is_reported_in_any_event_order(
     docker: DockerRuntime,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(runtime, "RECONNECT_SECONDS", (0.01,))
+    monkeypatch.setattr(runtime, "RECONNECT_SECONDS", 0.01)
     events = captured_lines("events-oom-and-stop.jsonl")
     double.events = [events[index] for index in order]
     assert set(await collect_changes(docker)) == {ChangeKind.OUT_OF_MEMORY, ChangeKind.ENDED}
@@ -134,7 +134,7 @@ async def test_oom_kill_is_reported_in_any_event_order(
 async def test_stop_with_restart_always_reports_only_an_exit(
     double: EngineDouble, docker: DockerRuntime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(runtime, "RECONNECT_SECONDS", (0.01,))
+    monkeypatch.setattr(runtime, "RECONNECT_SECONDS", 0.01)
     double.events = captured_lines("events-oom-and-stop.jsonl")[3:]
     assert await collect_changes(docker) == [ChangeKind.ENDED]
 
@@ -241,7 +241,7 @@ async def test_vfs_storage_driver_has_no_writable_layer_path(
 async def test_podman_events_report_exits_and_starts(
     podman: EngineDouble, docker: DockerRuntime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(runtime, "RECONNECT_SECONDS", (0.01,))
+    monkeypatch.setattr(runtime, "RECONNECT_SECONDS", 0.01)
     podman.events = captured_lines("podman-events.jsonl")
     kinds = await collect_changes(docker)
     assert kinds == [ChangeKind.ENDED, ChangeKind.STARTED, ChangeKind.ENDED]

@@ -63,7 +63,7 @@ async def list_single_pod(
     """Return the only container's pod and the listing's problems."""
     paths = runtime.DockerPaths(cgroup=tmp_path, proc=tmp_path, own_process=tmp_path)
     settings_for = build_settings_lookup(configuration or Configuration())
-    docker = DockerRuntime(Engine(double.address), places=paths, settings_for=settings_for)
+    docker = DockerRuntime(Engine(double.address), paths=paths, settings_for=settings_for)
     listing = await docker.list()
     await docker.close()
     (workload,) = listing.workloads

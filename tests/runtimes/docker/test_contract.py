@@ -16,7 +16,7 @@ class DockerBench:
     def __init__(self, engine: LifecycleEngine, directory: Path) -> None:
         self.engine = engine
         paths = DockerPaths(cgroup=directory, proc=directory, own_process=directory)
-        self.runtime = DockerRuntime(Engine(engine.address), places=paths)
+        self.runtime = DockerRuntime(Engine(engine.address), paths=paths)
 
     async def start(self, name: str, *, deaf: bool = False, protected: bool = False) -> None:
         labels = {"evictd_protect": "true"} if protected else {}

@@ -103,7 +103,7 @@ async def test_new_container_is_listed_after_its_start_event(
 async def test_idle_tcp_event_stream_is_reopened(
     double: EngineDouble, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(runtime, "RECONNECT_SECONDS", (0.01,))
+    monkeypatch.setattr(runtime, "RECONNECT_SECONDS", 0.01)
     monkeypatch.setattr(client, "EVENTS_IDLE_SECONDS", 0.1)
     double.events = [
         {"Type": "container", "Action": "die", "Actor": {"ID": "1" * 64}, "timeNano": 5_000_000_007}

@@ -63,7 +63,7 @@ class FakeHost:
         process = TrackerProcess(self)
         before = await in_thread(self.file.read_bytes) if killed else b""
         async with anyio.create_task_group() as tasks:
-            tasks.start_soon(process.watch.attend)
+            tasks.start_soon(process.watch.track_usage)
             yield process
             tasks.cancel_scope.cancel()
         await process.engine.close()

@@ -23,7 +23,7 @@ from evictd.runtimes.state_file import FILE_BYTES_MAX
 SNAPSHOT = UsageSnapshot(
     unused_seconds={"sha256:old": 500.0, "sha256:new": 0.0},
     last_event=LastEvent(time_nano=7, action="die", container_id="1"),
-    folder=DirectoryStamp(inode=3, changed_nanoseconds=9),
+    directory=DirectoryStamp(inode=3, changed_nanoseconds=9),
 )
 
 

@@ -10,8 +10,8 @@ from tests.runtimes.docker.endpoints import DISCOVERY
 from tests.runtimes.docker.engine_double import EngineDouble
 
 from evictd.core.errors import PeerError
+from evictd.doctor.probes.engine_api import probe_engine
 from evictd.runtimes.docker import DockerRuntime, Engine
-from evictd.runtimes.docker.api_access_probe import probe_engine
 from evictd.runtimes.docker.stats import StatsReader
 
 pytestmark = pytest.mark.slow

@@ -32,7 +32,7 @@ def host(tmp_path: Path) -> SystemdDouble:
 
 def make_runtime(double: EngineDouble, tmp_path: Path, **fields: Any) -> DockerRuntime:
     paths = runtime.DockerPaths(cgroup=tmp_path, proc=tmp_path, own_process=tmp_path)
-    return DockerRuntime(Engine(double.address), places=paths, **fields)
+    return DockerRuntime(Engine(double.address), paths=paths, **fields)
 
 
 async def listed(docker: DockerRuntime) -> dict[str, Pod]:
@@ -152,7 +152,7 @@ async def test_unit_container_is_stopped_and_started_through_systemd(
     assert outcome.result is StopResult.GONE
     assert not [call for call in double.calls if call.startswith("POST")]
     assert isinstance(docker, StoppedLister)
-    assert await docker.keeps("_", "web-1", web.pod.runtime_id) is True
+    assert await docker.exists("_", "web-1", web.pod.runtime_id) is True
     assert (await docker.start("_", "web-1", web.pod.runtime_id)).result is StartResult.STARTED
     assert await host.state("web.service") == "active"
     await docker.close()
@@ -178,7 +178,7 @@ async def test_image_of_a_stopped_unit_is_kept_although_its_container_is_gone(
         tasks.start_soon(remove_with_the_unit)
         assert (await docker.stop(web.reference, 5)).result is StopResult.GONE
     for stopped, taken in (({web.pod.runtime_id}, ()), (None, ()), ((), ("web:1",))):
-        assert (await docker.rehearse("unusedImages", stopped=stopped)).taken == taken
+        assert (await docker.preview_reclaim("unusedImages", stopped=stopped)).taken == taken
     await docker.close()
 
 

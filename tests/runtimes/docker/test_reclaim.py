@@ -34,7 +34,7 @@ async def docker(store: ImageEngine, tmp_path: Path) -> AsyncIterator[DockerRunt
         return WorkloadSettings(protect=True) if name == "protected" else None
 
     paths = runtime.DockerPaths(cgroup=tmp_path, proc=tmp_path, own_process=tmp_path)
-    docker = DockerRuntime(Engine(store.address), places=paths, reclaims=ALL, settings_for=settings)
+    docker = DockerRuntime(Engine(store.address), paths=paths, reclaims=ALL, settings_for=settings)
     yield docker
     await docker.close()
 
@@ -44,7 +44,7 @@ async def always_continue() -> bool:
 
 
 async def run_step(docker: DockerRuntime, step: str, *stopped: str) -> StepOutcome:
-    return await docker.reclaim(step, stopped=frozenset(stopped), go_on=always_continue)
+    return await docker.reclaim(step, stopped=frozenset(stopped), should_continue=always_continue)
 
 
 async def test_only_unreferenced_registry_images_are_removed(
@@ -87,10 +87,12 @@ async def test_step_ends_when_enough_is_reclaimed(
     store.image("two")
     answers = [True, False]
 
-    async def go_on() -> bool:
+    async def should_continue() -> bool:
         return answers.pop(0)
 
-    outcome = await docker.reclaim("unusedImages", stopped=frozenset(), go_on=go_on)
+    outcome = await docker.reclaim(
+        "unusedImages", stopped=frozenset(), should_continue=should_continue
+    )
     assert outcome.taken_total == 1
     assert store.deleted == ["one:1"]
 
@@ -101,9 +103,7 @@ LONG_AGO = "2020-01-01T00:00:00.123456789Z"
 async def test_only_old_unmanaged_containers_are_removed(
     store: ImageEngine, docker: DockerRuntime
 ) -> None:
-    """Kept: recent, running, Compose, protected and evicted containers, and any with an anonymous
-    volume.
-    """
+    """Kept: recent, running, Compose, protected and evicted, and any with an anonymous volume."""
     dead = store.container("1", "dead", "i", FinishedAt=LONG_AGO)
     store.container("2", "web", "i")
     lately = (datetime.now(UTC) - timedelta(days=6)).isoformat()
@@ -132,7 +132,7 @@ async def test_no_container_is_removed_until_stopped_workloads_are_known(
     store: ImageEngine, docker: DockerRuntime
 ) -> None:
     store.container("1", "dead", "i", FinishedAt=LONG_AGO)
-    outcome = await docker.reclaim("deadContainers", stopped=None, go_on=always_continue)
+    outcome = await docker.reclaim("deadContainers", stopped=None, should_continue=always_continue)
     assert (
         outcome.error
         == "the list of workloads stopped by evictd has not arrived from the broker yet"
@@ -220,7 +220,7 @@ async def test_dry_run_lists_items_without_deleting(
     store.image("bare", tagged=False, digest=False, size=30)
     store.container("1", "dead", "i", FinishedAt=LONG_AGO)
     outcomes = [
-        await docker.rehearse(step, stopped=frozenset())
+        await docker.preview_reclaim(step, stopped=frozenset())
         for step in ("danglingImages", "buildCache", "unusedImages", "deadContainers", "volumes")
     ]
     assert [(one.taken, one.listed_bytes, one.error) for one in outcomes] == [
@@ -249,7 +249,7 @@ async def test_default_steps_name_the_settings_that_release_more(store: ImageEng
 
 async def test_build_cache_age_is_configurable(store: ImageEngine) -> None:
     docker = DockerRuntime(Engine(store.address), reclaims=ReclaimOptions(build_cache_seconds=0))
-    outcome = await docker.rehearse("buildCache", stopped=())
+    outcome = await docker.preview_reclaim("buildCache", stopped=())
     assert (outcome.taken, outcome.kept) == (("old", "never", "fresh"), ())
     await docker.close()
 

@@ -55,7 +55,7 @@ async def test_unstarted_compose_replacement_is_started(
 ) -> None:
     """Created by `docker compose up --force-recreate --no-start`."""
     new = add_replacement(double, CREATED)
-    assert await docker.keeps("shop", "web", GONE)
+    assert await docker.exists("shop", "web", GONE)
     assert (await docker.start("shop", "web", GONE)).result is StartResult.STARTED
     assert posts(double) == [f"containers/{new}/start"]
 
@@ -69,7 +69,7 @@ async def test_exited_or_one_off_replacement_is_not_started(
     double: EngineDouble, docker: DockerRuntime, state: dict[str, Any], labels: dict[str, str]
 ) -> None:
     add_replacement(double, state, **labels)
-    assert await docker.keeps("shop", "web", GONE) is False
+    assert await docker.exists("shop", "web", GONE) is False
     assert (await docker.start("shop", "web", GONE)).result is StartResult.NOT_FOUND
     assert posts(double) == []
 
@@ -78,7 +78,7 @@ async def test_manually_created_container_with_same_name_is_not_started(
     double: EngineDouble, docker: DockerRuntime
 ) -> None:
     double.inspections[double.add("2", "web")]["State"] = dict(CREATED)
-    assert await docker.keeps("_", "web", GONE) is False
+    assert await docker.exists("_", "web", GONE) is False
     assert (await docker.start("_", "web", GONE)).result is StartResult.NOT_FOUND
 
 
@@ -88,12 +88,12 @@ async def test_existence_check_covers_container_and_replacement(
     """The result is unknown for another runtime's ID or an unreachable engine."""
     assert isinstance(docker, StoppedLister)
     web = double.add("2", "web")
-    assert await docker.keeps("_", "web", GONE)
+    assert await docker.exists("_", "web", GONE)
     double.inspections[web]["State"] = dict(EXITED)
-    assert await docker.keeps("_", "web", web)
-    assert await docker.keeps("_", "web", "system.slice/web.service") is None
+    assert await docker.exists("_", "web", web)
+    assert await docker.exists("_", "web", "system.slice/web.service") is None
     await double.close()
-    assert await docker.keeps("_", "web", GONE) is None
+    assert await docker.exists("_", "web", GONE) is None
 
 
 async def test_sharers_are_detached_after_network_owner_restarts(
@@ -114,9 +114,11 @@ async def test_sharers_are_detached_after_network_owner_restarts(
     late = add_with_network_mode(double, "8", "late", f"container:{vpn}")
     double.inspections[late]["State"] = dict(LATER)
     assert isinstance(docker, NetworkSharer)
-    assert await docker.bereft("_", "vpn", vpn) == DetachedWorkloads(), "the owner is stopped"
+    assert await docker.find_detached("_", "vpn", vpn) == DetachedWorkloads(), (
+        "the owner is stopped"
+    )
     assert (await docker.start("_", "vpn", vpn)).result is StartResult.STARTED
-    detached = await docker.bereft("_", "vpn", vpn)
+    detached = await docker.find_detached("_", "vpn", vpn)
     assert detached.problems == (
         "_/kept shares its network and was not restarted: the container is protected",
     )
@@ -129,7 +131,7 @@ async def test_sharers_are_detached_after_network_owner_restarts(
         (by_name, 30),
     ]
     double.inspections[by_id]["State"] = double.inspections[by_name]["State"] = dict(LATER)
-    assert (await docker.bereft("_", "vpn", vpn)).pods == (), "they were restarted"
+    assert (await docker.find_detached("_", "vpn", vpn)).pods == (), "they were restarted"
     assert posts(double) == [f"containers/{vpn}/start"], "the query must restart nothing"
 
 
@@ -143,7 +145,7 @@ async def test_zero_stop_timeout_of_sharer_means_unset_only_on_podman(
     double.inspections[vpn]["State"] = dict(LATER)
     sharer = add_with_network_mode(double, "2", "torrent", f"container:{vpn}")
     double.inspections[sharer]["Config"]["StopTimeout"] = 0
-    (pod,) = (await docker.bereft("_", "vpn", vpn)).pods
+    (pod,) = (await docker.find_detached("_", "vpn", vpn)).pods
     assert pod.termination_grace_period_seconds == grace_seconds
 
 
@@ -155,7 +157,7 @@ async def test_sharers_beyond_limit_are_reported(
     double.inspections[vpn]["State"] = dict(LATER)
     add_with_network_mode(double, "2", "a", f"container:{vpn}")
     add_with_network_mode(double, "3", "b", f"container:{vpn}")
-    detached = await docker.bereft("_", "vpn", vpn)
+    detached = await docker.find_detached("_", "vpn", vpn)
     assert [pod.name for pod in detached.pods] == ["a"]
     assert detached.problems == (
         "_/b shares its network and was not restarted: limit of 1 restarts reached",
@@ -168,8 +170,10 @@ async def test_replaced_network_owner_is_found_by_name(
     vpn = double.add("1", "vpn")
     double.inspections[vpn]["State"] = dict(LATER)
     add_with_network_mode(double, "2", "torrent", "container:vpn")
-    assert [pod.name for pod in (await docker.bereft("_", "vpn", REMOVED)).pods] == ["torrent"]
-    assert await docker.bereft("_", "elsewhere", REMOVED) == DetachedWorkloads()
+    assert [pod.name for pod in (await docker.find_detached("_", "vpn", REMOVED)).pods] == [
+        "torrent"
+    ]
+    assert await docker.find_detached("_", "elsewhere", REMOVED) == DetachedWorkloads()
 
 
 async def test_network_check_waits_for_container_of_unit(
@@ -181,7 +185,7 @@ async def test_network_check_waits_for_container_of_unit(
     found: list[DetachedWorkloads] = []
 
     async def find_detached() -> None:
-        found.append(await docker.bereft("_", "vpn", "vpn.service"))
+        found.append(await docker.find_detached("_", "vpn", "vpn.service"))
 
     with anyio.fail_after(10):
         async with anyio.create_task_group() as tasks:
@@ -196,11 +200,14 @@ async def test_wait_for_container_of_unit_times_out(
 ) -> None:
     monkeypatch.setattr(runtime, "CONFIRM_SECONDS", 0.1)
     add_with_network_mode(double, "2", "torrent", "container:vpn")
-    assert await docker.bereft("_", "vpn", "vpn.service") == DetachedWorkloads()
+    assert await docker.find_detached("_", "vpn", "vpn.service") == DetachedWorkloads()
 
 
 async def test_network_check_skips_plain_units(double: EngineDouble, docker: DockerRuntime) -> None:
-    assert await docker.bereft("systemd", "nginx.service", "nginx.service") == DetachedWorkloads()
+    assert (
+        await docker.find_detached("systemd", "nginx.service", "nginx.service")
+        == DetachedWorkloads()
+    )
     assert double.calls == []
 
 
@@ -227,7 +234,7 @@ async def test_network_mode_is_inspected_if_list_omits_it(
     for number, mode in (("2", f"container:{vpn}"), ("3", "bridge")):
         container = double.add(number, f"c{number}")
         double.inspections[container]["HostConfig"] = {"NetworkMode": mode}
-    assert [pod.name for pod in (await docker.bereft("_", "vpn", vpn)).pods] == ["c2"]
+    assert [pod.name for pod in (await docker.find_detached("_", "vpn", vpn)).pods] == ["c2"]
 
 
 async def test_network_check_reports_unreachable_engine(
@@ -235,7 +242,7 @@ async def test_network_check_reports_unreachable_engine(
 ) -> None:
     vpn = double.add("1", "vpn")
     await double.close()
-    (problem,) = (await docker.bereft("_", "vpn", vpn)).problems
+    (problem,) = (await docker.find_detached("_", "vpn", vpn)).problems
     assert problem.startswith(
         "cannot list the containers that share its network: container 111111111111: "
     )

@@ -10,7 +10,7 @@ from tests.runtimes.docker.engine_double import RUNNING, EngineDouble
 
 from evictd.core.effects import StartResult, StopResult
 from evictd.core.errors import NotFoundError, PeerError
-from evictd.runtimes import ChangeKind, Reclaimer
+from evictd.runtimes import ChangeKind, SpaceReclaimer
 from evictd.runtimes.docker import DockerRuntime, Engine, client, runtime
 from evictd.runtimes.settings import WorkloadSettings
 from evictd_schemas import PodReference
@@ -220,7 +220,7 @@ async def test_evictds_own_containers_are_protected(double: EngineDouble, tmp_pa
     mount = f"1 2 3:4 /var/lib/docker/containers/{own}/hostname /etc/hostname rw - ext4 /dev/x rw"
     await anyio.Path(tmp_path / "mountinfo").write_text(mount + "\n")
     paths = runtime.DockerPaths(cgroup=tmp_path, proc=tmp_path, own_process=tmp_path)
-    docker = DockerRuntime(Engine(double.address), places=paths)
+    docker = DockerRuntime(Engine(double.address), paths=paths)
     managed = {found.pod.name: found.pod.managed_by for found in (await docker.list()).workloads}
     await docker.close()
     assert managed == {"collector": "evictd", "evictor": "evictd", "web": None}
@@ -309,7 +309,7 @@ async def test_malformed_inspect_response_makes_listing_incomplete(
 async def test_event_stream_resumes_after_last_event(
     double: EngineDouble, docker: DockerRuntime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(runtime, "RECONNECT_SECONDS", (0.01,))
+    monkeypatch.setattr(runtime, "RECONNECT_SECONDS", 0.01)
     double.events = [
         {"Type": "container", "Action": action, "Actor": {"ID": ID}, "timeNano": 5_000_000_007}
         for action in ("kill", "oom", "die")
@@ -335,18 +335,18 @@ async def test_event_stream_resumes_after_last_event(
 async def test_default_reclaim_prunes_only_dangling_images_and_build_cache(
     double: EngineDouble, docker: DockerRuntime
 ) -> None:
-    assert isinstance(docker, Reclaimer)
+    assert isinstance(docker, SpaceReclaimer)
 
-    async def go_on() -> bool:
+    async def should_continue() -> bool:
         return True
 
     for step in sorted(docker.reclaim_steps):
-        outcome = await docker.reclaim(step, stopped=frozenset(), go_on=go_on)
+        outcome = await docker.reclaim(step, stopped=frozenset(), should_continue=should_continue)
         assert outcome.listed_bytes == 4096
     call = [found for found in double.calls if found.startswith("POST")]
     assert call[0] == 'POST build/prune?all=1&filters={"until": ["86400s"]}'
     assert call[1] == 'POST images/prune?filters={"dangling": ["true"]}'
-    unknown = await docker.reclaim("volumes", stopped=frozenset(), go_on=go_on)
+    unknown = await docker.reclaim("volumes", stopped=frozenset(), should_continue=should_continue)
     assert unknown.error == "not supported by docker"
 
 

@@ -16,7 +16,7 @@ from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.responder.builtin.disk_reclaim import Disks
 from evictd.responder.builtin.hold_file import HoldFile
-from evictd.runtimes.docker import DockerRuntime, Engine, runtime
+from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine
 from evictd.runtimes.settings import DeadContainers, LongLogs, ReclaimOptions, UnusedImages
 from evictd.runtimes.state_file import StateFile
 
@@ -45,11 +45,11 @@ def reclaims() -> ReclaimOptions:
 
 async def test_stop_and_network_check_do_not_raise(double: EngineDouble, tmp_path: Path) -> None:
     container_id = double.add("1", "web")
-    listed = DockerRuntime(Engine(double.address), places=empty_host_paths(tmp_path))
+    listed = DockerRuntime(Engine(double.address), paths=empty_host_paths(tmp_path))
     (web,) = (await listed.list()).workloads
     await listed.close()
     docker = DockerRuntime(
-        Engine(double.address), places=empty_host_paths(tmp_path), run_blocking=fail_to_start_thread
+        Engine(double.address), paths=empty_host_paths(tmp_path), run_blocking=fail_to_start_thread
     )
     with pytest.raises(HostError, match=NO_THREAD):
         await docker.list()
@@ -58,7 +58,7 @@ async def test_stop_and_network_check_do_not_raise(double: EngineDouble, tmp_pat
     assert double.inspections[container_id]["State"]["Running"] is True
     sharer = double.add("2", "torrent")
     double.inspections[sharer]["HostConfig"] = {"NetworkMode": f"container:{container_id}"}
-    detached = await docker.bereft("_", "web", container_id)
+    detached = await docker.find_detached("_", "web", container_id)
     assert not detached.pods
     assert len(detached.problems) <= 1
     await docker.close()
@@ -70,15 +70,15 @@ async def test_reclaim_reports_the_failure(
     store.image("old")
     docker = DockerRuntime(
         Engine(store.address),
-        places=empty_host_paths(tmp_path),
+        paths=empty_host_paths(tmp_path),
         reclaims=reclaims,
         run_blocking=fail_to_start_thread,
     )
     outcomes = [
-        await docker.reclaim(step, stopped=(), go_on=always_continue)
+        await docker.reclaim(step, stopped=(), should_continue=always_continue)
         for step in docker.reclaim_steps
     ]
-    dry_runs = [await docker.rehearse(step, stopped=()) for step in docker.reclaim_steps]
+    dry_runs = [await docker.preview_reclaim(step, stopped=()) for step in docker.reclaim_steps]
     assert {
         outcome.step for outcome in outcomes if outcome.error == NO_THREAD
     } <= docker.reclaim_steps
@@ -93,13 +93,13 @@ async def test_image_tracking_continues_without_state_file(
     store.information["DockerRootDir"] = str(tmp_path)
     docker = DockerRuntime(
         Engine(store.address),
-        places=empty_host_paths(tmp_path),
+        paths=empty_host_paths(tmp_path),
         reclaims=reclaims,
         image_memory=tmp_path / "uses",
         run_blocking=fail_to_start_thread,
     )
     async with anyio.create_task_group() as tasks:
-        tasks.start_soon(docker.attend)
+        tasks.start_soon(docker.track_usage)
         await until(lambda: sum("images/json" in call for call in store.calls) > 1)
         tasks.cancel_scope.cancel()
     await docker.close()
@@ -120,6 +120,6 @@ async def test_state_hold_and_disk_reads_return_none(tmp_path: Path) -> None:
     assert await Disks({"nodefs": "/"}, fail_to_start_thread).free_space("nodefs.available") is None
 
 
-def empty_host_paths(directory: Path) -> runtime.DockerPaths:
+def empty_host_paths(directory: Path) -> DockerPaths:
     """Return paths for a host without cgroups."""
-    return runtime.DockerPaths(cgroup=directory, proc=directory, own_process=directory)
+    return DockerPaths(cgroup=directory, proc=directory, own_process=directory)

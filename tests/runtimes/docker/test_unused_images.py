@@ -70,7 +70,7 @@ async def test_removed_containers_count_as_uses(store: ImageEngine, harness: Har
     harness.seconds = 1000
     store.emit("die", "2", "short:1", 7)
     async with anyio.create_task_group() as tasks:
-        tasks.start_soon(harness.watch.attend)
+        tasks.start_soon(harness.watch.track_usage)
         await until(lambda: harness.watch.uses.unused_seconds("sha256:short") == 0)
         tasks.cancel_scope.cancel()
     store.listing.clear()
@@ -96,7 +96,7 @@ PODMAN = {"BuildahVersion": "1.28.2"}
 async def tracking(store: ImageEngine, **settings: Any) -> AsyncIterator[Harness]:
     harness = Harness(store, **{"unused_seconds": 0, **settings})
     async with anyio.create_task_group() as tasks:
-        tasks.start_soon(harness.watch.attend)
+        tasks.start_soon(harness.watch.track_usage)
         await store.replayed.wait()
         yield harness
         tasks.cancel_scope.cancel()

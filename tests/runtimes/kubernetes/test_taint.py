@@ -3,7 +3,7 @@
 import anyio
 import msgspec
 import pytest
-from tests.evictor.stage import NODE, Stage, rules_of
+from tests.evictor.harness import NODE, EvictorHarness, rules_of
 
 from evictd.infra.bus import Delivery, Router
 from evictd.kubernetes_adapter.taint import STALE_SECONDS, PressureCache
@@ -11,13 +11,13 @@ from evictd_schemas import topics
 
 
 def test_taint_is_not_kept_without_current_conditions(monkeypatch: pytest.MonkeyPatch) -> None:
-    stage = Stage(rules_of("memory.available<1Gi/30", kubelet=True))
-    monkeypatch.setattr(anyio, "current_time", lambda: stage.seconds)
+    harness = EvictorHarness(rules_of("memory.available<1Gi/30", kubelet=True))
+    monkeypatch.setattr(anyio, "current_time", lambda: harness.seconds)
     cache = PressureCache(Router(), NODE, 10)
 
     def observe(memory: str | None, after: float = 10) -> bool | None:
-        stage.evaluate(memory, after=after)
-        payload = msgspec.json.encode(stage.pressure)
+        harness.evaluate(memory, after=after)
+        payload = msgspec.json.encode(harness.pressure)
         cache.deliver(Delivery(topic=topics.PRESSURE.at(NODE), payload=payload))
         return cache.has_pressure
 

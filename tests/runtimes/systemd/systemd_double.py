@@ -153,7 +153,7 @@ def make_runtime(
         manager=host.manager,
         own_units=own_units,
         engine_listed=engine_listed,
-        places=SystemdPaths(
+        paths=SystemdPaths(
             cgroup=host.cgroup_path,
             run=host.run_path,
             own_process=host.own_process,

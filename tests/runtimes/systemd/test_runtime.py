@@ -241,12 +241,12 @@ async def test_stopped_unit_exists_until_it_is_removed(host: SystemdDouble) -> N
     systemd = make_runtime(host)
     (found,) = (await systemd.list()).workloads
     assert (await systemd.stop(found.reference, 0)).ended
-    assert await systemd.keeps("systemd", "web.service", "web.service") is True
+    assert await systemd.exists("systemd", "web.service", "web.service") is True
     await host.remove("web.service")
-    assert await systemd.keeps("systemd", "web.service", "web.service") is False
-    assert await systemd.keeps("shop", "web", "web.service") is None
+    assert await systemd.exists("systemd", "web.service", "web.service") is False
+    assert await systemd.exists("shop", "web", "web.service") is None
     await host.set_fault("refuse", "Failed to connect to bus\n")
-    assert await systemd.keeps("systemd", "web.service", "web.service") is None
+    assert await systemd.exists("systemd", "web.service", "web.service") is None
 
 
 async def test_reloaded_protection_overrides_the_cached_listing(host: SystemdDouble) -> None:

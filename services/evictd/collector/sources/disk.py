@@ -39,8 +39,9 @@ BLOCK_BYTES = 512
 
 
 class FileSystem(Struct, frozen=True, kw_only=True):
-    """A file system's capacity and free space. `inodes` is 0 if it has no fixed limit, as
-    on btrfs.
+    """A file system's capacity and free space.
+
+    `inodes` is 0 if it has no fixed limit, as on btrfs.
     """
 
     device: str
@@ -215,8 +216,9 @@ def measure_logs(file: Path, time: datetime) -> FileSystemStatistics | None:
 
 
 def with_storage(pod: Pod, storage: Mapping[str, DiskUsage]) -> Pod:
-    """Return the pod with its disk usage added. Statistics of multi-container pods are
-    unchanged.
+    """Return the pod with its disk usage added.
+
+    Statistics of multi-container pods are unchanged.
     """
     usage = storage.get(pod.uid)
     if usage is None:

@@ -164,8 +164,9 @@ class HostMemory(Struct, frozen=True, kw_only=True):
 
 
 def read_host_memory(proc: Path) -> HostMemory:
-    """Read the host's memory statistics. Raises `HostError` if a value is missing or
-    implausible.
+    """Read the host's memory statistics.
+
+    Raises `HostError` if a value is missing or implausible.
     """
     counters = parse_meminfo(kernel_files.read_required(proc / "meminfo"))
     return compute_host_memory(
@@ -367,9 +368,7 @@ def read_cgroup_swap(cgroup: Path) -> tuple[int, int] | None:
 
 
 def swap_signal(free: int, total: int, cached: int = 0) -> dict[str, SignalReading]:
-    """Return the swap signal, omitting it if there is no swap so that it does not look
-    exhausted.
-    """
+    """Return the swap signal, omitting it on a host without swap, which would look exhausted."""
     views: dict[str, Number] = {WITH_SWAP_CACHE: min(total, free + cached)} if cached else {}
     return {SWAP: SignalReading(available=free, capacity=total, views=views)} if total else {}
 

@@ -18,9 +18,7 @@ NAMESPACED_PID_MAX_SINCE = (6, 14)
 
 
 def read(proc: Path, hierarchies: Hierarchies, scope: str | None) -> dict[str, SignalReading]:
-    """Read the PID signal of the host or of the cgroup `scope`, whichever has the lower fraction
-    free.
-    """
+    """Read the PID signal of the host or the cgroup `scope`, whichever has a lower share free."""
     readings = [read_host_pids(proc)]
     if scope is not None:
         readings += read_cgroup_pids(hierarchies, scope)

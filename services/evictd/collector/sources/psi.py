@@ -19,9 +19,7 @@ CAPACITY = 100
 
 
 def read(proc: Path, hierarchies: Hierarchies, scope: str | None) -> dict[str, SignalReading]:
-    """Read the `avg10` of `psi.memory.some`, `psi.memory.full` and `psi.io.full`, where
-    available.
-    """
+    """Read the `avg10` of `psi.memory.some`, `psi.memory.full` and `psi.io.full`, if present."""
     paths = pressure_files(proc, hierarchies, scope)
     if not paths:
         return {}

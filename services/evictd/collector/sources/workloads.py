@@ -129,8 +129,9 @@ def read_memory_statistics(paths: WorkloadPaths, proc: Path) -> MemoryStatistics
 
 
 def sum_process_memory(processes: Sequence[int], proc: Path) -> MemoryStatistics | None:
-    """Sum the processes' anonymous and swapped memory. Shared pages are left out to avoid double
-    counting.
+    """Sum the processes' anonymous and swapped memory.
+
+    Shared pages are left out to avoid double counting.
     """
     statuses = [
         status
@@ -149,8 +150,9 @@ def sum_process_memory(processes: Sequence[int], proc: Path) -> MemoryStatistics
 
 
 def parse_status_bytes(status: str, key: str) -> int:
-    """Parse a size in `/proc/PID/status`; 0 if absent, as for kernel threads. Raises
-    `HostError`.
+    """Parse a size in `/proc/PID/status`; 0 if absent, as for kernel threads.
+
+    Raises `HostError`.
     """
     for line in split_lines(status):
         name, _, value = line.partition(":")
@@ -187,9 +189,7 @@ def list_pids(paths: WorkloadPaths, proc: Path) -> list[int]:
 
 
 def list_process_tree(process: int, proc: Path) -> list[int]:
-    """List a process and its descendants, which is the only way to track a workload without a
-    cgroup.
-    """
+    """List a process and its descendants, to track a workload that has no cgroup."""
     pids, pending = [process], [process]
     while pending and len(pids) < PROCESSES_MAX:
         threads = proc / str(pending.pop()) / "task"

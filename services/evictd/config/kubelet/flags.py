@@ -56,11 +56,11 @@ def parse_command(words: Iterable[Text]) -> tuple[list[Entry], list[Text]]:
         if not (is_relevant_flag(name) and (equals or name.startswith("--"))):
             others.append(word)
             continue
-        place = word.place.shifted(len(name) - len(name.lstrip("-")))
-        value = word[len(name) + 1 :].to_scalar(place)
+        location = word.place.shifted(len(name) - len(name.lstrip("-")))
+        value = word[len(name) + 1 :].to_scalar(location)
         if not equals:
-            value = _take_value(name, place, queue)
-        flags.append((Scalar(place=place, text=name, plain=True), value))
+            value = _take_value(name, location, queue)
+        flags.append((Scalar(place=location, text=name, plain=True), value))
     return flags, others
 
 
@@ -73,13 +73,13 @@ def _split_nested_command(word: Text) -> list[Text]:
     return [] if words == [word] else words
 
 
-def _take_value(name: str, place: SourceLocation, queue: deque[Text]) -> Scalar:
+def _take_value(name: str, location: SourceLocation, queue: deque[Text]) -> Scalar:
     """Return the value of a flag that is written without `=`."""
     if _normalize_name(name) in BOOLEAN_FLAGS:
-        return Scalar(place=place, text="true", plain=True)
+        return Scalar(place=location, text="true", plain=True)
     if queue and not queue[0].value.startswith("--"):
-        return queue.popleft().to_scalar(place)
-    return Scalar(place=place, text="", plain=False, error=f"has no value; write {name}=VALUE")
+        return queue.popleft().to_scalar(location)
+    return Scalar(place=location, text="", plain=False, error=f"has no value; write {name}=VALUE")
 
 
 def convert_flags(flags: Iterable[Entry]) -> list[Entry]:

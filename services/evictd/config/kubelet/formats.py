@@ -13,7 +13,7 @@ from itertools import islice
 from pathlib import Path
 
 from evictd.config.entry_merging import find_value, override, patch, without
-from evictd.config.errors import ConfigurationError, Problem, SourceLocation
+from evictd.config.errors import ConfigProblem, ConfigurationError, SourceLocation
 from evictd.config.kubelet.flags import Entry
 from evictd.config.kubelet.sections import Sections, is_flag_mapping, is_yaml
 from evictd.config.kubelet.unit_files import COMMENT_LINE, CONTINUATION, Text
@@ -52,8 +52,8 @@ class NormalizedTree:
 
     root: Node
     is_kubelet: bool = False
-    errors: tuple[Problem, ...] = ()
-    warnings: tuple[Problem, ...] = ()
+    errors: tuple[ConfigProblem, ...] = ()
+    warnings: tuple[ConfigProblem, ...] = ()
 
 
 def normalize_text(text: str, source: str, *, kubelet: bool = False) -> NormalizedTree:
@@ -103,9 +103,9 @@ def _is_flag_file(text: str) -> bool:
 class _Resolver:
     """Reads a kubelet file and the files that it references."""
 
-    errors: list[Problem] = field(default_factory=list)
-    warnings: list[Problem] = field(default_factory=list)
-    unreadable: list[Problem] = field(default_factory=list)
+    errors: list[ConfigProblem] = field(default_factory=list)
+    warnings: list[ConfigProblem] = field(default_factory=list)
+    unreadable: list[ConfigProblem] = field(default_factory=list)
     file_count: int = 0
 
     def parse(self, text: str, source: str) -> Sections:
@@ -117,11 +117,11 @@ class _Resolver:
             return sections
         if is_yaml(text):
             return self.search(parse_documents(text, source), bare=True)
-        place = SourceLocation(source=source, line=1, column=1)
-        sections.add_commands(Text.at(text, place))
+        location = SourceLocation(source=source, line=1, column=1)
+        sections.add_commands(Text.at(text, location))
         if not any(COMMAND_LINE.search(line) for line in text.splitlines()):
             message = "expected YAML, JSON, kubelet flags, a unit file or an environment file"
-            self.errors.append(Problem(place=place, path=(), text=message))
+            self.errors.append(ConfigProblem(place=location, path=(), text=message))
         return sections
 
     def search(self, documents: Sequence[Node], *, bare: bool) -> Sections:
@@ -134,13 +134,13 @@ class _Resolver:
         return sections
 
     def normalize(self, sections: Sections, source: str) -> NormalizedTree:
-        place = SourceLocation(source=source, line=1, column=1)
-        root = Mapping(place=place, entries=tuple(self._combine(sections)))
+        location = SourceLocation(source=source, line=1, column=1)
+        root = Mapping(place=location, entries=tuple(self._combine(sections)))
         # Default thresholds must not stand in for those of a file that could not be read.
         (self.warnings if root.get(HARD) else self.errors).extend(self.unreadable)
         if (sections.flags or sections.is_format_unknown) and not (root.entries or self.errors):
             text = "has no eviction settings, so the upstream kubelet's defaults apply"
-            self.warnings.append(Problem(place=place, path=(), text=text))
+            self.warnings.append(ConfigProblem(place=location, path=(), text=text))
         return NormalizedTree(
             root=root, is_kubelet=True, errors=tuple(self.errors), warnings=tuple(self.warnings)
         )
@@ -173,7 +173,9 @@ class _Resolver:
         if isinstance(node, Scalar) and node.error is None:
             return node if node.text else None
         if node is not None:
-            self.errors.append(Problem(place=node.place, path=(name,), text="expected a path"))
+            self.errors.append(
+                ConfigProblem(place=node.place, path=(name,), text="expected a path")
+            )
         return None
 
     def _load(self, path: Path, reference: Scalar) -> list[Entry]:
@@ -196,7 +198,7 @@ class _Resolver:
         self.file_count += 1
         if self.file_count > FILES_MAX:
             text = f"more than {FILES_MAX} files are referenced; does a file refer to itself?"
-            raise ConfigurationError([Problem(place=reference.place, path=(), text=text)])
+            raise ConfigurationError([ConfigProblem(place=reference.place, path=(), text=text)])
         try:
             if path.is_file():
                 return read_file(path)
@@ -208,9 +210,9 @@ class _Resolver:
         return ""
 
 
-def _describe_unreadable(reference: Scalar, reason: str) -> Problem:
+def _describe_unreadable(reference: Scalar, reason: str) -> ConfigProblem:
     text = f"{reason}; it may hold eviction settings, so run this on the node or correct the path"
-    return Problem(place=reference.place, path=(), text=text)
+    return ConfigProblem(place=reference.place, path=(), text=text)
 
 
 def _resolve_path(reference: Scalar) -> Path:

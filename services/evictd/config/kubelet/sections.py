@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from msgspec import structs
 
-from evictd.config.errors import ConfigurationError, Problem, SourceLocation
+from evictd.config.errors import ConfigProblem, ConfigurationError, SourceLocation
 from evictd.config.kubelet.flags import (
     Entry,
     as_sequence,
@@ -94,9 +94,7 @@ class Sections:
     """Locations inside sections. A YAML anchor elsewhere shares them and is not an error."""
 
     def add_commands(self, text: Text) -> None:
-        """Collect the kubelet eviction flags from a systemd unit, an environment file or
-        a script.
-        """
+        """Collect kubelet eviction flags from a systemd unit, environment file or script."""
         reader = CommandReader(self.read_environment)
         flags = []
         for words in reader.read(text):
@@ -138,13 +136,11 @@ class Sections:
         for document in merge_node_configs(documents):
             self._search(document, (*path, ""))
 
-    def problems(self) -> Iterator[Problem]:
-        """Yield errors for eviction settings in unsupported locations and for conflicting
-        sections.
-        """
-        for place, name in self._unread.items():
-            if place not in self._read:
-                yield Problem(place=place, path=(name,), text=UNREAD)
+    def problems(self) -> Iterator[ConfigProblem]:
+        """Yield errors for misplaced eviction settings and for conflicting sections."""
+        for location, name in self._unread.items():
+            if location not in self._read:
+                yield ConfigProblem(place=location, path=(name,), text=UNREAD)
         for sections in (self.fields, self.flags):
             used = [
                 Mapping(place=item[0][0].place, entries=tuple(item)) for item in sections if item
@@ -155,7 +151,7 @@ class Sections:
                         f"these kubelet settings differ from those at {used[0].place}; "
                         "keep only the section that applies to this node"
                     )
-                    yield Problem(place=other.place, path=(), text=text)
+                    yield ConfigProblem(place=other.place, path=(), text=text)
 
     def _search(self, node: Node, path: tuple[str, ...]) -> None:
         match node:
@@ -191,9 +187,7 @@ class Sections:
             self.flags.append(convert_flags(flag for part in arguments for flag in part))
 
     def _search_string(self, node: Scalar, path: tuple[str, ...]) -> None:
-        """Find kubelet settings in a YAML string that holds a command line or file, as in a
-        ConfigMap.
-        """
+        """Find kubelet settings in a string that holds a command line or a file."""
         embedded = SourceLocation(source=f"{node.place}: embedded text")
         if is_user_data(node.text) and len(path) < DEPTH_MAX:
             self.add_user_data(node.text, embedded.source, path)

@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
-from evictd.config.errors import ConfigurationError, Problem, SourceLocation
+from evictd.config.errors import ConfigProblem, ConfigurationError, SourceLocation
 from evictd.config.parser import FILE_BYTES_MAX, Scalar
 
 UNIT = re.compile(
@@ -61,11 +61,12 @@ class Text:
         return SourceLocation(source=source, line=line, column=column)
 
     def to_scalar(self, fallback: SourceLocation) -> Scalar:
-        """Convert this text to a YAML scalar node. Empty text gets the source location
-        `fallback`.
+        """Convert this text to a YAML scalar node.
+
+        Empty text gets the source location `fallback`.
         """
-        place = self.place if self.value else fallback
-        return Scalar(place=place, text=self.value, plain=bool(self.value))
+        location = self.place if self.value else fallback
+        return Scalar(place=location, text=self.value, plain=bool(self.value))
 
     def group(self, match: re.Match[str], index: int = 0) -> "Text":
         """Return the substring that a regex group matched, with its source locations."""
@@ -113,7 +114,7 @@ def _unquote(word: Text) -> Text:
 def _check_size(characters: int, text: Text) -> None:
     if characters > FILE_BYTES_MAX:
         message = f"expands to more than {FILE_BYTES_MAX} characters; is this the right file?"
-        raise ConfigurationError([Problem(place=text.place, path=(), text=message)])
+        raise ConfigurationError([ConfigProblem(place=text.place, path=(), text=message)])
 
 
 @dataclass
@@ -196,8 +197,9 @@ class CommandReader:
         return expanded
 
     def _expand(self, text: Text) -> Text:
-        """Substitute `$NAME` and `${NAME}`. Unknown variables stay, so that validation rejects
-        them.
+        """Substitute `$NAME` and `${NAME}`.
+
+        Unknown variables stay, so that validation rejects them.
         """
 
         def look_up(match: re.Match[str]) -> Text:

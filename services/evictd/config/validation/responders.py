@@ -58,8 +58,9 @@ def build_registration(entry: ConfiguredResponder) -> Registration:
 
 
 def webhook_problem(url: str) -> str | None:
-    """Explain why a webhook URL is invalid, or return None. The URL may be secret and is not
-    quoted.
+    """Explain why a webhook URL is invalid, or return None.
+
+    The URL may be secret and is not quoted.
     """
     try:
         parts = urlsplit(url)
@@ -119,9 +120,7 @@ def _validate_topics(entry: ConfiguredResponder) -> Iterator[Note]:
 
 
 def _validate_topic_overlap(entries: Sequence[ConfiguredResponder]) -> Iterator[Note]:
-    """Reject reply topics that overlap request topics, since a replier could then forge
-    requests.
-    """
+    """Reject reply topics that overlap request topics, as a replier could forge requests."""
     pairs = {
         index: topics for index, item in enumerate(entries) if (topics := responder_topics(item))
     }

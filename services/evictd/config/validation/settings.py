@@ -15,9 +15,9 @@ import msgspec
 
 from evictd.config.connections import validate_connections
 from evictd.config.errors import (
+    ConfigProblem,
     KeyPath,
     Note,
-    Problem,
     SourceLocation,
     did_you_mean,
     nearest_location,
@@ -96,8 +96,8 @@ DEFAULTS_LOCATION = SourceLocation(source="defaults")
 class Findings:
     """Validation results. Errors reject the configuration; warnings are only printed."""
 
-    errors: list[Problem] = field(default_factory=list)
-    warnings: list[Problem] = field(default_factory=list)
+    errors: list[ConfigProblem] = field(default_factory=list)
+    warnings: list[ConfigProblem] = field(default_factory=list)
 
 
 def validate_configuration(
@@ -123,10 +123,10 @@ def validate_configuration(
     )
 
 
-def locate_problem(note: Note, locations: Mapping[KeyPath, SourceLocation]) -> Problem:
+def locate_problem(note: Note, locations: Mapping[KeyPath, SourceLocation]) -> ConfigProblem:
     """Attach the source location of the value, or of its nearest ancestor, to a message."""
     path, text = note
-    return Problem(
+    return ConfigProblem(
         place=nearest_location(locations, path) or DEFAULTS_LOCATION, path=path, text=text
     )
 

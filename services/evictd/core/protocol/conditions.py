@@ -12,8 +12,8 @@ from evictd.core.protocol.constants import (
     PRESSURE_REQUESTERS,
     ConditionReason,
     ConditionStatus,
-    ConditionType,
     Intent,
+    RequestConditionType,
 )
 from evictd_schemas import Condition, EvictionRequest, EvictionRequestSpec, RequesterStatus
 
@@ -28,7 +28,7 @@ REQUESTERS_MAX = 100
 RequestSortKey = tuple[bool, bool, bool, datetime, str, str]
 
 
-class Verdict(Struct, frozen=True, kw_only=True):
+class DesiredConditions(Struct, frozen=True, kw_only=True):
     """The desired status, reason and message of the Failed and TargetEvicted conditions."""
 
     failed: ConditionStatus
@@ -39,7 +39,7 @@ class Verdict(Struct, frozen=True, kw_only=True):
     evicted_message: str = ""
 
 
-PENDING = Verdict(
+PENDING = DesiredConditions(
     failed=ConditionStatus.FALSE,
     failed_cause=ConditionReason.AWAITING,
     evicted=ConditionStatus.FALSE,
@@ -47,9 +47,9 @@ PENDING = Verdict(
 )
 
 
-def failure(cause: ConditionReason, message: str) -> Verdict:
+def failure(cause: ConditionReason, message: str) -> DesiredConditions:
     """Return a verdict with Failed=True and TargetEvicted=False."""
-    return Verdict(
+    return DesiredConditions(
         failed=ConditionStatus.TRUE,
         failed_cause=cause,
         failed_message=message,
@@ -58,9 +58,9 @@ def failure(cause: ConditionReason, message: str) -> Verdict:
     )
 
 
-def success(cause: ConditionReason, message: str) -> Verdict:
+def success(cause: ConditionReason, message: str) -> DesiredConditions:
     """Return a verdict with TargetEvicted=True and Failed=False."""
-    return Verdict(
+    return DesiredConditions(
         failed=ConditionStatus.FALSE,
         failed_cause=ConditionReason.SUCCEEDED,
         evicted=ConditionStatus.TRUE,
@@ -89,7 +89,7 @@ def is_condition_true(conditions: Sequence[Condition], kind: str) -> bool:
 
 def failure_reason(conditions: Sequence[Condition]) -> str | None:
     """Return the reason of the Failed condition, or None unless its status is True."""
-    condition = find_condition(conditions, ConditionType.FAILED)
+    condition = find_condition(conditions, RequestConditionType.FAILED)
     return (
         condition.reason
         if condition is not None and condition.status == ConditionStatus.TRUE
@@ -107,8 +107,8 @@ def transition_time(conditions: Sequence[Condition], kind: str) -> datetime:
 
 def is_eviction_finished(conditions: Sequence[Condition]) -> bool:
     """Return whether Failed or TargetEvicted is True. Either is final for an Eviction."""
-    return is_condition_true(conditions, ConditionType.FAILED) or is_condition_true(
-        conditions, ConditionType.TARGET_EVICTED
+    return is_condition_true(conditions, RequestConditionType.FAILED) or is_condition_true(
+        conditions, RequestConditionType.TARGET_EVICTED
     )
 
 
@@ -119,7 +119,7 @@ def is_request_finished(conditions: Sequence[Condition]) -> bool:
     """
     final = {ConditionReason.INVALID, ConditionReason.DRY_RUN, ConditionReason.EXPIRED}
     return (
-        is_condition_true(conditions, ConditionType.TARGET_EVICTED)
+        is_condition_true(conditions, RequestConditionType.TARGET_EVICTED)
         or failure_reason(conditions) in final
     )
 
@@ -145,17 +145,17 @@ def set_condition(
 
 
 def apply_verdict(
-    conditions: Conditions, verdict: Verdict, now: datetime
+    conditions: Conditions, verdict: DesiredConditions, now: datetime
 ) -> tuple[Conditions, bool]:
     """Set Failed, then TargetEvicted, and return whether either changed."""
     failed = Condition(
-        type=ConditionType.FAILED,
+        type=RequestConditionType.FAILED,
         status=verdict.failed,
         reason=verdict.failed_cause,
         message=verdict.failed_message,
     )
     evicted = Condition(
-        type=ConditionType.TARGET_EVICTED,
+        type=RequestConditionType.TARGET_EVICTED,
         status=verdict.evicted,
         reason=verdict.evicted_cause,
         message=verdict.evicted_message,
@@ -166,7 +166,7 @@ def apply_verdict(
 
 
 def copy_condition(
-    conditions: Conditions, source: Sequence[Condition], kind: ConditionType, now: datetime
+    conditions: Conditions, source: Sequence[Condition], kind: RequestConditionType, now: datetime
 ) -> tuple[Conditions, bool]:
     """Copy one condition from an Eviction to a request, which keeps its own transition time."""
     condition = find_condition(source, kind)
@@ -182,7 +182,7 @@ def copy_condition(
 
 def derive_verdict(
     *, gone: bool, terminal: bool, canceled: bool, done: bool, waiting: bool
-) -> Verdict:
+) -> DesiredConditions:
     """Choose an Eviction's conditions. Success is deferred while `waiting` for a responder."""
     if gone and not waiting:
         return GONE

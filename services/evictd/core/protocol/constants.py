@@ -36,6 +36,7 @@ PRESSURE_REQUESTERS = (NODE_PRESSURE, LOCAL_STORAGE)
 EXPECTED_MAX = timedelta(seconds=315_360_000)
 """How far in the future a responder's expected completion time may be: ten years."""
 MESSAGE_LENGTH_MAX = 4000
+"""The EvictionRequest API's size limit for a responder's message."""
 HEARTBEAT_SECONDS = 180.0
 """The expected heartbeat interval of a responder that did not register one."""
 
@@ -43,34 +44,35 @@ HEARTBEAT_SECONDS = 180.0
 class Policy(Struct, frozen=True, kw_only=True):
     """Controller behavior that differs between Kubernetes (the defaults) and evictd.
 
-    - `dns_names`: names must be DNS subdomains; otherwise any valid topic level is allowed.
-    - `consults_replacement`: read responders and the scheduling group from a pod with the same name
-      but another UID.
-    - `needs_observation`: a pod counts as missing only in an observation newer than the request.
-    - `waits_for_the_end`: wait for an observation after the last responder completes, and for a
+    - `requires_dns_names`: otherwise a name may be any valid topic level.
+    - `reads_replacement_pod`: read responders and the scheduling group from a pod with the same
+      name but another UID.
+    - `requires_newer_observation`: only an observation newer than the request shows a missing pod.
+    - `waits_for_termination`: wait for an observation after the last responder completes, and for a
       terminating pod after a withdrawal.
-    - `remembers_terminal`: time the wait for a final report from when a terminal phase was first
-      seen, as if that were a deletion timestamp.
-    - `targets_may_be_refused`: refuse critical or protected targets and shortened grace periods.
-    - `refused_count`: refused requests still count alongside valid ones.
+    - `tracks_terminal_phase_time`: time the wait for a final report from when a terminal phase was
+      first seen, as if that were a deletion timestamp.
+    - `refuses_protected_targets`: refuse critical or protected targets and shortened grace periods.
+    - `counts_refused_requests`: refused requests still count alongside valid ones.
     - `keeps_success`: a successful request stays successful even if its spec changes.
-    - `keeps_owners`: deleted requests remain owners; otherwise only while no other request exists.
-    - `collects_running`: delete an Eviction without owners even if it has not finished.
+    - `keeps_deleted_owners`: deleted requests remain owners; otherwise only while no other request
+      exists.
+    - `collects_unfinished`: delete an Eviction without owners even if it has not finished.
     """
 
-    dns_names: bool = True
-    consults_replacement: bool = True
-    needs_observation: bool = False
-    waits_for_the_end: bool = False
-    remembers_terminal: bool = False
-    targets_may_be_refused: bool = False
-    refused_count: bool = True
+    requires_dns_names: bool = True
+    reads_replacement_pod: bool = True
+    requires_newer_observation: bool = False
+    waits_for_termination: bool = False
+    tracks_terminal_phase_time: bool = False
+    refuses_protected_targets: bool = False
+    counts_refused_requests: bool = True
     keeps_success: bool = False
-    keeps_owners: bool = True
+    keeps_deleted_owners: bool = True
     round_pause_seconds: float = 0.0
     round_pause_seconds_max: float = 0.0
     collection_seconds: float = 0.0
-    collects_running: bool = True
+    collects_unfinished: bool = True
     finished_kept_max: int | None = None
     success_kept_seconds: float | None = None
     report_pause_seconds: float = 0.0
@@ -80,19 +82,19 @@ UPSTREAM = Policy()
 """The behavior of the Kubernetes EvictionRequest controller."""
 
 EVICTD = Policy(
-    dns_names=False,
-    consults_replacement=False,
-    needs_observation=True,
-    waits_for_the_end=True,
-    remembers_terminal=True,
-    targets_may_be_refused=True,
-    refused_count=False,
+    requires_dns_names=False,
+    reads_replacement_pod=False,
+    requires_newer_observation=True,
+    waits_for_termination=True,
+    tracks_terminal_phase_time=True,
+    refuses_protected_targets=True,
+    counts_refused_requests=False,
     keeps_success=True,
-    keeps_owners=False,
+    keeps_deleted_owners=False,
     round_pause_seconds=ROUND_PAUSE_SECONDS,
     round_pause_seconds_max=ROUND_PAUSE_SECONDS_MAX,
     collection_seconds=COLLECTION_SECONDS,
-    collects_running=False,
+    collects_unfinished=False,
     finished_kept_max=FINISHED_KEPT_MAX,
     success_kept_seconds=SUCCESS_KEPT_SECONDS,
     report_pause_seconds=REPORT_PAUSE_SECONDS,
@@ -169,7 +171,7 @@ class ParticipantRole(StrEnum):
     BOTH = "requester-responder"
 
 
-class ConditionType(StrEnum):
+class RequestConditionType(StrEnum):
     """The condition types that the controller sets on requests and Evictions, in write order."""
 
     FAILED = "Failed"

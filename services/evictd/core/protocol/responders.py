@@ -198,8 +198,9 @@ DEFAULT_DEADLINES = ResponderDeadlines()
 
 
 class Deadline(Struct, frozen=True, kw_only=True):
-    """When and why the Active responder will be interrupted. `time` is None until it has
-    started.
+    """When and why the Active responder will be interrupted.
+
+    `time` is None until it has started.
     """
 
     time: datetime | None
@@ -213,14 +214,12 @@ class ChainStep(Struct, frozen=True, kw_only=True):
     """The result of advancing a responder chain by one step.
 
     - `done`: no further responder can run.
-    - `resync_time`: when to check the chain again.
     - `interruption`: why responders were interrupted in this step.
     - `skipped`: disconnected responders that were interrupted without becoming Active.
     """
 
     chain: Chain
     done: bool = False
-    resync_time: datetime | None = None
     interruption: InterruptionReason | None = None
     skipped: frozenset[str] = frozenset()
 
@@ -270,7 +269,7 @@ def progress_chain(
     limit_of: DeadlineFunction = heartbeat_deadline,
     takes_part: Callable[[TargetResponder], bool] = lambda _: True,
     is_lost: Callable[[str], bool] = lambda _: False,
-    hands_over: bool = True,
+    activates_next: bool = True,
 ) -> ChainStep:
     """Advance a sorted responder chain by one step.
 
@@ -280,7 +279,7 @@ def progress_chain(
     - `limit_of`: returns a responder's deadline.
     - `takes_part`: whether a responder may be activated.
     - `is_lost`: whether a responder is disconnected; it is skipped within this step.
-    - `hands_over`: whether to activate the next responder when the current one finishes.
+    - `activates_next`: whether to activate the next responder when the current one finishes.
     """
     eligible = [item for item in chain if item.state == ResponderState.ACTIVE or takes_part(item)]
     if not eligible or eligible[-1].state in FINAL_STATES:
@@ -288,23 +287,21 @@ def progress_chain(
     current = active_responder(chain)
     if current is None:
         waiting = eligible if target is TargetPhase.WANTED else ()
-        return _activate_next(chain, waiting, is_lost, now, limit_of)
+        return _activate_next(chain, waiting, is_lost)
     entry = responder_status(entries, current.name) or ResponderStatus(name=current.name)
     activity, deadline = _classify_activity(entry, target, now, basis, limit_of)
     state = TRANSITIONS[target, activity]
     if state is ResponderState.ACTIVE:
-        return ChainStep(
-            chain=chain, resync_time=deadline.time or _start_deadline(entry.name, now, limit_of)
-        )
+        return ChainStep(chain=chain)
     updated = _with_state(chain, current.name, state)
     interruption = (
         deadline.cause
         if target is TargetPhase.WANTED and activity is ResponderActivity.SILENT
         else None
     )
-    followed = target is TargetPhase.WANTED and hands_over
+    followed = target is TargetPhase.WANTED and activates_next
     waiting = eligible[eligible.index(current) + 1 :] if followed else ()
-    step = _activate_next(updated, waiting, is_lost, now, limit_of)
+    step = _activate_next(updated, waiting, is_lost)
     return structs.replace(step, interruption=interruption)
 
 
@@ -350,8 +347,6 @@ def _activate_next(
     chain: Chain,
     waiting: Sequence[TargetResponder],
     is_lost: Callable[[str], bool],
-    now: datetime,
-    limit_of: DeadlineFunction,
 ) -> ChainStep:
     """Activate the next connected responder, marking disconnected ones before it as Interrupted."""
     inactive = [item.name for item in waiting if item.state == ResponderState.INACTIVE]
@@ -363,12 +358,7 @@ def _activate_next(
     if chosen is None:
         return step
     started = _with_state(chain, chosen, ResponderState.ACTIVE)
-    return structs.replace(step, chain=started, resync_time=_start_deadline(chosen, now, limit_of))
-
-
-def _start_deadline(name: str, now: datetime, limit_of: DeadlineFunction) -> datetime | None:
-    """Return the deadline of a responder that is activated now."""
-    return limit_of(ResponderStatus(name=name, start_time=now)).time
+    return structs.replace(step, chain=started)
 
 
 def _with_state(chain: Chain, name: str, state: ResponderState) -> Chain:

@@ -20,12 +20,13 @@ def is_terminal(pod: Pod | None) -> bool:
 
 
 def resolve_pod(policy: Policy, target: Target, pod: Pod | None) -> Pod | None:
-    """Return the pod if it is the target. Kubernetes also accepts a replacement with the
-    same name.
+    """Return the pod if it is the target.
+
+    Kubernetes also accepts a replacement with the same name.
     """
     if target.pod is None or pod is None:
         return None
-    return pod if policy.consults_replacement or pod.uid == target.pod.uid else None
+    return pod if policy.reads_replacement_pod or pod.uid == target.pod.uid else None
 
 
 def in_scheduling_group(policy: Policy, target: Target, pod: Pod | None) -> bool:
@@ -68,9 +69,7 @@ def declared_responders(
 
 
 class TerminalTimes(Struct, frozen=True, kw_only=True):
-    """An immutable map from Eviction UID (`holder`) to a time, such as when its target
-    terminated.
-    """
+    """An immutable map from Eviction UID (`holder`) to a time, such as its target's exit."""
 
     moments: dict[str, datetime] = {}
 

@@ -48,9 +48,7 @@ def filesystem_paths(settings: FileSystemSources) -> dict[str, str]:
 
 
 def path_for_signal(paths: Mapping[str, str], signal: str) -> str | None:
-    """Return the path behind a disk signal such as `nodefs.inodesFree`, or None for other
-    signals.
-    """
+    """Return the path behind a disk signal, or None for other signals."""
     return paths.get(signal.partition(".")[0])
 
 
@@ -196,8 +194,9 @@ def with_containerfs(thresholds: tuple[Threshold, ...], layout: Layout | None) -
 def _copy_threshold(
     thresholds: tuple[Threshold, ...], source: str, target: str, *, hard: bool
 ) -> Threshold | None:
-    """Copy the last hard or soft threshold of signal `source` to `target`. None if there
-    is none.
+    """Copy the last hard or soft threshold of signal `source` to `target`.
+
+    None if there is none.
     """
     matching = [item for item in thresholds if item.signal == source and item.hard is hard]
     return msgspec.structs.replace(matching[-1], signal=target) if matching else None

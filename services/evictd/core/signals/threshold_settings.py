@@ -199,9 +199,7 @@ class _SettingsParser:
     def values(
         self, setting: str, entries: Mapping[str, str], read: Callable[[str], V | Fault | None]
     ) -> dict[str, V]:
-        """Parse each value of a signal map with `read`, dropping those for which it
-        returns None.
-        """
+        """Parse each value of a signal map with `read`, dropping those that give None."""
         values: dict[str, V] = {}
         for signal, text in self._filter_known_signals(setting, entries):
             value = read(text)

@@ -152,8 +152,9 @@ class ThresholdComparator(Struct, frozen=True, kw_only=True):
         return amount > reading.available
 
     def meets(self, threshold: Threshold, readings: Readings, *, reclaim: bool) -> bool:
-        """Whether the threshold is met. If `reclaim` is true, its minimum reclaim is
-        added first.
+        """Whether the threshold is met.
+
+        If `reclaim` is true, its minimum reclaim is added first.
         """
         reading = readings.get(threshold.signal)
         if reading is None or threshold.operator != LESS_THAN or threshold.signal in self.untrusted:

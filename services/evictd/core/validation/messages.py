@@ -143,8 +143,10 @@ def enum_problems(field: str, value: str, known: type[StrEnum]) -> Iterator[Prob
 
 
 def _metadata_problems(policy: Policy, metadata: Metadata) -> Iterator[Problem]:
-    yield from fields.name_problems("metadata.name", metadata.name, dns=policy.dns_names)
-    yield from fields.name_problems("metadata.namespace", metadata.namespace, dns=policy.dns_names)
+    yield from fields.name_problems("metadata.name", metadata.name, dns=policy.requires_dns_names)
+    yield from fields.name_problems(
+        "metadata.namespace", metadata.namespace, dns=policy.requires_dns_names
+    )
 
 
 def _target_problems(policy: Policy, new: Target, old: Target | None) -> Iterator[Problem]:
@@ -153,7 +155,9 @@ def _target_problems(policy: Policy, new: Target, old: Target | None) -> Iterato
     if new.pod is None:
         yield invalid("spec.target", "must have exactly one member: pod")
         return
-    yield from fields.name_problems("spec.target.pod.name", new.pod.name, dns=policy.dns_names)
+    yield from fields.name_problems(
+        "spec.target.pod.name", new.pod.name, dns=policy.requires_dns_names
+    )
     yield from fields.uid_problems("spec.target.pod.uid", new.pod.uid)
 
 
@@ -255,10 +259,10 @@ def registration_problems(responder: str, registration: Registration) -> Iterato
     yield from duration_problems("heartbeatSeconds", registration.heartbeat_seconds)
 
 
-def _retry_status_problems(setback: RetryableFailure) -> Iterator[Problem]:
-    if len(setback.cause) > CAUSE_LENGTH_MAX:
-        yield too_long("setback.cause", len(setback.cause), CAUSE_LENGTH_MAX)
-    if setback.attempts < 0:
+def _retry_status_problems(failure: RetryableFailure) -> Iterator[Problem]:
+    if len(failure.cause) > CAUSE_LENGTH_MAX:
+        yield too_long("setback.cause", len(failure.cause), CAUSE_LENGTH_MAX)
+    if failure.attempts < 0:
         yield invalid("setback.attempts", "must not be negative")
 
 

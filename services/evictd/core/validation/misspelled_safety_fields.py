@@ -7,7 +7,15 @@ Unknown fields are ignored so that messages can grow. A safety field is the exce
 import re
 from collections.abc import Mapping
 
-from evictd_schemas import Eviction, EvictionRequest, Observation, Order, Registration, Report, Wish
+from evictd_schemas import (
+    Eviction,
+    EvictionRequest,
+    Observation,
+    OperatorCommand,
+    Order,
+    Registration,
+    Report,
+)
 
 SAFETY_FIELDS: Mapping[type, Mapping[str, str | None]] = {
     EvictionRequest: {"dryRun": "spec.", "gracePeriodSeconds": "spec.", "expirationTime": "spec."},
@@ -23,7 +31,7 @@ SAFETY_FIELDS: Mapping[type, Mapping[str, str | None]] = {
     Order: {"dryRun": ""},
     Registration: {"namespaces": "", "selector": "", "matchLabels": "selector."},
     Report: {"pointOfNoReturn": ""},
-    Wish: {"dryRun": None, "includeHard": ""},
+    OperatorCommand: {"dryRun": None, "includeHard": ""},
 }
 """The path prefix of each safety field, by message type. None: the message does not support it."""
 

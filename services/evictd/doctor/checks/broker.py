@@ -8,11 +8,12 @@ from collections.abc import Iterator, Mapping
 
 from msgspec import Struct
 
+from evictd.core.hosts import is_loopback_host
 from evictd.doctor.checks.broker_features import check_features
 from evictd.doctor.checks.findings import Finding, note, ok, problem
+from evictd.doctor.probes.broker_connection import BrokerProbe
+from evictd.doctor.probes.broker_features import Feature
 from evictd.infra.broker.acl import OPERATOR, USERS
-from evictd.infra.bus.connection_check import BrokerProbe
-from evictd.infra.bus.feature_check import Feature
 from evictd.infra.files import try_parse_number
 
 DEFAULT_RETAINED_LIMIT = 1_000
@@ -30,7 +31,6 @@ REQUIRED_QUEUE_LENGTH = 10_000
 AUTOSAVE_SECONDS_MIN = 60
 PACKET_BYTES_NEEDED = 1 << 20
 MQTT_PORT = "1883"
-LOOPBACK = ("127.", "::1", "localhost")
 
 
 class BrokerFacts(Struct, frozen=True, kw_only=True):
@@ -264,7 +264,7 @@ class Listener(Struct, frozen=True, kw_only=True):
     @property
     def loopback(self) -> bool:
         """Whether the listener accepts only local connections."""
-        return self.address.startswith(LOOPBACK)
+        return is_loopback_host(self.address)
 
 
 class MosquittoConfig(Struct, frozen=True, kw_only=True):
@@ -301,11 +301,11 @@ def parse_mosquitto_config(text: str) -> MosquittoConfig:
     return MosquittoConfig(values=values, listeners=tuple(Listener(**entry) for entry in listeners))
 
 
-def check_mosquitto_config(text: str, place: str) -> Iterator[Finding]:
+def check_mosquitto_config(text: str, path: str) -> Iterator[Finding]:
     """Check the text of a mosquitto.conf for known mistakes. `place` is its path, for display."""
     file = parse_mosquitto_config(text)
     findings = [*_check_listeners(file), *_check_queues(file), *_check_autosave(file)]
-    yield from findings or [ok(CONFIG_CHECK, f"{place}: no problems found")]
+    yield from findings or [ok(CONFIG_CHECK, f"{path}: no problems found")]
 
 
 def _check_listeners(file: MosquittoConfig) -> Iterator[Finding]:

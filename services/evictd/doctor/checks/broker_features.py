@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 
 from evictd.doctor.checks.findings import Finding, note, ok, problem
-from evictd.infra.bus.feature_check import Feature
+from evictd.doctor.probes.broker_features import Feature
 
 CHECK = "broker features"
 

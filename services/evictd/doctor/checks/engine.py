@@ -14,12 +14,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from evictd.doctor.checks.findings import Finding, note, ok, problem
-from evictd.runtimes.docker.api_access_probe import (
-    Container,
-    EndpointResult,
-    EngineProbe,
-    environment,
-)
+from evictd.doctor.probes.engine_api import Container, EndpointResult, EngineProbe, environment
 from evictd.runtimes.docker.container_to_pod import KNOWN_LABELS
 from evictd.runtimes.docker.naming import PROJECT
 
@@ -81,11 +76,11 @@ class OnlineWorker(Struct, frozen=True, kw_only=True):
     machine: str
 
 
-def check_labels(sight: EngineProbe, problems: Sequence[str]) -> Iterator[Finding]:
+def check_labels(probe: EngineProbe, problems: Sequence[str]) -> Iterator[Finding]:
     """Report invalid evictd labels and labels mistakenly set as environment variables."""
     misplaced = [
         (container, name)
-        for container in sight.containers
+        for container in probe.containers
         for name, _ in environment(container)
         if _to_variable_name(name) in LABEL_VARIABLES and not _is_evictd(container)
     ]
@@ -106,10 +101,10 @@ def check_labels(sight: EngineProbe, problems: Sequence[str]) -> Iterator[Findin
             means="the label does not have its intended effect",
             remedy="fix the label and recreate the container",
         )
-    if sight.containers_left_out:
-        yield note("labels", f"{sight.containers_left_out} containers were not inspected")
-    if sight.containers and not misplaced and not problems:
-        yield ok("labels", f"no label problems in {len(sight.containers)} containers")
+    if probe.containers_left_out:
+        yield note("labels", f"{probe.containers_left_out} containers were not inspected")
+    if probe.containers and not misplaced and not problems:
+        yield ok("labels", f"no label problems in {len(probe.containers)} containers")
 
 
 def _to_variable_name(name: str) -> str:
@@ -126,9 +121,9 @@ def _is_evictd(container: Container) -> bool:
     return EVICTD_IMAGE.search(container.config.image) is not None
 
 
-def check_restart_tools(sight: EngineProbe) -> Iterator[Finding]:
+def check_restart_tools(probe: EngineProbe) -> Iterator[Finding]:
     """Report running tools, such as Watchtower, that may restart evicted containers."""
-    for container in sight.containers:
+    for container in probe.containers:
         image = container.config.image.lower()
         tool = next((name for name in RESTART_TOOLS if name in image), None)
         if tool is None or not container.state.running:
@@ -152,12 +147,12 @@ def check_restart_tools(sight: EngineProbe) -> Iterator[Finding]:
 
 
 def check_duplicate_instances(
-    sight: EngineProbe, twins: Sequence[EvictdInstance]
+    probe: EngineProbe, twins: Sequence[EvictdInstance]
 ) -> Iterator[Finding]:
     """Check that at most one evictd instance stops this engine's workloads."""
     containers = {
         _instance_key(container): container
-        for container in sight.containers
+        for container in probe.containers
         if _stops_workloads(container)
     }
     processes = {
@@ -488,9 +483,9 @@ def _diagnose_unreachable(facts: EngineFacts, result: EndpointResult) -> Finding
     )
 
 
-def is_podman(sight: EngineProbe) -> bool:
+def is_podman(probe: EngineProbe) -> bool:
     """Return whether the engine's version response lists a Podman component."""
-    version = sight.version
+    version = probe.version
     components = () if version is None else version.components or ()
     return any("podman" in component.name.lower() for component in components)
 
@@ -520,9 +515,9 @@ def _check_latency(probe: EngineProbe) -> Iterator[Finding]:
             )
 
 
-def check_engine_info(sight: EngineProbe) -> Iterator[Finding]:
+def check_engine_info(probe: EngineProbe) -> Iterator[Finding]:
     """Check the cgroup accounting support and image count that the engine reports."""
-    info = sight.information
+    info = probe.information
     if info is None:
         return
     if info.memory_limit is False:

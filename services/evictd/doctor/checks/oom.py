@@ -68,13 +68,15 @@ class HardThresholds(Struct, frozen=True, kw_only=True):
     swap: bool = False
 
 
-def check_oom_killers(killers: tuple[OomKiller, ...], ours: HardThresholds) -> Iterator[Finding]:
+def check_oom_killers(
+    killers: tuple[OomKiller, ...], thresholds: HardThresholds
+) -> Iterator[Finding]:
     """Compare each OOM killer's thresholds with evictd's, which are passed as `ours`."""
     if not killers:
         yield ok("other killers", "no userspace OOM killer is running")
     for killer in killers:
         for check in KILLER_CHECKS[killer.name]:
-            if (finding := check(killer, ours)) is not None:
+            if (finding := check(killer, thresholds)) is not None:
                 yield finding
 
 

@@ -17,8 +17,8 @@ async def probe_bridge(configuration: Configuration) -> BridgeFacts | None:
         return None
     url, node = settings.address.url, settings.node
     try:
-        async with connect(settings.address, node, seconds=CONNECT_SECONDS) as mirror:
-            is_known = bool(mirror.objects(topics.WORKER))
-            return BridgeFacts(url=url, is_reporting=is_known and not mirror.is_bridge_down(node))
+        async with connect(settings.address, node, seconds=CONNECT_SECONDS) as cache:
+            is_known = bool(cache.objects(topics.WORKER))
+            return BridgeFacts(url=url, is_reporting=is_known and not cache.is_bridge_down(node))
     except PeerError as error:
         return BridgeFacts(url=url, failure=str(error).replace("brokerTls.", "bridge.tls."))

@@ -13,13 +13,13 @@ from evictd.core.errors import EvictdError
 from evictd.doctor.checks.broker import BrokerFacts
 from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import processes
+from evictd.doctor.probes.broker_connection import probe_broker
+from evictd.doctor.probes.broker_features import probe_features
 from evictd.doctor.probes.processes import BROKERS, Process, read_regular_file
 from evictd.evictor.mode import find_configured_mode
 from evictd.infra.broker import apparmor
 from evictd.infra.broker.mosquitto import BrokerDirectory
 from evictd.infra.bus.address import Address
-from evictd.infra.bus.connection_check import probe_broker
-from evictd.infra.bus.feature_check import probe_features
 from evictd.infra.concurrency import in_thread
 from evictd.views.responders import responder_warnings
 from evictd.views.status import list_serving_nodes
@@ -30,9 +30,7 @@ from evictd_schemas.configuration import Configuration
 async def gather_broker_facts(
     configuration: Configuration, all_processes: Sequence[Process]
 ) -> BrokerFacts:
-    """Try connecting to the broker with and without credentials, recording failures in
-    the result.
-    """
+    """Connect to the broker with and without credentials, recording failures in the result."""
     owned = is_owned(configuration.broker)
     separate, running = (
         processes.has_separate_workers(all_processes),
@@ -102,17 +100,17 @@ async def read_stack(
     """Read a node's worker statuses, mode and workloads from the broker; None if that fails."""
     try:
         address = await in_thread(lambda: broker_address(configuration))
-        async with connect(address) as mirror:
-            decision = mirror.get(topics.DECISION, node)
-            observation = mirror.get(topics.OBSERVATION, node)
+        async with connect(address) as cache:
+            decision = cache.get(topics.DECISION, node)
+            observation = cache.get(topics.OBSERVATION, node)
             return StackFacts(
                 node=node,
-                workers=tuple(item.message for item in mirror.objects(topics.WORKER, node)),
-                is_served_remotely=any(host != node for host in list_serving_nodes(mirror, node)),
+                workers=tuple(item.message for item in cache.objects(topics.WORKER, node)),
+                is_served_remotely=any(host != node for host in list_serving_nodes(cache, node)),
                 running_mode=None if decision is None else find_configured_mode(decision),
                 configured_mode=configured_mode,
                 responders=tuple(entry.name for entry in configuration.responders),
-                responder_warnings=responder_warnings(mirror, configuration, node),
+                responder_warnings=responder_warnings(cache, configuration, node),
                 pods=() if observation is None else observation.pods or (),
             )
     except EvictdError:

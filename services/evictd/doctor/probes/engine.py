@@ -15,11 +15,11 @@ from evictd.app.runtimes import runtimes
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.errors import EvictdError
 from evictd.doctor.checks.engine import EngineFacts, SocketFacts
+from evictd.doctor.probes.engine_api import probe_engine
 from evictd.infra.broker.acl import USERS
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Listing
 from evictd.runtimes.docker import DockerRuntime
-from evictd.runtimes.docker.api_access_probe import probe_engine
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ALL, Role
 

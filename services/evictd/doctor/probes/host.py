@@ -29,7 +29,7 @@ from evictd.doctor.probes.processes import read_apparmor_profile
 from evictd.infra.broker.mosquitto import BrokerDirectory
 from evictd.infra.files import find_quarantined, modification_time, split_lines, try_parse_number
 from evictd.infra.journal import store
-from evictd.responder.builtin.policy.state import ResponderState
+from evictd.responder.builtin.policy.state import StopState
 from evictd.runtimes.cgroup.mounts import Hierarchies, exists, locate, read_text, try_read_text
 from evictd.views.config import ThresholdRow
 from evictd.views.history import find_journal
@@ -45,7 +45,7 @@ TIME_ERROR = 5
 
 JOURNAL_STATE_TYPES: Mapping[Role, type[Any]] = {
     Role.CONTROLLER: TargetState,
-    Role.RESPONDER: ResponderState,
+    Role.RESPONDER: StopState,
 }
 """The state type stored by each worker that has a journal."""
 CONTAINER_MARKERS = (("/.dockerenv", "docker"), ("/run/.containerenv", "podman"))
@@ -286,9 +286,7 @@ def _read_number(path: Path) -> int | None:
 
 
 def probe_psi(sources: Sources) -> PsiFacts:
-    """Test whether the host's or monitored cgroup's memory PSI file is readable and takes
-    triggers.
-    """
+    """Test whether the monitored memory PSI file is readable and takes triggers."""
     root, proc = Path(sources.cgroup_path), Path(sources.proc_path)
     group = sources.memory.cgroup
     path = _find_psi_file(proc, root, group)

@@ -11,7 +11,7 @@ from math import inf
 from msgspec import structs
 
 from evictd.core.signals.names import Resource, resource_of
-from evictd_schemas import Growth, Loss
+from evictd_schemas import DiskDecline, DiskGrowth
 
 DECLINE_SHARE_MIN = 0.25
 """Workloads are stopped only if together they cause this fraction of the drop in free space.
@@ -37,7 +37,7 @@ REACTION_SCANS = 1.5
 """The reaction time in scan intervals, which applies if scans are far apart."""
 
 
-class Forecast(Enum):
+class DiskForecast(Enum):
     """Whether a set of workloads will fill the disk. Only `FILLING` justifies stopping them."""
 
     ENDED = auto()
@@ -55,41 +55,41 @@ class Forecast(Enum):
 
 
 def forecast(
-    writers: Sequence[Growth], stopped_per_second: float = 0.0, *, sufficient: float = inf
-) -> Forecast:
+    writers: Sequence[DiskGrowth], stopped_per_second: float = 0.0, *, sufficient: float = inf
+) -> DiskForecast:
     """Predict whether these workloads, ordered fastest writer first, will together fill the disk.
 
     `stopped_per_second` is the write rate of the workloads that are already selected.
     Sustained growth of `sufficient` counts however small it is compared with the remaining space.
     """
     if not writers:
-        return Forecast.ENDED
+        return DiskForecast.ENDED
     fastest = writers[0]
     rate = sum(growth.latest_per_second for growth in writers)
     decline = fastest.latest_lost_per_second - stopped_per_second
     if min(rate, decline) <= 0:
-        return Forecast.ENDED
+        return DiskForecast.ENDED
     if all(growth.until_peak is not None for growth in writers):
-        return Forecast.BOUNDED
+        return DiskForecast.BOUNDED
     if round(rate / decline, 2) < DECLINE_SHARE_MIN:
-        return Forecast.MINOR
+        return DiskForecast.MINOR
     seconds_left = fastest.left / decline
     if seconds_left > HORIZON_SECONDS:
-        return Forecast.SLOW
+        return DiskForecast.SLOW
     reaction_seconds = max(REACTION_SECONDS, REACTION_SCANS * fastest.latest_seconds)
     # Writers are stopped one after another, and each stop waits for a new sample.
     if seconds_left <= reaction_seconds + (len(writers) - 1) * fastest.latest_seconds:
-        return Forecast.FILLING
+        return DiskForecast.FILLING
     sustained = sum(growth.sustained for growth in writers)
     is_confirmed = (
         fastest.sustained > 0
         and fastest.lost > 0
         and (sustained >= sufficient or EXTRAPOLATION_MAX * sustained >= fastest.left)
     )
-    return Forecast.FILLING if is_confirmed else Forecast.UNCONFIRMED
+    return DiskForecast.FILLING if is_confirmed else DiskForecast.UNCONFIRMED
 
 
-def with_latest_interval(growth: Growth) -> Growth:
+def with_latest_interval(growth: DiskGrowth) -> DiskGrowth:
     """Default a pod's most recent disk write rate to its average over the whole measured period.
 
     Messages from older evictor versions contain only the average.
@@ -104,13 +104,13 @@ def with_latest_interval(growth: Growth) -> Growth:
     )
 
 
-def significant_writers(loss: Loss) -> list[Growth]:
+def significant_writers(decline: DiskDecline) -> list[DiskGrowth]:
     """Return workloads writing at least a tenth as fast as the top disk writer, fastest first.
 
     Workloads within an earlier peak are left out. Their writes are deducted from the drop in free
     space, and what they may still write from the space that is left.
     """
-    growing = [with_latest_interval(growth) for growth in loss.growing]
+    growing = [with_latest_interval(growth) for growth in decline.growing]
     bounded = [growth for growth in growing if growth.until_peak is not None]
     bounded_rate = sum(growth.latest_per_second for growth in bounded)
     needed = sum(growth.until_peak or 0 for growth in bounded)
@@ -131,19 +131,19 @@ def significant_writers(loss: Loss) -> list[Growth]:
 
 
 def find_writers(
-    loss: Loss, candidates: Collection[str], *, is_reserved: bool = False
+    decline: DiskDecline, candidates: Collection[str], *, is_reserved: bool = False
 ) -> list[str]:
     """Return the UIDs of the fewest candidates to stop so that the rest do not fill the disk.
 
     `is_reserved` means that the operator wants the remaining space kept free.
     """
-    is_inodes = resource_of(loss.signal) is Resource.INODES
+    is_inodes = resource_of(decline.signal) is Resource.INODES
     reserved_min = RESERVED_INODES_MIN if is_inodes else RESERVED_BYTES_MIN
     sufficient = reserved_min if is_reserved else inf
-    remaining = [growth for growth in significant_writers(loss) if growth.pod.uid in candidates]
+    remaining = [growth for growth in significant_writers(decline) if growth.pod.uid in candidates]
     selected: list[str] = []
     stopped_per_second = 0.0
-    while forecast(remaining, stopped_per_second, sufficient=sufficient) is Forecast.FILLING:
+    while forecast(remaining, stopped_per_second, sufficient=sufficient) is DiskForecast.FILLING:
         growth = remaining.pop(0)
         selected.append(growth.pod.uid)
         stopped_per_second += growth.latest_per_second

@@ -26,10 +26,10 @@ from evictd.core.time import elapsed_seconds, has_rebooted
 from evictd.evictor.disk.peaks import STEADY_RATIO, Trend, measure_trend, record_usage
 from evictd.evictor.relief.usage_history import UsageHistory
 from evictd_schemas import (
+    DiskDecline,
+    DiskGrowth,
     FileSystemStatistics,
-    Growth,
     Layout,
-    Loss,
     Moment,
     Number,
     Observation,
@@ -223,24 +223,26 @@ def record_reclaim(tracker: GrowthTracker, outcomes: Iterable[StepOutcome]) -> G
     return structs.replace(tracker, freed=freed)
 
 
-def compute_losses(tracker: GrowthTracker, layout: Layout) -> tuple[Loss, ...]:
+def compute_losses(tracker: GrowthTracker, layout: Layout) -> tuple[DiskDecline, ...]:
     """Return each file system's drop in free bytes and inodes.
 
     Empty until at least one pod has been scanned twice.
     """
     return tuple(
-        loss for signal in _distinct_signals(layout) for loss in _compute_loss(tracker, signal)
+        decline
+        for signal in _distinct_signals(layout)
+        for decline in _compute_loss(tracker, signal)
     )
 
 
-def is_main_cause(growth: Growth) -> bool:
+def is_main_cause(growth: DiskGrowth) -> bool:
     """Return whether the pod wrote at least `EXPLAINED_SHARE` of the drop in free space."""
     return growth.grown >= EXPLAINED_SHARE * growth.lost
 
 
-def growth_of(loss: Loss | None, uid: str) -> Growth | None:
+def growth_of(decline: DiskDecline | None, uid: str) -> DiskGrowth | None:
     """Return the pod's disk growth, or None if none was measured."""
-    growing = () if loss is None else loss.growing
+    growing = () if decline is None else decline.growing
     return next((growth for growth in growing if growth.pod.uid == uid), None)
 
 
@@ -357,7 +359,7 @@ def _recently_exited(
     }
 
 
-def _compute_loss(tracker: GrowthTracker, signal: str) -> Iterator[Loss]:
+def _compute_loss(tracker: GrowthTracker, signal: str) -> Iterator[DiskDecline]:
     """Yield a file system's drop in free space with the pods that wrote to it, given two scans.
 
     If the fastest writer is the main cause, its window is used. With a longer window, what a new
@@ -378,7 +380,7 @@ def _compute_loss(tracker: GrowthTracker, signal: str) -> Iterator[Loss]:
     basis = fastest if fastest.lost > 0 and is_main_cause(fastest) else longest
     growing = list(_fit_peaks(growth for growth in (*present, *ended) if growth.grown > 0))
     known = sum(min(one.grown, round(one.per_second * basis.seconds)) for one in growing)
-    yield Loss(
+    yield DiskDecline(
         signal=signal,
         lost=basis.lost,
         seconds=basis.seconds,
@@ -387,7 +389,7 @@ def _compute_loss(tracker: GrowthTracker, signal: str) -> Iterator[Loss]:
     )
 
 
-def _fit_peaks(growing: Iterable[Growth]) -> Iterator[Growth]:
+def _fit_peaks(growing: Iterable[DiskGrowth]) -> Iterator[DiskGrowth]:
     """Clear `until_peak` of the pods with the farthest peaks, until the others fit together."""
     needed = 0
     for growth in sorted(growing, key=lambda growth: growth.until_peak or 0):
@@ -395,7 +397,7 @@ def _fit_peaks(growing: Iterable[Growth]) -> Iterator[Growth]:
         yield growth if needed < growth.left else structs.replace(growth, until_peak=None)
 
 
-def _compute_growth(track: GrowthWindow, signal: str) -> Growth | None:
+def _compute_growth(track: GrowthWindow, signal: str) -> DiskGrowth | None:
     last = track.last
     if not last.held.get(signal):
         return None
@@ -409,7 +411,7 @@ def _compute_growth(track: GrowthWindow, signal: str) -> Growth | None:
     grown, latest_rate = sum(parts.values()), _growth_rate(previous, last, signal)
     is_still_writing = latest_rate * STEADY_RATIO >= grown / seconds
     trend = track.trends.get(signal, Trend())
-    return Growth(
+    return DiskGrowth(
         pod=track.pod,
         grown=grown,
         logs=parts[DiskPart.LOGS],

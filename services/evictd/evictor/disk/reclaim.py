@@ -160,9 +160,7 @@ def is_pressure_resolved(rules: Rules, signal: str, update: PressureUpdate) -> b
 
 
 def _target_available(thresholds: Iterable[ThresholdStatus], signal: str) -> int | None:
-    """Return the free amount that resolves all met thresholds of the signal; None if none
-    is met.
-    """
+    """Return the free amount that resolves the signal's met thresholds; None if none is met."""
     targets = [
         threshold.quantity + _minimum_reclaim(threshold)
         for threshold in thresholds

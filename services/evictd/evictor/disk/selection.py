@@ -14,7 +14,7 @@ from evictd.core.signals.quantities import format_with_unit
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.evictor.disk import growth as disk_growth
 from evictd.evictor.disk.forecast import (
-    Forecast,
+    DiskForecast,
     find_writers,
     forecast,
     significant_writers,
@@ -23,7 +23,15 @@ from evictd.evictor.disk.forecast import (
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.selection.candidates import eligible_uids
 from evictd.evictor.state import EvictorState
-from evictd_schemas import Growth, Layout, Loss, Pod, RankedPod, StepOutcome, ThresholdStatus
+from evictd_schemas import (
+    DiskDecline,
+    DiskGrowth,
+    Layout,
+    Pod,
+    RankedPod,
+    StepOutcome,
+    ThresholdStatus,
+)
 
 SCAN_TIMEOUT_SECONDS = 30.0
 """How long to wait for a disk usage scan after a breach before reporting that no pod is writing.
@@ -90,7 +98,7 @@ def is_disk_filling(context: PassContext, state: EvictorState, signal: str) -> b
     if not stops_only_writer(context.rules, signal):
         return False
     lost = find_loss(context.layout, state, signal)
-    return lost is not None and forecast(significant_writers(lost)) is Forecast.FILLING
+    return lost is not None and forecast(significant_writers(lost)) is DiskForecast.FILLING
 
 
 def explain_no_victim(
@@ -138,7 +146,7 @@ def _describe_unmeasured(context: PassContext, ranking: Sequence[RankedPod]) -> 
     return f"; {qualified_name(pods[0])}: {pods[0].disk_usage_error}{more}"
 
 
-def find_loss(layout: Layout, state: EvictorState, signal: str) -> Loss | None:
+def find_loss(layout: Layout, state: EvictorState, signal: str) -> DiskDecline | None:
     """Return the measured drop in free space on the signal's file system, or None if unknown."""
     same_disk = signals_on_same_disk(layout, signal)
     return next((entry for entry in state.losses if entry.signal in same_disk), None)
@@ -146,20 +154,20 @@ def find_loss(layout: Layout, state: EvictorState, signal: str) -> Loss | None:
 
 def victim_growth(
     rules: Rules, layout: Layout, state: EvictorState, signal: str, pod: Pod
-) -> Growth | None:
+) -> DiskGrowth | None:
     """Return the pod's disk growth if victims for this signal are selected by growth, else None."""
     if not stops_only_writer(rules, signal):
         return None
     return disk_growth.growth_of(find_loss(layout, state, signal), pod.uid)
 
 
-def describe_disk_victim(signal: str, pod: Pod, growth: Growth) -> str:
+def describe_disk_victim(signal: str, pod: Pod, growth: DiskGrowth) -> str:
     """Describe a victim's disk writes for the message of its eviction request."""
     return f"Pod {pod.name} {format_writes(signal, growth)}; {_describe_share(signal, growth)}."
 
 
 def annotate_write_rates(
-    lost: Loss | None, signal: str, ranking: Sequence[RankedPod]
+    lost: DiskDecline | None, signal: str, ranking: Sequence[RankedPod]
 ) -> tuple[RankedPod, ...]:
     """Append each pod's disk write rate to the explanation in its ranking row."""
     return tuple(
@@ -170,7 +178,7 @@ def annotate_write_rates(
     )
 
 
-def format_writes(signal: str, growth: Growth) -> str:
+def format_writes(signal: str, growth: DiskGrowth) -> str:
     """Describe how much a pod wrote to disk, how fast, and how much went to logs and volumes."""
     amount = format_with_unit(signal, growth.grown)
     rate = f"wrote {amount} in {growth.seconds:.0f} s ({format_rate(signal, growth.per_second)})"
@@ -187,17 +195,17 @@ def format_rate(signal: str, per_second: float) -> str:
     return f"{'<' if per_second < 1 else ''}{format_with_unit(signal, max(1, per_second))}/s"
 
 
-def describe_growth(loss: Loss, growth: Growth) -> str:
+def describe_growth(decline: DiskDecline, growth: DiskGrowth) -> str:
     """Describe a pod's share of the drop in free space, and any reason to let it keep writing."""
     growth = with_latest_interval(growth)
-    share, writers = _describe_share(loss.signal, growth), significant_writers(loss)
+    share, writers = _describe_share(decline.signal, growth), significant_writers(decline)
     is_significant = any(writer.pod == growth.pod for writer in writers)
     outlook = forecast(writers if is_significant else [growth])
-    reason = _describe_forecast(loss.signal, growth, outlook)
+    reason = _describe_forecast(decline.signal, growth, outlook)
     return share if reason is None or growth.lost <= 0 else f"{share}, but {reason}"
 
 
-def _describe_share(signal: str, growth: Growth) -> str:
+def _describe_share(signal: str, growth: DiskGrowth) -> str:
     if growth.lost <= 0:
         return "free space did not drop in that time"
     is_main_cause = disk_growth.is_main_cause(growth)
@@ -238,15 +246,15 @@ def disk_event_details(context: PassContext, state: EvictorState, signal: str) -
     return details
 
 
-def _explain_no_writer(lost: Loss, signal: str, ranking: Sequence[RankedPod]) -> str:
+def _explain_no_writer(lost: DiskDecline, signal: str, ranking: Sequence[RankedPod]) -> str:
     """Explain why the disk writers are not stopped, or that no pod accounts for the growth."""
     writers = significant_writers(lost) or lost.growing
     outlook = forecast(writers)
-    if outlook is not Forecast.FILLING and forecast(lost.growing[:1]) is Forecast.BOUNDED:
-        writers, outlook = lost.growing[:1], Forecast.BOUNDED
+    if outlook is not DiskForecast.FILLING and forecast(lost.growing[:1]) is DiskForecast.BOUNDED:
+        writers, outlook = lost.growing[:1], DiskForecast.BOUNDED
     if (
         not writers
-        or outlook is Forecast.MINOR
+        or outlook is DiskForecast.MINOR
         or lost.unattributed > disk_growth.EXPLAINED_SHARE * lost.lost
     ):
         total, unknown = (format_with_unit(signal, part) for part in (lost.lost, lost.unattributed))
@@ -267,12 +275,12 @@ def _explain_no_writer(lost: Loss, signal: str, ranking: Sequence[RankedPod]) ->
     return f"{wrote} and is filling the disk, but cannot be evicted ({verdicts[writer.pod.uid]})"
 
 
-def _describe_forecast(signal: str, growth: Growth, outlook: Forecast) -> str | None:
+def _describe_forecast(signal: str, growth: DiskGrowth, outlook: DiskForecast) -> str | None:
     """Return why the disk is not expected to fill, or None if it is."""
     left = format_with_unit(signal, growth.left)
     return {
-        Forecast.ENDED: "the growth has ended",
-        Forecast.BOUNDED: f"it is within its earlier peak, which fits in the remaining {left}",
-        Forecast.SLOW: f"the remaining {left} will last more than a day",
-        Forecast.UNCONFIRMED: f"this may be a burst that fits in the remaining {left}",
+        DiskForecast.ENDED: "the growth has ended",
+        DiskForecast.BOUNDED: f"it is within its earlier peak, which fits in the remaining {left}",
+        DiskForecast.SLOW: f"the remaining {left} will last more than a day",
+        DiskForecast.UNCONFIRMED: f"this may be a burst that fits in the remaining {left}",
     }.get(outlook)

@@ -17,8 +17,8 @@ from evictd.core.protocol.constants import (
     LOCAL_STORAGE,
     NODE_PRESSURE,
     ConditionReason,
-    ConditionType,
     Intent,
+    RequestConditionType,
     RequestType,
 )
 from evictd.core.signals.names import Resource, resource_of
@@ -110,8 +110,9 @@ def _describe_threshold(resource: Resource, fresh: Sequence[ThresholdStatus]) ->
 
 
 def _pod_consumer(resource: Resource, pod: Pod) -> Consumer | None:
-    """Return the pod's memory usage and pod-level request; None without either, or if not
-    memory.
+    """Return the pod's memory usage and pod-level request.
+
+    Returns None if either is missing, or for another resource.
     """
     level = pod.pod_resources
     if resource is not Resource.MEMORY or level is None or MEMORY not in level.requests:
@@ -237,7 +238,7 @@ def publish_request(tracked: TrackedRequest) -> Publish:
 
 def request_outcome(status: RequestStatus) -> RequestOutcome | None:
     """Return how an eviction request ended, or None while it is in progress."""
-    if is_condition_true(status.conditions, ConditionType.TARGET_EVICTED):
+    if is_condition_true(status.conditions, RequestConditionType.TARGET_EVICTED):
         return RequestOutcome.EVICTED
     cause = failure_reason(status.conditions)
     return None if cause is None else _OUTCOME_BY_CAUSE.get(cause, RequestOutcome.FAILED)
@@ -245,7 +246,7 @@ def request_outcome(status: RequestStatus) -> RequestOutcome | None:
 
 def recover_request(retained: RetainedRequest, now: Now) -> TrackedRequest | None:
     """Resume tracking a retained request; None if it has an invalid topic or no target pod."""
-    parsed, spec = topics.place(retained.topic), retained.request.spec
+    parsed, spec = topics.parse(retained.topic), retained.request.spec
     if parsed is None or parsed.kind is not topics.REQUEST or spec.target.pod is None:
         return None
     namespace, name = parsed.names["namespace"], parsed.names["name"]
@@ -269,10 +270,8 @@ def request_topic(node: str, requester: str, pod: Pod) -> str:
 
 
 def request_name(pod: Pod | PodReference) -> str:
-    """Return a request name unique to the pod instance, so that a repeat updates the same
-    request.
-    """
-    return f"{topics.cut(pod.name, NAME_BYTES_MAX)}-{pod.uid[:UID_CHARACTERS]}"
+    """Return a name unique to the instance, so that a repeat updates the same request."""
+    return f"{topics.truncate(pod.name, NAME_BYTES_MAX)}-{pod.uid[:UID_CHARACTERS]}"
 
 
 def _format_following(following: Iterable[PodReference]) -> str:

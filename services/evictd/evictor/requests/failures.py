@@ -5,17 +5,14 @@ from typing import TypeAlias
 
 from msgspec import Struct, structs
 
+from evictd.core.backoff import BACK_OFF_SECONDS_MAX
+from evictd.core.bounded import keep_newest
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active
-from evictd.core.time import (
-    BACK_OFF_SECONDS_MAX,
-    Now,
-    add_seconds,
-    boot_seconds_of,
-)
+from evictd.core.time import Now, add_seconds, boot_seconds_of
 from evictd.core.workload_policy import EvictionAction
 from evictd.evictor.restore.state import NAMES_MAX, RestoreState
-from evictd_schemas import PassedOver, Pod, PodReference
+from evictd_schemas import Pod, PodReference, SkippedWorkload
 
 SKIP_SECONDS = 600.0
 """How long a pod is skipped after its eviction failed."""
@@ -36,7 +33,7 @@ class Failure(Struct, frozen=True, kw_only=True):
     `until_boot_seconds`, but may be evicted as a last resort from `open_boot_seconds`.
     """
 
-    told: PassedOver
+    told: SkippedWorkload
     until_boot_seconds: float
     open_boot_seconds: float
 
@@ -105,17 +102,17 @@ def delay_retry(failure: Failure, now: Now, seconds: float) -> Failure:
     return structs.replace(failure, told=published, open_boot_seconds=now.boot_seconds + seconds)
 
 
-def export_failures(failures: Failures, now: Now) -> tuple[PassedOver, ...]:
+def export_failures(failures: Failures, now: Now) -> tuple[SkippedWorkload, ...]:
     """Convert unexpired eviction failures to Decision entries, so that they survive a restart."""
     return tuple(failure.told for failure in prune_failures(failures, now).values())
 
 
-def recover_failures(published: Iterable[PassedOver], now: Now) -> dict[str, Failure]:
+def recover_failures(published: Iterable[SkippedWorkload], now: Now) -> dict[str, Failure]:
     """Rebuild the temporarily skipped workloads from the retained Decision."""
     return {qualified_name(entry.pod): _recover_failure(entry, now) for entry in published}
 
 
-def _recover_failure(published: PassedOver, now: Now) -> Failure:
+def _recover_failure(published: SkippedWorkload, now: Now) -> Failure:
     """Rebuild a failed-eviction record after a restart, so that its workload stays skipped.
 
     Its deadlines are capped in case the wall clock was set back.
@@ -129,23 +126,23 @@ def _recover_failure(published: PassedOver, now: Now) -> Failure:
     )
 
 
-def recover_victims(returns: RestoreState, now: Now) -> dict[str, Victim]:
+def recover_victims(restores: RestoreState, now: Now) -> dict[str, Victim]:
     """Rebuild the recently evicted pods from the recorded stops after the evictor restarts.
 
     A pod with a `Stopped` record was stopped, not restarted, hence `for_good`.
     """
     return {
-        name: Victim(pod=falls.told.pod, boot_seconds=falls.boot_seconds, for_good=True)
-        for name, falls in returns.falls.items()
-        if not falls.told.returned
-        and now.boot_seconds - falls.boot_seconds <= EXTERNAL_RESTART_SECONDS
+        name: Victim(pod=stops.told.pod, boot_seconds=stops.boot_seconds, for_good=True)
+        for name, stops in restores.falls.items()
+        if not stops.told.returned
+        and now.boot_seconds - stops.boot_seconds <= EXTERNAL_RESTART_SECONDS
     }
 
 
 def prune_failures(failures: Failures, now: Now) -> dict[str, Failure]:
     """Drop expired eviction failures and keep the newest `NAMES_MAX`."""
-    active = [(name, failure) for name, failure in failures.items() if _is_unexpired(failure, now)]
-    return dict(active[-NAMES_MAX:])
+    active = {name: failure for name, failure in failures.items() if _is_unexpired(failure, now)}
+    return keep_newest(active, NAMES_MAX)
 
 
 def add_victim(victims: Victims, name: str, victim: Victim) -> dict[str, Victim]:
@@ -155,7 +152,7 @@ def add_victim(victims: Victims, name: str, victim: Victim) -> dict[str, Victim]
 
 
 def detect_external_restarts(
-    victims: Victims, returns: RestoreState, pods: Iterable[Pod], now: Now
+    victims: Victims, restores: RestoreState, pods: Iterable[Pod], now: Now
 ) -> tuple[dict[str, Victim], dict[str, Failure]]:
     """Detect evicted workloads that something other than evictd has restarted.
 
@@ -175,7 +172,7 @@ def detect_external_restarts(
             continue
         del recent[name]
         on_purpose = pod.action == EvictionAction.RESTART and not victim.for_good
-        if not on_purpose and not _was_restored(returns, name, victim):
+        if not on_purpose and not _was_restored(restores, name, victim):
             failed[name] = _build_restart_failure(victim, now)
     return recent, failed
 
@@ -183,7 +180,7 @@ def detect_external_restarts(
 def _build_failure(
     pod: PodReference, now: Now, *, why: str, soft: bool = False, every_life: bool = False
 ) -> Failure:
-    published = PassedOver(
+    published = SkippedWorkload(
         pod=pod,
         why=why,
         until=add_seconds(now.utc, SKIP_SECONDS),
@@ -204,12 +201,12 @@ def _build_restart_failure(victim: Victim, now: Now) -> Failure:
     return _build_failure(victim.pod, now, why=why, every_life=True)
 
 
-def _was_restored(returns: RestoreState, name: str, victim: Victim) -> bool:
+def _was_restored(restores: RestoreState, name: str, victim: Victim) -> bool:
     """Return whether evictd itself started, or is starting, this evicted workload again."""
-    if returns.returning is not None and returns.returning.name == name:
+    if restores.returning is not None and restores.returning.name == name:
         return True
-    falls = returns.falls.get(name)
-    return falls is not None and falls.told.returned and falls.told.pod.uid == victim.pod.uid
+    stops = restores.falls.get(name)
+    return stops is not None and stops.told.returned and stops.told.pod.uid == victim.pod.uid
 
 
 def _can_bypass_webhook(failure: Failure, pod: Pod, *, hard: bool) -> bool:

@@ -7,10 +7,12 @@ records. Both produce the same event ID for the same eviction.
 
 from datetime import datetime
 
+from evictd.core.backoff import back_off_seconds
+from evictd.core.bounded import store_recent
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit
 from evictd.core.formatting import qualified_name
-from evictd.core.time import Now, back_off_seconds
+from evictd.core.time import Now
 from evictd.core.workload_policy import EvictionAction
 from evictd.evictor.events import eviction_loop
 from evictd.evictor.requests.history import (
@@ -20,7 +22,7 @@ from evictd.evictor.requests.history import (
     history_key,
     recent_evictions,
 )
-from evictd.evictor.restore.state import StopHistory
+from evictd.evictor.restore.state import RecentStops
 from evictd_schemas import Pod, PodReference, Stopped
 
 LOOP_EVICTIONS = 3
@@ -56,9 +58,7 @@ def record_eviction(
         for key, past in history.items()
         if key != name and recent_evictions(history, key, now)
     }
-    while len(kept) >= NAMES_MAX:
-        kept.pop(next(iter(kept)))
-    kept[name] = WorkloadEvictions(pod=pod, ends=ends, owner=owner)
+    store_recent(kept, name, WorkloadEvictions(pod=pod, ends=ends, owner=owner), NAMES_MAX)
     return kept, _emit_if_looping(rules, pod, len(ends), ends[0].boot_seconds, now, owner=owner)
 
 
@@ -95,7 +95,7 @@ def describe_back_off(history: EvictionHistory, pod: Pod, now: Now) -> str:
 
 
 def detect_stop_loop(
-    rules: Rules, stopped: Stopped, earlier: StopHistory | None, stops: StopHistory, now: Now
+    rules: Rules, stopped: Stopped, earlier: RecentStops | None, stops: RecentStops, now: Now
 ) -> tuple[Emit, ...]:
     """Emit `EvictionLoop` if a new `Stopped` record shows that a workload is stopped repeatedly.
 

@@ -10,6 +10,7 @@ from typing import TypeVar
 
 from msgspec import structs
 
+from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
 from evictd.core.formatting import qualified_name
@@ -19,7 +20,7 @@ from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     NODE_PRESSURE,
     ConditionStatus,
-    ConditionType,
+    RequestConditionType,
     RequestType,
     RetryCause,
 )
@@ -54,7 +55,7 @@ from evictd.evictor.requests.failures import (
 from evictd.evictor.requests.grace_cutoff import cut_grace_periods
 from evictd.evictor.selection import groups
 from evictd.evictor.selection.storage_limits import find_violations
-from evictd.evictor.state import EvictorState, Instant, Orphan, Step, TrackedRequest, keep_newest
+from evictd.evictor.state import ENTRIES_MAX, EvictorState, Instant, Orphan, Step, TrackedRequest
 from evictd_schemas import Eviction, Layout, Moment, PodTarget, Pressure, ThresholdStatus
 
 V = TypeVar("V")
@@ -301,7 +302,7 @@ def handle_request_status(
         return state, (Retract(topic=update.topic),)
     if outcome is RequestOutcome.DRY_RUN:
         return state.with_request(structs.replace(request, finished=True)), ()
-    spent = keep_newest({**state.spent, request.topic: status.uid})
+    spent = keep_newest({**state.spent, request.topic: status.uid}, ENTRIES_MAX)
     state = structs.replace(state.without_request(request.topic), spent=spent)
     ended = now if status.final_time is None else structs.replace(now, utc=status.final_time)
     state, events = _record_outcome(rules, state, request, outcome, ended)
@@ -316,7 +317,7 @@ def handle_eviction(state: EvictorState, update: EvictionUpdate) -> EvictorState
     eviction = update.eviction
     pod = None if eviction is None else eviction.spec.target.pod
     if eviction is not None and pod is not None and not eviction.status.dry_run:
-        if is_condition_true(eviction.status.conditions, ConditionType.TARGET_EVICTED):
+        if is_condition_true(eviction.status.conditions, RequestConditionType.TARGET_EVICTED):
             state = evicted_instances.record(state, pod.uid)
         elif not is_eviction_finished(eviction.status.conditions):
             others[name] = pod.uid

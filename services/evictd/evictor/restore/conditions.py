@@ -11,6 +11,7 @@ from datetime import datetime
 
 from msgspec import Struct
 
+from evictd.core.backoff import BACK_OFF_SECONDS_MAX, back_off_seconds
 from evictd.core.causes import format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.formatting import qualified_name
@@ -26,13 +27,7 @@ from evictd.core.signals.names import (
     resource_of,
 )
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.time import (
-    BACK_OFF_SECONDS_MAX,
-    Now,
-    back_off_seconds,
-    elapsed_seconds,
-    observation_moment,
-)
+from evictd.core.time import Now, elapsed_seconds, observation_moment
 from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.restore.headroom import (
@@ -41,7 +36,7 @@ from evictd.evictor.restore.headroom import (
     relevant_resource,
 )
 from evictd.evictor.restore.state import RestoreState
-from evictd_schemas import NodeCondition, Number, Pod, Stopped, Wish
+from evictd_schemas import NodeCondition, Number, OperatorCommand, Pod, Stopped
 
 PAUSE_SECONDS = 30.0
 """Pause after each restore attempt, so that its usage shows up before the next automatic one.
@@ -71,8 +66,8 @@ class RestoreOverrides(Struct, frozen=True, kw_only=True):
     `restores` has the pending Restore commands. `holds` includes expired Hold commands.
     """
 
-    holds: tuple[Wish, ...] = ()
-    restores: tuple[Wish, ...] = ()
+    holds: tuple[OperatorCommand, ...] = ()
+    restores: tuple[OperatorCommand, ...] = ()
 
     def is_requested(self, name: str) -> bool:
         """Return whether an operator has requested this workload's restore."""
@@ -82,7 +77,7 @@ class RestoreOverrides(Struct, frozen=True, kw_only=True):
         """Return whether an operator forced this workload's restore despite a hard threshold."""
         return any(command.force and command.target in (None, name) for command in self.restores)
 
-    def hold_for(self, name: str, utc: datetime) -> Wish | None:
+    def hold_for(self, name: str, utc: datetime) -> OperatorCommand | None:
         """Find the operator's pause command (Hold) that blocks this workload's restore, if any."""
         return find_hold(self.holds, name, hard=False, utc=utc)
 
@@ -109,13 +104,13 @@ def restore_queue(context: RestoreContext) -> Iterator[tuple[str, str]]:
     Workloads requested by an operator come first. The rest follow in reverse eviction order,
     because the least important were evicted first.
     """
-    absent = context.returns.absent
+    stopped = context.returns.absent
 
     def sort_key(name: str) -> tuple[bool, datetime, str]:
-        return context.overrides.is_requested(name), absent[name].stopped.time, name
+        return context.overrides.is_requested(name), stopped[name].stopped.time, name
 
     pods = running_pods(context.update)
-    for name in sorted(absent, key=sort_key, reverse=True):
+    for name in sorted(stopped, key=sort_key, reverse=True):
         if pods is None:
             yield name, "the list of running workloads is unavailable"
         else:
@@ -163,16 +158,16 @@ def _is_relevant(signal: str, stopped: Stopped) -> bool:
 
 def _find_blockers(context: RestoreContext, pods: dict[str, Pod], name: str) -> Iterator[str]:
     """Yield the reasons why a workload cannot be restored now, longest-lasting first."""
-    absent = context.returns.absent[name]
-    stopped, requested = absent.stopped, context.overrides.is_requested(name)
+    workload = context.returns.absent[name]
+    stopped, requested = workload.stopped, context.overrides.is_requested(name)
     if context.returns.is_forgotten(name):
         yield "an operator asked evictd to forget it"
     if (hold := context.overrides.hold_for(name, context.now.utc)) is not None:
         yield f"held {format_hold_expiry(hold)}"
     if name in pods or stopped.uid in context.leaving:
         yield "its eviction has not finished"
-    if absent.refusal:
-        yield absent.refusal
+    if workload.refusal:
+        yield workload.refusal
     if not requested and stopped.restore != RestorePolicy.AUTO:
         yield f"manual restore required (restore: {stopped.restore})"
     if not requested and not is_auto_restorable(stopped.signal):
@@ -196,10 +191,10 @@ def _list_waits(
     A workload whose leader runs again follows it at once, unless its own start has failed.
     """
     restores, now = context.returns, context.now.boot_seconds
-    absent, plan = restores.absent[name], restores.plan_of(name)
+    workload, plan = restores.absent[name], restores.plan_of(name)
     leader = None if plan is None else pods.get(qualified_name(plan.leader))
     follows = plan is not None and leader is not None and leader.uid != plan.leader.uid
-    has_failed = absent.failures or absent.stopped.attempts
+    has_failed = workload.failures or workload.stopped.attempts
     if (has_failed or not follows) and (seconds := _due_boot_seconds(restores, name) - now) > 0:
         yield seconds, "backing off after repeated evictions or failed starts"
     if follows:
@@ -210,7 +205,7 @@ def _list_waits(
     if not _is_restored_early(context, name):
         reason = f"{condition.type} is active until its transition period ends"
         yield _remaining_transition_seconds(context, condition), reason
-    elif (seconds := absent.since_boot_seconds + CAUSE_WAIT_SECONDS - now) > 0:
+    elif (seconds := workload.since_boot_seconds + CAUSE_WAIT_SECONDS - now) > 0:
         yield seconds, "confirming that the stop ended the pressure"
 
 
@@ -270,9 +265,9 @@ def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[str]
 
 
 def _expected_usage(context: RestoreContext, name: str) -> Number:
-    absent = context.returns.absent[name]
-    seconds = context.now.boot_seconds - absent.since_boot_seconds
-    return estimate_usage(absent.stopped, *_find_known_usage(context.returns, name), seconds)
+    workload = context.returns.absent[name]
+    seconds = context.now.boot_seconds - workload.since_boot_seconds
+    return estimate_usage(workload.stopped, *_find_known_usage(context.returns, name), seconds)
 
 
 def _find_known_usage(restores: RestoreState, name: str) -> tuple[int | None, Number | None]:
@@ -306,9 +301,11 @@ def _restorable_group(context: RestoreContext, name: str) -> tuple[str, ...]:
 
     if not stopped.group:
         return (name,)
-    absent = context.returns.absent.items()
+    workload = context.returns.absent.items()
     return tuple(
-        other for other, member in absent if other == name or is_restored_too(other, member.stopped)
+        other
+        for other, member in workload
+        if other == name or is_restored_too(other, member.stopped)
     )
 
 
@@ -320,8 +317,8 @@ def _find_unready_dependency(
     Workloads in a dependency cycle are restored in any order. A requested restore waits only for
     dependencies whose restore is also requested.
     """
-    absent = context.returns.absent
-    for dependency in absent[name].stopped.depends_on:
+    stopped = context.returns.absent
+    for dependency in stopped[name].stopped.depends_on:
         if context.overrides.is_requested(name) and not context.overrides.is_requested(dependency):
             continue
         pod = pods.get(dependency)
@@ -329,7 +326,7 @@ def _find_unready_dependency(
             return dependency
         if (
             pod is None
-            and dependency in absent
+            and dependency in stopped
             and not depends_on(context.returns, dependency, name)
         ):
             return dependency
@@ -351,8 +348,8 @@ def depends_on(restores: RestoreState, name: str, other: str) -> bool:
     """Return whether `name` depends on `other`, directly or through stopped workloads."""
     remaining, visited = [name], {name}
     while remaining:
-        absent = restores.absent.get(remaining.pop())
-        for dependency in () if absent is None else absent.stopped.depends_on:
+        workload = restores.absent.get(remaining.pop())
+        for dependency in () if workload is None else workload.stopped.depends_on:
             if dependency == other:
                 return True
             if dependency not in visited:
@@ -366,24 +363,22 @@ def restore_delay_seconds(restores: RestoreState, name: str) -> float:
 
     It is zero after the first stop.
     """
-    absent, stops = restores.absent[name], restores.falls.get(name)
-    failures = max(absent.failures, absent.stopped.attempts)
+    workload, stops = restores.absent[name], restores.falls.get(name)
+    failures = max(workload.failures, workload.stopped.attempts)
     return back_off_seconds(failures + (0 if stops is None else stops.told.count - 1))
 
 
 def _due_boot_seconds(restores: RestoreState, name: str) -> float:
     """Return the earliest boot-clock time at which the workload may be restored automatically."""
-    absent = restores.absent[name]
-    since = absent.since_boot_seconds
-    if absent.failed_boot_seconds is not None:
-        since = absent.failed_boot_seconds
-    return max(absent.not_before_boot_seconds, since + restore_delay_seconds(restores, name))
+    workload = restores.absent[name]
+    since = workload.since_boot_seconds
+    if workload.failed_boot_seconds is not None:
+        since = workload.failed_boot_seconds
+    return max(workload.not_before_boot_seconds, since + restore_delay_seconds(restores, name))
 
 
 def next_try_boot_seconds(stopped: Stopped, now: Now) -> float:
-    """Convert the responder's `nextTryTime` to the boot clock, at most one hour ahead; 0
-    if unset.
-    """
+    """Convert `nextTryTime` to the boot clock, at most one hour ahead; 0 if unset."""
     if stopped.next_try_time is None:
         return 0.0
     delay_seconds = (stopped.next_try_time - now.utc).total_seconds()

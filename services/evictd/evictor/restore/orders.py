@@ -34,13 +34,13 @@ from evictd.evictor.restore.conditions import (
 from evictd.evictor.restore.headroom import derive_normal_usage, update_baselines
 from evictd.evictor.restore.state import (
     LastRestore,
-    PendingRestore,
+    RecentStops,
+    RestoreInFlight,
     RestoreState,
-    StopHistory,
     StoppedWorkload,
     instance_reference,
 )
-from evictd_schemas import Fall, Order, OrderStatus, PodReference, Stopped, topics
+from evictd_schemas import Order, OrderStatus, PodReference, StopHistory, Stopped, topics
 
 FORGET_ORDER_NAME = "forget"
 """All forget orders share this topic name, so records are deleted one at a time."""
@@ -73,8 +73,8 @@ def forget_workloads(rules: Rules, restores: RestoreState, names: Collection[str
     restores = _mark_forgotten(restores, names)
     remaining = [
         name
-        for name, absent in restores.absent.items()
-        if restores.is_forgotten(name) and not absent.lifted
+        for name, workload in restores.absent.items()
+        if restores.is_forgotten(name) and not workload.record_cleared
     ]
     if restores.forgetting is not None and restores.forgetting in remaining:
         return restores, ()
@@ -135,19 +135,19 @@ def handle_stopped_record(
     name = "/".join(pod)
     existing = restores.absent.get(name)
     if stopped is None:
-        return (restores if existing is None else restores.changed(name, lifted=True)), ()
+        return (restores if existing is None else restores.changed(name, record_cleared=True)), ()
     earliest = next_try_boot_seconds(stopped, now)
     if existing is not None and existing.stopped.uid == stopped.uid:
-        changes = {"stopped": stopped, "lifted": False, "not_before_boot_seconds": earliest}
+        changes = {"stopped": stopped, "record_cleared": False, "not_before_boot_seconds": earliest}
         return restores.changed(name, **changes), ()
     earlier, since = restores.falls.get(name), past_boot_seconds(stopped.time, now)
     stops = _count_stop(earlier, instance_reference(name, stopped.uid), stopped.time, now)
     if stops.told.normal_usage is None:
         stops = stops.changed(normal_usage=derive_normal_usage(restores.baselines, stopped))
-    absent = StoppedWorkload(
+    workload = StoppedWorkload(
         stopped=stopped, since_boot_seconds=since, not_before_boot_seconds=earliest
     )
-    restores = restores.with_fall(name, absent, stops)
+    restores = restores.with_stop(name, workload, stops)
     return restores, loops.detect_stop_loop(rules, stopped, earlier, stops, now)
 
 
@@ -212,7 +212,11 @@ def start_requested(rules: Rules, context: RestoreContext) -> RestoreStep:
     if now.boot_seconds - restores.latest_boot_seconds > SAMPLE_AGE_SECONDS_MAX:
         return restores, ()
     for name, why in restore_queue(context):
-        if not why and context.overrides.is_requested(name) and not restores.absent[name].lifted:
+        if (
+            not why
+            and context.overrides.is_requested(name)
+            and not restores.absent[name].record_cleared
+        ):
             return _publish_order(rules, restores.changed(name, why=""), name, context.update, now)
     return restores, ()
 
@@ -245,17 +249,17 @@ def _clear_stale_order(rules: Rules, restores: RestoreState) -> RestoreStep:
 
 def _store_blockers(restores: RestoreState, blockers: dict[str, str]) -> RestoreState:
     """Store why each workload is still stopped, for the Decision and `evictd status`."""
-    absent = {
+    stopped = {
         name: workload
         if workload.why == blockers[name]
         else structs.replace(workload, why=blockers[name])
         for name, workload in restores.absent.items()
     }
-    return structs.replace(restores, absent=absent)
+    return structs.replace(restores, absent=stopped)
 
 
 def _check_pending_order(
-    rules: Rules, restores: RestoreState, pending: PendingRestore, now: Now, *, allowed: bool
+    rules: Rules, restores: RestoreState, pending: RestoreInFlight, now: Now, *, allowed: bool
 ) -> RestoreStep:
     """Withdraw the request to start a stopped workload if it timed out or is no longer allowed."""
     late = now.boot_seconds >= pending.deadline_boot_seconds
@@ -267,29 +271,29 @@ def _check_pending_order(
 
 
 def _is_overridden(
-    restores: RestoreState, pending: PendingRestore, overrides: RestoreOverrides, now: Now
+    restores: RestoreState, pending: RestoreInFlight, overrides: RestoreOverrides, now: Now
 ) -> bool:
     held = overrides.hold_for(pending.name, now.utc) is not None
     return held or restores.is_forgotten(pending.name)
 
 
 def _count_stop(
-    earlier: StopHistory | None, pod: PodReference, time: datetime, now: Now
-) -> StopHistory:
+    earlier: RecentStops | None, pod: PodReference, time: datetime, now: Now
+) -> RecentStops:
     """Count a workload's stop, unless a restarted responder has only republished its record."""
     seconds = now.boot_seconds
     if earlier is None or seconds - earlier.boot_seconds > STOP_COUNT_RESET_SECONDS:
-        entry = Fall(pod=pod, count=1, first_time=time, time=time)
-        return StopHistory(told=entry, first_boot_seconds=seconds, boot_seconds=seconds)
+        entry = StopHistory(pod=pod, count=1, first_time=time, time=time)
+        return RecentStops(told=entry, first_boot_seconds=seconds, boot_seconds=seconds)
     return earlier if earlier.told.pod.uid == pod.uid else add_stop(earlier, pod, seconds, time)
 
 
 def add_stop(
-    earlier: StopHistory, pod: PodReference, boot_seconds: float, time: datetime
-) -> StopHistory:
+    earlier: RecentStops, pod: PodReference, boot_seconds: float, time: datetime
+) -> RecentStops:
     """Increment a workload's stop count for a new instance."""
     before = earlier.told
-    entry = Fall(pod=pod, count=before.count + 1, first_time=before.first_time, time=time)
+    entry = StopHistory(pod=pod, count=before.count + 1, first_time=before.first_time, time=time)
     return structs.replace(earlier, told=entry, boot_seconds=boot_seconds)
 
 
@@ -305,14 +309,14 @@ def _detect_started_or_removed(
         return restores, ()
     effects: list[BusEffect] = []
     awaited = None if restores.returning is None else restores.returning.name
-    for name, absent in restores.absent.items():
-        if name in pods and pods[name].uid != absent.stopped.uid:
+    for name, workload in restores.absent.items():
+        if name in pods and pods[name].uid != workload.stopped.uid:
             restores, emitted = _mark_restored(rules, restores, name, now)
             effects.extend(emitted)
-        elif absent.lifted and name != awaited:
+        elif workload.record_cleared and name != awaited:
             by_operator = restores.is_forgotten(name)
             effects.append(
-                events.forgotten(rules, name, absent.stopped, by_operator=by_operator, now=now)
+                events.forgotten(rules, name, workload.stopped, by_operator=by_operator, now=now)
             )
             restores = restores.without(name)
     for name, plan in restores.plans.items():
@@ -323,8 +327,8 @@ def _detect_started_or_removed(
 
 def _mark_restored(rules: Rules, restores: RestoreState, name: str, now: Now) -> RestoreStep:
     """Record that a stopped workload is running again, and emit `Restored` once."""
-    absent = restores.absent.get(name)
-    if absent is None:
+    workload = restores.absent.get(name)
+    if workload is None:
         return restores, ()
     ordered = restores.returning is not None and restores.returning.name == name
     stops = restores.falls.get(name)
@@ -336,8 +340,8 @@ def _mark_restored(rules: Rules, restores: RestoreState, name: str, now: Now) ->
     if ordered and stops is not None:
         stops = stops.changed(returned=True)
         restores = structs.replace(restores, falls={**restores.falls, name: stops})
-    seconds = now.boot_seconds - absent.since_boot_seconds
-    event = events.restored(rules, name, absent.stopped, seconds, ordered=ordered, now=now)
+    seconds = now.boot_seconds - workload.since_boot_seconds
+    event = events.restored(rules, name, workload.stopped, seconds, ordered=ordered, now=now)
     return restores.without(name), (event,)
 
 
@@ -355,7 +359,7 @@ def _publish_order(
         deadline_seconds=RESTORE_SECONDS,
     )
     deadline = now.boot_seconds + RESTORE_SECONDS + STATUS_TIMEOUT_SECONDS
-    pending = PendingRestore(name=name, order=order, deadline_boot_seconds=deadline)
+    pending = RestoreInFlight(name=name, order=order, deadline_boot_seconds=deadline)
     restores = structs.replace(restores, returning=pending, latest=None)
     return restores, (Publish(topic=_order_topic(rules), message=order),)
 
@@ -376,11 +380,11 @@ def _delay_retry(restores: RestoreState, name: str, now: Now) -> RestoreState:
 
 
 def _record_failed_start(restores: RestoreState, name: str, now: Now) -> RestoreState:
-    absent = restores.absent.get(name)
-    if absent is None:
+    workload = restores.absent.get(name)
+    if workload is None:
         return restores
     return _delay_retry(restores, name, now).changed(
-        name, failures=absent.failures + 1, failed_boot_seconds=now.boot_seconds
+        name, failures=workload.failures + 1, failed_boot_seconds=now.boot_seconds
     )
 
 

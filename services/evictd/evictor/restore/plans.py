@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import structs
 
+from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import pod_reference
@@ -44,7 +45,7 @@ def plan_restores(
             plans.pop(qualified_name(pod), None)
         for plan in _plan_unit(unit, state.decision.shortfall):
             plans[qualified_name(plan.pod)] = plan
-    newest = dict(list(plans.items())[-ROWS_MAX:])
+    newest = keep_newest(plans, ROWS_MAX)
     return structs.replace(state, returns=structs.replace(state.returns, plans=newest))
 
 

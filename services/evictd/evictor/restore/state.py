@@ -9,9 +9,10 @@ from typing import Any, TypeVar
 
 from msgspec import Struct, structs
 
+from evictd.core.bounded import keep_newest
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.restore.headroom import Baselines
-from evictd_schemas import Fall, Order, PodReference, Stopped
+from evictd_schemas import Order, PodReference, StopHistory, Stopped
 from evictd_schemas.decision import RestorePlan
 
 V = TypeVar("V")
@@ -30,7 +31,7 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     - `failures`: failed restore attempts, the last at `failed_boot_seconds`.
     - `not_before_boot_seconds`: the earliest retry time set by the responder.
     - `retry_boot_seconds`: after a failed or refused order, when even a Restore command may retry.
-    - `lifted`: its `Stopped` record was cleared; the next observation shows whether it is running.
+    - `record_cleared`: its `Stopped` record is gone; the next observation shows whether it runs.
     - `why`: what blocked its restore in the last pass; empty if nothing did.
     - `refusal`: why its runtime cannot start it, if known. A new Restore command tries again.
     """
@@ -41,28 +42,28 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     failed_boot_seconds: float | None = None
     not_before_boot_seconds: float = 0.0
     retry_boot_seconds: float = 0.0
-    lifted: bool = False
+    record_cleared: bool = False
     why: str = ""
     refusal: str = ""
 
 
-class StopHistory(Struct, frozen=True, kw_only=True):
+class RecentStops(Struct, frozen=True, kw_only=True):
     """How often evictd recently stopped one workload.
 
     `told` is the entry published in the Decision, with times from the `Stopped` records.
     `first_boot_seconds` and `boot_seconds` are when the evictor saw the first and the last stop.
     """
 
-    told: Fall
+    told: StopHistory
     first_boot_seconds: float
     boot_seconds: float
 
-    def changed(self, **changes: Any) -> "StopHistory":
+    def changed(self, **changes: Any) -> "RecentStops":
         """Return a copy of a workload's stop history with published fields (`told`) replaced."""
         return structs.replace(self, told=structs.replace(self.told, **changes))
 
 
-class PendingRestore(Struct, frozen=True, kw_only=True):
+class RestoreInFlight(Struct, frozen=True, kw_only=True):
     """An unfinished request to the responder to start a stopped workload, with its deadline."""
 
     name: str
@@ -94,9 +95,9 @@ class RestoreState(Struct, frozen=True, kw_only=True):
     """
 
     absent: dict[str, StoppedWorkload] = {}
-    falls: dict[str, StopHistory] = {}
+    falls: dict[str, RecentStops] = {}
     plans: dict[str, RestorePlan] = {}
-    returning: PendingRestore | None = None
+    returning: RestoreInFlight | None = None
     last: LastRestore | None = None
     next_boot_seconds: float = 0.0
     forgetting: str | None = None
@@ -105,12 +106,12 @@ class RestoreState(Struct, frozen=True, kw_only=True):
     latest: PressureUpdate | None = None
     latest_boot_seconds: float = 0.0
 
-    def with_fall(self, name: str, absent: StoppedWorkload, falls: StopHistory) -> "RestoreState":
+    def with_stop(self, name: str, workload: StoppedWorkload, stops: RecentStops) -> "RestoreState":
         """Return a copy with a newly stopped workload, keeping the newest `NAMES_MAX`."""
         return structs.replace(
             self,
-            absent=_keep_newest({**_without(self.absent, name), name: absent}),
-            falls=_keep_newest({**_without(self.falls, name), name: falls}),
+            absent=keep_newest({**_without(self.absent, name), name: workload}, NAMES_MAX),
+            falls=keep_newest({**_without(self.falls, name), name: stops}, NAMES_MAX),
         )
 
     def changed(self, name: str, **changes: Any) -> "RestoreState":
@@ -126,17 +127,17 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     def plan_of(self, name: str) -> RestorePlan | None:
         """Return the plan for an early restore of a stopped workload's instance, if it has one."""
-        plan, absent = self.plans.get(name), self.absent.get(name)
-        return plan if plan and absent and plan.pod.uid == absent.stopped.uid else None
+        plan, workload = self.plans.get(name), self.absent.get(name)
+        return plan if plan and workload and plan.pod.uid == workload.stopped.uid else None
 
     def is_forgotten(self, name: str) -> bool:
         """Return whether an operator asked evictd never to restore this stopped workload."""
-        absent, falls = self.absent.get(name), self.falls.get(name)
+        workload, stops = self.absent.get(name), self.falls.get(name)
         return (
-            absent is not None
-            and falls is not None
-            and falls.told.forgotten
-            and falls.told.pod.uid == absent.stopped.uid
+            workload is not None
+            and stops is not None
+            and stops.told.forgotten
+            and stops.told.pod.uid == workload.stopped.uid
         )
 
 
@@ -148,7 +149,3 @@ def instance_reference(name: str, uid: str) -> PodReference:
 
 def _without(entries: dict[str, V], name: str) -> dict[str, V]:
     return {key: entry for key, entry in entries.items() if key != name}
-
-
-def _keep_newest(entries: dict[str, V]) -> dict[str, V]:
-    return dict(list(entries.items())[-NAMES_MAX:])

@@ -27,8 +27,8 @@ from evictd.evictor.selection.ties import find_ties
 from evictd.evictor.selection.victim import select_victim
 from evictd.evictor.state import EvictorState
 from evictd_schemas import (
+    DiskDecline,
     Layout,
-    Loss,
     Pod,
     RankedPod,
     ReclaimOutcome,
@@ -78,7 +78,7 @@ class NodeSnapshot(Struct, frozen=True, kw_only=True):
 class Explanation(Struct, frozen=True, kw_only=True):
     """The eviction ranking for `signal`, first victim first, with the reasons for it.
 
-    - `places`: the statistics behind each row of `ranking`.
+    - `entries`: the statistics behind each row of `ranking`.
     - `between[i]`: why row i precedes row i + 1.
     - `spared`: only a pod that is filling the disk can be evicted for this signal.
     - `loss`: the measured drop in free disk space, if known.
@@ -90,16 +90,16 @@ class Explanation(Struct, frozen=True, kw_only=True):
     signal: str
     threshold: ThresholdStatus
     ranking: tuple[RankedPod, ...]
-    places: tuple[RankingEntry, ...]
+    entries: tuple[RankingEntry, ...]
     between: tuple[str, ...]
     spared: bool = False
-    loss: Loss | None = None
+    loss: DiskDecline | None = None
     steps: tuple[str, ...] = ()
     reclaimed: ReclaimOutcome | None = None
     shortfall: Shortfall | None = None
     reliefs: tuple[Relief, ...] = ()
 
-    def place_of(self, uid: str) -> int:
+    def index_of(self, uid: str) -> int:
         """Return the pod's index in the ranking."""
         return next(index for index, row in enumerate(self.ranking) if row.pod.uid == uid)
 
@@ -124,7 +124,7 @@ def explain_ranking(snapshot: NodeSnapshot, signal: str | None = None) -> Explan
         ranking=choice.ranking,
         shortfall=choice.shortfall,
         reliefs=snapshot.state.reliefs,
-        places=entries,
+        entries=entries,
         between=tuple(explain_order(rules, subject, entries)),
         spared=stops_only_writer(rules, threshold.signal),
         loss=find_loss(context.layout, snapshot.state, threshold.signal),
@@ -169,9 +169,9 @@ class _RankingTrial:
     def __init__(self, snapshot: NodeSnapshot, explanation: Explanation, uid: str) -> None:
         self._snapshot = snapshot
         self._explanation = explanation
-        index = explanation.place_of(uid)
+        index = explanation.index_of(uid)
         self._verdict = explanation.ranking[index].verdict
-        self._entry = explanation.places[index]
+        self._entry = explanation.entries[index]
 
     def changes(self) -> Iterator[Change]:
         """Yield the settings that would change whether the pod is evicted first."""
@@ -190,7 +190,7 @@ class _RankingTrial:
     def _suggest_detaching(self) -> Iterator[Change]:
         """Suggest how to free a candidate from the exempt workloads that would stop with it."""
         rules, pod = self._snapshot.rules, self._entry.pod
-        pods = [entry.pod for entry in self._explanation.places]
+        pods = [entry.pod for entry in self._explanation.entries]
         ties = [
             tie
             for tie in find_ties(rules, pods)
@@ -219,9 +219,7 @@ class _RankingTrial:
         yield Change(setting=setting, outcome=f"it is a candidate, {first}")
 
     def _suggest_sparing(self) -> Iterator[Change]:
-        """Suggest the lowest priority, and a resource request, that get another pod
-        evicted first.
-        """
+        """Suggest the lowest priority, and a request, that get another pod evicted first."""
         current = self._entry.priority
         for value in sorted(self._priorities(above=current)):
             if (
@@ -250,7 +248,7 @@ class _RankingTrial:
         self, *, above: int = PRIORITY_MIN - 1, below: int = PRIORITY_MAX + 1
     ) -> set[int]:
         """Return the priorities within the bounds at which the pod's rank could change."""
-        others = {priority(entry.pod) for entry in self._explanation.places}
+        others = {priority(entry.pod) for entry in self._explanation.entries}
         near = {value + step for value in others for step in (-1, 0, 1)}
         return {value for value in near if above < value < below}
 
@@ -258,14 +256,12 @@ class _RankingTrial:
         return self._first_uid(pod) == pod.uid
 
     def _other_victim(self, pod: Pod) -> str | None:
-        """Name the pod that would be evicted instead; None if it is still `pod` or there
-        is none.
-        """
+        """Name the pod that would be evicted instead of `pod`, if any."""
         uid = self._first_uid(pod)
         if uid is None or uid == pod.uid:
             return None
         return next(
-            qualified_name(entry.pod) for entry in self._explanation.places if entry.pod.uid == uid
+            qualified_name(entry.pod) for entry in self._explanation.entries if entry.pod.uid == uid
         )
 
     def _first_uid(self, pod: Pod) -> str | None:

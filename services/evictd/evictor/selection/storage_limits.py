@@ -1,5 +1,4 @@
-"""Find pods that exceed their own local storage limits, as the kubelet's `localStorageEviction`
-does.
+"""Find pods that exceed their storage limits, like the kubelet's `localStorageEviction`.
 
 These checks need neither node pressure nor new statistics.
 """

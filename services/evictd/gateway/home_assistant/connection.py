@@ -10,7 +10,7 @@ from aiomqtt import Client, MqttError, Will
 
 from evictd.core.errors import InputError, PeerError
 from evictd.gateway.home_assistant.device import Topics
-from evictd.infra.bus import mqtt
+from evictd.infra.bus import client as mqtt
 from evictd.infra.bus.address import parse_address
 from evictd.infra.concurrency import leaf_exceptions
 from evictd_schemas.integrations import HomeAssistant

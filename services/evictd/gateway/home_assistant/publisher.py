@@ -22,8 +22,8 @@ from evictd.gateway.commands import build_command
 from evictd.gateway.home_assistant import device
 from evictd.gateway.home_assistant.connection import connect
 from evictd.gateway.state import NODES_MAX, GatewayState
-from evictd.infra.bus import mqtt
-from evictd.operations.operator_commands import OperatorCommand
+from evictd.infra.bus import client as mqtt
+from evictd.operations.operator_commands import AddressedCommand
 from evictd_schemas import topics
 
 READINGS_SECONDS = 30.0
@@ -59,7 +59,7 @@ class Publisher:
 
     async def run(self) -> None:
         """Serve one connection. Raises `PeerError` when it fails."""
-        await self._state.mirror.complete()
+        await self._state.cache.complete()
         status = self._topics.status
         will = Will(status, b"offline", qos=1, retain=True)
         async with connect(self._settings, f"evictd-ha-{self._state.local_node}", will) as client:
@@ -98,7 +98,7 @@ class Publisher:
                 self._published.setdefault(self._topics.parse_node(topic), _Published())
             self._changed.set()
 
-    def _build_hold(self, node: str) -> OperatorCommand:
+    def _build_hold(self, node: str) -> AddressedCommand:
         return build_command(node, CommandVerb.HOLD, self._hold_seconds)
 
     def _switch_hold(self, node: str, payload: object) -> None:
@@ -106,12 +106,12 @@ class Publisher:
             return
         hold = self._build_hold(node)
         if payload == b"ON":
-            self._state.mirror.publish(topics.WISH, hold.wish, node, **hold.levels)
+            self._state.cache.publish(topics.OPERATOR_COMMAND, hold.message, node, **hold.levels)
         elif payload == b"OFF":
-            self._state.mirror.clear(topics.WISH, node, **hold.levels)
+            self._state.cache.clear(topics.OPERATOR_COMMAND, node, **hold.levels)
 
     def _is_held(self, node: str) -> bool:
-        hold = self._state.mirror.get(topics.WISH, node, **self._build_hold(node).levels)
+        hold = self._state.cache.get(topics.OPERATOR_COMMAND, node, **self._build_hold(node).levels)
         return hold is not None and (hold.until is None or hold.until > datetime.now(UTC))
 
     async def _publish_changes(self, client: Client) -> None:
@@ -134,7 +134,7 @@ class Publisher:
 
     async def _publish_node(self, client: Client, node: str) -> None:
         published = self._published.setdefault(node, _Published())
-        pressure = self._state.mirror.get(topics.PRESSURE, node)
+        pressure = self._state.cache.get(topics.PRESSURE, node)
         conditions = () if pressure is None else pressure.conditions
         state = device.build_state(
             self._state.summarize(node), conditions, is_held=self._is_held(node)

@@ -42,12 +42,12 @@ def read_gauges(state: GatewayState, node: str) -> Iterator[Sample]:
     if summary.age_seconds is not None:
         yield "observation_age_seconds", {}, summary.age_seconds
     # A revoked node, or one whose center crashed, leaves the state `connected` behind.
-    is_connected = state.mirror.is_bridge_connected(node)
+    is_connected = state.cache.is_bridge_connected(node)
     if is_connected is False or (is_connected and summary.health is not NodeHealth.UNKNOWN):
         yield "bridge_connected", {}, is_connected
     if not summary.demo:
         yield from _read_workers(state, node)
-    pressure = state.mirror.get(topics.PRESSURE, node)
+    pressure = state.cache.get(topics.PRESSURE, node)
     if pressure is None or summary.health is NodeHealth.UNKNOWN:
         return
     yield "workloads", {"state": "running"}, summary.workloads
@@ -59,7 +59,7 @@ def read_gauges(state: GatewayState, node: str) -> Iterator[Sample]:
 
 
 def _read_leaks(state: GatewayState, node: str) -> Iterator[Sample]:
-    decision = state.mirror.get(topics.DECISION, node)
+    decision = state.cache.get(topics.DECISION, node)
     leaks = () if decision is None else decision.leaks
     distinct = {(qualified_name(leak.pod), leak.signal): leak for leak in leaks}
     for (name, signal), leak in distinct.items():
@@ -68,7 +68,7 @@ def _read_leaks(state: GatewayState, node: str) -> Iterator[Sample]:
 
 
 def _read_workers(state: GatewayState, node: str) -> Iterator[Sample]:
-    statuses = [entry.message for entry in state.mirror.objects(topics.WORKER, node)]
+    statuses = [entry.message for entry in state.cache.objects(topics.WORKER, node)]
     for role in REQUIRED_ROLES:
         matching = [status for status in statuses if status.worker in (role, topics.ALL)]
         if matching:

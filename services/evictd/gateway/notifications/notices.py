@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from evictd.core.bounded import store_recent
 from evictd_schemas import Event
 from evictd_schemas.integrations import NotificationKind
 
@@ -76,10 +77,7 @@ class RepeatFilter:
         key = hash((notice.node, notice.kind, notice.key))
         if key in self._accepted and now_seconds - self._accepted[key] < self._interval_seconds:
             return False
-        self._accepted.pop(key, None)
-        self._accepted[key] = now_seconds
-        if len(self._accepted) > KEYS_MAX:
-            del self._accepted[next(iter(self._accepted))]
+        store_recent(self._accepted, key, now_seconds, KEYS_MAX)
         return True
 
 

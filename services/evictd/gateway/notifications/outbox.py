@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 import anyio
 import structlog
 
+from evictd.core.backoff import BackOff
 from evictd.core.redaction import redact
 from evictd.gateway.notifications.notices import Notice, compose
 
@@ -45,10 +46,9 @@ class Outbox:
             await self._added.wait()
             await anyio.sleep(BATCH_SECONDS)
             await anyio.sleep_until(refilled_seconds - (BURST - 1) * INTERVAL_SECONDS)
-            retry_seconds = INTERVAL_SECONDS / 4
-            while not await self._flush():
-                await anyio.sleep(retry_seconds)
-                retry_seconds = min(2 * retry_seconds, RETRY_SECONDS_MAX)
+            back_off = BackOff(INTERVAL_SECONDS / 4, RETRY_SECONDS_MAX)
+            while not await self._flush():  # noqa: ASYNC110 - retries, and does not poll
+                await anyio.sleep(back_off.pause_seconds())
             refilled_seconds = max(refilled_seconds, anyio.current_time()) + INTERVAL_SECONDS
 
     async def _flush(self) -> bool:

@@ -47,16 +47,19 @@ _SHARED_TOPICS: Mapping[Role, tuple[str, ...]] = {
     Role.EVALUATOR: (topics.OBSERVATION.everywhere(),),
     Role.EVICTOR: (
         *(topics.REQUEST.everywhere(**topics.levels(name)) for name in PRESSURE_REQUESTERS),
-        topics.WISH.everywhere(),  # to repair the holds that the broker has lost
+        topics.OPERATOR_COMMAND.everywhere(),  # to repair the holds that the broker has lost
     ),
     # The controller clears an Eviction's reports when it deletes the Eviction.
     # On a bridged node, it also repeats the lost deletions of central requests and commands.
     Role.CONTROLLER: tuple(
-        kind.everywhere() for kind in (topics.REPORT, topics.REQUEST, topics.WISH)
+        kind.everywhere() for kind in (topics.REPORT, topics.REQUEST, topics.OPERATOR_COMMAND)
     ),
     Role.RESPONDER: (topics.REPORT.everywhere(**topics.levels(DEFAULT_RESPONDER)),),
     Role.GATEWAY: (
-        *(kind.everywhere(**topics.levels(GATEWAY)) for kind in (topics.REQUEST, topics.WISH)),
+        *(
+            kind.everywhere(**topics.levels(GATEWAY))
+            for kind in (topics.REQUEST, topics.OPERATOR_COMMAND)
+        ),
         # The dashboard's examples act as a collector, a requester and responders.
         topics.OBSERVATION.at(TRY_IT_NODE),
         topics.REQUEST.everywhere(TRY_IT_NODE, domain="example.com"),
@@ -108,17 +111,17 @@ def external_login_problem(user: str, name: ClientName) -> str | None:
 
 
 def access_list(
-    outsiders: Mapping[str, ClientName] | None = None, askings: Sequence[TopicResponder] = ()
+    outsiders: Mapping[str, ClientName] | None = None, responders: Sequence[TopicResponder] = ()
 ) -> str:
     """Return the contents of Mosquitto's `acl_file`.
 
     `outsiders` maps third-party logins to the name under which each may publish requests, reports,
-    registrations and operator commands. `askings` lists the responders that use workload topics.
+    registrations and operator commands. `responders` lists the responders that use workload topics.
     Those topics are opened to the `workload` login, the responder worker and `operator`, which
     `evictd respond` uses with evictd's own broker.
     """
     operator = [f"topic readwrite {ROOT}/#", f"topic read {HEALTH_TOPIC}"]
-    responder_rules = [line for responder in askings for line in responder.asker()]
+    responder_rules = [line for responder in responders for line in responder.asker()]
     operator += responder_rules
     # Configured responders run in the responder worker, under names that are not known here.
     hosted = [
@@ -139,12 +142,12 @@ def access_list(
         _format_user(HEALTH, [f"topic read {HEALTH_TOPIC}"]),
         _format_user(VIEWER, [f"topic read {ROOT}/#"]),
     ]
-    if askings:
+    if responders:
         blocks += [
-            _format_user(WORKLOAD, (line for responder in askings for line in responder.asked()))
+            _format_user(WORKLOAD, (line for responder in responders for line in responder.asked()))
         ]
     blocks += [
-        _format_user(user, _third_party_rules(name, askings))
+        _format_user(user, _third_party_rules(name, responders))
         for user, name in sorted((outsiders or {}).items())
     ]
     return f"{_HEADER}\n" + "\n".join(blocks)
@@ -172,7 +175,7 @@ def _worker_rules(role: Role, process: str | None = None) -> Iterator[str]:
 def _third_party_rules(name: ClientName, responders: Sequence[TopicResponder]) -> Iterator[str]:
     domain, key = name
     yield f"topic read {ROOT}/#"
-    for kind in (topics.REQUEST, topics.REPORT, topics.REGISTRATION, topics.WISH):
+    for kind in (topics.REQUEST, topics.REPORT, topics.REGISTRATION, topics.OPERATOR_COMMAND):
         yield f"topic write {kind.everywhere(domain=domain, key=key)}"
     for responder in responders:
         if responder.responder == f"{domain}/{key}":

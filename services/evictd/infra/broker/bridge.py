@@ -103,14 +103,14 @@ class BridgeSettings:
         for pattern in self._object_filters():
             yield f"topic {pattern} out 0"
             yield f"topic {pattern.removeprefix(root)} in 0 {root}{bridge_topics.CENTRAL} {root}"
-        for inbound in (topics.REQUEST, topics.REGISTRATION, topics.WISH):
+        for inbound in (topics.REQUEST, topics.REGISTRATION, topics.OPERATOR_COMMAND):
             yield f"topic {inbound.everywhere(node)} in 1"
         # A central responder writes its report, but the node's controller deletes it.
         yield f"topic {topics.REPORT.everywhere(node)} both 0"
 
     def _listing_rules(self) -> Iterator[str]:
         root = bridge_topics.build(self.node, "")
-        for kind in (topics.REQUEST, topics.WISH):
+        for kind in (topics.REQUEST, topics.OPERATOR_COMMAND):
             pattern = kind.everywhere(self.node).removeprefix(root)
             yield f"topic {pattern} in 0 {root}{bridge_topics.INBOUND} {root}"
         # Mosquitto publishes its state before it subscribes, and subscribes in this order.

@@ -29,6 +29,7 @@ from typing import Any, Self
 
 import structlog
 
+from evictd.core.backoff import BackOff
 from evictd.core.errors import EvictdError, HostError, InputError, PeerError
 from evictd.infra import files
 from evictd.infra.broker import apparmor
@@ -42,7 +43,7 @@ from evictd.infra.broker.acl import (
 )
 from evictd.infra.broker.bridge import CONFIGURATION_FILE, BridgeSettings
 from evictd.infra.bus.address import PORT_MAX, Address
-from evictd.infra.concurrency import BackOff, cancel_and_wait, in_thread
+from evictd.infra.concurrency import cancel_and_wait, in_thread
 from evictd.infra.files import COUNTER_MAX, PROCESS_ID_MAX, parse_process_stat, quarantine
 
 USER = "mosquitto"
@@ -131,8 +132,9 @@ class BrokerDirectory:
         return account if open_to_all else None
 
     def quarantine_damaged_files(self) -> None:
-        """Rename the broker's password and PID files if corrupt. Requires the state
-        directory lock.
+        """Rename the broker's password and PID files if corrupt.
+
+        Requires the state directory lock.
         """
         for path, read in ((self._logins, self.logins), (self._record, self.record)):
             try:
@@ -153,9 +155,7 @@ class BrokerDirectory:
         responders: Sequence[TopicResponder] = (),
         bridge: BridgeSettings | None = None,
     ) -> dict[str, str]:
-        """Write Mosquitto's configuration files and return the logins, which persist across
-        restarts.
-        """
+        """Write Mosquitto's configuration, and return the logins, which survive restarts."""
         users = (*USERS, WORKLOAD) if responders else USERS
         try:
             self.path.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -167,7 +167,7 @@ class BrokerDirectory:
             _write_if_changed(self.configuration, self._configuration(port).encode() + section)
             for name, content in bridge_files.items():
                 _write_if_changed(self.path / name, content)
-            _write_if_changed(self.path / "acl", access_list(askings=responders).encode())
+            _write_if_changed(self.path / "acl", access_list(responders=responders).encode())
             _write_if_changed(self.path / "passwd", password_file(logins).encode())
             self._change_owner()
         except OSError as error:
@@ -183,9 +183,7 @@ class BrokerDirectory:
         return logins
 
     def record(self) -> dict[str, int]:
-        """Return the last broker process's `port`, `pid` and `started` time, omitting invalid
-        values.
-        """
+        """Return the last broker's `port`, `pid` and `started` time, where valid."""
         content = _read_json(self._record)
         return {
             name: value
@@ -294,20 +292,20 @@ class OwnedBroker:
     """An async context manager that runs Mosquitto on the loopback interface.
 
     If `port` is None, the previous port is reused if it is free, and any free port otherwise.
-    `askings` lists the responders whose workload topics the ACL must allow.
+    `responders` lists the responders whose workload topics the ACL must allow.
     """
 
     def __init__(
         self,
         state_folder: Path,
         port: int | None = None,
-        askings: Sequence[TopicResponder] = (),
+        responders: Sequence[TopicResponder] = (),
         bridge: BridgeSettings | None = None,
     ) -> None:
         self._state_directory = state_folder
         self._directory = BrokerDirectory(state_folder)
         self._requested_port = port
-        self._responders = tuple(askings)
+        self._responders = tuple(responders)
         self._bridge = bridge
         self._lock: int | None = None
         self._logins: dict[str, str] = {}
@@ -331,9 +329,7 @@ class OwnedBroker:
         return 0 if self._process is None else self._process.pid
 
     def address(self, user: str) -> Address:
-        """Return the broker's address with the credentials of a built-in login such as
-        `operator`.
-        """
+        """Return the broker's address with a built-in login such as `operator`."""
         return Address(host="127.0.0.1", port=self.port, username=user, password=self._logins[user])
 
     async def __aenter__(self) -> Self:

@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from urllib.parse import unquote, urlsplit
 
 from evictd.core.errors import InputError
+from evictd.core.hosts import is_loopback_host
 from evictd.core.redaction import ambiguous_login_problem, redact_url
 from evictd_schemas.connections import Tls
 
@@ -31,7 +32,7 @@ class Address:
     @property
     def loopback(self) -> bool:
         """Whether the broker's host is a loopback address."""
-        return self.host in ("localhost", "::1") or self.host.startswith("127.")
+        return is_loopback_host(self.host)
 
 
 def parse_address(url: str) -> Address:

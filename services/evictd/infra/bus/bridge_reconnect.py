@@ -16,6 +16,7 @@ import anyio
 import structlog
 
 from evictd.core import bridge_topics
+from evictd.core.bounded import drop_oldest
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.infra.bus.central_inputs import CentralInputs
 from evictd.infra.bus.presence import ProcessIdentity
@@ -38,7 +39,7 @@ def list_bridge_filters(identity: ProcessIdentity) -> list[str]:
     paths = (bridge_topics.STATE, f"{bridge_topics.CENTRAL}#")
     filters = [bridge_topics.build(identity.node, path) for path in paths]
     if Role.CONTROLLER in identity.roles and Role.EVICTOR not in identity.roles:
-        filters.append(topics.WISH.everywhere(identity.node))
+        filters.append(topics.OPERATOR_COMMAND.everywhere(identity.node))
     return filters
 
 
@@ -132,8 +133,7 @@ class BridgeReconnect:
     def _delete(self, topic: str) -> None:
         """Delete another client's message, on the broker and in this process."""
         self._deleted[topic] = None
-        if len(self._deleted) > PENDING_MAX:
-            del self._deleted[next(iter(self._deleted))]
+        drop_oldest(self._deleted, PENDING_MAX)
         self._delayed.pop(topic, None)
         self._outbox.put(topic, b"", retain=True)
         self._deliver(Delivery(topic=topic, payload=b""))
@@ -171,7 +171,7 @@ class BridgeReconnect:
         parsed = topics.parse(message.topic)
         return (
             parsed is not None
-            and parsed.kind in (topics.REQUEST, topics.WISH)
+            and parsed.kind in (topics.REQUEST, topics.OPERATOR_COMMAND)
             and parsed.participant not in PRESSURE_REQUESTERS
             and not message.listed
             and 0 < len(message.payload) <= DELAYED_BYTES_MAX

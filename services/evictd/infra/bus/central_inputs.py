@@ -123,7 +123,7 @@ class CentralInputs:
         parsed = topics.parse(topic)
         if (
             parsed is not None
-            and parsed.kind in (topics.REQUEST, topics.WISH)
+            and parsed.kind in (topics.REQUEST, topics.OPERATOR_COMMAND)
             and parsed.participant not in PRESSURE_REQUESTERS  # These are the node's own.
             and self._matches(path, receipt)
         ):

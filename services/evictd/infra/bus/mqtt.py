@@ -9,65 +9,56 @@ brokers deliver retained messages asynchronously, so it then waits until they st
 """
 
 import asyncio
-import logging
 import random
-import socket
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
-from contextvars import copy_context
-from typing import Any
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from uuid import uuid4
 
 import anyio
 import structlog
-from aiomqtt import Client, MqttCodeError, MqttError, ProtocolVersion, Will
+from aiomqtt import Client, MqttError, Will
 from aiomqtt.exceptions import MqttConnectError
-from paho.mqtt.reasoncodes import ReasonCode
-from paho.mqtt.subscribeoptions import SubscribeOptions
 
+from evictd.core.backoff import BackOff
 from evictd.core.errors import EvictdError
 from evictd.core.protocol.constants import PresenceStatus
-from evictd.infra.bus import tls
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.bridge_reconnect import BridgeReconnect, list_bridge_filters
+from evictd.infra.bus.client import (
+    CONNECT_SECONDS,
+    IN_FLIGHT_MAX,
+    QUIET_SECONDS,
+    SubscriptionRefusedError,
+    connect,
+    receive,
+    subscribe,
+    wait_until_quiet,
+)
 from evictd.infra.bus.presence import NodeTaken, Presence, ProcessIdentity, Replaced
-from evictd.infra.bus.publish_reader import PublishReader
 from evictd.infra.bus.receive_queue import ReceiveQueue
 from evictd.infra.bus.retained_loss_detection import Revision, RevisionLedger
 from evictd.infra.bus.retained_message_sync import (
     ConflictHandler,
     Intake,
     Outbox,
+    UrgencyTest,
     ValidationHandler,
+    is_never_urgent,
     skip_validation,
 )
 from evictd.infra.bus.router import Delivery, Router
-from evictd.infra.concurrency import BackOff, cancel_and_wait, in_thread, leaf_exceptions
+from evictd.infra.concurrency import cancel_and_wait, leaf_exceptions
 from evictd_schemas import WorkerStatus
 from evictd_schemas.topics import ALL, REQUEST, ROOT, WORKERS, matches
 
-KEEPALIVE_SECONDS = 15
-"""Exceeds the time a broker blocks while saving its database. `MqttLink` detects stalls sooner."""
-CONNECT_SECONDS = 5.0
-RECEIVE_MAX = 200_000
-"""Capacity of the receive queue; far more than any realistic number of retained messages."""
-IN_FLIGHT_MAX = 20
-"""Number of concurrent publishes. Measured throughput peaks here and drops above 100."""
-QUIET_SECONDS = 0.3
-"""A read-only client assumes it has all retained messages once none has arrived for this long."""
 MARKER_QUIET_SECONDS = 0.15
 """The same after the marker, which can overtake retained messages on EMQX and HiveMQ."""
 MARKER_RETRY_SECONDS = 1.0
 """A broker drops the marker if the retained messages have filled its queue for this client."""
 REFETCH_TOPICS_MAX = 16
 """Topics fetched at a time, few enough to fit in the broker's queue even at 1 MiB each."""
-REFUSALS_MAX = 20
-"""Refused publishes are logged for at most this many topics per connection."""
 ALL_REQUESTS = REQUEST.everywhere().removeprefix(f"{ROOT}/+")
 UNUSED_FILTER = f"{ROOT}/unused"
-CLOSED_DURING_LOGIN = "the connection was closed during login; a TLS port needs an mqtts:// URL"
-LOGGER = logging.getLogger("evictd.mqtt")
-NO_DELAY = ((socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),)
 
 PUBLISH_SECONDS = 60.0
 """Publish timeout. Longer than the keepalive, so that the keepalive detects dead connections."""
@@ -82,171 +73,6 @@ DISCONNECT_TIMEOUT_SECONDS = 2.0
 """Time allowed at shutdown to send queued messages and the final status."""
 
 log = structlog.get_logger(__name__)
-
-
-class SubscriptionRefusedError(MqttError):
-    """The broker answered a subscription with a failure code."""
-
-
-class _Client(Client):
-    """An aiomqtt client that logs refused publishes, which aiomqtt treats as successful.
-
-    Retrying would not help, but the operator needs to know.
-    """
-
-    def __init__(self, *arguments: Any, log_refusals: bool, **settings: Any) -> None:
-        super().__init__(*arguments, **settings)
-        self._log_refusals = log_refusals
-        self._refused: dict[str, None] = {}
-        self._context = copy_context()
-        """The logging context (worker and node), which paho's callbacks would otherwise lack."""
-
-    def _on_connect(
-        self,
-        client: Any,
-        userdata: Any,
-        flags: Any,
-        reason_code: ReasonCode,
-        properties: Any = None,
-    ) -> None:
-        """Apply the broker's Receive Maximum (MQTT 5, section 4.9), which paho ignores."""
-        limit = min(IN_FLIGHT_MAX, getattr(properties, "ReceiveMaximum", IN_FLIGHT_MAX))
-        client._max_inflight_messages = limit  # noqa: SLF001 - the setter refuses once connected
-        super()._on_connect(client, userdata, flags, reason_code, properties)
-
-    def _on_disconnect(self, *arguments: Any, **settings: Any) -> None:
-        """Fail at once if the broker hangs up during login; aiomqtt would wait for its timeout."""
-        if not self._connected.done():
-            self._connected.set_exception(MqttError(CLOSED_DURING_LOGIN))
-            self._connected.exception()  # Prevents asyncio's "never retrieved" error.
-        super()._on_disconnect(*arguments, **settings)
-
-    def _on_publish(
-        self, client: Any, userdata: Any, mid: int, reason_code: ReasonCode, properties: Any
-    ) -> None:
-        if reason_code.is_failure and self._log_refusals:
-            topic = client._out_messages[mid].topic  # noqa: SLF001 - paho passes only the ID
-            self._context.run(self._log_refusal, topic, str(reason_code))
-        super()._on_publish(client, userdata, mid, reason_code, properties)
-
-    def _log_refusal(self, topic: str, reason: str) -> None:
-        if topic in self._refused or len(self._refused) >= REFUSALS_MAX:
-            return
-        self._refused[topic] = None
-        log.error("the broker refused a publish; check its access list", topic=topic, reason=reason)
-
-
-@asynccontextmanager
-async def connect(
-    address: Address, client_id: str, will: Will | None = None, *, log_refusals: bool = True
-) -> AsyncIterator[Client]:
-    """Connect to the broker with a new client. Raises `MqttError`.
-
-    Clients are never reused, because a reconnected one resends publishes it had reported as failed.
-    """
-    try:
-        context = (
-            await in_thread(lambda: tls.create_context(address.tls_settings))
-            if address.tls
-            else None
-        )
-    except EvictdError as error:  # The files may be in the middle of a renewal.
-        raise MqttError(str(error)) from error
-    client = _Client(
-        address.host,
-        address.port,
-        username=address.username,
-        password=address.password,
-        identifier=client_id,
-        protocol=ProtocolVersion.V5,
-        clean_start=True,
-        will=will,
-        keepalive=KEEPALIVE_SECONDS,
-        timeout=CONNECT_SECONDS,
-        max_queued_incoming_messages=RECEIVE_MAX,
-        socket_options=NO_DELAY,
-        tls_context=context,
-        logger=LOGGER,
-        log_refusals=log_refusals,
-    )
-    client.pending_calls_threshold = 2 * IN_FLIGHT_MAX
-    try:
-        await client.__aenter__()
-    except MqttError as error:
-        client._client.disconnect()  # noqa: SLF001 - aiomqtt leaves the socket open and its task running
-        if context is not None and not isinstance(error, MqttCodeError):
-            problem = await in_thread(
-                lambda: tls.find_handshake_problem(address.host, address.port, context)
-            )
-            if problem is not None:
-                raise MqttError(problem) from error
-        raise
-    try:
-        yield client
-    finally:
-        disconnected = client._disconnected  # noqa: SLF001 - aiomqtt never retrieves this exception on exit
-        if disconnected.done() and not disconnected.cancelled():
-            disconnected.exception()  # Prevents asyncio's "never retrieved" error.
-        await client.__aexit__(None, None, None)
-
-
-async def subscribe(
-    client: Client,
-    filters: Sequence[str],
-    *,
-    no_local: bool,
-    listing: bool = True,
-    qos: int = 1,
-    seconds: float = CONNECT_SECONDS,
-) -> None:
-    """Subscribe to MQTT topic filters, also requesting retained messages if `listing` is true.
-
-    Raises `SubscriptionRefusedError` if the broker refuses any filter.
-    """
-    options = SubscribeOptions(
-        qos=qos,
-        noLocal=no_local,
-        retainHandling=SubscribeOptions.RETAIN_SEND_ON_SUBSCRIBE
-        if listing
-        else SubscribeOptions.RETAIN_DO_NOT_SEND,
-    )
-    codes = await client.subscribe([(name, options) for name in filters], timeout=seconds)
-    refused = [
-        f"{name} ({code})"
-        for name, code in zip(filters, codes, strict=False)
-        if isinstance(code, ReasonCode) and code.is_failure
-    ]
-    if refused:
-        raise SubscriptionRefusedError(
-            f"the broker refused the subscription to {', '.join(refused)}; check its access list"
-        )
-
-
-async def receive(client: Client, queue: ReceiveQueue, handle: Callable[[Delivery], None]) -> None:
-    """Pass messages through `queue` to `handle`. Start this before subscribing.
-
-    Raises `MqttError` when the connection ends.
-    """
-    PublishReader(client._client, queue)  # noqa: SLF001 - aiomqtt does not expose its paho client
-    async with anyio.create_task_group() as tasks:
-        tasks.start_soon(queue.serve, handle)
-        await anext(client.messages)  # Yields nothing now, but still reports a disconnect.
-
-
-async def wait_until_quiet(
-    last_seconds: Callable[[], float], quiet_seconds: float = QUIET_SECONDS
-) -> None:
-    """Wait until no message has arrived for `quiet_seconds`.
-
-    `last_seconds` returns the event loop time of the latest message.
-    """
-    start_seconds = anyio.current_time()
-    while True:
-        latest_seconds = max(start_seconds, last_seconds())
-        remaining_seconds = latest_seconds + quiet_seconds - anyio.current_time()
-        if remaining_seconds <= 0:
-            return
-        await anyio.sleep(remaining_seconds)
 
 
 async def fetch_peer_statuses(address: Address, identity: ProcessIdentity) -> list[WorkerStatus]:
@@ -274,7 +100,7 @@ async def fetch_peer_statuses(address: Address, identity: ProcessIdentity) -> li
 class MqttLink:
     """Forwards messages between a router and an MQTT broker while `run` is running.
 
-    Without `presence`, the link acts as a reader and publishes no status. `outranked` is called
+    Without `presence`, the link acts as a reader and publishes no status. `on_conflict` is called
     when another client publishes a higher revision on a topic this process owns, and `validate`
     reports errors in such clients' messages. `known` holds the revisions that the broker
     acknowledged before the last restart.
@@ -288,8 +114,9 @@ class MqttLink:
         *,
         filters: Sequence[str] = (),
         known: Mapping[str, Revision] | None = None,
-        outranked: ConflictHandler = lambda _topic, _revision: True,
+        on_conflict: ConflictHandler = lambda _topic, _revision: True,
         validate: ValidationHandler = skip_validation,
+        is_urgent: UrgencyTest = is_never_urgent,
     ) -> None:
         self._router = router
         self._address = address
@@ -300,10 +127,10 @@ class MqttLink:
         self._has_taken_over = presence is None
         self._fatal_error: EvictdError | None = None
         self._received_at = 0.0
-        self.outbox = Outbox()
+        self.outbox = Outbox(is_urgent)
         self.ledger = RevisionLedger(known)
         self.intake = Intake(
-            router, self.ledger, self.outbox, presence, outranked, validate=validate
+            router, self.ledger, self.outbox, presence, on_conflict, validate=validate
         )
         self.connected = asyncio.Event()
         """Set while the link is connected and has received all retained messages."""
@@ -319,7 +146,7 @@ class MqttLink:
         """The most recent round-trip time to the broker."""
         if presence is not None and presence.member.worker in (ALL, *WORKERS):
             self.interested(list_bridge_filters(presence.member))
-        router.mirror(self)
+        router.attach_link(self)
 
     def outgoing(self, topic: str, payload: bytes, *, retain: bool) -> None:
         self.outbox.put(topic, payload, retain=retain)
@@ -627,9 +454,7 @@ class MqttLink:
         await client.publish(topic, payload, qos=1, retain=True, timeout=PUBLISH_SECONDS)
 
     async def _shut_down(self, client: Client) -> None:
-        """Send queued messages and the final status, since a clean disconnect triggers no MQTT
-        will.
-        """
+        """Send queued messages and the final status; a clean disconnect triggers no will."""
         with anyio.move_on_after(DISCONNECT_TIMEOUT_SECONDS):
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._send, client)

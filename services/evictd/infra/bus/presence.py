@@ -16,7 +16,7 @@ from evictd.core.errors import EvictdError, InputError
 from evictd.core.protocol.constants import ONLINE_STATUSES, PresenceStatus
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.revision_counter import EPOCH_MAX, Epoch
-from evictd_schemas import ConfigurationStatus, Wish, WorkerStatus, topics
+from evictd_schemas import ConfigurationStatus, OperatorCommand, WorkerStatus, topics
 from evictd_schemas.topics import ALL, WORKER, Role
 
 ECHOES_MAX = 100
@@ -64,9 +64,7 @@ class ProcessIdentity:
 
     @property
     def client_id(self) -> str:
-        """The MQTT client ID. It is fixed, so the broker allows one connection per node
-        and role.
-        """
+        """The MQTT client ID, fixed so that a node's role has only one connection."""
         return f"evictd-{self.node}-{self.worker}"
 
     @property
@@ -96,7 +94,7 @@ class Presence:
         """Delays and other statistics to include in the status, by name."""
         self.message = ""
         """A description of the process's current problems; empty if it is healthy."""
-        self.file_holds: tuple[Wish, ...] | None = None
+        self.file_holds: tuple[OperatorCommand, ...] | None = None
         """The holds in the hold file. The will omits them, since it cannot be updated."""
         self.configuration: ConfigurationStatus | None = None
         self._snapshot_count = 0
@@ -108,9 +106,9 @@ class Presence:
         self._snapshot_count = 0
 
     def take_over(self, statuses: Iterable[WorkerStatus]) -> None:
-        """Supersede earlier processes for this node and role by taking a higher generation number.
+        """Supersede earlier processes for this node and role by taking a higher epoch.
 
-        The generation number (epoch) is raised above those in `statuses`. Raises `NodeTaken` if one
+        The epoch is raised above those in `statuses`. Raises `NodeTaken` if one
         of those processes is still online on another host.
         """
         for status in statuses:
@@ -156,9 +154,7 @@ class Presence:
         return StatusVerdict.OVERWRITE if is_own_topic else StatusVerdict.OTHER
 
     def is_own_status(self, payload: bytes) -> bool:
-        """Return whether this process wrote a status, including the will of an earlier
-        connection.
-        """
+        """Return whether this process wrote a status, also as an earlier connection's will."""
         status = self.member.read(payload)
         return status is not None and status.epoch == self.epoch.epoch
 
@@ -201,7 +197,7 @@ def output_filters(role: Role, scope: str) -> tuple[str, ...]:
         Role.RESPONDER: (topics.REPORT.everywhere(scope),),
         Role.GATEWAY: (
             topics.REQUEST.everywhere(scope, domain="evictd.io", key="gateway"),
-            topics.WISH.everywhere(scope, domain="evictd.io", key="gateway"),
+            topics.OPERATOR_COMMAND.everywhere(scope, domain="evictd.io", key="gateway"),
         ),
     }
     return (*(kind.everywhere(scope) for kind in kinds), *by_name.get(role, ()))

@@ -4,7 +4,7 @@ paho and aiomqtt spend four system calls and a task on every message. That is mu
 broker sends, so a flood would pile up at the broker, where nothing can overtake it.
 """
 
-from typing import Any
+from collections.abc import Callable
 
 from paho.mqtt.client import PUBACK, PUBLISH
 from paho.mqtt.enums import MQTTErrorCode
@@ -19,21 +19,32 @@ _PUBACK_HEADER = bytes((PUBACK, 2))
 
 
 class PublishReader:
-    """Diverts the messages of a connected paho client to `queue`. Create it before subscribing.
+    """Diverts the messages of a connected client to `queue`.
+
+    `receive` reads the socket, `acknowledge` sends PUBACK packets in one write, and `run_paho`
+    makes paho process the other packets, which it must read through `replay`.
 
     Supports what evictd negotiates: MQTT 5, QoS 0 and 1, and no topic aliases.
     """
 
-    def __init__(self, client: Any, queue: ReceiveQueue) -> None:
-        self._client = client
+    def __init__(
+        self,
+        queue: ReceiveQueue,
+        *,
+        receive: Callable[[int], bytes],
+        acknowledge: Callable[[bytearray], object],
+        run_paho: Callable[[], MQTTErrorCode],
+    ) -> None:
         self._queue = queue
+        self._receive = receive
+        self._acknowledge = acknowledge
+        self._run_paho = run_paho
         self._incomplete = bytearray()
         self._other_packets = bytearray()
-        self._receive, client._sock_recv = client._sock_recv, self._replay  # noqa: SLF001 - no public hook
-        self._run_paho, client.loop_read = client.loop_read, self._read
         self._is_closed = False
 
-    def _read(self) -> None:
+    def read(self) -> None:
+        """Process what has arrived on the socket, unless the queue is full."""
         if self._queue.is_full:
             return
         try:
@@ -45,12 +56,12 @@ class PublishReader:
         self._is_closed = not data
         self._incomplete += data
         if acknowledgements := self._split_packets():
-            self._client._packet_queue(PUBACK, acknowledgements, 0, 1)  # noqa: SLF001 - one write for all
+            self._acknowledge(acknowledgements)
         while self._other_packets or self._is_closed:
             if self._run_paho() != MQTTErrorCode.MQTT_ERR_SUCCESS:
                 break
 
-    def _replay(self, size: int) -> bytes:
+    def replay(self, size: int) -> bytes:
         """Stand in for the socket when paho reads."""
         if not self._other_packets and not self._is_closed:
             raise BlockingIOError

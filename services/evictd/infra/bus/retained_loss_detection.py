@@ -6,6 +6,7 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
+from evictd.core.bounded import drop_oldest
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.revision_counter import EPOCH_MAX
@@ -36,10 +37,8 @@ class _RevisionFields(Struct, frozen=True, kw_only=True):
     sequence: int | None = 0
 
 
-def read_revision(parsed_topic: topics.Place[Any], payload: bytes) -> Revision | None:
-    """Return a payload's revision, or None if it is not a JSON object with valid revision
-    fields.
-    """
+def read_revision(parsed_topic: topics.ParsedTopic[Any], payload: bytes) -> Revision | None:
+    """Return a payload's revision, or None if it has no valid revision fields."""
     try:
         fields = msgspec.json.decode(payload, type=_RevisionFields)
     except DECODE_ERRORS:
@@ -75,14 +74,12 @@ class RevisionLedger:
         return self._received
 
     def connect(self) -> None:
-        """Forget which retained messages the broker delivered, because a new connection is
-        starting.
-        """
+        """Forget which retained messages were delivered, as a new connection starts."""
         self._received.clear()
 
     def record_received(self, topic: str, payload: bytes) -> None:
         """Record a retained message, or its deletion, received from the broker."""
-        parsed_topic = topics.place(topic)
+        parsed_topic = topics.parse(topic)
         if parsed_topic is None or not parsed_topic.kind.retained:
             return
         if payload:
@@ -97,7 +94,7 @@ class RevisionLedger:
 
     def confirm(self, topic: str, payload: bytes) -> None:
         """Record that the broker acknowledged a retained message from this process."""
-        parsed_topic = topics.place(topic)
+        parsed_topic = topics.parse(topic)
         if parsed_topic is None:
             return
         revision = read_revision(parsed_topic, payload) if payload else None
@@ -151,5 +148,4 @@ class RevisionLedger:
     def _clear(self, topic: str) -> None:
         self._confirmed.pop(topic, None)
         self._cleared[topic] = None
-        if len(self._cleared) > CLEARED_MAX:
-            del self._cleared[next(iter(self._cleared))]
+        drop_oldest(self._cleared, CLEARED_MAX)

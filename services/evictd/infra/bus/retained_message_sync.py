@@ -14,13 +14,12 @@ from typing import Any
 import structlog
 
 from evictd.core import bridge_topics
-from evictd.core.protocol.constants import NODE_PRESSURE
 from evictd.infra.bus.presence import Presence, StatusVerdict
 from evictd.infra.bus.receive_queue import CONGESTED_LENGTH
 from evictd.infra.bus.retained_loss_detection import Revision, RevisionLedger, read_revision
 from evictd.infra.bus.router import Delivery, RetainedSnapshot, Router
 from evictd_schemas import topics
-from evictd_schemas.topics import PAYLOAD_BYTES_MAX, Place
+from evictd_schemas.topics import PAYLOAD_BYTES_MAX, ParsedTopic
 
 EVENTS_MAX = 10_000
 """Number of events queued during a broker outage. Beyond it, the oldest is dropped and counted."""
@@ -28,7 +27,7 @@ EVENTS_MAX = 10_000
 OVERWRITE_SECONDS = 1.0
 """Minimum time between repairs of an overwritten topic, so two writers cannot flood the broker."""
 
-ConflictHandler = Callable[[Place[Any], Revision], bool]
+ConflictHandler = Callable[[ParsedTopic[Any], Revision], bool]
 """Called when another client publishes a higher revision on a topic that this process owns.
 
 Returns True to keep the topic and republish it.
@@ -36,6 +35,9 @@ Returns True to keep the topic and republish it.
 
 ValidationHandler = Callable[[Delivery], None]
 """Reports errors in another client's message on an owned topic, without acting on the message."""
+
+UrgencyTest = Callable[[str, bytes], bool]
+"""Returns whether a message, given by its topic and payload, may overtake a backlog."""
 
 log = structlog.get_logger(__name__)
 
@@ -53,13 +55,19 @@ class Outgoing:
     number: int | None = None
 
 
+def is_never_urgent(_topic: str, _payload: bytes) -> bool:
+    """The default for processes whose messages are all equally important."""
+    return False
+
+
 class Outbox:
     """A FIFO send queue in which a retained message replaces a queued one on the same topic.
 
-    In a congested queue, the retained messages of node-pressure evictions go first.
+    In a congested queue, urgent retained messages go first.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, is_urgent: UrgencyTest = is_never_urgent) -> None:
+        self._is_urgent = is_urgent
         self._waiting: OrderedDict[str | int, Outgoing] = OrderedDict()
         self._events: OrderedDict[int, None] = OrderedDict()
         self._in_flight = 0
@@ -87,9 +95,7 @@ class Outbox:
             return
         if retain:
             self._add(topic, Outgoing(topic, payload, retain))
-            if len(self._waiting) > CONGESTED_LENGTH and (
-                NODE_PRESSURE in topic or NODE_PRESSURE.encode() in payload
-            ):
+            if len(self._waiting) > CONGESTED_LENGTH and self._is_urgent(topic, payload):
                 self._waiting.move_to_end(topic, last=False)
             return
         self._number += 1
@@ -127,9 +133,7 @@ class Outbox:
         self._finish_send()
 
     def requeue(self, outgoing: Outgoing) -> None:
-        """Put an unacknowledged message at the front of the queue, unless a newer one
-        replaced it.
-        """
+        """Put an unacknowledged message first in the queue, unless it has been replaced."""
         key = outgoing.topic if outgoing.number is None else outgoing.number
         if key not in self._waiting:
             self._waiting[key] = outgoing
@@ -160,9 +164,7 @@ def skip_validation(_delivery: Delivery) -> None:
 
 
 class Intake:
-    """Passes messages from the broker to local subscribers and repairs overwritten
-    retained topics.
-    """
+    """Passes the broker's messages to subscribers and repairs overwritten retained topics."""
 
     def __init__(
         self,
@@ -170,7 +172,7 @@ class Intake:
         ledger: RevisionLedger,
         outbox: Outbox,
         presence: Presence | None,
-        outranked: ConflictHandler,
+        on_conflict: ConflictHandler,
         *,
         validate: ValidationHandler = skip_validation,
     ) -> None:
@@ -178,7 +180,7 @@ class Intake:
         self._ledger = ledger
         self._outbox = outbox
         self._presence = presence
-        self._outranked = outranked
+        self._on_conflict = on_conflict
         self._validate = validate
         self._unconfirmed: set[str] = set()
         self._superseded: dict[str, bytes] = {}
@@ -211,7 +213,7 @@ class Intake:
         """Handle one message from the broker."""
         if listed:
             self.listed_at = asyncio.get_running_loop().time()
-        parsed = topics.place(topic)
+        parsed = topics.parse(topic)
         if parsed is None:
             self._handle_external(topic, payload, listed=listed)
             return
@@ -265,7 +267,7 @@ class Intake:
 
     def _handle_external(self, topic: str, payload: bytes, *, listed: bool) -> None:
         """Forward a workload's message or a bridge's state to listeners, without retaining it."""
-        if topics.is_outside(topic) or bridge_topics.is_state(topic):
+        if topics.is_external(topic) or bridge_topics.is_state(topic):
             delivery = Delivery(topic=topic, payload=payload, listed=listed)
             self._router.incoming(delivery, retain=False)
 
@@ -277,7 +279,7 @@ class Intake:
             and any(topics.matches(topic_filter, topic) for topic_filter in filters)
         ]
 
-    def _is_sole_writer(self, parsed: Place[Any]) -> bool:
+    def _is_sole_writer(self, parsed: ParsedTopic[Any]) -> bool:
         """Return whether this process is the only one allowed to publish on the topic.
 
         Always false for resource usage observations, which users may also publish.
@@ -287,7 +289,9 @@ class Intake:
         identity = self._presence.member
         return parsed.node == identity.node and parsed.kind.writer in identity.roles
 
-    def _forward(self, parsed: Place[Any], topic: str, payload: bytes, *, listed: bool) -> None:
+    def _forward(
+        self, parsed: ParsedTopic[Any], topic: str, payload: bytes, *, listed: bool
+    ) -> None:
         self._unconfirmed.discard(topic)
         delivery = Delivery(topic=topic, payload=payload, listed=listed)
         self._router.incoming(delivery, retain=listed or _should_retain(parsed, payload))
@@ -313,7 +317,7 @@ class Intake:
             self.complete.set()
 
     def _handle_owned(
-        self, parsed: Place[Any], topic: str, payload: bytes, *, listed: bool
+        self, parsed: ParsedTopic[Any], topic: str, payload: bytes, *, listed: bool
     ) -> None:
         current = self._router.retained.get(topic, b"")
         if payload == current:
@@ -327,7 +331,7 @@ class Intake:
                 self._router.disown(topic)
                 self._forward(parsed, topic, payload, listed=listed)
                 return
-            keeps_topic = self._outranked(parsed, revision)
+            keeps_topic = self._on_conflict(parsed, revision)
         if listed:
             if parsed.kind is topics.DECISION and payload:
                 self._superseded[topic] = payload
@@ -352,7 +356,7 @@ class Intake:
             self._outbox.put(topic, self._router.retained.get(topic, b""), retain=True)
 
 
-def _should_retain(parsed: Place[Any], payload: bytes) -> bool:
+def _should_retain(parsed: ParsedTopic[Any], payload: bytes) -> bool:
     """Infer whether to retain a live message, since the broker clears its retain flag.
 
     Events are never retained. Neither is an observation without `pods`, which is a partial update

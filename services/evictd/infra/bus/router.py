@@ -102,9 +102,7 @@ class Bus(Protocol):
         ...
 
     def attach(self, listener: Listener) -> None:
-        """Subscribe a listener: deliver retained messages, call `listed`, then deliver live
-        messages.
-        """
+        """Subscribe a listener: deliver retained messages, call `listed`, then live ones."""
         ...
 
     def detach(self, listener: Listener) -> None:
@@ -136,13 +134,13 @@ class Router:
         self.uncached = ByteBudget(CACHE_BYTES_MAX)
         """Retained topics whose payloads did not fit in `retained`."""
         self._listeners: list[tuple[Listener, re.Pattern[str]]] = []
-        self._mirror: BrokerLink | None = None
+        self._link: BrokerLink | None = None
 
-    def mirror(self, mirror: BrokerLink) -> None:
+    def attach_link(self, link: BrokerLink) -> None:
         """Attach a broker link, which then receives every message published in this process."""
-        self._mirror = mirror
+        self._link = link
         for listener, _ in self._listeners:
-            mirror.interested(listener.filters)
+            link.interested(listener.filters)
 
     def publish(
         self, topic: str, payload: bytes, *, retain: bool, publisher: Listener | None = None
@@ -153,12 +151,12 @@ class Router:
             self._retain(topic, payload)
             self._claim(topic, cleared=not payload)
         self._dispatch(Delivery(topic=topic, payload=payload), exclude=publisher)
-        if self._mirror is not None:
-            self._mirror.outgoing(topic, payload, retain=retain)
+        if self._link is not None:
+            self._link.outgoing(topic, payload, retain=retain)
 
     def relay(self, topic: str, payload: bytes, *, retain: bool) -> None:
-        if self._mirror is not None:
-            self._mirror.outgoing(topic, payload, retain=retain)
+        if self._link is not None:
+            self._link.outgoing(topic, payload, retain=retain)
         self.incoming(Delivery(topic=topic, payload=payload), retain=retain)
 
     def incoming(self, delivery: Delivery, *, retain: bool) -> None:
@@ -184,10 +182,10 @@ class Router:
             if pattern.fullmatch(topic):
                 listener.deliver(Delivery(topic=topic, payload=payload, listed=True))
         self._listeners.append((listener, pattern))
-        if self._mirror is None:
+        if self._link is None:
             listener.listed(RetainedSnapshot(authoritative=True))
         else:
-            self._mirror.interested(listener.filters)
+            self._link.interested(listener.filters)
 
     def detach(self, listener: Listener) -> None:
         self._listeners = [entry for entry in self._listeners if entry[0] is not listener]

@@ -24,8 +24,7 @@ from aiomqtt import Client, MqttError
 from evictd.core import bridge_topics
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.infra.bus.address import Address
-from evictd.infra.bus.connection_check import is_probe_topic
-from evictd.infra.bus.mqtt import SubscriptionRefusedError, connect, receive, subscribe
+from evictd.infra.bus.client import SubscriptionRefusedError, connect, receive, subscribe
 from evictd.infra.bus.presence import read_status
 from evictd.infra.bus.receive_queue import ReceiveQueue
 from evictd.infra.concurrency import DECODE_ERRORS
@@ -39,7 +38,13 @@ STATUSES_MAX = 20_000
 
 _WORKERS = (ALL, Role.EVALUATOR, Role.COLLECTOR)
 _NOTICES = topics.EVENT.everywhere(worker=Role.EVALUATOR, reason=REASON)
-_INPUTS = (topics.OBSERVATION, topics.REQUEST, topics.REPORT, topics.REGISTRATION, topics.WISH)
+_INPUTS = (
+    topics.OBSERVATION,
+    topics.REQUEST,
+    topics.REPORT,
+    topics.REGISTRATION,
+    topics.OPERATOR_COMMAND,
+)
 
 log = structlog.get_logger(__name__)
 
@@ -68,12 +73,10 @@ class TopicMonitor:
                 stopping.set()
 
     def inspect(self, topic: str, payload: bytes) -> None:
-        """Publish a `MessageIgnored` event if a message's topic is unknown or its node has no
-        worker.
-        """
-        parsed_topic = topics.place(topic)
+        """Publish `MessageIgnored` if a message's topic is unknown or its node has no worker."""
+        parsed_topic = topics.parse(topic)
         if parsed_topic is None:
-            if payload and not is_probe_topic(topic) and bridge_topics.parse(topic) is None:
+            if payload and not _is_probe_topic(topic) and bridge_topics.parse(topic) is None:
                 self._notices.publish(topic, "UnknownTopic", _suggest_topic(topic[:400]))
         elif parsed_topic.kind is topics.WORKER:
             self._track_worker(parsed_topic.node, parsed_topic.names["worker"], payload)
@@ -143,3 +146,8 @@ def _suggest_topic(topic: str) -> str:
             path = next(kind.path for kind in _INPUTS if kind.levels[0] in similar)
             return f"unknown topic; did you mean {ROOT}/{{node}}/{path}?"
     return "unknown topic; docs/protocol.md lists all topics"
+
+
+def _is_probe_topic(topic: str) -> bool:
+    """Return whether `evictd doctor` publishes its test message on this topic."""
+    return topic.startswith(f"{topics.ROOT}/doctor-") and topic.endswith("/trial")

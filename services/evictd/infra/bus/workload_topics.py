@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from evictd.infra.bus.router import Bus, Delivery, RetainedSnapshot
-from evictd_schemas.topics import is_outside
+from evictd_schemas.topics import is_external
 
 EXTERNAL_PAYLOAD_BYTES_MAX = 16_384
 """Longer payloads are truncated to this size plus one byte, so the reader can detect it."""
@@ -24,7 +24,7 @@ def filter_problem(topic_filter: str) -> str | None:
     if not _is_sendable(topic_filter):
         return f"a topic filter must have 1 to {TOPIC_BYTES_MAX} bytes and no NUL character"
     *upper, last = topic_filter.split("/")
-    if not is_outside(topic_filter) or topic_filter.startswith(("+", "#")):
+    if not is_external(topic_filter) or topic_filter.startswith(("+", "#")):
         return (
             "the filter matches topics reserved for evictd or the broker; use a different "
             "first level"
@@ -89,16 +89,17 @@ class ExternalTopics:
     def filters(self) -> Sequence[str]:
         return self._filters
 
-    def say(self, topic: str, payload: bytes) -> None:
-        """Publish with QoS 1, not retained. Raises `ValueError` if the topic is invalid or
-        reserved.
+    def publish(self, topic: str, payload: bytes) -> None:
+        """Publish with QoS 1, not retained.
+
+        Raises `ValueError` if the topic is invalid or reserved.
         """
-        if not is_outside(topic) or not _is_sendable(topic):
+        if not is_external(topic) or not _is_sendable(topic):
             raise ValueError(f"{topic!r} is not a valid external topic")
         self._bus.publish(topic, payload, retain=False, publisher=self)
 
     @contextmanager
-    def hear(self, topic: str) -> Iterator[TopicSubscription]:
+    def subscribe(self, topic: str) -> Iterator[TopicSubscription]:
         """Subscribe to a topic for the duration of the `with` block. It must match `filters`."""
         subscription = TopicSubscription()
         self._subscriptions.setdefault(topic, []).append(subscription)
@@ -110,9 +111,7 @@ class ExternalTopics:
                 del self._subscriptions[topic]
 
     def deliver(self, delivery: Delivery) -> None:
-        """Pass a message to its topic's subscribers, ignoring retained ones, which are stale
-        replies.
-        """
+        """Pass a message to its subscribers, ignoring retained ones, which are stale."""
         if delivery.listed or not delivery.payload:
             return
         for subscription in self._subscriptions.get(delivery.topic, ()):

@@ -48,10 +48,8 @@ class Row(Generic[S, E]):
 
 
 def is_recorded(topic: str) -> bool:
-    """Return whether this topic's retained message is also saved on disk in case the broker loses
-    it.
-    """
-    parsed_topic = topics.place(topic)
+    """Return whether the journal keeps this retained message, in case the broker loses it."""
+    parsed_topic = topics.parse(topic)
     return parsed_topic is not None and parsed_topic.kind in RECORDED_TOPICS
 
 
@@ -155,8 +153,9 @@ class Codec(Generic[S, E]):
         self._published = msgspec.json.Decoder(_Published)
 
     def write(self, state: S | None, effects: Sequence[E]) -> tuple[bytes | None, bytes]:
-        """Encode a worker's state and pending actions as JSON for storage. A None state
-        stays None.
+        """Encode a worker's state and pending actions as JSON for storage.
+
+        A None state stays None.
         """
         return None if state is None else msgspec.json.encode(state), msgspec.json.encode(effects)
 
@@ -177,7 +176,7 @@ class Codec(Generic[S, E]):
 
 def read_message(topic: str, text: bytes | Raw) -> Any:
     """Decode a stored message using its topic's schema. Raises one of `ROW_DECODE_ERRORS`."""
-    parsed_topic = topics.place(topic)
+    parsed_topic = topics.parse(topic)
     if parsed_topic is None:
         raise ValueError(f"{topic!r} is not an evictd topic")
     return msgspec.json.decode(text, type=parsed_topic.kind.message)

@@ -17,6 +17,7 @@ from typing import Any, Generic, Self, TypeVar
 import msgspec
 import structlog
 
+from evictd.core.bounded import drop_oldest
 from evictd.core.effects import Emit, OwnedMessage, SaveToHistory, without_revision
 from evictd.infra.bus.retained_loss_detection import Revision
 from evictd.infra.concurrency import cancel_and_wait
@@ -115,7 +116,7 @@ class SqliteJournal(Generic[S, E]):
         await self._decode("history", await self._in_thread(self._store.history), _check_history)
         self.damage = await self._in_thread(self._store.describe_damage)
         self.former_epoch = await self._in_thread(self._store.epoch)
-        self.known = await self._in_thread(self._store.marks)
+        self.known = await self._in_thread(self._store.revisions)
         # Start the checkpoint thread now, because the host may run out of PIDs later.
         await self._in_thread(lambda: None, self._checkpoint_thread)
         self._maintenance = asyncio.create_task(self._run_maintenance())
@@ -180,12 +181,12 @@ class SqliteJournal(Generic[S, E]):
                 self._finished[row.key] = time.monotonic()
         await self._wait_for_write()
 
-    def note(self, marks: Mapping[str, Revision | None], epoch: int | None = None) -> None:
+    def note(self, revisions: Mapping[str, Revision | None], epoch: int | None = None) -> None:
         """Queue a write of each topic's broker-acknowledged message version, without waiting.
 
-        `epoch`, if given, is this process's generation number and is saved too.
+        This process's `epoch`, if given, is saved too.
         """
-        self._pending.revisions.update(marks)
+        self._pending.revisions.update(revisions)
         if epoch is not None:
             self._pending.epoch = epoch
         if self._pending:
@@ -214,8 +215,9 @@ class SqliteJournal(Generic[S, E]):
             writing.result()  # Disk errors are retried, so this raises only for a bug.
 
     async def _write(self) -> None:
-        """Write until no changes are pending. A failed batch is merged with newer ones
-        and retried.
+        """Write until no changes are pending.
+
+        A failed batch is merged with newer ones and retried.
         """
         while self._pending:
             batch, self._pending = self._pending, _Batch()
@@ -260,8 +262,7 @@ class SqliteJournal(Generic[S, E]):
                 uid = effect.eviction.metadata.uid
                 text = msgspec.json.encode(effect.eviction)
                 history[uid] = HistoryEntry(uid=uid, seconds=time.time(), message=text)
-        while len(history) > HISTORY_MAX:
-            del history[next(iter(history))]
+        drop_oldest(history, HISTORY_MAX)
         remaining = tuple(effect for effect in row.effects if not isinstance(effect, SaveToHistory))
         return row if len(remaining) == len(row.effects) else replace(row, effects=remaining)
 

@@ -197,22 +197,20 @@ class Store:
         """Return the saved retained messages as JSON, by topic."""
         return dict(self._fetch_all("SELECT topic, message FROM records"))
 
-    def marks(self) -> dict[str, Revision]:
+    def revisions(self) -> dict[str, Revision]:
         """Return the last revision that the broker acknowledged for each of the worker's topics."""
         rows = self._fetch_all("SELECT topic, epoch, rev FROM marks")
         return {topic: Revision(epoch=epoch, rev=rev) for topic, epoch, rev in rows}
 
     def epoch(self) -> int:
-        """Return the generation number that the previous process run saved, or 0 if there
-        is none.
-        """
+        """Return the epoch that the previous run saved, or 0."""
         rows = self._fetch_all("SELECT value FROM facts WHERE name = 'epoch'")
         return int(rows[0][0]) if rows else 0
 
     def write(
         self,
         rows: Iterable[EncodedRow],
-        marks: Mapping[str, Revision | None],
+        revisions: Mapping[str, Revision | None],
         epoch: int | None,
         history: Iterable[HistoryEntry] = (),
         records: Mapping[str, bytes | None] | None = None,
@@ -230,13 +228,13 @@ class Store:
                 "INSERT OR REPLACE INTO marks (topic, epoch, rev) VALUES (?, ?, ?)",
                 [
                     (topic, revision.epoch, revision.rev)
-                    for topic, revision in marks.items()
+                    for topic, revision in revisions.items()
                     if revision
                 ],
             )
             connection.executemany(
                 "DELETE FROM marks WHERE topic = ?",
-                [(topic,) for topic, revision in marks.items() if revision is None],
+                [(topic,) for topic, revision in revisions.items() if revision is None],
             )
             if epoch is not None:
                 connection.execute("INSERT OR REPLACE INTO facts VALUES ('epoch', ?)", (epoch,))
@@ -246,9 +244,7 @@ class Store:
                 _write_record(connection, topic, message)
 
     def forget(self, keys: Iterable[str]) -> None:
-        """Delete the journal rows with these keys if they are finished, that is, `state`
-        is NULL.
-        """
+        """Delete the rows with these keys if they are finished (`state` is NULL)."""
         with self._require_connection() as connection:
             connection.executemany(
                 "DELETE FROM rows WHERE key = ? AND state IS NULL", [(key,) for key in keys]

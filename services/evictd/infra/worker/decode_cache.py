@@ -5,7 +5,7 @@ from typing import Any
 
 from evictd.core.validation.decoding import Decoded, decode
 from evictd.infra.bus import Delivery
-from evictd_schemas.topics import Place
+from evictd_schemas.topics import ParsedTopic
 
 
 class _SharedDecoder:
@@ -16,7 +16,7 @@ class _SharedDecoder:
         self.published: tuple[bytes | None, Decoded] = (None, Decoded())
         """The last large message that this process encoded. It is validated but not decoded."""
 
-    def decode(self, parsed_topic: Place[Any], delivery: Delivery, now: datetime) -> Decoded:
+    def decode(self, parsed_topic: ParsedTopic[Any], delivery: Delivery, now: datetime) -> Decoded:
         payload, decoded = self.published
         if delivery.payload is payload and parsed_topic.kind.message is type(decoded.message):
             return decoded

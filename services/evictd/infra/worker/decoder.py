@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from hashlib import blake2b
 from typing import Any
 
+from evictd.core.bounded import store_recent
 from evictd.core.effects import (
     emit,
 )
@@ -24,7 +25,7 @@ from evictd.infra.limits import TokenBucket
 from evictd.infra.worker.decode_cache import SHARED_DECODER
 from evictd.infra.worker.publisher import Publisher
 from evictd_schemas import topics
-from evictd_schemas.topics import PAYLOAD_BYTES_MAX, Place, Role, segment_problem
+from evictd_schemas.topics import PAYLOAD_BYTES_MAX, ParsedTopic, Role, segment_problem
 
 TOPICS_MAX = 20_000
 """Number of topics whose revision is tracked. The least recently updated is dropped first."""
@@ -53,7 +54,7 @@ REVISIONED_TOPICS = (
 )
 """Topics that only evictd's workers write, and whose messages carry `epoch` and `rev`."""
 
-Validator = Callable[[Place[Any], Any], Sequence[Problem]]
+Validator = Callable[[ParsedTopic[Any], Any], Sequence[Problem]]
 """Checks the values in a decoded message and returns the problems found."""
 
 
@@ -62,8 +63,6 @@ class RevisionTracker:
 
     def __init__(self) -> None:
         self._revisions: OrderedDict[str, tuple[int, int]] = OrderedDict()
-        self.ignored = 0
-        """Number of messages dropped as outdated or duplicate."""
 
     def is_newer(self, topic: str, message: Any) -> bool:
         """Return whether to accept a message on a topic that third parties may write.
@@ -75,7 +74,6 @@ class RevisionTracker:
             self._revisions.pop(topic, None)
             return True
         if revision <= self._revisions.get(topic, UNNUMBERED):
-            self.ignored += 1
             return False
         self._remember(topic, revision)
         return True
@@ -91,16 +89,12 @@ class RevisionTracker:
         if revision == UNNUMBERED:
             return False
         if revision < self._revisions.get(topic, UNNUMBERED):
-            self.ignored += 1
             return True
         self._remember(topic, revision)
         return False
 
     def _remember(self, topic: str, revision: tuple[int, int]) -> None:
-        self._revisions[topic] = revision
-        self._revisions.move_to_end(topic)
-        if len(self._revisions) > TOPICS_MAX:
-            self._revisions.popitem(last=False)
+        store_recent(self._revisions, topic, revision, TOPICS_MAX)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -111,7 +105,7 @@ class DecodedMessage:
     subscribing.
     """
 
-    place: Place[Any]
+    place: ParsedTopic[Any]
     message: Any
     listed: bool
     is_shorthand: bool = False
@@ -145,10 +139,11 @@ class MessageDecoder:
         """Number of invalid messages received since startup."""
 
     def open(self, delivery: Delivery) -> DecodedMessage | None:
-        """Decode and validate a message. Return None if it is invalid, outdated or on an unknown
-        topic.
+        """Decode and validate a message.
+
+        Return None if it is invalid, outdated or on an unknown topic.
         """
-        parsed_topic = topics.place(delivery.topic)
+        parsed_topic = topics.parse(delivery.topic)
         if parsed_topic is None:
             return None
         if not delivery.payload:
@@ -170,13 +165,8 @@ class MessageDecoder:
             is_shorthand=decoded.is_shorthand,
         )
 
-    @property
-    def outdated(self) -> int:
-        """Number of messages dropped because a newer revision had already arrived."""
-        return self._revisions.ignored
-
     def reject(
-        self, parsed_topic: Place[Any], delivery: Delivery, problems: Sequence[Problem]
+        self, parsed_topic: ParsedTopic[Any], delivery: Delivery, problems: Sequence[Problem]
     ) -> None:
         """Count an invalid MQTT message and report its errors in a `MessageRejected` event.
 
@@ -210,7 +200,7 @@ class MessageDecoder:
             time=now.utc,
             about=delivery.topic,
             transition=f"{digest.hex()} {now.utc.timestamp() // period_seconds:.0f}",
-            figures={
+            details={
                 "topic": delivery.topic,
                 "field": first.field,
                 "problems": [{"field": item.field, "reason": item.reason} for item in problems],
@@ -219,7 +209,7 @@ class MessageDecoder:
         )
         self._publisher.emit(effect.topic, effect.event)
 
-    def _decode(self, parsed_topic: Place[Any], delivery: Delivery) -> Decoded:
+    def _decode(self, parsed_topic: ParsedTopic[Any], delivery: Delivery) -> Decoded:
         payload, now = delivery.payload, self._clock.now().utc
         for level in parsed_topic.names.values():
             if (problem := segment_problem(level)) is not None:
@@ -255,10 +245,7 @@ class MessageDecoder:
         if not self._rate_limit.take(now.boot_seconds):
             self._suppressed += 1
             return True
-        self._rejected_at[digest] = now.boot_seconds
-        self._rejected_at.move_to_end(digest)
-        if len(self._rejected_at) > REJECTIONS_MAX:
-            self._rejected_at.popitem(last=False)
+        store_recent(self._rejected_at, digest, now.boot_seconds, REJECTIONS_MAX)
         return False
 
 

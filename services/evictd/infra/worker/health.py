@@ -19,7 +19,7 @@ from evictd.infra.clock import Clock
 from evictd.infra.journal.sqlite import SqliteJournal
 from evictd.infra.reload_requests import Reloader
 from evictd.infra.worker.inbox import Inbox
-from evictd_schemas import Wish
+from evictd_schemas import OperatorCommand
 from evictd_schemas.topics import Role
 
 HEARTBEAT_SECONDS = 1.0
@@ -75,9 +75,7 @@ class Liveness:
         ]
 
     async def beat(self) -> list[str]:
-        """Sleep for one heartbeat, update the lag and liveness files, and return the live
-        workers.
-        """
+        """Sleep for a heartbeat, update the lag and liveness files, and return live workers."""
         loop = asyncio.get_running_loop()
         due_seconds = loop.time() + HEARTBEAT_SECONDS
         await asyncio.sleep(HEARTBEAT_SECONDS)
@@ -170,7 +168,7 @@ class SystemdNotifier:
 class StatisticsReporter(Protocol):
     """A worker that adds its own statistics to the worker status message."""
 
-    def figures(self) -> Mapping[str, float]:
+    def statistics(self) -> Mapping[str, float]:
         """Return the worker's statistics, keyed by human-readable name."""
         ...
 
@@ -179,7 +177,7 @@ class StatisticsReporter(Protocol):
 class ProblemReporter(Protocol):
     """A worker that reports slow or failing dependencies in the worker status message."""
 
-    def troubles(self) -> Sequence[str]:
+    def problems(self) -> Sequence[str]:
         """Describe the current problems, using the same text for as long as each one lasts."""
         ...
 
@@ -197,7 +195,7 @@ class ReadinessReporter(Protocol):
 class HoldFileReporter(Protocol):
     """A worker that obeys the hold file, and lists its holds in the worker status message."""
 
-    def list_file_holds(self) -> tuple[Wish, ...] | None:
+    def list_file_holds(self) -> tuple[OperatorCommand, ...] | None:
         """Return the unexpired holds, or None if the file has not been read."""
         ...
 
@@ -234,7 +232,7 @@ class Health:
             problems.append(broker_problem)
         for worker in self.workers.values():
             if isinstance(worker, ProblemReporter):
-                problems += worker.troubles()[:WORKER_PROBLEMS_MAX]
+                problems += worker.problems()[:WORKER_PROBLEMS_MAX]
         return "; ".join(problems)
 
     def find_unready(self) -> dict[str, str]:
@@ -254,12 +252,12 @@ class Health:
             return "no connection to the broker"
         return "the broker is not responding" if self.link.stalled else ""
 
-    def list_file_holds(self) -> tuple[Wish, ...] | None:
+    def list_file_holds(self) -> tuple[OperatorCommand, ...] | None:
         """Return the holds in the hold file, or None if no worker of this process has read it."""
         responder = self.workers.get(Role.RESPONDER)
         return responder.list_file_holds() if isinstance(responder, HoldFileReporter) else None
 
-    def figures(self) -> dict[str, float]:
+    def statistics(self) -> dict[str, float]:
         """Return delays in seconds, queue lengths and counts of dropped messages."""
         statistics: dict[str, float] = {"loop": round(self.liveness.loop_lag_seconds, 3)}
         for role, journal in self.journals.items():
@@ -273,5 +271,7 @@ class Health:
             statistics[f"{name} overflowed"] = inbox.overflowed
         for role, worker in self.workers.items():
             if isinstance(worker, StatisticsReporter):
-                statistics |= {f"{role} {name}": value for name, value in worker.figures().items()}
+                statistics |= {
+                    f"{role} {name}": value for name, value in worker.statistics().items()
+                }
         return statistics

@@ -37,26 +37,26 @@ class Inbox(Generic[G]):
         self._ready = asyncio.Event()
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self._closed = False
-        self.pressing: set[str] = set()
+        self.urgent_keys: set[str] = set()
         """Keys that are processed before all others. Keep this small: every batch scans it."""
         self.busy_since: float | None = None
         """Boot time at which the worker took its current batch, or None while it is idle."""
         self.overflowed = 0
         """Number of inputs dropped because the inbox was full."""
 
-    def feed(self, key: str, given: G | Tick, slot: Hashable = None) -> None:
+    def feed(self, key: str, update: G | Tick, slot: Hashable = None) -> None:
         """Queue an input for the object `key`, replacing any queued input of the same type.
 
         If `slot` is given, it is compared instead of the type.
         """
         items = self._waiting.setdefault(key, {})
-        effective_slot = cast("Hashable", type(given) if slot is None else slot)
+        effective_slot = cast("Hashable", type(update) if slot is None else slot)
         if items.pop(effective_slot, None) is None:
             if self._size >= ITEMS_MAX:
                 self.overflowed += 1
                 return
             self._size += 1
-        items[effective_slot] = given
+        items[effective_slot] = update
         self._ready.set()
 
     def wake_at(self, key: str, boot_seconds: float) -> None:
@@ -104,7 +104,7 @@ class Inbox(Generic[G]):
 
     def _take_batch(self) -> list[tuple[str, G | Tick]]:
         """Dequeue the inputs of urgent keys or, if there are none, of the longest waiting ones."""
-        urgent = [key for key in self.pressing if key in self._waiting]
+        urgent = [key for key in self.urgent_keys if key in self._waiting]
         keys = tuple(islice(urgent or self._waiting, BATCH_KEYS_MAX))
         batch = [(key, item) for key in keys for item in self._waiting.pop(key).values()]
         self._size -= len(batch)

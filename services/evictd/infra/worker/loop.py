@@ -30,8 +30,7 @@ async def run_steps(
     *,
     needs_commit: Callable[[Row[S, E]], bool] = lambda _row: True,
 ) -> None:
-    """Run a worker's main loop: apply `step` to each input, save the new state, perform its
-    actions.
+    """Apply `step` to each input, save the new state and perform the effects.
 
     First restores the saved state and replays its pending actions. Returns when the inbox is
     closed.

@@ -72,7 +72,7 @@ class NodeOwnership:
         return (WORKER.everywhere(),)
 
     def deliver(self, delivery: Delivery) -> None:
-        parsed_topic = topics.place(delivery.topic)
+        parsed_topic = topics.parse(delivery.topic)
         if parsed_topic is None or parsed_topic.node == self._local_node:
             return
         worker = parsed_topic.names["worker"]
@@ -84,9 +84,7 @@ class NodeOwnership:
             self._record_machine(parsed_topic.node, worker, status.machine)
 
     def listed(self, listing: RetainedSnapshot) -> None:
-        """Ignore the notification that all retained messages have arrived; each is
-        already handled.
-        """
+        """Do nothing: each retained message is already handled."""
 
     def leave(self, node: str) -> None:
         """Stop serving a remote node because another process serves it."""
@@ -115,8 +113,7 @@ class NodeOwnership:
         return self._rules_by_kind(node, kind)
 
     def _record_machine(self, node: str, worker: str, machine: str | None) -> None:
-        """Remember which machine a demo-named node's worker runs on, in order to recognize real
-        hosts.
+        """Remember the machine of a demo-named node's worker, to recognize real hosts.
 
         None removes the entry, because the worker's status message was cleared.
         """
@@ -131,9 +128,7 @@ class NodeOwnership:
             self._machines[node] = machines
 
     def _update_worker(self, node: str, worker: str, status: WorkerStatus) -> None:
-        """Record whether a worker is online, ignoring outdated statuses such as a late
-        MQTT will.
-        """
+        """Record whether a worker is online, ignoring outdated statuses such as a late will."""
         revision = Revision(epoch=status.epoch, rev=status.connection)
         if revision < self._live.get(node, {}).get(worker, revision):
             return

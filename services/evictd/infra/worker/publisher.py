@@ -77,8 +77,7 @@ class Publisher:
         epoch.on_raise(self.republish)
 
     async def perform(self, key: str, effect: BusEffect) -> None:
-        """Carry out an action that a worker requested: publish, clear a retained topic or set a
-        timer.
+        """Perform effects: publish, clear a retained topic or set a timer.
 
         `key` identifies the object, such as a node, that the timer is for.
         """
@@ -121,7 +120,7 @@ class Publisher:
 
         Numbering starts at the epoch, so it keeps increasing across restarts.
         """
-        parsed_topic = topics.place(topic)
+        parsed_topic = topics.parse(topic)
         node = parsed_topic.node if parsed_topic is not None else event.source
         text = f"{event.data.get('reason')} on {node}: {event.data.get('message')}"
         LOGGER.log(_log_level(event), "%s", sanitize_text(text))

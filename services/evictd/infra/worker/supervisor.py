@@ -6,9 +6,9 @@ crashes, the whole process exits.
 
 import asyncio
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence, Set
 from contextlib import AsyncExitStack, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Protocol, runtime_checkable
@@ -19,22 +19,19 @@ import structlog
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind
 from evictd.core.errors import Bug, EvictdError, HostError
-from evictd.infra.bus import Delivery, Router
+from evictd.infra.bus import Delivery, Listener, Router
 from evictd.infra.bus.address import Address
-from evictd.infra.bus.demo_message_queue import DemoRouter
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.bus.presence import Presence, ProcessIdentity, output_filters
 from evictd.infra.bus.retained_loss_detection import Revision
 from evictd.infra.bus.unknown_topic_monitor import TopicMonitor
 from evictd.infra.clock import Clock, SystemClock
 from evictd.infra.concurrency import in_thread, leaf_exceptions, wait_for_stop_signal
-from evictd.infra.event_log import EventLog
 from evictd.infra.gc_tuning import raise_gc_threshold
 from evictd.infra.ignored_message_events import Notices
 from evictd.infra.journal.interface import Journal, MemoryJournal
 from evictd.infra.journal.sqlite import SqliteJournal
 from evictd.infra.logs import write_in_background
-from evictd.infra.pressure_log import PressureLog
 from evictd.infra.reload_requests import Reloader, ReloadRequests
 from evictd.infra.revision_counter import Epoch, first_epoch
 from evictd.infra.worker.context import WorkerContext
@@ -43,7 +40,7 @@ from evictd.infra.worker.health import Health, Liveness, SystemdNotifier
 from evictd.infra.worker.inbox import Inbox
 from evictd.infra.worker.node_ownership import NodeOwnership
 from evictd_schemas import topics
-from evictd_schemas.topics import ALL, Place, Role
+from evictd_schemas.topics import ALL, ParsedTopic, Role
 
 WORKER_SHUTDOWN_SECONDS = 2.0
 """Time a worker gets to finish its current batch at shutdown.
@@ -79,7 +76,7 @@ class Worker(Protocol):
 class ValidatingWorker(Protocol):
     """A worker that publishes `MessageRejected` for invalid messages on some topics."""
 
-    reception: MessageDecoder
+    decoder: MessageDecoder
 
 
 @runtime_checkable
@@ -113,6 +110,30 @@ class WorkerSpec:
     home_only: bool = False
 
 
+class Recorder(Listener, Protocol):
+    """A listener that stores messages in the background."""
+
+    async def run(self) -> None:
+        """Write the received messages until cancelled."""
+        ...
+
+
+class Extensions:
+    """The parts of a process that depend on what messages mean. These defaults add nothing."""
+
+    def build_router(self, rules: Callable[[str], Rules | None], roles: Set[Role]) -> Router:  # noqa: ARG002
+        """Return the router of a process that serves other nodes besides its own."""
+        return Router()
+
+    def build_recorders(self, process: "Process", spec: WorkerSpec) -> Sequence[Recorder]:  # noqa: ARG002
+        """Return the recorders that run beside a worker."""
+        return ()
+
+    def is_urgent(self, topic: str, payload: bytes) -> bool:  # noqa: ARG002
+        """Return whether a retained message may overtake a backlog on its way to the broker."""
+        return False
+
+
 @dataclass(frozen=True, kw_only=True)
 class Process:
     """Settings of a worker process. If `address` is None, it runs without a broker."""
@@ -133,6 +154,7 @@ class Process:
     `rules`.
     """
     reloader: Reloader | None = None
+    extensions: Extensions = field(default_factory=Extensions)
 
     def scope(self, spec: WorkerSpec) -> str:
         """Return the node segment of a worker's topic filters: the local node's name or `+`."""
@@ -183,9 +205,11 @@ class _Supervisor:
         previous_epochs = [journal.former_epoch for journal in journals.values()]
         self._epoch = Epoch(first_epoch(time.time_ns() // 1_000_000, *previous_epochs))
         self._ownership = NodeOwnership(process.node, process.rules, process.rules_by_kind)
-        evaluates = any(spec.role is Role.EVALUATOR for spec in specs)
+        roles = {spec.role for spec in specs}
         self._router = (
-            DemoRouter(self._ownership.rules, evaluates=evaluates) if self._served else Router()
+            process.extensions.build_router(self._ownership.rules, roles)
+            if self._served
+            else Router()
         )
         self._inboxes = {spec.role.value: Inbox[Any](clock) for spec in specs}
         self._liveness = Liveness(process.runtime_folder, self._inboxes, clock)
@@ -214,10 +238,9 @@ class _Supervisor:
                 background.start_soon(self._await_stop, stopping)
                 background.start_soon(self._send_heartbeats)
                 for spec in self._specs:
-                    if spec.role is Role.CONTROLLER:
-                        for recorder in self._build_recorders(spec):
-                            self._router.attach(recorder)
-                            background.start_soon(recorder.run)
+                    for recorder in self._process.extensions.build_recorders(self._process, spec):
+                        self._router.attach(recorder)
+                        background.start_soon(recorder.run)
                 if (reloader := self._process.reloader) is not None:
                     requests = ReloadRequests(self._process.node)
                     self._router.attach(requests)
@@ -235,10 +258,6 @@ class _Supervisor:
         finally:
             with suppress(HostError):  # Without a thread, the files are left to go stale.
                 await in_thread(self._liveness.close)
-
-    def _build_recorders(self, spec: WorkerSpec) -> tuple[EventLog | PressureLog, ...]:
-        directory, scope = self._process.state_folder, self._process.scope(spec)
-        return EventLog(directory, scope), PressureLog(directory, self._process.node, scope)
 
     async def _serve_reloads(self, reloader: Reloader, requests: ReloadRequests) -> None:
         while True:
@@ -289,7 +308,7 @@ class _Supervisor:
         self._stop.set()
 
     async def _send_heartbeats(self) -> None:
-        self._presence.read_statistics = self._health.figures
+        self._presence.read_statistics = self._health.statistics
         self._liveness.find_unready = self._health.find_unready
         self._notifier.notify(READY="1")
         while True:
@@ -342,8 +361,9 @@ class _Supervisor:
             self._presence,
             filters=[name for spec in self._specs for name in self._output_filters(spec)],
             known=known,
-            outranked=self._resolve_conflict,
+            on_conflict=self._resolve_conflict,
             validate=self._validate_only,
+            is_urgent=self._process.extensions.is_urgent,
         )
 
     def _build_context(self, spec: WorkerSpec) -> WorkerContext[Any, Any, Any]:
@@ -373,9 +393,8 @@ class _Supervisor:
     def _output_filters(self, spec: WorkerSpec) -> Sequence[str]:
         return output_filters(spec.role, self._process.scope(spec))
 
-    def _resolve_conflict(self, parsed_topic: Place[Any], revision: Revision) -> bool:
-        """Handle another process publishing a newer message on one of this process's retained
-        topics.
+    def _resolve_conflict(self, parsed_topic: ParsedTopic[Any], revision: Revision) -> bool:
+        """Handle a newer message from another process on one of this process's topics.
 
         For the local node, raise this process's message version and return True to overwrite the
         message. For any other node, stop handling that node and return False.
@@ -389,7 +408,7 @@ class _Supervisor:
         )
         self._ownership.leave(parsed_topic.node)
         for topic in tuple(self._router.own):
-            owned = topics.place(topic)
+            owned = topics.parse(topic)
             if owned is not None and owned.node == parsed_topic.node:
                 self._router.disown(topic)
         return False
@@ -399,21 +418,19 @@ class _Supervisor:
 
         The message is otherwise ignored.
         """
-        parsed_topic = topics.place(delivery.topic)
+        parsed_topic = topics.parse(delivery.topic)
         if parsed_topic is None or parsed_topic.kind.judge is None:
             return
         validator = self._workers.get(parsed_topic.kind.judge)
         if isinstance(validator, ValidatingWorker):
-            validator.reception.open(delivery)
+            validator.decoder.open(delivery)
 
     def _save_epoch(self) -> None:
         for journal in self._journals.values():
             journal.note({}, self._epoch.epoch)
 
     def _save_revisions(self) -> None:
-        """Save the message versions that the broker acknowledged, to detect data loss after a
-        restart.
-        """
+        """Save the revisions that the broker acknowledged, to detect loss after a restart."""
         changes = {} if self._link is None else self._link.ledger.take_changes()
         if not changes:
             return

@@ -33,14 +33,14 @@ from evictd.responder.builtin.policy.state import (
     OomKilled,
     ResponderEffect,
     ResponderInput,
-    ResponderState,
     Start,
     StartEnded,
     StopEnded,
+    StopState,
 )
 from evictd.responder.builtin.policy.stop_state_machine import check_mode
 from evictd.responder.builtin.restore import START_SECONDS, RestoreExecutor
-from evictd.responder.builtin.runtime_executor import NetworkReattacher, append_restart_summary
+from evictd.responder.builtin.runtime_executor import NetworkReattacher
 from evictd_schemas import (
     Eviction,
     Moment,
@@ -67,7 +67,7 @@ def urgency_of(eviction: Eviction | None) -> Urgency:
 
 
 class OrderTasks:
-    """Runs the evictor's Orders, such as a disk cleanup or workload restore, as background tasks.
+    """Runs the evictor's orders as background tasks.
 
     Each task publishes an OrderStatus. `boot_id` comes from the latest Observation, so that
     completion times are comparable with observation times.
@@ -90,7 +90,7 @@ class OrderTasks:
         self.boot_id: str | None = None
 
     def submit(self, name: str, order: Order | None, tasks: TaskGroup) -> None:
-        """Start a background task for an evictor's Order, such as a disk cleanup or restore.
+        """Start a background task for an order.
 
         A different running Order with the same name is cancelled. `order=None` cancels it and
         deletes its published status.
@@ -176,10 +176,10 @@ class RuntimeTasks:
 
     def __init__(
         self,
-        context: WorkerContext[ResponderState, ResponderInput, ResponderEffect],
+        context: WorkerContext[StopState, ResponderInput, ResponderEffect],
         reattacher: NetworkReattacher,
         hold_file: HoldFile,
-        states: Mapping[str, ResponderState],
+        states: Mapping[str, StopState],
     ) -> None:
         self._context = context
         self._executor = reattacher.executor
@@ -291,16 +291,7 @@ class RuntimeTasks:
     async def _start_if_allowed(self, effect: Start) -> StartOutcome:
         if (reason := self._check_mode()) is not None:
             return StartOutcome(result=StartResult.REFUSED, why=reason)
-        outcome = StartOutcome(
-            result=StartResult.FAILED, why=f"start timed out after {START_SECONDS:g} s"
-        )
-        with anyio.move_on_after(START_SECONDS):
-            outcome = await self._executor.start(effect.pod, effect.runtime_id)
-        if not outcome.runs:
-            return outcome
-        return append_restart_summary(
-            outcome, await self._reattacher.restart_dependents(effect.pod, effect.runtime_id)
-        )
+        return await self._reattacher.start(effect.pod, effect.runtime_id, START_SECONDS)
 
     async def _query_runtimes(self, effect: LookUpWorkload) -> LookupResult:
         statistics = self.statistics.get(effect.pod.uid)

@@ -19,7 +19,7 @@ from evictd.core.signals.filesystems import path_for_signal
 from evictd.core.signals.names import Resource, resource_of
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.responder.builtin.policy import orders
-from evictd.runtimes import Reclaimer, Runtime
+from evictd.runtimes import Runtime, SpaceReclaimer
 from evictd_schemas import Number, Order, StepOutcome
 
 MEASURE_SECONDS = 2.0
@@ -84,8 +84,9 @@ class Disks:
 
 
 def measure_free_space(path: str) -> FreeSpace | None:
-    """Call `statvfs`, which may block. Return None on error or for an impossibly large
-    filesystem.
+    """Call `statvfs`, which may block.
+
+    Return None on error or for an impossibly large filesystem.
     """
     try:
         stats = os.statvfs(path)
@@ -127,8 +128,8 @@ class ReclaimExecutor:
         """Let each runtime record when its images are used, for disk cleanup, until cancelled."""
         async with anyio.create_task_group() as tasks:
             for runtime in self._runtimes:
-                if isinstance(runtime, Reclaimer):
-                    tasks.start_soon(runtime.attend)
+                if isinstance(runtime, SpaceReclaimer):
+                    tasks.start_soon(runtime.track_usage)
 
     async def execute(self, order: Order) -> tuple[StepOutcome, ...]:
         """Run the requested disk cleanup steps until enough space is free or the deadline passes.
@@ -165,7 +166,7 @@ class ReclaimExecutor:
         outcome = StepOutcome(step=step, error="reclaim step timed out")
         with anyio.CancelScope(deadline=deadline):
             outcome = await runtime.reclaim(
-                step, stopped=self._stopped(), go_on=progress.should_continue
+                step, stopped=self._stopped(), should_continue=progress.should_continue
             )
         return await self._measure_freed(outcome, order, before)
 
@@ -174,7 +175,7 @@ class ReclaimExecutor:
         if runtime is None:
             return self._unsupported(step)
         with anyio.CancelScope(deadline=deadline):
-            return await runtime.rehearse(step, stopped=self._stopped())
+            return await runtime.preview_reclaim(step, stopped=self._stopped())
         return StepOutcome(step=step, error="reclaim estimate timed out")
 
     async def _measure_freed(
@@ -197,12 +198,12 @@ class ReclaimExecutor:
             freed_inodes=max(0, after.inodes - before.inodes),
         )
 
-    def _find_runtime(self, step: str) -> Reclaimer | None:
+    def _find_runtime(self, step: str) -> SpaceReclaimer | None:
         return next(
             (
                 runtime
                 for runtime in self._runtimes
-                if isinstance(runtime, Reclaimer) and step in runtime.reclaim_steps
+                if isinstance(runtime, SpaceReclaimer) and step in runtime.reclaim_steps
             ),
             None,
         )

@@ -16,7 +16,7 @@ from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.files import modification_time
 from evictd.infra.scheduling import SharedRead
-from evictd_schemas import Wish
+from evictd_schemas import OperatorCommand
 
 HOLD_FILE_NAME = "hold"
 """Name of the hold file within the state directory."""
@@ -45,10 +45,10 @@ class HoldFile:
         self._path = path
         self._run_blocking = run_blocking
         self._clock = clock
-        self._holds: Sequence[Wish] = ()
+        self._holds: Sequence[OperatorCommand] = ()
         self._reading: asyncio.Task[str | None] | None = None
         self._refresh = SharedRead(self._reload_in_time)
-        self._watched: Sequence[Wish] | None = None
+        self._watched: Sequence[OperatorCommand] | None = None
 
     async def watch(self) -> None:
         """Keep `list_holds` current until cancelled. A stop never waits for these reads."""
@@ -57,7 +57,7 @@ class HoldFile:
                 self._watched = await self._run_blocking(self._read)
             await anyio.sleep(WATCH_SECONDS)
 
-    def list_holds(self) -> tuple[Wish, ...] | None:
+    def list_holds(self) -> tuple[OperatorCommand, ...] | None:
         """Return the unexpired holds that `watch` last read, or None before its first read."""
         if self._watched is None:
             return None
@@ -107,8 +107,8 @@ class HoldFile:
             return str(error)
         return None
 
-    def _read(self) -> Sequence[Wish]:
-        """Parse the operator's eviction pauses from the hold file; a missing file contains none.
+    def _read(self) -> Sequence[OperatorCommand]:
+        """Parse the holds in the hold file; a missing file contains none.
 
         Blocks, and raises `OSError` if the file cannot be read.
         """

@@ -10,6 +10,7 @@ from typing import Any
 import anyio
 from msgspec import to_builtins
 
+from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import emit
 from evictd.core.image_gc import ImageGCPolicy, usage_percent
@@ -81,7 +82,7 @@ class ImageGarbageCollector:
             after = await self._collect(policy, rules.mode, free)
             is_still_due = policy.is_due(after.bytes, after.capacity)
             tried_percent = usage_percent(after.bytes, after.capacity) if is_still_due else 0
-            delay = RETRY_SECONDS if has_risen else min(2 * delay, RETRY_SECONDS_MAX)
+            delay = RETRY_SECONDS if has_risen else doubled_seconds(delay, RETRY_SECONDS_MAX, 1)
             retry_at = anyio.current_time() + delay
 
     async def _collect(self, policy: ImageGCPolicy, mode: Mode, before: FreeSpace) -> FreeSpace:
@@ -133,7 +134,7 @@ class ImageGarbageCollector:
             time=time,
             about=self._context.node,
             transition=time.isoformat(),
-            figures={
+            details={
                 "signal": IMAGEFS_AVAILABLE,
                 "usagePercent": percent,
                 "usagePercentAfter": percent_after,

@@ -11,11 +11,11 @@ import anyio
 from anyio.abc import TaskGroup
 from msgspec import structs
 
-from evictd.core.effects import StartOutcome, StartResult
+from evictd.core.effects import StartOutcome
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.policy import orders
-from evictd.responder.builtin.runtime_executor import NetworkReattacher, append_restart_summary
+from evictd.responder.builtin.runtime_executor import NetworkReattacher
 from evictd_schemas import (
     Moment,
     Observation,
@@ -129,16 +129,7 @@ class RestoreExecutor:
 
     async def _start(self, order: Order, target: PodReference, record: Stopped) -> StartOutcome:
         seconds = order.deadline_seconds or START_SECONDS
-        outcome = StartOutcome(
-            result=StartResult.FAILED, why=f"start timed out after {seconds:g} s"
-        )
-        with anyio.move_on_after(seconds):
-            outcome = await self._executor.start(target, record.runtime_id)
-        if not outcome.runs:
-            return outcome
-        return append_restart_summary(
-            outcome, await self._reattacher.restart_dependents(target, record.runtime_id)
-        )
+        return await self._reattacher.start(target, record.runtime_id, seconds)
 
     async def _clear_removed(self) -> None:
         """Clear the `Stopped` records of workloads that no longer exist in their runtime."""
@@ -162,8 +153,8 @@ class RestoreExecutor:
         """Return the topic, workload reference and `Stopped` record of each stopped workload."""
         records = []
         for topic, record in self._publisher.published.items():
-            if isinstance(record, Stopped) and (place := topics.place(topic)) is not None:
-                names = place.names
+            if isinstance(record, Stopped) and (parsed_topic := topics.parse(topic)) is not None:
+                names = parsed_topic.names
                 target = PodReference(
                     namespace=names["namespace"], name=names["name"], uid=record.uid
                 )

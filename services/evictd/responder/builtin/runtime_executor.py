@@ -189,7 +189,7 @@ class RuntimeExecutor:
     async def exists(self, pod: PodReference, runtime_id: str) -> bool | None:
         """Return whether a stopped workload still exists, or None if no runtime knows."""
         answers = [
-            await runtime.keeps(pod.namespace, pod.name, runtime_id)
+            await runtime.exists(pod.namespace, pod.name, runtime_id)
             for runtime in self._runtimes
             if isinstance(runtime, StoppedLister)
         ]
@@ -205,7 +205,7 @@ class RuntimeExecutor:
     async def find_detached(self, pod: PodReference, runtime_id: str) -> DetachedWorkloads:
         """Find the workloads that lost their shared network namespace when `pod` restarted."""
         results = [
-            await runtime.bereft(pod.namespace, pod.name, runtime_id)
+            await runtime.find_detached(pod.namespace, pod.name, runtime_id)
             for runtime in self._runtimes
             if isinstance(runtime, NetworkSharer)
         ]
@@ -271,7 +271,19 @@ class NetworkReattacher:
         self._inbox = context.inbox
         self._waiting: dict[str, _PendingRestart] = {}
 
-    async def restart_dependents(self, pod: PodReference, runtime_id: str) -> str:
+    async def start(self, pod: PodReference, runtime_id: str, seconds: float) -> StartOutcome:
+        """Start a workload within `seconds`, then restart the workloads that share its network."""
+        outcome = StartOutcome(
+            result=StartResult.FAILED, why=f"start timed out after {seconds:g} s"
+        )
+        with anyio.move_on_after(seconds):
+            outcome = await self.executor.start(pod, runtime_id)
+        if not outcome.runs:
+            return outcome
+        summary = await self._restart_dependents(pod, runtime_id)
+        return structs.replace(outcome, why="; ".join(filter(None, (outcome.why, summary))))
+
+    async def _restart_dependents(self, pod: PodReference, runtime_id: str) -> str:
         """Restart the workloads that share `pod`'s network, and return a summary (empty if none).
 
         The restarts are queued even if the caller is cancelled.
@@ -315,11 +327,6 @@ class NetworkReattacher:
         if (wait := self._waiting.pop(key, None)) is not None:
             wait.status = "was restarted" if error is None else f"was not restarted: {error}"
             wait.finished.set()
-
-
-def append_restart_summary(outcome: StartOutcome, summary: str) -> StartOutcome:
-    """Add to a workload's start result which containers were restarted to rejoin its network."""
-    return structs.replace(outcome, why="; ".join(filter(None, (outcome.why, summary))))
 
 
 def _describe_restart(pod: Pod, status: str) -> str:

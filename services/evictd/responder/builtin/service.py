@@ -36,8 +36,8 @@ from evictd.responder.builtin.policy.state import (
     LookUpWorkload,
     ResponderEffect,
     ResponderInput,
-    ResponderState,
     Start,
+    StopState,
 )
 from evictd.responder.builtin.policy.stop_state_machine import respond
 from evictd.responder.builtin.runtime_executor import (
@@ -47,8 +47,8 @@ from evictd.responder.builtin.runtime_executor import (
 )
 from evictd.responder.builtin.steering import Steering
 from evictd.runtimes import Runtime
-from evictd_schemas import Eviction, Observation, Order, Pod, Stopped, Wish, topics
-from evictd_schemas.topics import Place, Role
+from evictd_schemas import Eviction, Observation, OperatorCommand, Order, Pod, Stopped, topics
+from evictd_schemas.topics import ParsedTopic, Role
 
 EVICTIONS_MAX = 10_000
 """Maximum number of tracked Evictions. Others are counted and ignored until redelivered."""
@@ -70,7 +70,7 @@ class UnavailableWorkloads:
         """Workloads being stopped or just stopped, by inbox key."""
         self.synced = False
 
-    def track(self, key: str, state: ResponderState) -> None:
+    def track(self, key: str, state: StopState) -> None:
         """Record whether an Eviction's workload is being stopped, for disruption budget checks.
 
         Called after every state change, so that two concurrent evictions cannot each count the
@@ -87,9 +87,9 @@ class UnavailableWorkloads:
             problem = "the list of stopped workloads has not been received from the broker yet"
             return structs.replace(workloads, problem=workloads.problem or problem)
         stopped = (
-            stopped_pod(place.names, record)
+            stopped_pod(parsed_topic.names, record)
             for topic, record in self._published.items()
-            if isinstance(record, Stopped) and (place := topics.place(topic)) is not None
+            if isinstance(record, Stopped) and (parsed_topic := topics.parse(topic)) is not None
         )
         return structs.replace(workloads, away=(*self._stopping.values(), *stopped))
 
@@ -103,20 +103,20 @@ class UnavailableWorkloads:
         return frozenset((*stopped, *(pod.runtime_id for pod in self._stopping.values())))
 
 
-def validate_message(place: Place[Any], message: Any) -> Sequence[Problem]:
+def validate_message(parsed_topic: ParsedTopic[Any], message: Any) -> Sequence[Problem]:
     """Return the validation errors of an Eviction or Order; empty if it is valid."""
-    if isinstance(message, Eviction) and place.kind is topics.EVICTION:
-        return _eviction_problems(place, message)
-    if isinstance(message, Order) and place.kind is topics.ORDER and not message.uid:
+    if isinstance(message, Eviction) and parsed_topic.kind is topics.EVICTION:
+        return _eviction_problems(parsed_topic, message)
+    if isinstance(message, Order) and parsed_topic.kind is topics.ORDER and not message.uid:
         return (Problem(field="uid", reason="must not be empty"),)
     return ()
 
 
-def _eviction_problems(place: Place[Any], eviction: Eviction) -> Sequence[Problem]:
+def _eviction_problems(parsed_topic: ParsedTopic[Any], eviction: Eviction) -> Sequence[Problem]:
     metadata, pod = eviction.metadata, eviction.spec.target.pod
     expected = {
-        "metadata.namespace": (metadata.namespace, place.names["namespace"]),
-        "metadata.name": (metadata.name, place.names["name"]),
+        "metadata.namespace": (metadata.namespace, parsed_topic.names["namespace"]),
+        "metadata.name": (metadata.name, parsed_topic.names["name"]),
     }
     errors = [
         Problem(field=field, reason=f"{actual!r} does not match {from_topic!r} in the topic")
@@ -133,10 +133,10 @@ def _eviction_problems(place: Place[Any], eviction: Eviction) -> Sequence[Proble
     return errors
 
 
-def _needs_commit(row: Row[ResponderState, ResponderEffect]) -> bool:
+def _needs_commit(row: Row[StopState, ResponderEffect]) -> bool:
     """Return False for a target's first lookup, which the retained Eviction triggers again."""
     match row:
-        case Row(state=ResponderState(pod=None), effects=[LookUpWorkload()]):
+        case Row(state=StopState(pod=None), effects=[LookUpWorkload()]):
             return False
     return True
 
@@ -152,7 +152,7 @@ class DefaultResponder:
 
     def __init__(
         self,
-        context: WorkerContext[ResponderState, ResponderInput, ResponderEffect],
+        context: WorkerContext[StopState, ResponderInput, ResponderEffect],
         runtimes: Sequence[Runtime],
         hold_file: Path | None = None,
         disks: Disks | None = None,
@@ -162,11 +162,11 @@ class DefaultResponder:
         self.publisher = Publisher(
             context.bus, context.epoch, self, context.inbox.wake_at, context.journal.hold
         )
-        self.reception = MessageDecoder(
+        self.decoder = MessageDecoder(
             Role.RESPONDER, self.publisher, context.clock, validate_message
         )
         self.executor = RuntimeExecutor(runtimes)
-        self.states: dict[str, ResponderState] = {}
+        self.states: dict[str, StopState] = {}
         """The current state of each inbox key."""
         self._hold_file = HoldFile(hold_file, context.run_blocking, context.clock)
         self.reattacher = NetworkReattacher(context, self.executor)
@@ -205,7 +205,7 @@ class DefaultResponder:
             topics.STOPPED.everywhere(node),
         )
 
-    def list_file_holds(self) -> tuple[Wish, ...] | None:
+    def list_file_holds(self) -> tuple[OperatorCommand, ...] | None:
         """Return the holds in the hold file, for the worker status."""
         return self._hold_file.list_holds()
 
@@ -218,7 +218,7 @@ class DefaultResponder:
         records = await self._context.journal.records()
         self._journalled = {row.key for row in rows}
         for row in rows:
-            self.unavailable.track(row.key, row.state or ResponderState())
+            self.unavailable.track(row.key, row.state or StopState())
             if is_reattach_key(row.key):
                 self._context.inbox.feed(row.key, Tick())  # timers do not survive a reboot
         async with anyio.create_task_group() as tasks:
@@ -232,7 +232,7 @@ class DefaultResponder:
             try:
                 await run_steps(
                     self._step,
-                    ResponderState(),
+                    StopState(),
                     self._context,
                     self._perform,
                     self.states,
@@ -249,16 +249,16 @@ class DefaultResponder:
         Their topics are rebuilt with the current node name, which may have changed.
         """
         for stored_topic, record in records.items():
-            place = topics.place(stored_topic)
-            assert place is not None  # noqa: S101 - the journal has parsed this topic
-            topic = place.kind.at(self._context.node, **place.names)
+            parsed_topic = topics.parse(stored_topic)
+            assert parsed_topic is not None  # noqa: S101 - the journal has parsed this topic
+            topic = parsed_topic.kind.at(self._context.node, **parsed_topic.names)
             if topic != stored_topic:
                 self._context.journal.hold(stored_topic, None)
             self.publisher.publish(topic, record)
 
     def deliver(self, delivery: Delivery) -> None:
         """Decode a message and dispatch it by topic."""
-        decoded = self.reception.open(delivery)
+        decoded = self.decoder.open(delivery)
         if decoded is None:
             return
         kind = decoded.place.kind
@@ -301,9 +301,9 @@ class DefaultResponder:
         else:
             self._assigned.add(key)
         if urgency_of(eviction) is Urgency.HARD_THRESHOLD:
-            self._context.inbox.pressing.add(key)
+            self._context.inbox.urgent_keys.add(key)
         else:
-            self._context.inbox.pressing.discard(key)
+            self._context.inbox.urgent_keys.discard(key)
         self._context.inbox.feed(key, Assigned(eviction=eviction))
 
     def _observe(self, decoded: DecodedMessage) -> None:
@@ -347,8 +347,8 @@ class DefaultResponder:
             self.publisher.adopt(topic, decoded.message)
 
     def _step(
-        self, key: str, state: ResponderState, update: ResponderInput | Tick, now: Now
-    ) -> tuple[ResponderState, Sequence[ResponderEffect]]:
+        self, key: str, state: StopState, update: ResponderInput | Tick, now: Now
+    ) -> tuple[StopState, Sequence[ResponderEffect]]:
         rules = self._context.rules(self._context.node)
         if rules is None:
             return state, ()
@@ -364,7 +364,7 @@ class DefaultResponder:
             self._spawn(partial(self.runtime_tasks.note_running, key, after.target))
         if is_reattach_key(key):
             self.reattacher.track(key, update)
-        if key in self._context.inbox.pressing:
+        if key in self._context.inbox.urgent_keys:
             return after, sorted(effects, key=lambda effect: not isinstance(effect, Stop))
         return after, effects
 
@@ -372,7 +372,7 @@ class DefaultResponder:
         match effect:
             case Stop():
                 self._spawn(partial(self.runtime_tasks.stop, key, effect))
-                if key in self._context.inbox.pressing:
+                if key in self._context.inbox.urgent_keys:
                     await anyio.sleep(STOP_HEAD_START_SECONDS)
             case Start():
                 self._spawn(partial(self.runtime_tasks.start, key, effect))

@@ -151,8 +151,8 @@ class Steering:
                 f"raised the OOM score of {qualified_name(pod)}, so that the kernel kills it "
                 f"first if memory runs out: {describe_cause(MEMORY_AVAILABLE, cause)}"
             )
-            figures = {"processes": count, "cause": msgspec.to_builtins(cause)}
-            self._emit("OOMScoreRaised", pod, message, figures)
+            details = {"processes": count, "cause": msgspec.to_builtins(cause)}
+            self._emit("OOMScoreRaised", pod, message, details)
 
     async def _restore(self, target: PodReference) -> None:
         raised = [item for item in self._raised if item.target == target]
@@ -176,7 +176,7 @@ class Steering:
             self._emit("ProtectionDegraded", target, message, {})
 
     def _emit(
-        self, reason: str, target: Pod | PodReference, message: str, figures: dict[str, Any]
+        self, reason: str, target: Pod | PodReference, message: str, details: dict[str, Any]
     ) -> None:
         time = self._context.clock.now().utc
         pod = {"namespace": target.namespace, "name": target.name, "uid": target.uid}
@@ -189,6 +189,6 @@ class Steering:
             about=target.uid,
             transition=time.isoformat(),
             subject=qualified_name(target),
-            figures={"pod": pod, "signal": MEMORY_AVAILABLE, **figures},
+            details={"pod": pod, "signal": MEMORY_AVAILABLE, **details},
         )
         self._publisher.emit(effect.topic, effect.event)

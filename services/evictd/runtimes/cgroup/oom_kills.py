@@ -10,6 +10,7 @@ from collections import OrderedDict
 from collections.abc import Iterable
 from pathlib import Path
 
+from evictd.core.bounded import drop_oldest
 from evictd.infra.files import try_parse_number
 from evictd.runtimes.cgroup.mounts import list_subtree, try_read_text
 
@@ -40,8 +41,7 @@ class OomKillTracker:
         if count > survived and any(self._is_dying(pid) for pid in pids if pid):
             count -= 1
         self._survived[uid] = memory_cgroup, count
-        if len(self._survived) > INSTANCES_MAX:
-            self._survived.popitem(last=False)
+        drop_oldest(self._survived, INSTANCES_MAX)
 
     def has_new_kill(self, uid: str) -> bool:
         """Return whether there was an OOM kill since the instance was last seen alive."""

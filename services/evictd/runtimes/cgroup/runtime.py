@@ -166,7 +166,7 @@ class CgroupPaths(Struct, frozen=True, kw_only=True):
 class CgroupRuntime:
     """Runtime for the cgroups directly below `parent`, a path such as `/pods`.
 
-    A cgroup that contains `own_process_id`, evictd's PID, is protected. `places` locates the host's
+    A cgroup that contains `own_process_id`, evictd's PID, is protected. `paths` locates the host's
     kernel file systems.
     """
 
@@ -177,13 +177,13 @@ class CgroupRuntime:
         parent: str,
         *,
         own_process_id: int,
-        places: CgroupPaths | None = None,
+        paths: CgroupPaths | None = None,
         settings_for: SettingsFor = no_settings,
         run_blocking: RunBlocking = in_thread,
     ) -> None:
         self._parent = "/" + parent.strip("/")
         self._own_process_id = own_process_id
-        self._paths = places or CgroupPaths()
+        self._paths = paths or CgroupPaths()
         self._settings_for = settings_for
         self._run_blocking = limit_threads(run_blocking)
         self._stops: dict[PodReference, CgroupStop] = {}
@@ -303,7 +303,7 @@ class CgroupRuntime:
         why = "evictd cannot start a plain cgroup; restart its processes manually"
         return StartOutcome(result=StartResult.REFUSED, why=why)
 
-    async def keeps(self, namespace: str, name: str, runtime_id: str) -> bool | None:
+    async def exists(self, namespace: str, name: str, runtime_id: str) -> bool | None:
         """Return whether a stopped cgroup's directory still exists, or None if that is unknown."""
         if namespace != self.namespace or runtime_id != f"{self._parent.rstrip('/')}/{name}":
             return None

@@ -7,7 +7,7 @@ import json
 import math
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import suppress
+from contextlib import AbstractAsyncContextManager, suppress
 from datetime import datetime
 from typing import Any, TypeVar
 
@@ -80,9 +80,7 @@ M = TypeVar("M")
 
 
 class Engine:
-    """Client for the engine at an address such as `unix:///var/run/docker.sock` or
-    `tcp://proxy:2375`.
-    """
+    """A client for the engine at an address such as `unix:///var/run/docker.sock`."""
 
     def __init__(self, address: str) -> None:
         self.address = address
@@ -192,9 +190,7 @@ class Engine:
         """List the build cache records that are not in use."""
 
         async def request() -> Any:
-            return await self._get_client()._query_json(  # noqa: SLF001 - no public API
-                "system/df", params={"type": "build-cache"}
-            )
+            return await self._query_json("system/df", params={"type": "build-cache"})
 
         usage = await self._fetch("build cache", CACHE_SECONDS, DiskUsage, request)
         return tuple(record for record in usage.build_cache or () if not record.in_use)
@@ -220,9 +216,7 @@ class Engine:
         return await self._try_remove(f"removal of container {container_id[:12]}", request)
 
     async def layer_bytes(self, container_id: str) -> int:
-        """Return the size of a container's writable layer, or 0 if the engine does not
-        report it.
-        """
+        """Return the size of a container's writable layer, or 0 if it is not reported."""
         try:
             return await self.measure_layer(container_id) or 0
         except PeerError:
@@ -298,7 +292,7 @@ class Engine:
         }
 
         async def request() -> Any:
-            async with self._get_client()._query("events", params=parameters) as response:  # noqa: SLF001 - the public API allows one stream per client
+            async with self._query("events", params=parameters) as response:
                 return [json.loads(line) async for line in response.content]
 
         return await self._fetch("events", INSPECT_SECONDS, tuple[EngineEvent, ...], request)
@@ -315,6 +309,16 @@ class Engine:
         if self._client is not None:
             await self._client.close()
             self._client = None
+
+    def _query(
+        self, path: str, method: str = "GET", **options: Any
+    ) -> AbstractAsyncContextManager[aiohttp.ClientResponse]:
+        """Call an endpoint that aiodocker's public API lacks, or allows only once per client."""
+        return self._get_client()._query(path, method, **options)  # noqa: SLF001
+
+    async def _query_json(self, path: str, method: str = "GET", **options: Any) -> Any:
+        """Like `_query`, with a JSON body and response."""
+        return await self._get_client()._query_json(path, method, **options)  # noqa: SLF001
 
     def _get_client(self) -> aiodocker.Docker:
         """Create the client on first use, so that it belongs to the running event loop."""

@@ -240,8 +240,9 @@ def build_pod(
     replicas: Replicas | None = None,
     unit: ContainerUnit | None = None,
 ) -> Pod:
-    """Build a container's `Pod`. Configuration overrides labels; built-in protection overrides
-    both.
+    """Build a container's `Pod`.
+
+    Configuration overrides labels; built-in protection overrides both.
     """
     settings = settings_for(name.namespace, name.name)
     enable = (
@@ -299,9 +300,7 @@ def build_pod(
 
 
 def check_webhook_action(pod: Pod, settings: WorkloadSettings | None) -> str | None:
-    """Return a warning if a pod is set to be evicted by webhook but none is configured,
-    else None.
-    """
+    """Return a warning if a pod is to be evicted by webhook but none is configured."""
     if pod.action != EvictionAction.WEBHOOK or (settings is not None and settings.webhooks):
         return None
     return (

@@ -103,7 +103,7 @@ class ExecEngine(Engine):
         return None
 
     async def _request(self, method: str, path: str, body: object = None) -> Any:
-        return await self._get_client()._query_json(path, method, data=body)  # noqa: SLF001 - see _attach
+        return await self._query_json(path, method, data=body)
 
     async def _attach(self, exec_id: str, on_output: Callable[[bytes], None]) -> None:
         """Start the command and stream its output.
@@ -111,7 +111,7 @@ class ExecEngine(Engine):
         aiodocker's own exec client upgrades the connection, which a proxy need not support. The
         engine sends the same frames as a plain response.
         """
-        start = self._get_client()._query(  # noqa: SLF001
+        start = self._query(
             f"exec/{exec_id}/start", "POST", data=b'{"Detach": false, "Tty": false}'
         )
         async with start as response:

@@ -21,6 +21,7 @@ import anyio
 from anyio.abc import TaskGroup
 from msgspec import Struct
 
+from evictd.core.bounded import keep_newest
 from evictd.core.errors import EvictdError, PeerError
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.docker.client import Engine
@@ -125,7 +126,7 @@ class ImageUsageTracker:
         self._reserved: dict[str, tuple[str, ...]] = {}
         self._needs_save = anyio.Event()
 
-    async def attend(self) -> None:
+    async def track_usage(self) -> None:
         """Track image usage until cancelled, then save it."""
         await self._load()
         try:
@@ -162,7 +163,7 @@ class ImageUsageTracker:
         """Remember the images, by ID or name, that a workload needs in order to be restored."""
         self._reserved.pop(runtime_id, None)
         self._reserved[runtime_id] = tuple(filter(None, images))
-        self._reserved = dict(list(self._reserved.items())[-RESERVATIONS_MAX:])
+        self._reserved = keep_newest(self._reserved, RESERVATIONS_MAX)
         self._needs_save.set()
 
     async def find_reserved(self, stopped: Collection[str] | None) -> frozenset[str]:
@@ -199,7 +200,7 @@ class ImageUsageTracker:
                 UsageSnapshot(
                     unused_seconds=self.uses.ages(),
                     last_event=self.last_event,
-                    folder=self._stamp,
+                    directory=self._stamp,
                     arrived_seconds=self.uses.arrivals(),
                     pulled=self.uses.list_pulled(),
                     reserved=self._reserved,
@@ -211,7 +212,7 @@ class ImageUsageTracker:
         if snapshot is not None:
             self.uses.load_ages(snapshot.unused_seconds, snapshot.arrived_seconds, snapshot.pulled)
             self._reserved = snapshot.reserved | self._reserved
-            self.last_event, self._stamp = snapshot.last_event, snapshot.folder
+            self.last_event, self._stamp = snapshot.last_event, snapshot.directory
             self.has_unresolved_gap = True
 
     async def _take_inventory_periodically(self) -> None:
@@ -281,8 +282,7 @@ class ImageUsageTracker:
                 self._resolve_gap_without_replay()
 
     def _resolve_gap_without_replay(self) -> None:
-        """Mark all images as just used when Docker cannot replay the events missed while
-        disconnected.
+        """Mark all images as just used, because Docker cannot replay the missed events.
 
         This is skipped if the container directory's mtime shows that no container was created or
         removed, and every buffered event names an image that was listed on reconnecting.

@@ -44,13 +44,13 @@ class LastEvent(Struct, frozen=True, kw_only=True):
 class UsageSnapshot(Struct, frozen=True, kw_only=True):
     """The saved number of seconds for which each image has been unused.
 
-    `last_event` and `folder` (the stamp of the engine's container directory) show after a restart
+    `last_event` and `directory` (the stamp of the engine's container directory) show after a restart
     whether events could have been missed.
     """
 
     unused_seconds: dict[str, float]
     last_event: LastEvent | None = None
-    folder: DirectoryStamp | None = None
+    directory: DirectoryStamp | None = msgspec.field(default=None, name="folder")
     arrived_seconds: dict[str, float] = {}
     pulled: tuple[str, ...] = ()
     reserved: dict[str, tuple[str, ...]] = {}

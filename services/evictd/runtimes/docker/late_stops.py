@@ -10,6 +10,7 @@ from contextlib import suppress
 import anyio
 import structlog
 
+from evictd.core.bounded import store_recent
 from evictd.core.errors import PeerError
 from evictd.infra.concurrency import cancel_and_wait
 from evictd.runtimes.docker.client import Engine
@@ -88,7 +89,4 @@ class LateStops:
             await anyio.sleep_until(retry_seconds)
 
     def _remember(self, container_id: str, uid: str) -> None:
-        self._last_uids.pop(container_id, None)
-        self._last_uids[container_id] = uid
-        if len(self._last_uids) > STOPPED_INSTANCES_MAX:
-            del self._last_uids[next(iter(self._last_uids))]
+        store_recent(self._last_uids, container_id, uid, STOPPED_INSTANCES_MAX)

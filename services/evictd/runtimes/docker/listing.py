@@ -140,9 +140,7 @@ class NamedContainer(Struct, frozen=True, kw_only=True):
 
 
 class ListingContext(Struct, frozen=True, kw_only=True):
-    """Engine and host details, gathered once per container list, for converting
-    containers to pods.
-    """
+    """Engine and host details that one listing needs to convert containers to pods."""
 
     information: EngineInfo
     own_components: OwnComponents
@@ -172,14 +170,14 @@ class ContainerDiscovery:
         cache: EngineCache,
         units: ContainerUnits,
         *,
-        places: DockerPaths,
+        paths: DockerPaths,
         settings_for: SettingsFor,
         run_blocking: RunBlocking,
     ) -> None:
         self._engine = engine
         self._cache = cache
         self._units = units
-        self._paths = places
+        self._paths = paths
         self._settings_for = settings_for
         self._run_blocking = run_blocking
         self._unresponsive: set[str] = set()

@@ -38,8 +38,9 @@ class TruncateLogsStep(ReclaimStep):
         self._run_blocking = run_blocking
 
     async def list_candidates(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
-        """List oversized logs, largest first. Raises `PeerError` if the data root is
-        inaccessible.
+        """List oversized logs, largest first.
+
+        Raises `PeerError` if the data root is inaccessible.
         """
         del stopped
         root = (await self._engine.information()).docker_root_dir

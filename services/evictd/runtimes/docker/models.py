@@ -36,8 +36,9 @@ class Health(Struct, frozen=True, kw_only=True, rename="pascal"):
 
 
 class ContainerState(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """A container's state. `started_at` is kept verbatim because the instance UID derives
-    from it.
+    """A container's state.
+
+    `started_at` is kept verbatim because the instance UID derives from it.
     """
 
     status: str = ""
@@ -64,8 +65,9 @@ class ContainerState(Struct, frozen=True, kw_only=True, rename="pascal"):
 
     @property
     def running(self) -> bool:
-        """Whether the container is running. Podman reports `Running: false` during the grace
-        period.
+        """Whether the container is running.
+
+        Podman reports `Running: false` during the grace period.
         """
         return self.reported_running or self.status == STOPPING
 
@@ -332,8 +334,7 @@ class EngineInfo(Struct, frozen=True, kw_only=True, rename="pascal"):
 
     @property
     def shares_groups(self) -> bool:
-        """Whether all containers share one cgroup, which makes per-container statistics
-        meaningless.
+        """Whether all containers share one cgroup, and so have no statistics of their own.
 
         Rootless Podman on cgroup v1 reports the combined usage for each container.
         """

@@ -38,8 +38,9 @@ class SharedNetworks:
         self._check_protection = check_protection
 
     async def find_detached(self, name: WorkloadName, container_id: str) -> DetachedWorkloads:
-        """Find containers left in the old network namespace of a restarted or replaced
-        container.
+        """Find containers left in the old network namespace of a restarted container.
+
+        A container that has been replaced counts as restarted.
         """
         try:
             network_owner = await self._engine.inspect(container_id) if container_id else None

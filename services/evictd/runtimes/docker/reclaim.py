@@ -75,10 +75,10 @@ class EngineReclaimer:
         """The names of the enabled disk cleanup steps, such as pruning dangling images."""
         return tuple(self._steps)
 
-    async def attend(self) -> None:
+    async def track_usage(self) -> None:
         """Track image usage until cancelled. Returns immediately if `unusedImages` is disabled."""
         if self._tracker is not None:
-            await self._tracker.attend()
+            await self._tracker.track_usage()
 
     def reserve_image(self, runtime_id: str, container: ContainerDetails) -> None:
         """Keep a container's image while its workload is stopped, even if the container is gone."""

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import anyio
 
+from evictd.core.backoff import BackOff
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError, PeerError
 from evictd.infra.concurrency import RunBlocking, in_thread
@@ -52,8 +53,8 @@ CONFIRM_SECONDS = 5.0
 """Timeout for confirming a state change. The engine normally lags by only milliseconds."""
 CONFIRM_POLL_SECONDS = 0.05
 
-RECONNECT_SECONDS = (1.0, 2.0, 5.0, 10.0, 30.0)
-"""Backoff delays for reopening the event stream. The last one repeats."""
+RECONNECT_SECONDS = 1.0
+"""The first delay before reopening the event stream."""
 
 LATE_STOP_SECONDS = 30.0
 """How long a start waits for the engine to confirm a direct stop, which would undo the start."""
@@ -74,7 +75,7 @@ class DockerRuntime:
       `namespace/name` or Compose service. The container serving the engine's address is included.
     - `broker`: the broker's URL. The container serving it is protected.
     - `systemd`: stops containers that run under a unit. If None, those are protected.
-    - `places`: locations of the host's kernel file systems.
+    - `paths`: locations of the host's kernel file systems.
     - `reclaims`: the opt-in reclaim steps.
     - `image_memory`: the file that stores image usage.
     """
@@ -86,25 +87,25 @@ class DockerRuntime:
         own_names: Iterable[str] = (),
         broker: str | None = None,
         systemd: Manager | None = None,
-        places: DockerPaths | None = None,
+        paths: DockerPaths | None = None,
         settings_for: SettingsFor = no_settings,
         reclaims: ReclaimOptions | None = None,
         image_memory: Path | None = None,
         run_blocking: RunBlocking = in_thread,
     ) -> None:
-        places = places or DockerPaths()
+        paths = paths or DockerPaths()
         own = ComponentSettings(names=own_names, broker=broker)
         self._engine = engine
         self._run_blocking = run_blocking = limit_threads(run_blocking)
         self._inspections = Throttle(CONCURRENT_INSPECTIONS)
         self._late_stops = LateStops(engine)
-        self._cache = EngineCache(engine, own, places.own_process, run_blocking)
-        self._units = ContainerUnits(systemd, places.proc, run_blocking)
+        self._cache = EngineCache(engine, own, paths.own_process, run_blocking)
+        self._units = ContainerUnits(systemd, paths.proc, run_blocking)
         self._discovery = ContainerDiscovery(
             engine,
             self._cache,
             self._units,
-            places=places,
+            paths=paths,
             settings_for=settings_for,
             run_blocking=run_blocking,
         )
@@ -114,7 +115,7 @@ class DockerRuntime:
             engine,
             reclaims or ReclaimOptions(),
             self._check_removal,
-            ImageUsageStore(image_memory, places.proc, run_blocking),
+            ImageUsageStore(image_memory, paths.proc, run_blocking),
             run_blocking,
         )
         self._settings_for = settings_for
@@ -184,7 +185,7 @@ class DockerRuntime:
         the missed events.
         """
         since: int | None = None
-        failures = 0
+        back_off = BackOff(RECONNECT_SECONDS)
         while True:
             start_seconds = anyio.current_time()
             self._discovery.set_following(following=True)
@@ -197,9 +198,7 @@ class DockerRuntime:
                         yield Change(kind=kind, runtime_id=event.actor.id)
             finally:
                 self._discovery.set_following(following=False)
-            lasted_seconds = anyio.current_time() - start_seconds
-            failures = 0 if lasted_seconds > RECONNECT_SECONDS[-1] else failures + 1
-            await anyio.sleep(RECONNECT_SECONDS[min(failures, len(RECONNECT_SECONDS) - 1)])
+            await anyio.sleep(back_off.pause_seconds(anyio.current_time() - start_seconds))
             yield Change(kind=ChangeKind.LOST)
 
     async def usage(self, pods: Sequence[PodReference]) -> dict[str, MemoryStatistics]:
@@ -282,7 +281,7 @@ class DockerRuntime:
             return await self._units.start(runtime_id)
         return await self._starter.start(WorkloadName(namespace=namespace, name=name), runtime_id)
 
-    async def keeps(self, namespace: str, name: str, runtime_id: str) -> bool | None:
+    async def exists(self, namespace: str, name: str, runtime_id: str) -> bool | None:
         """Return whether a stopped container can still be started, or None if that is unknown.
 
         True if the container, its Compose replacement or its systemd unit exists.
@@ -291,7 +290,7 @@ class DockerRuntime:
             return await self._units.exists(runtime_id)
         return await self._starter.exists(WorkloadName(namespace=namespace, name=name), runtime_id)
 
-    async def bereft(self, namespace: str, name: str, runtime_id: str) -> DetachedWorkloads:
+    async def find_detached(self, namespace: str, name: str, runtime_id: str) -> DetachedWorkloads:
         """Find containers still in the network namespace of this container's previous instance.
 
         Waits briefly for a unit's container, which may start after the unit becomes active.
@@ -310,18 +309,18 @@ class DockerRuntime:
         return frozenset(self._reclaimer.steps)
 
     async def reclaim(
-        self, step: str, *, stopped: Collection[str] | None, go_on: ShouldContinue
+        self, step: str, *, stopped: Collection[str] | None, should_continue: ShouldContinue
     ) -> StepOutcome:
         """Run a reclaim step. Never removes a volume, an image in use or a running container."""
-        return await self._reclaimer.reclaim(step, stopped, go_on)
+        return await self._reclaimer.reclaim(step, stopped, should_continue)
 
-    async def rehearse(self, step: str, *, stopped: Collection[str] | None) -> StepOutcome:
+    async def preview_reclaim(self, step: str, *, stopped: Collection[str] | None) -> StepOutcome:
         """Dry-run a reclaim step, reporting what it would remove."""
         return await self._reclaimer.dry_run(step, stopped)
 
-    async def attend(self) -> None:
+    async def track_usage(self) -> None:
         """Track image usage for the `unusedImages` reclaim step."""
-        await self._reclaimer.attend()
+        await self._reclaimer.track_usage()
 
     async def close(self) -> None:
         """Close the connections to the engine."""

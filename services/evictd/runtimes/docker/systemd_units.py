@@ -53,9 +53,7 @@ class ContainerUnit(Struct, frozen=True, kw_only=True):
 
     @property
     def manager(self) -> str:
-        """A display string that names the container's systemd unit and the units that
-        depend on it.
-        """
+        """The container's systemd unit and its dependents, for display."""
         needed = f", needed by {', '.join(self.needed_by)}" if self.needed_by else ""
         return f"systemd unit {self.name}{needed}"
 
@@ -70,8 +68,9 @@ class ContainerUnits:
         self._available = False
 
     async def find_for(self, containers: Iterable[ContainerDetails]) -> Mapping[str, ContainerUnit]:
-        """Map container IDs to units. Pass all running containers so that shared units are
-        detected.
+        """Map container IDs to units.
+
+        Pass all running containers so that shared units are detected.
         """
         running = tuple(containers)
         names = await self._run_blocking(lambda: self._find_unit_names(running))
@@ -122,7 +121,7 @@ class ContainerUnits:
         try:
             if not await self._is_available(self._manager):
                 return {}
-            result = await self._manager.wholes(sorted(requested))
+            result = await self._manager.stop_sets(sorted(requested))
         except EvictdError:
             return {}  # unverified units are never stopped
         return {
@@ -148,9 +147,7 @@ class ContainerUnits:
         }
 
     async def _is_available(self, manager: Manager) -> bool:
-        """Check for systemd, caching only success because a failure may be due to resource
-        pressure.
-        """
+        """Check for systemd, caching only success: a failure may be due to pressure."""
         self._available = self._available or await manager.available()
         return self._available
 

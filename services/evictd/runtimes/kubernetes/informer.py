@@ -12,6 +12,7 @@ import anyio
 import msgspec
 from msgspec import Raw, Struct, field
 
+from evictd.core.backoff import BackOff
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.runtimes.kubernetes.client import (
     REQUEST_SECONDS,
@@ -86,7 +87,7 @@ class Informer(Generic[T]):
 
     async def run(self) -> None:
         """List and watch until cancelled."""
-        delay = RETRY_SECONDS_MIN
+        back_off = BackOff(RETRY_SECONDS_MIN, RETRY_SECONDS_MAX)
         while True:
             started = anyio.current_time()
             try:
@@ -95,11 +96,9 @@ class Informer(Generic[T]):
                 if error.status.code == 410 or error.status.has_cause("ResourceVersionTooLarge"):
                     self._version = None
                 self._set_error(error)
-            if anyio.current_time() - started > RETRY_SECONDS_MAX:
-                delay = RETRY_SECONDS_MIN
+            delay = back_off.pause_seconds(anyio.current_time() - started)
             # Jitter keeps a cluster's nodes from reconnecting at the same moment.
             await anyio.sleep(random.uniform(delay / 2, delay))  # noqa: S311
-            delay = min(delay * 2, RETRY_SECONDS_MAX)
 
     def reset(self) -> None:
         """Make the next `run` list and parse every object again. `run` must have been cancelled."""

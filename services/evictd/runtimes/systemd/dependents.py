@@ -93,7 +93,7 @@ class DependentsTracker:
 
     async def start_slice(self, name: str) -> StartOutcome:
         """Start each unit that ran in the slice. Propagates errors from `Manager.show`."""
-        current = await self._manager.wholes((name,))
+        current = await self._manager.stop_sets((name,))
         if any(stop_set.runs for stop_set in current.found):
             return StartOutcome(result=StartResult.RUNNING)
         names = (await self._get_records()).get(name, EMPTY_RECORD).names
@@ -106,9 +106,7 @@ class DependentsTracker:
         return StartOutcome(result=StartResult.STARTED, why="; ".join(failed))
 
     async def _get_records(self) -> dict[str, StopRecord]:
-        """Return the dependents stopped with each evicted unit, reading the state file on first
-        use.
-        """
+        """Return the dependents stopped with each unit, reading the state file on first use."""
         if self._records is None:
             loaded = await self._store.load()
             if self._records is None:  # a concurrent stop may have loaded and changed them

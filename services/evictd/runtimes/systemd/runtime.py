@@ -64,8 +64,9 @@ NAMED_MAX = 5
 
 
 def read_invocation_ids(run_path: Path) -> dict[str, str] | None:
-    """Map each active unit to its invocation ID (blocking). None if the symlinks are
-    unavailable.
+    """Map each active unit to its invocation ID (blocking).
+
+    None if the symlinks are unavailable.
     """
     directory = run_path / "systemd" / "units"
     try:
@@ -221,7 +222,7 @@ class SystemdRuntime:
         manager: Manager | None = None,
         own_units: Iterable[str] = (),
         engine_listed: bool = False,
-        places: SystemdPaths | None = None,
+        paths: SystemdPaths | None = None,
         settings_for: SettingsFor = no_settings,
         run_blocking: RunBlocking = in_thread,
     ) -> None:
@@ -229,7 +230,7 @@ class SystemdRuntime:
         self._manager = manager or Manager()
         self._own_units = tuple(own_units)
         self._engine_listed = engine_listed
-        self._paths = places or SystemdPaths()
+        self._paths = paths or SystemdPaths()
         self._settings_for = settings_for
         self._run_blocking = limit_threads(run_blocking)
         self._refresh: asyncio.Task[Listing] | None = None
@@ -317,7 +318,7 @@ class SystemdRuntime:
             with suppress(OSError):
                 if instance_uid(pod.name, str(await self._run_blocking(link.readlink))) == pod.uid:
                     return listed
-        for stop_set in (await self._manager.wholes((pod.name,))).found:
+        for stop_set in (await self._manager.stop_sets((pod.name,))).found:
             if stop_set.runs and stop_set.uid == pod.uid:
                 rules = await self._run_blocking(self._read_stop_rules)
                 return build_pod(stop_set, self._settings_for, rules, self._listed)
@@ -377,7 +378,7 @@ class SystemdRuntime:
         except EvictdError as error:
             return StartOutcome(result=StartResult.FAILED, why=str(error))
 
-    async def keeps(self, namespace: str, name: str, runtime_id: str) -> bool | None:
+    async def exists(self, namespace: str, name: str, runtime_id: str) -> bool | None:
         """Return whether systemd still knows a stopped unit, or None if that is unknown."""
         if namespace != NAMESPACE or not self._selection.covers(name) or runtime_id != name:
             return None
@@ -460,9 +461,7 @@ class SystemdRuntime:
         return Listing(workloads=workloads, complete=not listed.cut, problems=problems)
 
     def _check_exclusion(self, unit: Unit, hierarchies: mounts.Hierarchies) -> str | None:
-        """Return the reason a running unit is not a workload (invalid name or container),
-        or None.
-        """
+        """Return why a running unit is not a workload (invalid name or container), or None."""
         if (problem := check_topic_name(unit)) is not None:
             return problem
         if not self._engine_listed or unit.is_slice or not unit.control_group:
@@ -482,8 +481,7 @@ class SystemdRuntime:
         )
 
     async def _prepare_stop(self, pod: PodReference, stop_set: StopSet) -> StopOutcome | None:
-        """Verify that the unit has not restarted and is unprotected, then save its dependents for
-        restore.
+        """Check that the unit is unprotected and not restarted, and save its dependents.
 
         Returns None if the stop may proceed, or else the result to report.
         """

@@ -84,8 +84,9 @@ StopCheck: TypeAlias = Callable[[StopSet], Awaitable[StopOutcome | None]]
 
 
 class SystemctlResult(Struct, frozen=True, kw_only=True):
-    """The exit code and output of a `systemctl` call. `complaint` is stderr joined into
-    one line.
+    """The exit code and output of a `systemctl` call.
+
+    `complaint` is stderr joined into one line.
     """
 
     code: int
@@ -294,9 +295,7 @@ class UnitStop(StopOperation):
             await self._pause(end_seconds - anyio.current_time())
 
     async def _confirm_exit(self, killed_after_seconds: float | None) -> StopOutcome:
-        """Ask systemd whether the unit has stopped, instead of trusting `systemctl stop`'s exit
-        code.
-        """
+        """Ask systemd whether the unit has stopped, instead of trusting an exit code."""
         shown = await self._show((self._unit.id,))
         current = next((unit for unit in shown if self._unit.id in unit.names), None)
         if current is None or self._has_ended(current):
@@ -373,14 +372,15 @@ class Manager:
             raise PeerError(f"systemctl show: {result.complaint or f'exit code {result.code}'}")
         return units.parse_units(result.output)
 
-    async def wholes(self, names: Sequence[str]) -> StopSets:
-        """Return the named units, each with all units that would stop with it. Raises
-        like `show`.
+    async def stop_sets(self, names: Sequence[str]) -> StopSets:
+        """Return the named units, each with all units that would stop with it.
+
+        Raises like `show`.
         """
         return await resolve_stop_sets(self.show, await self.show(names))
 
     async def stop(
-        self, name: str, grace_seconds: int | None, judge: StopCheck = allow_stop
+        self, name: str, grace_seconds: int | None, check: StopCheck = allow_stop
     ) -> StopOutcome:
         """Stop a unit or a whole slice and confirm that it has stopped.
 
@@ -389,7 +389,7 @@ class Manager:
         outcome. Errors are returned in the outcome, not raised.
         """
         try:
-            stop_set, outcome = await self._check_stop_target(name, judge)
+            stop_set, outcome = await self._check_stop_target(name, check)
         except EvictdError as error:
             return StopOutcome(result=StopResult.FAILED, why=str(error))
         if outcome is not None or stop_set is None:

@@ -263,9 +263,7 @@ class StopSets(Struct, frozen=True, kw_only=True):
 
     @property
     def outermost(self) -> tuple[StopSet, ...]:
-        """The listed systemd units with their dependents, except units inside another
-        listed slice.
-        """
+        """The listed units with their dependents, except those inside another listed slice."""
         nested = {unit.id for stop_set in self.found for unit in stop_set.contents}
         return tuple(stop_set for stop_set in self.found if stop_set.unit.id not in nested)
 

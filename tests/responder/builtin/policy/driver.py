@@ -10,7 +10,7 @@ from evictd.responder.builtin.policy.state import (
     LookupResult,
     ResponderEffect,
     ResponderInput,
-    ResponderState,
+    StopState,
 )
 from evictd.responder.builtin.policy.stop_state_machine import respond
 from evictd_schemas import (
@@ -78,7 +78,7 @@ class StepDriver:
 
     def __init__(self, rules: Rules = ACT) -> None:
         self.rules = rules
-        self.state = ResponderState()
+        self.state = StopState()
         self.seconds = 1000.0
 
     def __call__(

@@ -27,10 +27,10 @@ from evictd.responder.builtin.policy.state import (
     ReattachNetwork,
     ResponderEffect,
     ResponderInput,
-    ResponderState,
     Start,
     StartEnded,
     StopEnded,
+    StopState,
 )
 from evictd.responder.builtin.policy.stop_state_machine import respond
 from evictd_schemas import Pod, PodReference
@@ -52,7 +52,7 @@ class Restart:
     """Feeds inputs to one network restart on a manually advanced clock."""
 
     def __init__(self) -> None:
-        self.state = ResponderState()
+        self.state = StopState()
         self.seconds = 1000.0
 
     def __call__(
@@ -78,7 +78,7 @@ def test_workload_is_stopped_with_its_grace_period_and_restarted() -> None:
     assert restart(ReattachNetwork(pod=TORRENT)) == (STOP,)
     assert restart(stopped()) == (START,)
     assert restart(started()) == ()
-    assert restart.state == ResponderState()
+    assert restart.state == StopState()
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,7 @@ def test_failed_stop_is_followed_by_delayed_start(result: StopResult) -> None:
     assert restart(Tick(), 59) == (WakeAt(boot_seconds=1060.0),)
     assert restart(Tick(), 1) == (START,)
     assert restart(started(StartResult.RUNNING)) == ()
-    assert restart.state == ResponderState()
+    assert restart.state == StopState()
 
 
 def test_failed_start_is_retried_with_backoff_for_a_day() -> None:
@@ -116,7 +116,7 @@ def test_failed_start_is_retried_with_backoff_for_a_day() -> None:
     assert pauses[:4] == [60, 120, 240, 480]
     assert 20 * 3600 < restart.seconds - began < 28 * 3600
     assert restart(started(StartResult.FAILED)) == ()
-    assert restart.state == ResponderState(), "the retries are exhausted"
+    assert restart.state == StopState(), "the retries are exhausted"
 
 
 def test_removed_workload_is_not_retried() -> None:
@@ -124,7 +124,7 @@ def test_removed_workload_is_not_retried() -> None:
     restart(ReattachNetwork(pod=TORRENT))
     restart(stopped())
     assert restart(started(StartResult.NOT_FOUND)) == ()
-    assert restart.state == ResponderState()
+    assert restart.state == StopState()
 
 
 @pytest.mark.parametrize("booted_seconds", [3700.0, 50 * 86_400.0])
@@ -167,12 +167,12 @@ def test_restart_is_tracked_until_workload_runs_or_is_removed(
     for update, after in steps:
         before = restart.state
         effects = restart(update, after)
-        if before != ResponderState() and restart.state == ResponderState():
+        if before != StopState() and restart.state == StopState():
             assert isinstance(update, StartEnded)
             assert update.outcome.runs or update.outcome.result is StartResult.NOT_FOUND
-        if restart.state != ResponderState():
+        if restart.state != StopState():
             assert len(effects) == 1
             phase = {Stop: Phase.STOPPING, Start: Phase.STARTING, WakeAt: Phase.PAUSING}
             assert restart.state.phase is phase[type(effects[0])]
         text = msgspec.json.encode(restart.state)
-        assert msgspec.json.decode(text, type=ResponderState) == restart.state
+        assert msgspec.json.decode(text, type=StopState) == restart.state

@@ -31,10 +31,10 @@ from evictd.responder.builtin.policy.state import (
     Phase,
     ResponderEffect,
     ResponderInput,
-    ResponderState,
     Start,
     StartEnded,
     StopEnded,
+    StopState,
 )
 from evictd.responder.builtin.policy.stop_state_machine import respond
 from evictd.responder.builtin.policy.unconfirmed_stops import POLL_SECONDS
@@ -49,7 +49,7 @@ PHASE_EFFECTS = {
 LIVE = ("Active", "Inactive")
 ACTIONS = ["stop", "stop", "restart", "restart", "webhook"]
 GRACES = st.sampled_from([None, 0, 10, 600])
-CODEC = msgspec.json.Decoder(ResponderState)
+CODEC = msgspec.json.Decoder(StopState)
 ROUNDS_MAX = 60
 
 
@@ -61,7 +61,7 @@ class NodeModel(RuleBasedStateMachine):
         self.rules = ACT
         self.seconds = 1000.0
         self.wall_seconds = 0.0
-        self.responder_state, self.last = ResponderState(), ()
+        self.responder_state, self.last = StopState(), ()
         self.wake: float | None = None
         self.instances, self.evictions = 1, 0
         self.running = True

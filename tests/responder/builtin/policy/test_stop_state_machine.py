@@ -32,8 +32,8 @@ from evictd.core.effects import (
 from evictd.responder.builtin.policy.state import (
     LookupResult,
     LookUpWorkload,
-    ResponderState,
     StopEnded,
+    StopState,
 )
 from evictd_schemas import Pod, Stopped
 
@@ -111,7 +111,7 @@ def test_deactivation_during_lookup_prevents_stop(state: str) -> None:
 def test_eviction_for_other_node_is_ignored() -> None:
     responder = StepDriver(Rules(node="other", mode=Mode.ACT))
     assert responder(Assigned(eviction=eviction())) == ()
-    assert responder.state == ResponderState()
+    assert responder.state == StopState()
 
 
 def test_unknown_uid_is_retried_without_report() -> None:
@@ -232,7 +232,7 @@ def test_stop_is_recorded_after_interruption_and_deletion() -> None:
     assert retract == Retract(topic=REPORT_TOPIC)
     assert isinstance(stopped, Publish)
     assert isinstance(stopped.message, Stopped)
-    assert responder.state == ResponderState()
+    assert responder.state == StopState()
 
 
 def test_deleted_eviction_clears_state_and_report() -> None:
@@ -240,7 +240,7 @@ def test_deleted_eviction_clears_state_and_report() -> None:
     begin_stop(responder)
     responder(StopEnded(uid=UID, outcome=GONE))
     assert responder(Assigned(eviction=None)) == (Retract(topic=REPORT_TOPIC),)
-    assert responder.state == ResponderState()
+    assert responder.state == StopState()
 
 
 def test_already_exited_target_is_reported_as_gone() -> None:
@@ -292,6 +292,5 @@ def test_state_round_trips_through_json() -> None:
     responder = StepDriver()
     begin_stop(responder)
     assert (
-        msgspec.json.decode(msgspec.json.encode(responder.state), type=ResponderState)
-        == responder.state
+        msgspec.json.decode(msgspec.json.encode(responder.state), type=StopState) == responder.state
     )

@@ -19,8 +19,8 @@ from evictd.responder.builtin.policy.state import (
     LookupResult,
     LookUpWorkload,
     ResponderEffect,
-    ResponderState,
     StopEnded,
+    StopState,
 )
 from evictd_schemas import Pod, Stopped
 
@@ -63,7 +63,7 @@ def test_late_exit_is_recorded_once(state: str | None) -> None:
     assert only(responder(lookup_result(POD, OTHER)), WakeAt)
     assert_polls(responder(Tick(), after=5))
     assert stopped_uids(responder(lookup_result(OTHER))) == [UID]
-    assert (responder.state == ResponderState()) is (state is None)
+    assert (responder.state == StopState()) is (state is None)
     assert responder(Tick(), after=600) == ()
 
 
@@ -101,13 +101,13 @@ def test_tracking_ends_two_minutes_after_grace_period() -> None:
         assert only(responder(lookup_result(POD)), WakeAt)
         assert_polls(responder(Tick(), after=5))
     assert responder(lookup_result(POD), after=5) == ()
-    assert responder.state == ResponderState()
+    assert responder.state == StopState()
 
 
 def test_restarted_workload_is_not_recorded_as_stopped() -> None:
     responder = after_failed_stop(None)
     assert responder(lookup_result(RESTARTED)) == ()
-    assert responder.state == ResponderState()
+    assert responder.state == StopState()
 
 
 def test_unresponsive_runtime_is_polled_for_an_hour() -> None:
@@ -117,7 +117,7 @@ def test_unresponsive_runtime_is_polled_for_an_hour() -> None:
     assert only(responder(lookup_result(problem="no answer")), WakeAt)
     assert_polls(responder(Tick(), after=2000))
     assert responder(lookup_result(problem="no answer")) == ()
-    assert responder.state == ResponderState()
+    assert responder.state == StopState()
 
 
 def test_tracking_continues_after_reboot() -> None:

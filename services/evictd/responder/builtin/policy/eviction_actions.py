@@ -11,7 +11,7 @@ from evictd.core.protocol.constants import RequestType
 from evictd.core.time import Now
 from evictd.core.workload_policy import EvictionAction, allows_restart
 from evictd.responder.builtin.policy import progress_reports
-from evictd.responder.builtin.policy.state import ResponderState
+from evictd.responder.builtin.policy.state import StopState
 from evictd_schemas import Eviction, Pod
 
 WEBHOOK_EXIT_SECONDS = 30.0
@@ -25,12 +25,12 @@ def is_hard(eviction: Eviction | None) -> bool:
     return eviction is not None and eviction.status.type == RequestType.HARD
 
 
-def is_delegated_to_webhook(state: ResponderState, pod: Pod) -> bool:
+def is_delegated_to_webhook(state: StopState, pod: Pod) -> bool:
     """Whether a webhook, instead of evictd, is responsible for stopping the workload."""
     return pod.action == EvictionAction.WEBHOOK and not is_hard(state.eviction)
 
 
-def wait_for_webhook_stop(state: ResponderState, pod: Pod, now: Now) -> ResponderState:
+def wait_for_webhook_stop(state: StopState, pod: Pod, now: Now) -> StopState:
     """Wait up to `WEBHOOK_EXIT_SECONDS` for a webhook to stop the workload, then complete.
 
     A hard eviction during the wait can still stop it. Completing lets the evictor move on to the
@@ -48,7 +48,7 @@ def wait_for_webhook_stop(state: ResponderState, pod: Pod, now: Now) -> Responde
     return progress_reports.report_waiting(state, message, now, pause_seconds=pause_seconds)
 
 
-def should_restart(state: ResponderState, outcome: StopOutcome) -> bool:
+def should_restart(state: StopState, outcome: StopOutcome) -> bool:
     """Whether the workload that was just stopped must be restarted immediately."""
     pod, eviction = state.pod, state.eviction
     if pod is None or eviction is None or outcome.result is not StopResult.GONE:
@@ -56,7 +56,7 @@ def should_restart(state: ResponderState, outcome: StopOutcome) -> bool:
     return pod.action == EvictionAction.RESTART and allows_restart(eviction.status.reason)
 
 
-def describe_dry_run(state: ResponderState, pod: Pod) -> str:
+def describe_dry_run(state: StopState, pod: Pod) -> str:
     """Describe the action that would have been taken if this were not a dry run."""
     name = qualified_name(pod)
     if is_delegated_to_webhook(state, pod):

@@ -6,15 +6,16 @@ the repeated "been".
 """
 
 import re
-from collections.abc import Mapping
 from datetime import datetime, timedelta
 
 from msgspec import Struct, structs
 
+from evictd.core.backoff import doubled_seconds
 from evictd.core.pods import is_active
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     HEARTBEAT_SECONDS,
+    MESSAGE_LENGTH_MAX,
     ParticipantRole,
     ResponderState,
 )
@@ -24,8 +25,6 @@ PAUSE_BASE_SECONDS = 5.0
 PAUSE_MAX_SECONDS = 600.0
 FRESH_SECONDS = 179.0
 """A heartbeat up to this old is renewed only when the status also changes."""
-MESSAGE_BYTES_MAX = 4000
-"""The EvictionRequest API's size limit for a responder's message."""
 ATTEMPTS_MAX = (1 << 64) - 1
 """The attempt count is an unsigned 64-bit integer. Larger values are read as 0."""
 
@@ -51,12 +50,6 @@ class SyncResult(Struct, frozen=True, kw_only=True):
     """The whole pause after a refused call. `requeue_seconds` ends earlier for a heartbeat."""
 
 
-def pause_seconds(base_seconds: float, maximum_seconds: float, exponent: int) -> float:
-    """Return `base_seconds * 2**exponent`, capped at `maximum_seconds`."""
-    bounded = min(max(0, exponent), 64)  # 2**64 exceeds any maximum
-    return min(base_seconds * float(2**bounded), maximum_seconds)
-
-
 def is_assigned(eviction: Eviction) -> bool:
     """Whether the Eviction targets a pod and is labelled for the default responder."""
     role = eviction.metadata.labels.get(DEFAULT_RESPONDER)
@@ -64,11 +57,6 @@ def is_assigned(eviction: Eviction) -> bool:
         ParticipantRole.RESPONDER,
         ParticipantRole.BOTH,
     }
-
-
-def has_label_changed(key: str, old: Mapping[str, str], new: Mapping[str, str]) -> bool:
-    """Whether a label was added, removed or modified."""
-    return old.get(key) != new.get(key)
 
 
 def parse_attempts(message: str) -> int:
@@ -114,7 +102,7 @@ def handle_response(eviction: Eviction, response: EvictionResponse, now: datetim
         detail = f"has been been marked for deletion {SUBRESOURCE} and will be terminated"
         return _build_result(entry, entry, f"{name} pod {detail} gracefully", now, None)
     recorded = parse_attempts(entry.message)
-    pause = pause_seconds(PAUSE_BASE_SECONDS, PAUSE_MAX_SECONDS, recorded)
+    pause = doubled_seconds(PAUSE_BASE_SECONDS, PAUSE_MAX_SECONDS, recorded)
     failed = f"deletion {SUBRESOURCE} failed (attempts={recorded + 1}): {response.error}"
     wait = max(pause, response.retry_after_seconds)
     result = _build_result(entry, entry, f"{name} pod {failed}", now, wait)
@@ -150,7 +138,7 @@ def _remaining_backoff_seconds(
 ) -> float:
     if last_attempt is None or attempts == 0:
         return 0.0
-    pause = pause_seconds(PAUSE_BASE_SECONDS, PAUSE_MAX_SECONDS, attempts - 1)
+    pause = doubled_seconds(PAUSE_BASE_SECONDS, PAUSE_MAX_SECONDS, attempts - 1)
     return (last_attempt + timedelta(seconds=pause) - now).total_seconds()
 
 
@@ -163,7 +151,7 @@ def _build_result(
 ) -> SyncResult:
     """Request a status write if it changed or a heartbeat is due. Each write is a heartbeat."""
     delay = None if requeue_seconds is None else min(requeue_seconds, HEARTBEAT_SECONDS)
-    cut = topics.cut(message, MESSAGE_BYTES_MAX)
+    cut = topics.truncate(message, MESSAGE_LENGTH_MAX)
     changed = structs.replace(changed, message=cut)
     if changed == entry and not _is_heartbeat_stale(entry, now):
         return SyncResult(requeue_seconds=delay)

@@ -8,38 +8,39 @@ from typing import TypeAlias
 
 from msgspec import structs
 
+from evictd.core.backoff import BACK_OFF_SECONDS_MAX, back_off_seconds
 from evictd.core.effects import StartResult, Stop, Tick, WakeAt
 from evictd.core.pods import pod_reference
-from evictd.core.time import BACK_OFF_SECONDS_MAX, Now, back_off_seconds
+from evictd.core.time import Now
 from evictd.responder.builtin.policy import progress_reports
 from evictd.responder.builtin.policy.state import (
     Phase,
     ReattachNetwork,
     ResponderEffect,
     ResponderInput,
-    ResponderState,
     Start,
     StartEnded,
     StopEnded,
+    StopState,
 )
 from evictd_schemas import Pod
 
 START_ATTEMPTS_MAX = 30
 """Failed starts before giving up. With backoff, these take about a day."""
 
-Step: TypeAlias = tuple[ResponderState, tuple[ResponderEffect, ...]]
+Step: TypeAlias = tuple[StopState, tuple[ResponderEffect, ...]]
 
 
 def begin_reattach(pod: Pod, now: Now) -> Step:
     """Begin restarting a container that lost its shared network namespace, by stopping it."""
     grace = pod.termination_grace_period_seconds
-    state = ResponderState(
+    state = StopState(
         phase=Phase.STOPPING, pod=pod, grace_seconds=grace, began_boot_seconds=now.boot_seconds
     )
     return state, _pending_effects(state, now)
 
 
-def advance_reattach(state: ResponderState, update: ResponderInput | Tick, now: Now) -> Step:
+def advance_reattach(state: StopState, update: ResponderInput | Tick, now: Now) -> Step:
     """Choose the next stop, start or retry for a container that must rejoin a shared network.
 
     The restart ends when the container runs, is removed or exhausts its retries.
@@ -53,9 +54,9 @@ def advance_reattach(state: ResponderState, update: ResponderInput | Tick, now: 
                 state = _enter_starting(state) if stopped.ended else _back_off(state, now)
         case StartEnded(uid=ended, outcome=started) if ended == uid:
             if started.runs or started.result is StartResult.NOT_FOUND:
-                return ResponderState(), ()
+                return StopState(), ()
             if state.attempts >= START_ATTEMPTS_MAX:
-                return ResponderState(), ()
+                return StopState(), ()
             if state.phase is Phase.STARTING:
                 state = _back_off(state, now)
         case _ if state.phase is Phase.PAUSING and _is_retry_due(state, now):
@@ -63,15 +64,15 @@ def advance_reattach(state: ResponderState, update: ResponderInput | Tick, now: 
     return state, _pending_effects(state, now)
 
 
-def _is_retry_due(state: ResponderState, now: Now) -> bool:
+def _is_retry_due(state: StopState, now: Now) -> bool:
     return progress_reports.is_due(state.next_boot_seconds, BACK_OFF_SECONDS_MAX, now)
 
 
-def _enter_starting(state: ResponderState) -> ResponderState:
+def _enter_starting(state: StopState) -> StopState:
     return structs.replace(state, phase=Phase.STARTING)
 
 
-def _back_off(state: ResponderState, now: Now) -> ResponderState:
+def _back_off(state: StopState, now: Now) -> StopState:
     """Schedule a delayed attempt to start the container after its stop or start failed.
 
     A failed stop needs a start too, because it may still take effect.
@@ -86,7 +87,7 @@ def _back_off(state: ResponderState, now: Now) -> ResponderState:
     )
 
 
-def _pending_effects(state: ResponderState, now: Now) -> tuple[ResponderEffect, ...]:
+def _pending_effects(state: StopState, now: Now) -> tuple[ResponderEffect, ...]:
     """Return the next action in a container's restart: stop it, start it or set a retry timer."""
     assert state.pod is not None  # noqa: S101 - set by `begin_reattach`
     target = pod_reference(state.pod)

@@ -5,19 +5,20 @@ from datetime import timedelta
 
 from msgspec import structs
 
+from evictd.core.backoff import back_off_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import StartOutcome, StartResult
 from evictd.core.formatting import qualified_name
 from evictd.core.orders import OrderKind, OrderState
 from evictd.core.pods import is_active
-from evictd.core.time import back_off_seconds, truncate_to_second
+from evictd.core.time import truncate_to_second
 from evictd.core.workload_policy import RestorePolicy
 from evictd.responder.builtin.policy.stop_state_machine import check_mode
 from evictd_schemas import Moment, Order, OrderStatus, Pod, PodReference, StepOutcome, Stopped
 
 
 def is_finished(order: Order, status: OrderStatus | None) -> bool:
-    """Whether `status` shows that a task from the evictor, such as a disk cleanup, has ended.
+    """Whether `status` shows that the order has ended.
 
     A task that was running when the worker exited is run again; its steps are idempotent.
     """
@@ -46,14 +47,14 @@ def is_estimate(order: Order) -> bool:
 
 
 def running_status(order: Order) -> OrderStatus:
-    """Build the reply that a task from the evictor, such as a disk cleanup, is running."""
+    """Build the reply that an order is running."""
     return OrderStatus(order_uid=order.uid, state=OrderState.RUNNING)
 
 
 def refused_status(
     order: Order, reason: str, at: Moment, steps: Sequence[StepOutcome] = ()
 ) -> OrderStatus:
-    """Build the reply that a task from the evictor, such as a disk cleanup or restore, was refused.
+    """Build the reply that an order was refused.
 
     For a dry run, `steps` holds the estimates of what each cleanup step would free.
     """
@@ -67,7 +68,7 @@ def refused_status(
 
 
 def finished_status(order: Order, steps: Sequence[StepOutcome], at: Moment) -> OrderStatus:
-    """Build the reply that a task from the evictor, such as a disk cleanup, has finished.
+    """Build the reply that an order has finished.
 
     Node statistics sampled after `at` reflect its effect.
     """

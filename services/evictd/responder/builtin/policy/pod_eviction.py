@@ -22,14 +22,14 @@ from evictd.responder.builtin.policy.kubernetes_default_responder import (
     handle_response,
     sync_eviction,
 )
-from evictd.responder.builtin.policy.state import Phase, ResponderState
-from evictd_schemas import Eviction, Report, ResponderStatus, Setback
+from evictd.responder.builtin.policy.state import Phase, StopState
+from evictd_schemas import Eviction, Report, ResponderStatus, RetryableFailure
 
 EXPECTED_SECONDS_MAX = 365 * 86_400
 """A pod's grace period has no limit, but a report's expected completion time does."""
 
 
-def begin(state: ResponderState, now: Now) -> ResponderState:
+def begin(state: StopState, now: Now) -> StopState:
     """Report that the Eviction API is being called, or that the pod is terminating or terminal."""
     result = sync_eviction(_with_latest_message(state), state.pod, None, now.utc)
     if not result.call or state.eviction is None:
@@ -44,7 +44,7 @@ def begin(state: ResponderState, now: Now) -> ResponderState:
     return structs.replace(state, report=report, heartbeat_boot_seconds=now.boot_seconds)
 
 
-def awaits_controller(state: ResponderState) -> bool:
+def awaits_controller(state: StopState) -> bool:
     """Return whether the next call waits for the controller to record its point of no return."""
     if not state.is_kubernetes_pod or state.phase is not Phase.STOPPING or state.terminating:
         return False
@@ -57,11 +57,11 @@ def awaits_controller(state: ResponderState) -> bool:
     return _count_attempts(entry.setback) < _count_attempts(state.report.setback)
 
 
-def _count_attempts(setback: Setback | None) -> int:
-    return 0 if setback is None else setback.attempts
+def _count_attempts(failure: RetryableFailure | None) -> int:
+    return 0 if failure is None else failure.attempts
 
 
-def handle_outcome(state: ResponderState, outcome: StopOutcome, now: Now) -> ResponderState:
+def handle_outcome(state: StopState, outcome: StopOutcome, now: Now) -> StopState:
     """Report that the pod is terminating or gone, or schedule a retry of a refused call."""
     if not isinstance(outcome, PodEvictionOutcome):
         outcome = PodEvictionOutcome(result=outcome.result, why=outcome.why)
@@ -88,11 +88,13 @@ def handle_outcome(state: ResponderState, outcome: StopOutcome, now: Now) -> Res
         next_boot_seconds=now.boot_seconds + pause,
     )
     retry_time = truncate_to_second(now.utc + timedelta(seconds=pause))
-    setback = Setback(cause=outcome.cause, attempts=state.attempts, next_try_time=retry_time)
-    return _apply(state, result, now, setback)
+    failure = RetryableFailure(
+        cause=outcome.cause, attempts=state.attempts, next_try_time=retry_time
+    )
+    return _apply(state, result, now, failure)
 
 
-def _expect_termination(state: ResponderState, now: Now) -> ResponderState:
+def _expect_termination(state: StopState, now: Now) -> StopState:
     """Report the end of the grace period that has just begun as the expected completion time."""
     own = None if state.pod is None else state.pod.termination_grace_period_seconds
     grace = own if state.grace_seconds is None else state.grace_seconds
@@ -104,7 +106,7 @@ def _expect_termination(state: ResponderState, now: Now) -> ResponderState:
     )
 
 
-def _with_latest_message(state: ResponderState) -> Eviction:
+def _with_latest_message(state: StopState) -> Eviction:
     """Return the Eviction with the last reported message, which may not be recorded in it yet."""
     assert state.eviction is not None  # noqa: S101 - the responder is Active
     message = "" if state.report is None else state.report.message
@@ -114,13 +116,13 @@ def _with_latest_message(state: ResponderState) -> Eviction:
 
 
 def _apply(
-    state: ResponderState, result: SyncResult, now: Now, setback: Setback | None = None
-) -> ResponderState:
+    state: StopState, result: SyncResult, now: Now, failure: RetryableFailure | None = None
+) -> StopState:
     if (entry := result.write) is None or state.eviction is None:
         return state
     time, expected = truncate_to_second(now.utc), entry.expected_completion_time
     is_gone = entry.completion_time is not None
-    terminating = state.terminating or setback is None
+    terminating = state.terminating or failure is None
     report = Report(
         eviction_uid=state.eviction.metadata.uid,
         heartbeat_time=time,
@@ -129,7 +131,7 @@ def _apply(
         message=entry.message,
         point_of_no_return=terminating,
         target_gone=is_gone,
-        setback=setback,
+        setback=failure,
     )
     phase = Phase.DONE if is_gone else state.phase
     return structs.replace(

@@ -8,23 +8,27 @@ from datetime import datetime, timedelta
 
 from msgspec import structs
 
+from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Publish, Retract, StopOutcome, StopResult
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
 from evictd.core.pods import restore_memory_bytes, restore_process_count
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, HEARTBEAT_SECONDS, RetryCause
+from evictd.core.protocol.constants import (
+    DEFAULT_RESPONDER,
+    HEARTBEAT_SECONDS,
+    MESSAGE_LENGTH_MAX,
+    RetryCause,
+)
 from evictd.core.protocol.metadata import report_topic
 from evictd.core.time import Now, truncate_to_second
 from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
 from evictd.responder.builtin.policy.kubernetes_default_responder import (
-    MESSAGE_BYTES_MAX,
     PAUSE_BASE_SECONDS,
     PAUSE_MAX_SECONDS,
-    pause_seconds,
 )
-from evictd.responder.builtin.policy.state import Phase, ResponderEffect, ResponderState
-from evictd_schemas import PodReference, Report, Setback, Stopped, topics
+from evictd.responder.builtin.policy.state import Phase, ResponderEffect, StopState
+from evictd_schemas import PodReference, Report, RetryableFailure, Stopped, topics
 
 OVERDUE_SECONDS = 120.0
 """Heartbeats end when a stop runs this long past its grace period, so that the controller's
@@ -40,24 +44,24 @@ def is_due(boot_seconds: float, longest_seconds: float, now: Now) -> bool:
     return not 0 < remaining_seconds <= longest_seconds + ROUNDING_SECONDS
 
 
-def is_retry_due(state: ResponderState, now: Now) -> bool:
+def is_retry_due(state: StopState, now: Now) -> bool:
     """Whether the backoff after the last attempt has elapsed."""
     return is_due(state.next_boot_seconds, PAUSE_MAX_SECONDS, now)
 
 
-def began_boot_seconds(state: ResponderState, now: Now) -> float:
+def began_boot_seconds(state: StopState, now: Now) -> float:
     """Return when the last stop began, or now if a reboot put that time in the future."""
     return min(state.began_boot_seconds, now.boot_seconds)
 
 
-def adjust_for_reboot(state: ResponderState, now: Now) -> ResponderState:
+def adjust_for_reboot(state: StopState, now: Now) -> StopState:
     """Restart the grace period of a stop whose start time predates a reboot."""
     if state.phase is not Phase.STOPPING:
         return state
     return structs.replace(state, began_boot_seconds=began_boot_seconds(state, now))
 
 
-def renew_heartbeat(state: ResponderState, now: Now) -> ResponderState:
+def renew_heartbeat(state: StopState, now: Now) -> StopState:
     """Renew the report's heartbeat every three minutes, unless the stop is finished or overdue."""
     if state.phase not in (Phase.STOPPING, Phase.PAUSING, Phase.LOOKING) or state.report is None:
         return state
@@ -69,7 +73,7 @@ def renew_heartbeat(state: ResponderState, now: Now) -> ResponderState:
     return structs.replace(state, report=report, heartbeat_boot_seconds=now.boot_seconds)
 
 
-def wake_boot_seconds(state: ResponderState, now: Now) -> float | None:
+def wake_boot_seconds(state: StopState, now: Now) -> float | None:
     """Return the time of the next retry or heartbeat, or None if no timer is needed."""
     if state.doubtful and state.phase is Phase.PAUSING:
         return state.next_boot_seconds
@@ -84,18 +88,18 @@ def wake_boot_seconds(state: ResponderState, now: Now) -> float | None:
     return min(state.next_boot_seconds, _next_heartbeat_seconds(state))
 
 
-def _next_heartbeat_seconds(state: ResponderState) -> float:
+def _next_heartbeat_seconds(state: StopState) -> float:
     return state.heartbeat_boot_seconds + HEARTBEAT_SECONDS
 
 
-def _is_overdue(state: ResponderState, now: Now) -> bool:
+def _is_overdue(state: StopState, now: Now) -> bool:
     if state.phase is not Phase.STOPPING or state.grace_seconds is None:
         return False
     timeout_seconds = state.grace_seconds + OVERDUE_SECONDS
     return is_due(state.began_boot_seconds + timeout_seconds, timeout_seconds, now)
 
 
-def report_stopping(state: ResponderState, message: str, now: Now) -> ResponderState:
+def report_stopping(state: StopState, message: str, now: Now) -> StopState:
     """Report that the workload is about to be signalled, so its eviction cannot be withdrawn."""
     expected = None
     if state.grace_seconds is not None:
@@ -103,18 +107,16 @@ def report_stopping(state: ResponderState, message: str, now: Now) -> ResponderS
     return _set_report(state, message, now, expected=expected)
 
 
-def report_failure(
-    state: ResponderState, cause: RetryCause, reason: str, now: Now
-) -> ResponderState:
+def report_failure(state: StopState, cause: RetryCause, reason: str, now: Now) -> StopState:
     """Report a failed stop with its attempt count, and schedule a retry."""
     state = back_off(state, now)
     message = f"stop failed (attempts={state.attempts}): {reason}"
     return _set_report(
-        state, message, now, expected=None, setback=_retry_details(state, cause, now)
+        state, message, now, expected=None, failure=_retry_details(state, cause, now)
     )
 
 
-def report_budget_refusal(state: ResponderState, reason: str, now: Now) -> ResponderState:
+def report_budget_refusal(state: StopState, reason: str, now: Now) -> StopState:
     """Report that a disruption budget blocks the stop, like HTTP 429 from the Eviction API.
 
     Retries continue indefinitely. No signal was sent, so the request can still be withdrawn.
@@ -122,21 +124,21 @@ def report_budget_refusal(state: ResponderState, reason: str, now: Now) -> Respo
     state, cause = back_off(state, now), RetryCause.BUDGET
     message = f"stop refused (attempts={state.attempts}) cause=budget: {reason}"
     return _set_report(
-        state, message, now, expected=None, setback=_retry_details(state, cause, now)
+        state, message, now, expected=None, failure=_retry_details(state, cause, now)
     )
 
 
-def _retry_details(state: ResponderState, cause: RetryCause, now: Now) -> Setback:
+def _retry_details(state: StopState, cause: RetryCause, now: Now) -> RetryableFailure:
     """Build the machine-readable cause, attempt count and retry time for a report."""
     pause = timedelta(seconds=state.next_boot_seconds - now.boot_seconds)
-    return Setback(
+    return RetryableFailure(
         cause=cause, attempts=state.attempts, next_try_time=truncate_to_second(now.utc + pause)
     )
 
 
-def back_off(state: ResponderState, now: Now) -> ResponderState:
+def back_off(state: StopState, now: Now) -> StopState:
     """Count a failed attempt to stop a workload, and retry in 5, 10, 20, ... up to 600 s."""
-    pause = pause_seconds(PAUSE_BASE_SECONDS, PAUSE_MAX_SECONDS, state.attempts)
+    pause = doubled_seconds(PAUSE_BASE_SECONDS, PAUSE_MAX_SECONDS, state.attempts)
     return structs.replace(
         state,
         phase=Phase.PAUSING if state.active else Phase.IDLE,
@@ -146,14 +148,14 @@ def back_off(state: ResponderState, now: Now) -> ResponderState:
 
 
 def report_completion(
-    state: ResponderState,
+    state: StopState,
     message: str,
     now: Now,
     *,
     gone: bool,
     restarting: bool = False,
     oom_killed: bool = False,
-) -> ResponderState:
+) -> StopState:
     """Report that the built-in responder has finished handling an Eviction.
 
     `gone` means that the runtime confirmed the workload's exit.
@@ -171,28 +173,26 @@ def report_completion(
 
 
 def _set_report(
-    state: ResponderState,
+    state: StopState,
     message: str,
     now: Now,
     *,
     expected: datetime | None,
-    setback: Setback | None = None,
-) -> ResponderState:
+    failure: RetryableFailure | None = None,
+) -> StopState:
     assert state.eviction is not None  # noqa: S101 - every report has an Eviction
     report = Report(
         eviction_uid=state.eviction.metadata.uid,
         heartbeat_time=truncate_to_second(now.utc),
         expected_completion_time=expected,
-        message=topics.cut(message, MESSAGE_BYTES_MAX),
+        message=topics.truncate(message, MESSAGE_LENGTH_MAX),
         point_of_no_return=state.signalled or state.phase is Phase.STOPPING,
-        setback=setback,
+        setback=failure,
     )
     return structs.replace(state, report=report, heartbeat_boot_seconds=now.boot_seconds)
 
 
-def report_waiting(
-    state: ResponderState, message: str, now: Now, *, pause_seconds: float
-) -> ResponderState:
+def report_waiting(state: StopState, message: str, now: Now, *, pause_seconds: float) -> StopState:
     """Report why the workload is not being stopped yet, and check again after `pause_seconds`.
 
     This does not count as a failed attempt.
@@ -204,7 +204,7 @@ def report_waiting(
 
 
 def record_stopped(
-    rules: Rules, state: ResponderState, now: Now, *, attempts: int = 0
+    rules: Rules, state: StopState, now: Now, *, attempts: int = 0
 ) -> tuple[ResponderEffect, ...]:
     """Publish the workload's `Stopped` record. `attempts` counts starts that already failed."""
     if state.eviction is None or state.pod is None or is_host_process(state.pod):
@@ -242,18 +242,18 @@ def _restore_policy(configured: str, signal: str | None) -> str:
     )
 
 
-def retract_report(rules: Rules, state: ResponderState) -> tuple[ResponderEffect, ...]:
+def retract_report(rules: Rules, state: StopState) -> tuple[ResponderEffect, ...]:
     """Clear the retained report of a deleted Eviction, if there is one."""
     return () if state.report is None else (Retract(topic=report_topic_of(rules, state)),)
 
 
-def report_topic_of(rules: Rules, state: ResponderState) -> str:
+def report_topic_of(rules: Rules, state: StopState) -> str:
     """Return the topic of the built-in responder's report for this Eviction."""
     assert state.eviction is not None  # noqa: S101 - every report has an Eviction
     return report_topic(rules.node, state.eviction, DEFAULT_RESPONDER)
 
 
-def signal_of(state: ResponderState) -> str | None:
+def signal_of(state: StopState) -> str | None:
     """Return the pressure signal that caused the eviction, or None if there is none."""
     if state.eviction is None or state.eviction.status.reason is None:
         return None

@@ -12,8 +12,7 @@ from msgspec import Struct
 from evictd.core.effects import Assigned, BusEffect, StartOutcome, Stop, StopOutcome
 from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.protocol.conditions import is_eviction_finished
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
-from evictd.core.protocol.constants import ResponderState as ConstantsResponderState
+from evictd.core.protocol.constants import DEFAULT_RESPONDER, ResponderState
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads
 from evictd_schemas import Eviction, Pod, PodReference, Report
 
@@ -35,7 +34,7 @@ class Phase(StrEnum):
     """The responder has reported completion."""
 
 
-class ResponderState(Struct, frozen=True, kw_only=True):
+class StopState(Struct, frozen=True, kw_only=True):
     """The built-in responder's journaled state for one Eviction.
 
     A state with a `pod` but no `eviction` is a restart to reattach a shared network. Boot times use
@@ -83,7 +82,7 @@ class ResponderState(Struct, frozen=True, kw_only=True):
             return False
         status = self.eviction.status
         is_active = any(
-            entry.name == DEFAULT_RESPONDER and entry.state == ConstantsResponderState.ACTIVE
+            entry.name == DEFAULT_RESPONDER and entry.state == ResponderState.ACTIVE
             for entry in status.target_responders
         )
         recorded = any(
@@ -123,17 +122,13 @@ class ResponderState(Struct, frozen=True, kw_only=True):
 
     @property
     def going(self) -> bool:
-        """Whether the workload is stopping or stopped, and so is unhealthy for disruption
-        budgets.
-        """
+        """Whether the workload is stopping or stopped, and so unhealthy for budgets."""
         begun = self.signalled or self.phase is Phase.STOPPING
         return self.ended or begun or self.is_rejoining
 
     @property
     def doubtful(self) -> bool:
-        """Whether a failed stop may still take effect although the responder is no longer
-        Active.
-        """
+        """Whether a failed stop may still take effect after the responder's activation."""
         in_progress = self.phase in (Phase.STOPPING, Phase.STARTING)
         settled = self.active or self.ended or self.eviction is None
         return self.signalled and not in_progress and not settled

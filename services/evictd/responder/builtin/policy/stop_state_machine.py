@@ -44,26 +44,26 @@ from evictd.responder.builtin.policy.state import (
     ReattachNetwork,
     ResponderEffect,
     ResponderInput,
-    ResponderState,
     Start,
     StartEnded,
     StopEnded,
+    StopState,
 )
 from evictd_schemas import Eviction, Pod
 
-Step = tuple[ResponderState, tuple[ResponderEffect, ...]]
+Step = tuple[StopState, tuple[ResponderEffect, ...]]
 
 EXPIRED_RECHECK_SECONDS = 5.0
 """The controller normally cancels an expired Eviction sooner. This covers a corrected clock."""
 
 
-def _replace_eviction(state: ResponderState, eviction: Eviction, now: Now) -> ResponderState:
+def _replace_eviction(state: StopState, eviction: Eviction, now: Now) -> StopState:
     """Return the state for a new Eviction, which may replace one with the same name.
 
     If both target the same instance, a stop or start in progress carries over, as does a failed
     stop that may have sent a signal. Results for a different instance are ignored by UID.
     """
-    new = ResponderState(eviction=eviction)
+    new = StopState(eviction=eviction)
     if state.pod is None or state.target != new.target or pod_eviction.awaits_controller(state):
         return new
     if state.phase in (Phase.STOPPING, Phase.STARTING):
@@ -79,7 +79,7 @@ def _replace_eviction(state: ResponderState, eviction: Eviction, now: Now) -> Re
     )
 
 
-def _transfer_progress(state: ResponderState, eviction: Eviction, now: Now) -> ResponderState:
+def _transfer_progress(state: StopState, eviction: Eviction, now: Now) -> StopState:
     """Hand a workload's ongoing stop or restart over to a new Eviction of the same workload."""
     report, time = state.report, truncate_to_second(now.utc)
     if report is not None:
@@ -98,33 +98,33 @@ def _transfer_progress(state: ResponderState, eviction: Eviction, now: Now) -> R
     )
 
 
-def respond(rules: Rules, duty: ResponderState, given: ResponderInput | Tick, now: Now) -> Step:
+def respond(rules: Rules, state: StopState, update: ResponderInput | Tick, now: Now) -> Step:
     """Decide the next actions in evicting a workload: look it up, stop it, restart it or report.
 
     `duty` is the progress so far, and `given` is an Eviction update, a runtime's result or a timer.
     Return the new state and the actions for the caller to perform.
     """
-    if duty.is_rejoining:
-        return network_reattach.advance_reattach(duty, given, now)
-    match given:
+    if state.is_rejoining:
+        return network_reattach.advance_reattach(state, update, now)
+    match update:
         case ReattachNetwork(pod=pod):
-            if duty.eviction is not None:
-                return _reconcile(rules, duty, now)
+            if state.eviction is not None:
+                return _reconcile(rules, state, now)
             return network_reattach.begin_reattach(pod, now)
         case Assigned(eviction=eviction):
-            return _on_eviction(rules, duty, eviction, now)
+            return _on_eviction(rules, state, eviction, now)
         case LookupResult():
-            return _on_lookup(rules, duty, given, now)
+            return _on_lookup(rules, state, update, now)
         case StopEnded():
-            return _on_stop_result(rules, duty, given, now)
+            return _on_stop_result(rules, state, update, now)
         case OomKilled(uid=uid):
-            return _on_oom_kill(rules, duty, uid, now)
+            return _on_oom_kill(rules, state, uid, now)
         case StartEnded(uid=uid, outcome=outcome):
-            return _on_start_result(rules, duty, uid, outcome, now)
+            return _on_start_result(rules, state, uid, outcome, now)
         case Tick():
-            return _reconcile(rules, duty, now)
+            return _reconcile(rules, state, now)
         case _:
-            assert_never(given)
+            assert_never(update)
 
 
 def check_mode(rules: Rules) -> str | None:
@@ -135,7 +135,7 @@ def check_mode(rules: Rules) -> str | None:
     return None if rules.mode is Mode.ACT else f"mode is {rules.mode}"
 
 
-def _on_eviction(rules: Rules, state: ResponderState, eviction: Eviction | None, now: Now) -> Step:
+def _on_eviction(rules: Rules, state: StopState, eviction: Eviction | None, now: Now) -> Step:
     """React to an Eviction update by looking up its workload, hurrying its stop or going idle."""
     if eviction is None:
         return _on_eviction_deleted(rules, state, now)
@@ -146,7 +146,7 @@ def _on_eviction(rules: Rules, state: ResponderState, eviction: Eviction | None,
     state = structs.replace(state, eviction=eviction, dismissed=False)
     other_node = eviction.status.node not in ("", rules.node)
     if other_node or state.target is None:
-        return ResponderState(), ()
+        return StopState(), ()
     if state.phase is Phase.STOPPING and (
         state.active or not pod_eviction.awaits_controller(state)
     ):
@@ -166,10 +166,10 @@ def _on_eviction(rules: Rules, state: ResponderState, eviction: Eviction | None,
     return _reconcile(rules, state, now)
 
 
-def _on_eviction_deleted(rules: Rules, state: ResponderState, now: Now) -> Step:
+def _on_eviction_deleted(rules: Rules, state: StopState, now: Now) -> Step:
     """Clear a deleted Eviction's report and state, once any stop or start has finished."""
     if state.eviction is None:
-        return ResponderState(), ()
+        return StopState(), ()
     if state.phase in (Phase.STOPPING, Phase.STARTING) and not pod_eviction.awaits_controller(
         state
     ):
@@ -178,11 +178,11 @@ def _on_eviction_deleted(rules: Rules, state: ResponderState, now: Now) -> Step:
     return (
         _track_unconfirmed_stop(rules, deleted, now)
         if deleted.doubtful
-        else (ResponderState(), progress_reports.retract_report(rules, state))
+        else (StopState(), progress_reports.retract_report(rules, state))
     )
 
 
-def _on_lookup(rules: Rules, state: ResponderState, lookup: LookupResult, now: Now) -> Step:
+def _on_lookup(rules: Rules, state: StopState, lookup: LookupResult, now: Now) -> Step:
     """Go on to stop the workload once a runtime has found it.
 
     If no local runtime has ever listed its UID, retry the lookup later without publishing a report.
@@ -201,9 +201,7 @@ def _on_lookup(rules: Rules, state: ResponderState, lookup: LookupResult, now: N
     return _try_stop(rules, structs.replace(state, pod=pod), pod, lookup, now)
 
 
-def _try_stop(
-    rules: Rules, state: ResponderState, pod: Pod, lookup: LookupResult, now: Now
-) -> Step:
+def _try_stop(rules: Rules, state: StopState, pod: Pod, lookup: LookupResult, now: Now) -> Step:
     """Begin the stop unless a dry run, expiry, protection, budget, webhook or hold prevents it."""
     assert state.eviction is not None  # noqa: S101 - the responder is Active
     name, refusal, gone = (
@@ -292,7 +290,7 @@ def _has_expired(eviction: Eviction | None, now: Now) -> bool:
     return time is not None and now.utc >= time
 
 
-def _on_oom_kill(rules: Rules, state: ResponderState, uid: str, now: Now) -> Step:
+def _on_oom_kill(rules: Rules, state: StopState, uid: str, now: Now) -> Step:
     """Report that the kernel ended the workload, even while another responder is Active."""
     target = state.target
     if not state.awaits_stop or target is None or target.uid != uid:
@@ -304,7 +302,7 @@ def _on_oom_kill(rules: Rules, state: ResponderState, uid: str, now: Now) -> Ste
     return state, (Publish(topic=topic, message=state.report),)
 
 
-def _on_stop_result(rules: Rules, state: ResponderState, result: StopEnded, now: Now) -> Step:
+def _on_stop_result(rules: Rules, state: StopState, result: StopEnded, now: Now) -> Step:
     """Record a successful stop, or schedule a retry of a failed one.
 
     Success counts even after a failure or once the responder is no longer Active, because one of
@@ -326,7 +324,7 @@ def _on_stop_result(rules: Rules, state: ResponderState, result: StopEnded, now:
         if state.doubtful:
             return _track_unconfirmed_stop(rules, state, now)
         if state.dismissed:
-            return ResponderState(), progress_reports.retract_report(rules, state)
+            return StopState(), progress_reports.retract_report(rules, state)
         return _reconcile(rules, state, now)
     message = (
         progress_reports.describe_oom_kill(target)
@@ -349,7 +347,7 @@ def _on_stop_result(rules: Rules, state: ResponderState, result: StopEnded, now:
         else ()
     )
     if state.dismissed:
-        return ResponderState(), (*progress_reports.retract_report(rules, state), *record)
+        return StopState(), (*progress_reports.retract_report(rules, state), *record)
     state, effects = _reconcile(
         rules,
         progress_reports.report_completion(state, message, now, gone=True, oom_killed=oom_killed),
@@ -358,15 +356,13 @@ def _on_stop_result(rules: Rules, state: ResponderState, result: StopEnded, now:
     return state, (*effects, *record)
 
 
-def _on_pod_eviction_result(
-    rules: Rules, state: ResponderState, outcome: StopOutcome, now: Now
-) -> Step:
+def _on_pod_eviction_result(rules: Rules, state: StopState, outcome: StopOutcome, now: Now) -> Step:
     if state.dismissed:
-        return ResponderState(), progress_reports.retract_report(rules, state)
+        return StopState(), progress_reports.retract_report(rules, state)
     return _reconcile(rules, pod_eviction.handle_outcome(state, outcome, now), now)
 
 
-def _was_stopped_by_evictd(state: ResponderState, outcome: StopOutcome) -> bool:
+def _was_stopped_by_evictd(state: StopState, outcome: StopOutcome) -> bool:
     """Whether the exited workload needs a `Stopped` record. One that is running again does not.
 
     "Not found" counts as stopped, because that is the result after a worker crash during a stop.
@@ -377,7 +373,7 @@ def _was_stopped_by_evictd(state: ResponderState, outcome: StopOutcome) -> bool:
     return outcome.result is not StopResult.OTHER_UID
 
 
-def _track_unconfirmed_stop(rules: Rules, state: ResponderState, now: Now) -> Step:
+def _track_unconfirmed_stop(rules: Rules, state: StopState, now: Now) -> Step:
     """Poll whether a workload exits after all, following a failed stop that is not retried."""
     retracted = progress_reports.retract_report(rules, state) if state.dismissed else ()
     report = None if state.dismissed else state.report
@@ -387,7 +383,7 @@ def _track_unconfirmed_stop(rules: Rules, state: ResponderState, now: Now) -> St
 
 
 def _resolve_unconfirmed_stop(
-    rules: Rules, state: ResponderState, lookup: LookupResult, now: Now
+    rules: Rules, state: StopState, lookup: LookupResult, now: Now
 ) -> Step:
     """Publish a `Stopped` record if the workload has exited; otherwise poll until the timeout."""
     if not unconfirmed_stops.is_polling_finished(state, lookup, now):
@@ -397,12 +393,12 @@ def _resolve_unconfirmed_stop(
     )
     record = progress_reports.record_stopped(rules, state, now) if is_stopped else ()
     if state.dismissed:
-        return ResponderState(), record
+        return StopState(), record
     return structs.replace(state, phase=Phase.IDLE, signalled=False), record
 
 
 def _on_start_result(
-    rules: Rules, state: ResponderState, uid: str, outcome: StartOutcome, now: Now
+    rules: Rules, state: StopState, uid: str, outcome: StartOutcome, now: Now
 ) -> Step:
     """Finish a restart, recording the workload as `Stopped` if it failed to start."""
     target = state.target
@@ -410,12 +406,12 @@ def _on_start_result(
         return _reconcile(rules, state, now)
     record = () if outcome.runs else progress_reports.record_stopped(rules, state, now, attempts=1)
     if state.dismissed:
-        return ResponderState(), (*progress_reports.retract_report(rules, state), *record)
+        return StopState(), (*progress_reports.retract_report(rules, state), *record)
     state, effects = _reconcile(rules, structs.replace(state, phase=Phase.DONE), now)
     return state, (*effects, *record)
 
 
-def _reconcile(rules: Rules, state: ResponderState, now: Now) -> Step:
+def _reconcile(rules: Rules, state: StopState, now: Now) -> Step:
     """Return the actions that an eviction needs now: look up, stop or start its workload, or wait.
 
     Retries and heartbeats that are due are applied first. The progress report is published only
@@ -446,7 +442,7 @@ def _reconcile(rules: Rules, state: ResponderState, now: Now) -> Step:
     return state, tuple(effects)
 
 
-def _shorten_grace_period(rules: Rules, state: ResponderState, now: Now) -> ResponderState:
+def _shorten_grace_period(rules: Rules, state: StopState, now: Now) -> StopState:
     """Apply a shorter grace period to a stop in progress. A longer one is ignored."""
     requested, remaining = _requested_grace_seconds(state), state.rest_seconds(now.boot_seconds)
     target = state.target
@@ -465,10 +461,8 @@ def _shorten_grace_period(rules: Rules, state: ResponderState, now: Now) -> Resp
     )
 
 
-def _should_retry_now(rules: Rules, state: ResponderState, eviction: Eviction) -> bool:
-    """Whether to skip the backoff because the grace period shrank or a blocker no longer
-    applies.
-    """
+def _should_retry_now(rules: Rules, state: StopState, eviction: Eviction) -> bool:
+    """Whether to skip the back-off, because the grace period shrank or a blocker is gone."""
     budget_blocks = state.withheld and disruption_budgets.are_enforced(rules, eviction)
     webhook_blocks = state.left_boot_seconds is not None and not eviction_actions.is_hard(eviction)
     was_blocked = state.withheld or state.left_boot_seconds is not None
@@ -480,7 +474,7 @@ def _should_retry_now(rules: Rules, state: ResponderState, eviction: Eviction) -
     )
 
 
-def _has_shorter_grace_period(state: ResponderState) -> bool:
+def _has_shorter_grace_period(state: StopState) -> bool:
     """Whether the requested grace period is shorter than that of the last attempt."""
     requested = _requested_grace_seconds(state)
     return requested is not None and (
@@ -488,7 +482,7 @@ def _has_shorter_grace_period(state: ResponderState) -> bool:
     )
 
 
-def _requested_grace_seconds(state: ResponderState) -> int | None:
+def _requested_grace_seconds(state: StopState) -> int | None:
     """Return the Eviction's grace period, clamped to at least 0, or None if it is unset."""
     requested = None if state.eviction is None else state.eviction.status.grace_period_seconds
     return None if requested is None else max(0, requested)

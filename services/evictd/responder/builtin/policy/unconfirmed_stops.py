@@ -10,7 +10,7 @@ from msgspec import structs
 from evictd.core.pods import DEFAULT_GRACE_SECONDS
 from evictd.core.time import Now
 from evictd.responder.builtin.policy.progress_reports import began_boot_seconds
-from evictd.responder.builtin.policy.state import LookupResult, Phase, ResponderState
+from evictd.responder.builtin.policy.state import LookupResult, Phase, StopState
 
 POLL_SECONDS = 5.0
 """Interval between lookups of a workload whose stop is unconfirmed."""
@@ -31,7 +31,7 @@ def has_exited(lookup: LookupResult) -> bool | None:
     return True
 
 
-def is_name_unused(state: ResponderState, lookup: LookupResult) -> bool:
+def is_name_unused(state: StopState, lookup: LookupResult) -> bool:
     """Whether no workload is listed under the target's namespace and name."""
     pod, workloads = state.pod, lookup.neighbours
     if pod is None or workloads is None:
@@ -41,7 +41,7 @@ def is_name_unused(state: ResponderState, lookup: LookupResult) -> bool:
     }
 
 
-def is_polling_finished(state: ResponderState, lookup: LookupResult, now: Now) -> bool:
+def is_polling_finished(state: StopState, lookup: LookupResult, now: Now) -> bool:
     """Whether the workload has exited or the wait for its exit has timed out."""
     is_gone = has_exited(lookup)
     if is_gone:
@@ -53,7 +53,7 @@ def is_polling_finished(state: ResponderState, lookup: LookupResult, now: Now) -
     return now.boot_seconds - began_boot_seconds(state, now) >= timeout_seconds
 
 
-def schedule_poll(state: ResponderState, now: Now) -> ResponderState:
+def schedule_poll(state: StopState, now: Now) -> StopState:
     """Schedule the next lookup of a workload whose stop is unconfirmed."""
     return structs.replace(
         state,

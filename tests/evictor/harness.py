@@ -190,7 +190,7 @@ class StepResult:
         return [item.message for item in self.effects if isinstance(item, Publish)]
 
 
-class Stage:
+class EvictorHarness:
     """A test node with a simulated clock, pods, and the evaluator's and evictor's states."""
 
     def __init__(self, rules: Rules) -> None:

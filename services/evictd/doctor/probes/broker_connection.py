@@ -14,7 +14,7 @@ from aiomqtt import Client, MqttError
 from msgspec import Struct
 
 from evictd.infra.bus.address import Address
-from evictd.infra.bus.mqtt import connect, subscribe, wait_until_quiet
+from evictd.infra.bus.client import connect, subscribe, wait_until_quiet
 from evictd.infra.bus.presence import read_status
 from evictd.infra.concurrency import cancel_and_wait
 from evictd_schemas import topics
@@ -78,7 +78,7 @@ class _Receiver:
                 self._record_worker(topic, bytes(message.payload))
 
     def _record_worker(self, topic: str, payload: bytes) -> None:
-        parsed_topic = topics.place(topic)
+        parsed_topic = topics.parse(topic)
         if parsed_topic is None or parsed_topic.kind is not WORKER:
             return
         status = read_status(payload)
@@ -93,11 +93,6 @@ class _Receiver:
     async def wait_for_snapshot(self) -> None:
         """Wait until the broker has stopped sending retained messages. Live ones never stop."""
         await wait_until_quiet(lambda: self.last_seconds)
-
-
-def is_probe_topic(topic: str) -> bool:
-    """Return whether `probe_broker` publishes its test message on this topic."""
-    return topic.startswith(f"{ROOT}/doctor-") and topic.endswith("/trial")
 
 
 async def probe_broker(address: Address) -> BrokerProbe:

@@ -6,10 +6,10 @@ from pathlib import Path
 import anyio
 import pytest
 
-from evictd.infra import event_log
+from evictd.app import event_log
+from evictd.app.event_log import CURRENT, EventLog, RotatingLog, read_events, read_records
 from evictd.infra.bus import Delivery
 from evictd.infra.concurrency import in_thread
-from evictd.infra.event_log import CURRENT, EventLog, RotatingLog, read_events, read_records
 from evictd_schemas import Layout
 
 TOPIC = "evictd/v1/edge/events/controller/Evicted"

@@ -96,7 +96,7 @@ class DemoRouter(Router):
         eviction request remains open.
         """
         parsed_topic = (
-            topics.place(delivery.topic) if self._queues and not delivery.listed else None
+            topics.parse(delivery.topic) if self._queues and not delivery.listed else None
         )
         if parsed_topic is None or (queue := self._queues.get(parsed_topic.node)) is None:
             return
@@ -114,10 +114,8 @@ class DemoRouter(Router):
         """Ignore the notification that the broker has sent all its retained messages."""
 
     def _demo_node(self, delivery: Delivery) -> str | None:
-        """Return the node's name if this is newly published usage data for a demo node,
-        else None.
-        """
-        parsed_topic = topics.place(delivery.topic)
+        """Return the node's name if this is a live observation of a demo node."""
+        parsed_topic = topics.parse(delivery.topic)
         if delivery.listed or parsed_topic is None or parsed_topic.kind is not topics.OBSERVATION:
             return None
         rules = self._rules(parsed_topic.node)
@@ -135,9 +133,9 @@ class DemoRouter(Router):
 
     def _advance(self, node: str) -> None:
         if waiting := self._queues.pop(node).waiting:
-            if not waiting[0].payload and self._mirror is not None:
+            if not waiting[0].payload and self._link is not None:
                 # Observations republished while this deletion waited have overwritten it.
-                self._mirror.outgoing(waiting[0].topic, b"", retain=True)
+                self._link.outgoing(waiting[0].topic, b"", retain=True)
             self._release(node, waiting)
 
     def _release(self, node: str, waiting: deque[Delivery]) -> None:

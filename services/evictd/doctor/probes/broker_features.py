@@ -4,7 +4,6 @@ Each test uses its own topic, which no worker reads. Retained test messages are 
 and also expire in case this process is killed.
 """
 
-import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
@@ -17,7 +16,13 @@ from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
 from evictd.infra.bus.address import Address
-from evictd.infra.bus.mqtt import QUIET_SECONDS, SubscriptionRefusedError, connect, subscribe
+from evictd.infra.bus.client import (
+    QUIET_SECONDS,
+    SubscriptionRefusedError,
+    connect,
+    drop_connection,
+    subscribe,
+)
 from evictd_schemas.topics import ROOT
 
 DELIVERY_SECONDS = 3.0
@@ -88,9 +93,7 @@ class _FeatureTest:
         async with self._deleting_afterwards():
             with suppress(MqttError):
                 async with connect(self.address, f"evictd-{self.name}-will", will) as lost:
-                    connection = lost._client.socket()  # noqa: SLF001 - aiomqtt only disconnects cleanly
-                    if isinstance(connection, socket.socket):
-                        socket.socket.shutdown(connection, socket.SHUT_RDWR)  # bypasses TLS
+                    drop_connection(lost)
                     await anext(lost.messages)  # raises once the client notices
             return await self._receive(DELIVERY_SECONDS) is not None
 

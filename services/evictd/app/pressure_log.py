@@ -18,13 +18,14 @@ import anyio
 import msgspec
 from msgspec import Struct, structs
 
+from evictd.app.event_log import RotatingLog, read_records, rotated_path
+from evictd.core.bounded import store_recent
 from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import ConditionType, condition_of
 from evictd.core.time import in_utc
 from evictd.infra.bus import Delivery, RetainedSnapshot
 from evictd.infra.concurrency import DECODE_ERRORS
-from evictd.infra.event_log import RotatingLog, read_records, rotated_path
 from evictd_schemas import Decision, Event, PodReference, Pressure, topics
 from evictd_schemas.common import Timestamp
 
@@ -127,21 +128,23 @@ class PressureLog:
         self._conditions: dict[tuple[str, str | None], _ConditionState] = {}
 
     def deliver(self, delivery: Delivery) -> None:
-        place, payload = topics.place(delivery.topic), delivery.payload
-        if place is None:
+        parsed_topic, payload = topics.parse(delivery.topic), delivery.payload
+        if parsed_topic is None:
             return
         with suppress(*DECODE_ERRORS):
-            if place.kind is topics.PRESSURE:
-                self._record_pressure(place.node, msgspec.json.decode(payload, type=Pressure))
-            elif place.kind is topics.DECISION:
-                self._record_decision(place.node, msgspec.json.decode(payload, type=Decision))
+            if parsed_topic.kind is topics.PRESSURE:
+                self._record_pressure(
+                    parsed_topic.node, msgspec.json.decode(payload, type=Pressure)
+                )
+            elif parsed_topic.kind is topics.DECISION:
+                self._record_decision(
+                    parsed_topic.node, msgspec.json.decode(payload, type=Decision)
+                )
             else:
-                self._record_event(place.node, msgspec.json.decode(payload, type=Event))
+                self._record_event(parsed_topic.node, msgspec.json.decode(payload, type=Event))
 
     def listed(self, listing: RetainedSnapshot) -> None:
-        """Ignore the notification that all retained messages have arrived; each is
-        already logged.
-        """
+        """Do nothing: each retained message is already logged."""
 
     async def run(self) -> None:
         """Write queued pressure and eviction entries to their log files until cancelled."""
@@ -190,9 +193,7 @@ class PressureLog:
         )
 
     def _record_event(self, node: str, event: Event) -> None:
-        """Log an event if it reports an OOM kill or names an eviction signal such as
-        `memory.available`.
-        """
+        """Log an event if it reports an OOM kill or names an eviction signal."""
         data = msgspec.convert(event.data, _EventData)
         if data.signal is None and data.reason != SYSTEM_OOM:
             return
@@ -223,10 +224,8 @@ class PressureLog:
 
     def _state_of(self, node: str, condition: str | None) -> _ConditionState:
         """Return a node condition's last status and logged entries from a bounded LRU cache."""
-        state = self._conditions.pop((node, condition), None) or _ConditionState()
-        if len(self._conditions) >= CONDITIONS_MAX:
-            del self._conditions[next(iter(self._conditions))]
-        self._conditions[node, condition] = state
+        state = self._conditions.get((node, condition)) or _ConditionState()
+        store_recent(self._conditions, (node, condition), state, CONDITIONS_MAX)
         return state
 
     def _append(self, file: str, record: Record) -> None:

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from evictd.app.demo_router import RESULT_TIMEOUT_SECONDS, DemoRouter
 from evictd.infra.bus import Delivery, RetainedSnapshot
-from evictd.infra.bus.demo_message_queue import RESULT_TIMEOUT_SECONDS, DemoRouter
 from evictd_schemas import topics
 
 pytestmark = pytest.mark.looptime

@@ -47,8 +47,9 @@ class EndpointResult(Struct, frozen=True, kw_only=True):
 
 
 class EngineCapabilities(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """The host capabilities in `GET /info`. None means that the engine does not report
-    the field.
+    """The host capabilities in `GET /info`.
+
+    None means that the engine does not report the field.
     """
 
     docker_root_dir: str | None = None

@@ -9,13 +9,8 @@ from tests.runtimes.docker.engine_double import EngineDouble
 from tests.sockets import short_path
 
 from evictd.doctor.checks.engine import REQUIRED_ENDPOINTS, UNTESTED_ENDPOINTS
-from evictd.runtimes.docker import api_access_probe
-from evictd.runtimes.docker.api_access_probe import (
-    NONEXISTENT_ID,
-    EngineProbe,
-    environment,
-    probe_engine,
-)
+from evictd.doctor.probes import engine_api
+from evictd.doctor.probes.engine_api import NONEXISTENT_ID, EngineProbe, environment, probe_engine
 
 REMOVING = ("DELETE /images/{id}", "DELETE /containers/{id}")
 """Endpoints needed only to remove unused images and dead containers."""
@@ -76,7 +71,7 @@ async def test_inspect_is_probed_even_if_list_is_refused(
 async def test_probe_continues_after_timeout(
     double: EngineDouble, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(api_access_probe, "CALL_SECONDS", 0.2)
+    monkeypatch.setattr(engine_api, "CALL_SECONDS", 0.2)
     double.hanging = {"info"}
     probe = await probe_engine(double.address)
     hanging = next(result for result in probe.answers if result.endpoint == "GET /info")
@@ -89,7 +84,7 @@ async def test_probe_continues_after_timeout(
 async def test_oversized_response_is_abandoned(
     double: EngineDouble, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(api_access_probe, "RESPONSE_BYTES_MAX", 1 << 20)
+    monkeypatch.setattr(engine_api, "RESPONSE_BYTES_MAX", 1 << 20)
     double.information = {"Name": "x" * (2 << 20)}
     probe = await probe_engine(double.address)
     endless = next(result for result in probe.answers if result.endpoint == "GET /info")
@@ -106,7 +101,7 @@ async def test_non_http_peer_yields_one_line_error(tmp_path: Path) -> None:
         async with await asyncio.start_unix_server(send_garbage, directory / "other.sock"):
             (only,) = (await probe_engine(f"unix://{directory}/other.sock")).answers
     assert only.status is None
-    assert 0 < len(only.why) <= api_access_probe.ERROR_CHARACTERS_MAX
+    assert 0 < len(only.why) <= engine_api.ERROR_CHARACTERS_MAX
     assert "\n" not in only.why
 
 
@@ -135,7 +130,7 @@ async def test_environment_and_kernel_capabilities_are_read(
 async def test_containers_beyond_limit_are_counted(
     double: EngineDouble, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(api_access_probe, "CONTAINERS_MAX", 2)
+    monkeypatch.setattr(engine_api, "CONTAINERS_MAX", 2)
     for number in "1234":
         double.add(number, f"web-{number}")
     probe = await probe_engine(double.address)

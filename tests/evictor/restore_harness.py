@@ -2,7 +2,15 @@
 
 from typing import Any
 
-from tests.evictor.stage import NODE, Stage, StepResult, amount, round_trip, rules_of, uid_of
+from tests.evictor.harness import (
+    NODE,
+    EvictorHarness,
+    StepResult,
+    amount,
+    round_trip,
+    rules_of,
+    uid_of,
+)
 
 from evictd.evictor.inputs import (
     CommandUpdate,
@@ -11,14 +19,14 @@ from evictd.evictor.inputs import (
     StoppedUpdate,
 )
 from evictd.evictor.state import EvictorState
-from evictd_schemas import Order, OrderStatus, Stopped, Wish, topics
+from evictd_schemas import OperatorCommand, Order, OrderStatus, Stopped, topics
 
 HARD = "memory.available<1Gi"
 SOFT = "memory.available<2Gi/60"
-COMMAND_TOPIC = topics.WISH.at(NODE, domain="acme.io", key="ann", name="mine")
+COMMAND_TOPIC = topics.OPERATOR_COMMAND.at(NODE, domain="acme.io", key="ann", name="mine")
 
 
-class RestoreStage(Stage):
+class RestoreHarness(EvictorHarness):
     """A test node on which the test also plays the responder and the operator."""
 
     def record_stop(
@@ -56,7 +64,7 @@ class RestoreStage(Stage):
 
     def command(self, verb: str | None, target: str | None = None, **fields: Any) -> StepResult:
         """Deliver an operator command, or clear it if `verb` is None."""
-        command = None if verb is None else Wish(verb=verb, target=target, **fields)
+        command = None if verb is None else OperatorCommand(verb=verb, target=target, **fields)
         return self.deliver(CommandUpdate(topic=COMMAND_TOPIC, wish=command))
 
     def restart_with_records(self) -> StepResult:
@@ -82,11 +90,11 @@ class RestoreStage(Stage):
         return result
 
 
-def restore_stage(*thresholds: str, **fields: Any) -> RestoreStage:
+def restore_harness(*thresholds: str, **fields: Any) -> RestoreHarness:
     """Create a test node that has had one observation without pressure."""
-    stage = RestoreStage(rules_of(*(thresholds or (HARD,)), **fields))
-    stage.observe("8Gi")
-    return stage
+    harness = RestoreHarness(rules_of(*(thresholds or (HARD,)), **fields))
+    harness.observe("8Gi")
+    return harness
 
 
 def restored_names(result: StepResult) -> list[str]:

@@ -1,0 +1,25 @@
+"""Bound the size of maps that external input fills. The first entry of a map is its oldest."""
+
+from collections.abc import Mapping, MutableMapping
+from typing import TypeVar
+
+K = TypeVar("K")
+V = TypeVar("V")
+
+
+def keep_newest(entries: Mapping[K, V], limit: int) -> dict[K, V]:
+    """Return a copy with the last `limit` entries."""
+    return dict(list(entries.items())[max(0, len(entries) - limit) :])
+
+
+def drop_oldest(entries: MutableMapping[K, V], limit: int) -> None:
+    """Delete the first entries until at most `limit` remain."""
+    while len(entries) > limit:
+        del entries[next(iter(entries))]
+
+
+def store_recent(entries: MutableMapping[K, V], key: K, value: V, limit: int) -> None:
+    """Store an entry as the newest, and drop the least recently stored beyond `limit`."""
+    entries.pop(key, None)
+    entries[key] = value
+    drop_oldest(entries, limit)

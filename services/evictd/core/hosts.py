@@ -1,0 +1,11 @@
+"""Classify host names and addresses without resolving them."""
+
+from ipaddress import ip_address
+
+
+def is_loopback_host(host: str) -> bool:
+    """Return whether a host is `localhost` or a loopback IP address."""
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"

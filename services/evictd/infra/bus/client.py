@@ -1,0 +1,228 @@
+"""Connect to an MQTT broker, subscribe and receive.
+
+This is the only module that uses private members of aiomqtt and paho. Their versions are therefore
+capped in `pyproject.toml`.
+"""
+
+import logging
+import socket
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager
+from contextvars import copy_context
+from typing import Any
+
+import anyio
+import structlog
+from aiomqtt import Client, MqttCodeError, MqttError, ProtocolVersion, Will
+from paho.mqtt.client import PUBACK
+from paho.mqtt.reasoncodes import ReasonCode
+from paho.mqtt.subscribeoptions import SubscribeOptions
+
+from evictd.core.errors import EvictdError
+from evictd.infra.bus import tls
+from evictd.infra.bus.address import Address
+from evictd.infra.bus.publish_reader import PublishReader
+from evictd.infra.bus.receive_queue import ReceiveQueue
+from evictd.infra.bus.router import Delivery
+from evictd.infra.concurrency import in_thread
+
+KEEPALIVE_SECONDS = 15
+"""Exceeds the time a broker blocks while saving its database. `MqttLink` detects stalls sooner."""
+CONNECT_SECONDS = 5.0
+RECEIVE_MAX = 200_000
+"""Capacity of the receive queue; far more than any realistic number of retained messages."""
+IN_FLIGHT_MAX = 20
+"""Number of concurrent publishes. Measured throughput peaks here and drops above 100."""
+QUIET_SECONDS = 0.3
+"""A read-only client assumes it has all retained messages once none has arrived for this long."""
+REFUSALS_MAX = 20
+"""Refused publishes are logged for at most this many topics per connection."""
+CLOSED_DURING_LOGIN = "the connection was closed during login; a TLS port needs an mqtts:// URL"
+LOGGER = logging.getLogger("evictd.mqtt")
+NO_DELAY = ((socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),)
+
+log = structlog.get_logger(__name__)
+
+
+class SubscriptionRefusedError(MqttError):
+    """The broker answered a subscription with a failure code."""
+
+
+class _Client(Client):
+    """An aiomqtt client that logs refused publishes, which aiomqtt treats as successful.
+
+    Retrying would not help, but the operator needs to know.
+    """
+
+    def __init__(self, *arguments: Any, log_refusals: bool, **settings: Any) -> None:
+        super().__init__(*arguments, **settings)
+        self._log_refusals = log_refusals
+        self._refused: dict[str, None] = {}
+        self._context = copy_context()
+        """The logging context (worker and node), which paho's callbacks would otherwise lack."""
+
+    def _on_connect(
+        self,
+        client: Any,
+        userdata: Any,
+        flags: Any,
+        reason_code: ReasonCode,
+        properties: Any = None,
+    ) -> None:
+        """Apply the broker's Receive Maximum (MQTT 5, section 4.9), which paho ignores."""
+        limit = min(IN_FLIGHT_MAX, getattr(properties, "ReceiveMaximum", IN_FLIGHT_MAX))
+        client._max_inflight_messages = limit  # the setter refuses once connected
+        super()._on_connect(client, userdata, flags, reason_code, properties)
+
+    def _on_disconnect(self, *arguments: Any, **settings: Any) -> None:
+        """Fail at once if the broker hangs up during login; aiomqtt would wait for its timeout."""
+        if not self._connected.done():
+            self._connected.set_exception(MqttError(CLOSED_DURING_LOGIN))
+            self._connected.exception()  # Prevents asyncio's "never retrieved" error.
+        super()._on_disconnect(*arguments, **settings)
+
+    def _on_publish(
+        self, client: Any, userdata: Any, mid: int, reason_code: ReasonCode, properties: Any
+    ) -> None:
+        if reason_code.is_failure and self._log_refusals:
+            topic = client._out_messages[mid].topic  # paho passes only the ID
+            self._context.run(self._log_refusal, topic, str(reason_code))
+        super()._on_publish(client, userdata, mid, reason_code, properties)
+
+    def _log_refusal(self, topic: str, reason: str) -> None:
+        if topic in self._refused or len(self._refused) >= REFUSALS_MAX:
+            return
+        self._refused[topic] = None
+        log.error("the broker refused a publish; check its access list", topic=topic, reason=reason)
+
+
+@asynccontextmanager
+async def connect(
+    address: Address, client_id: str, will: Will | None = None, *, log_refusals: bool = True
+) -> AsyncIterator[Client]:
+    """Connect to the broker with a new client. Raises `MqttError`.
+
+    Clients are never reused, because a reconnected one resends publishes it had reported as failed.
+    """
+    try:
+        context = (
+            await in_thread(lambda: tls.create_context(address.tls_settings))
+            if address.tls
+            else None
+        )
+    except EvictdError as error:  # The files may be in the middle of a renewal.
+        raise MqttError(str(error)) from error
+    client = _Client(
+        address.host,
+        address.port,
+        username=address.username,
+        password=address.password,
+        identifier=client_id,
+        protocol=ProtocolVersion.V5,
+        clean_start=True,
+        will=will,
+        keepalive=KEEPALIVE_SECONDS,
+        timeout=CONNECT_SECONDS,
+        max_queued_incoming_messages=RECEIVE_MAX,
+        socket_options=NO_DELAY,
+        tls_context=context,
+        logger=LOGGER,
+        log_refusals=log_refusals,
+    )
+    client.pending_calls_threshold = 2 * IN_FLIGHT_MAX
+    try:
+        await client.__aenter__()
+    except MqttError as error:
+        client._client.disconnect()  # aiomqtt leaves the socket open and its task running
+        if context is not None and not isinstance(error, MqttCodeError):
+            problem = await in_thread(
+                lambda: tls.find_handshake_problem(address.host, address.port, context)
+            )
+            if problem is not None:
+                raise MqttError(problem) from error
+        raise
+    try:
+        yield client
+    finally:
+        disconnected = client._disconnected  # aiomqtt never retrieves this exception on exit
+        if disconnected.done() and not disconnected.cancelled():
+            disconnected.exception()  # Prevents asyncio's "never retrieved" error.
+        await client.__aexit__(None, None, None)
+
+
+async def subscribe(
+    client: Client,
+    filters: Sequence[str],
+    *,
+    no_local: bool,
+    listing: bool = True,
+    qos: int = 1,
+    seconds: float = CONNECT_SECONDS,
+) -> None:
+    """Subscribe to MQTT topic filters, also requesting retained messages if `listing` is true.
+
+    Raises `SubscriptionRefusedError` if the broker refuses any filter.
+    """
+    options = SubscribeOptions(
+        qos=qos,
+        noLocal=no_local,
+        retainHandling=SubscribeOptions.RETAIN_SEND_ON_SUBSCRIBE
+        if listing
+        else SubscribeOptions.RETAIN_DO_NOT_SEND,
+    )
+    codes = await client.subscribe([(name, options) for name in filters], timeout=seconds)
+    refused = [
+        f"{name} ({code})"
+        for name, code in zip(filters, codes, strict=False)
+        if isinstance(code, ReasonCode) and code.is_failure
+    ]
+    if refused:
+        raise SubscriptionRefusedError(
+            f"the broker refused the subscription to {', '.join(refused)}; check its access list"
+        )
+
+
+async def receive(client: Client, queue: ReceiveQueue, handle: Callable[[Delivery], None]) -> None:
+    """Pass messages through `queue` to `handle`. Start this before subscribing.
+
+    Raises `MqttError` when the connection ends.
+    """
+    _divert_messages(client, queue)
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(queue.serve, handle)
+        await anext(client.messages)  # Yields nothing now, but still reports a disconnect.
+
+
+def _divert_messages(client: Client, queue: ReceiveQueue) -> None:
+    """Put a `PublishReader` between the socket and paho, which has no public hook for that."""
+    paho: Any = client._client
+    reader = PublishReader(
+        queue,
+        receive=paho._sock_recv,
+        acknowledge=lambda packets: paho._packet_queue(PUBACK, packets, 0, 1),
+        run_paho=paho.loop_read,
+    )
+    paho._sock_recv, paho.loop_read = reader.replay, reader.read
+
+
+def drop_connection(client: Client) -> None:
+    """Close the socket without a DISCONNECT packet, so that the broker publishes the will."""
+    connection = client._client.socket()
+    if isinstance(connection, socket.socket):
+        socket.socket.shutdown(connection, socket.SHUT_RDWR)  # bypasses TLS
+
+
+async def wait_until_quiet(
+    last_seconds: Callable[[], float], quiet_seconds: float = QUIET_SECONDS
+) -> None:
+    """Wait until no message has arrived for `quiet_seconds`.
+
+    `last_seconds` returns the event loop time of the latest message.
+    """
+    start_seconds = anyio.current_time()
+    while True:
+        latest_seconds = max(start_seconds, last_seconds())
+        remaining_seconds = latest_seconds + quiet_seconds - anyio.current_time()
+        if remaining_seconds <= 0:
+            return
+        await anyio.sleep(remaining_seconds)
