@@ -162,6 +162,6 @@ async def test_slow_engine_suffices_without_permission_to_signal(
     make_case: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     case = await make_case("web", "always")
-    monkeypatch.setattr(os, "pidfd_open", Mock(side_effect=PermissionError))
+    monkeypatch.setattr(os, "pidfd_open", Mock(side_effect=PermissionError), raising=False)
     await asyncio.create_task(case.evict(2.2))
     assert await case.settle() == "exited"

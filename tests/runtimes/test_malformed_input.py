@@ -171,9 +171,11 @@ def test_all_processes_are_signalled_despite_descriptor_limit(
         held.add(process)
         return process
 
-    monkeypatch.setattr(os, "pidfd_open", hold)
+    monkeypatch.setattr(os, "pidfd_open", hold, raising=False)
     monkeypatch.setattr(os, "close", held.discard)
-    monkeypatch.setattr(signal, "pidfd_send_signal", lambda one, _: signalled.append(one))
+    monkeypatch.setattr(
+        signal, "pidfd_send_signal", lambda one, _: signalled.append(one), raising=False
+    )
     pids = list(range(100_000, 101_100))
     (tmp_path / "cgroup.procs").write_text("".join(f"{process}\n" for process in pids))
     processes.signal_cgroup(Cgroup(path="/pods/web", unified=tmp_path), signal.SIGTERM)
@@ -192,9 +194,9 @@ def test_signal_failure_is_raised_after_signalling_the_rest(
             raise PermissionError(errno.EPERM, os.strerror(errno.EPERM))
         signalled.append(process)
 
-    monkeypatch.setattr(os, "pidfd_open", lambda process: process)
+    monkeypatch.setattr(os, "pidfd_open", lambda process: process, raising=False)
     monkeypatch.setattr(os, "close", lambda _: None)
-    monkeypatch.setattr(signal, "pidfd_send_signal", send)
+    monkeypatch.setattr(signal, "pidfd_send_signal", send, raising=False)
     (tmp_path / "cgroup.procs").write_text("100000\n100001\n100002\n")
     with pytest.raises(HostError, match="cannot signal process 100001: "):
         processes.signal_cgroup(Cgroup(path="/pods/web", unified=tmp_path), signal.SIGTERM)

@@ -12,6 +12,8 @@ from pathlib import Path
 
 import anyio
 
+from evictd.runtimes.pidfds import open_pidfd
+
 IN_MODIFY, IN_MOVE, IN_CREATE, IN_DELETE = 0x2, 0xC0, 0x100, 0x200
 IN_Q_OVERFLOW = 0x4000
 EVENT_HEADER = struct.Struct("iIII")
@@ -59,7 +61,7 @@ class ChangeMonitor:
         """Report the exit of the key's one process, until `forget` is called."""
         if len(self._pidfds) >= _raise_descriptor_limit() // 2:
             raise OSError("too many open files")
-        pidfd = self._pidfds[key] = os.pidfd_open(pid)
+        pidfd = self._pidfds[key] = open_pidfd(pid)
         self._key_by_pidfd[pidfd] = key
         self._epoll.register(pidfd, select.EPOLLIN)
 

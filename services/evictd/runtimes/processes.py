@@ -2,7 +2,6 @@
 
 import os
 import re
-import signal
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from datetime import datetime, timedelta
@@ -10,6 +9,7 @@ from pathlib import Path
 
 from evictd.core.formatting import sanitize_text
 from evictd.runtimes.interface import instance_uid
+from evictd.runtimes.pidfds import signal_pidfd
 from evictd_schemas import TrackedProcess
 
 OWN_PROC = Path("/proc")
@@ -52,7 +52,7 @@ class ProcessHandle:
             os.close(descriptor)
 
     def send_signal(self, number: int) -> None:
-        signal.pidfd_send_signal(self._descriptor, number)
+        signal_pidfd(self._descriptor, number)
 
     def read_cgroups(self) -> list[str]:
         """Return the process's cgroup in each hierarchy."""

@@ -22,6 +22,7 @@ from evictd.runtimes.interface import (
     WorkloadPaths,
     instance_uid,
 )
+from evictd.runtimes.pidfds import open_pidfd, signal_pidfd
 
 PROCESSES_MAX = 50_000
 """Maximum PIDs read per cgroup. A larger cgroup is a fork bomb and is killed as a whole."""
@@ -151,7 +152,7 @@ def _signal_batch(group: Cgroup, processes: Sequence[int], signum: signal.Signal
         descriptors = {}
         for process in processes:
             try:
-                descriptors[process] = os.pidfd_open(process)
+                descriptors[process] = open_pidfd(process)
             except ProcessLookupError:
                 continue
             except OSError as error:
@@ -161,7 +162,7 @@ def _signal_batch(group: Cgroup, processes: Sequence[int], signum: signal.Signal
         still_inside = read_pids(group)
         for process in still_inside & descriptors.keys():
             try:
-                signal.pidfd_send_signal(descriptors[process], signum)
+                signal_pidfd(descriptors[process], signum)
             except ProcessLookupError:
                 continue
             except OSError as error:

@@ -23,6 +23,7 @@ from evictd.runtimes.docker.late_stops import LateStops
 from evictd.runtimes.docker.listing import ListedContainer
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.interface import KILL_SECONDS
+from evictd.runtimes.pidfds import open_pidfd, signal_pidfd
 
 ENGINE_RESPONSE_SECONDS = 0.25
 """How long the engine may take to verify the container. It normally needs milliseconds."""
@@ -47,13 +48,13 @@ async def open_main_process(
         if URGENCY.get() >= Urgency.HARD and not (pod.protected or pod.managed_by):
             with suppress(OSError, HostError, OverflowError):
                 pid = listed.container.state.pid
-                pidfd = os.pidfd_open(pid)
+                pidfd = open_pidfd(pid)
                 cleanup.callback(os.close, pidfd)
                 # Not the configured procfs: only this one is sure to number processes as pidfds do.
                 cgroups = (
                     await run_blocking(partial(try_read_text, Path(f"/proc/{pid}/cgroup"))) or ""
                 )
-                signal.pidfd_send_signal(pidfd, 0)
+                signal_pidfd(pidfd, 0)
                 if listed.container.id in cgroups and not _has_exited(pidfd):
                     verified = pidfd
         yield verified
@@ -108,7 +109,7 @@ class DirectStop:
         if policy is None or policy.name not in NO_RESTART or container.state.paused:
             return False
         try:
-            signal.pidfd_send_signal(self._pidfd, parse_stop_signal(container.config.stop_signal))
+            signal_pidfd(self._pidfd, parse_stop_signal(container.config.stop_signal))
         except OSError:
             return False
         if not await self._wait_for_exit(grace_seconds):
@@ -141,7 +142,7 @@ class DirectStop:
 
     def _send(self, signum: int) -> None:
         with suppress(OSError):  # the wait for the exit decides the outcome
-            signal.pidfd_send_signal(self._pidfd, signum)
+            signal_pidfd(self._pidfd, signum)
 
     async def _wait_for_exit(self, seconds: float) -> bool:
         with anyio.move_on_after(seconds):

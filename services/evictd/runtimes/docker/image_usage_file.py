@@ -44,7 +44,7 @@ class LastEvent(Struct, frozen=True, kw_only=True):
 class UsageSnapshot(Struct, frozen=True, kw_only=True):
     """The saved number of seconds for which each image has been unused.
 
-    `last_event` and `directory` (the stamp of the engine's container directory) show after a restart
+    `last_event` and `directory` (the stamp of the engine's containers) show after a restart
     whether events could have been missed.
     """
 
