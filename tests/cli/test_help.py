@@ -1,7 +1,7 @@
 """Every command has help text and is documented in docs/commands.md."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import click
@@ -27,16 +27,21 @@ def test_documented_commands_exist() -> None:
     assert named <= set(SUBCOMMANDS)
 
 
-@pytest.mark.parametrize(
-    "subcommand",
-    ["get", "describe", "watch", "request", "withdraw", "plan", "history", "status", "doctor"],
-)
-def test_operator_command_options_are_documented(subcommand: str) -> None:
+def list_options(command: click.Command) -> Iterator[str]:
+    """Yield the long options of a command and of its subcommands."""
+    for parameter in command.params:
+        yield from (name for name in parameter.opts if name.startswith("--"))
+    if isinstance(command, click.Group):
+        for subcommand in command.commands.values():
+            yield from list_options(subcommand)
+
+
+@pytest.mark.parametrize("subcommand", SUBCOMMANDS)
+def test_options_are_documented(subcommand: str) -> None:
     command = evictd.get_command(click.Context(evictd), subcommand)
     assert command is not None
-    options = [option for parameter in command.params for option in parameter.opts]
-    missing = [name for name in options if name.startswith("--") and f"`{name}" not in DOCUMENT]
-    assert not missing
+    documented = re.findall(r"`(--[a-z-]+)", DOCUMENT)
+    assert [name for name in list_options(command) if name not in documented] == []
 
 
 def test_summaries_end_with_a_period() -> None:

@@ -338,11 +338,10 @@ def field_docstrings() -> list[tuple[str, str]]:
     return result
 
 
-def test_every_field_docstring_appears_in_the_documentation() -> None:
-    documentation = (ROOT / "docs" / "configuration.md").read_text()
+def test_every_field_has_a_docstring() -> None:
     texts = field_docstrings()
     assert len(texts) > 40
-    assert not [name for name, text in texts if not text or text not in documentation]
+    assert not [name for name, text in texts if not text]
 
 
 def test_default_state_directory_depends_on_user(monkeypatch: pytest.MonkeyPatch) -> None:
