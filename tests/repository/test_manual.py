@@ -1,0 +1,100 @@
+"""The manual can be navigated, its examples are valid, and it quotes what evictd prints.
+
+`mkdocs build --strict` checks the links between pages as MkDocs renders them. These tests check
+them as a forge does, and also cover the files outside docs/.
+"""
+
+import ast
+import re
+from pathlib import Path
+
+import pytest
+import yaml
+
+from evictd.config.loader import load
+
+ROOT = Path(__file__).parents[2]
+MANUAL = ROOT / "docs"
+FILES = sorted((*ROOT.glob("*.md"), *MANUAL.glob("*.md")))
+CODE_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
+RELATIVE_LINK = re.compile(r"\]\(([^):#]*)(?:#([^)]*))?\)")
+CITATION = re.compile(r"(?<![\w/])(docs/[\w-]+\.md)(?:#([\w-]+))?")
+
+
+def read_prose(file: Path) -> str:
+    return CODE_BLOCK.sub("", file.read_text())
+
+
+def list_anchors(file: Path) -> set[str]:
+    headings = re.findall(r"^#+ (.*)", read_prose(file), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
+
+
+def is_valid_target(file: Path, anchor: str) -> bool:
+    return file.exists() and (not anchor or anchor in list_anchors(file))
+
+
+@pytest.mark.parametrize("file", FILES, ids=lambda file: file.name)
+def test_links_resolve(file: Path) -> None:
+    assert not [
+        (path, anchor)
+        for path, anchor in RELATIVE_LINK.findall(read_prose(file))
+        if not is_valid_target(file.parent / (path or file.name), anchor)
+    ]
+
+
+def test_pages_cited_by_code_and_deployment_files_exist() -> None:
+    patterns = ("services/**/*.py", "benchmarks/**/*.py", "deploy/**/*", "examples/*", "*.yml")
+    files = [file for pattern in patterns for file in ROOT.glob(pattern) if file.is_file()]
+    cited = {item for file in files for item in CITATION.findall(file.read_text(errors="replace"))}
+    assert ("docs/configuration.md", "") in cited
+    assert not [
+        (path, anchor) for path, anchor in cited if not is_valid_target(ROOT / path, anchor)
+    ]
+
+
+def test_index_and_navigation_group_every_page_alike() -> None:
+    _introduction, *sections = (MANUAL / "index.md").read_text().split("\n## ")
+    index = [
+        {
+            section.partition("\n")[0]: [
+                {title: page}
+                for title, page in re.findall(r"^- \[(.+?)\]\((.+?)\)", section, re.MULTILINE)
+            ]
+        }
+        for section in sections
+    ]
+    navigation = yaml.safe_load((ROOT / "mkdocs.yml").read_text())["nav"]
+    assert navigation == [{"Overview": "index.md"}, *index]
+    listed = re.findall(r"[\w-]+\.md", str(navigation))
+    assert sorted(listed) == sorted(page.name for page in MANUAL.glob("*.md"))
+
+
+NOT_CONFIGURATION = ("title:", "rule_files:")
+"""The first keys of the scenario and of Prometheus's configuration."""
+CONFIGURATIONS = [
+    pytest.param(text, id=f"{page.stem}-{text.partition(':')[0]}")
+    for page in sorted(MANUAL.glob("*.md"))
+    for language, text in CODE_BLOCK.findall(page.read_text())
+    if language == "yaml" and not text.startswith(NOT_CONFIGURATION)
+]
+
+
+@pytest.mark.parametrize("text", CONFIGURATIONS)
+def test_configuration_example_is_valid(text: str, tmp_path: Path) -> None:
+    file = tmp_path / "evictd.yaml"
+    file.write_text(text)
+    load(file)
+
+
+def test_troubleshooting_quotes_messages_from_the_source() -> None:
+    strings = "\n".join(
+        node.value
+        for file in ROOT.glob("services/**/*.py")
+        for node in ast.walk(ast.parse(file.read_text()))
+        if isinstance(node, ast.Constant) and isinstance(node.value, str)
+    )
+    cells = re.findall(r"^\| (.*?) \|", (MANUAL / "troubleshooting.md").read_text(), re.MULTILINE)
+    quotes = [quote for cell in cells for quote in re.findall(r"`([^`]+)`", cell)]
+    assert len(quotes) > 30
+    assert [quote for quote in quotes if quote not in strings] == []
