@@ -15,6 +15,8 @@ RUN python3 -c 'import tomllib; project = tomllib.load(open("pyproject.toml", "r
  && if ! "$@" --only-binary :all:; then \
       apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev && "$@"; \
     fi
+COPY deploy/container/compile_libraries.py ./
+RUN python3 compile_libraries.py /opt/evictd/lib/python3*/site-packages
 COPY README.md ./
 COPY services services
 COPY schemas schemas
@@ -32,10 +34,14 @@ RUN useradd --uid 10001 --gid 0 --no-create-home --home-dir /var/lib/evictd --sh
  && install -d --owner 10001 --group 0 --mode 0775 /var/lib/evictd /run/evictd \
  && install -d --owner 10001 --group 0 --mode 0777 /run/node \
  && find / -xdev -type f -perm /6000 -exec chmod a-s {} +
+COPY deploy/container/compile_libraries.py /opt/evictd/
+RUN python3 /opt/evictd/compile_libraries.py "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 COPY --from=build /opt/evictd /opt/evictd
 # RUNTIME_DIRECTORY holds the liveness files that `evictd health` reads. Everything else is read-only.
 # Under Compose, workers that may not read a private configuration file use EVICTD_CONFIG_COPY.
+# Python threads run one at a time, so a malloc arena for each would only waste memory.
 ENV PATH=/opt/evictd/bin:$PATH \
+    MALLOC_ARENA_MAX=1 \
     PYTHONDONTWRITEBYTECODE=1 \
     PYTHONUNBUFFERED=1 \
     RUNTIME_DIRECTORY=/run/evictd \

@@ -192,7 +192,7 @@ services:
       - *imagefs
       - *host-root
       - *socket
-    healthcheck: {<<: *healthcheck, test: ["CMD", "evictd", "health"]}
+    healthcheck: {<<: *healthcheck, test: ["CMD", "sh", "/opt/evictd/health.sh"]}
 
   # Prints the ready line and exits. Fails if the configuration is invalid or a worker is missing.
   startup-check:

@@ -194,7 +194,7 @@ services:
       - *imagefs
       - *host-root
       - *socket
-    healthcheck: {<<: *healthcheck, test: ["CMD", "evictd", "health", "collector"]}
+    healthcheck: {<<: *healthcheck, test: ["CMD", "sh", "/opt/evictd/health.sh", "collector"]}
 
   evaluator:
     <<: *worker
@@ -210,7 +210,7 @@ services:
       - node:/run/node:ro
       - logins:/logins:ro
       - evaluator-state:/var/lib/evictd
-    healthcheck: {<<: *healthcheck, test: ["CMD", "evictd", "health", "evaluator"]}
+    healthcheck: {<<: *healthcheck, test: ["CMD", "sh", "/opt/evictd/health.sh", "evaluator"]}
 
   evictor:
     <<: *worker
@@ -226,7 +226,7 @@ services:
       - node:/run/node:ro
       - logins:/logins:ro
       - evictor-state:/var/lib/evictd
-    healthcheck: {<<: *healthcheck, test: ["CMD", "evictd", "health", "evictor"]}
+    healthcheck: {<<: *healthcheck, test: ["CMD", "sh", "/opt/evictd/health.sh", "evictor"]}
 
   controller:
     <<: *worker
@@ -242,7 +242,7 @@ services:
       - node:/run/node:ro
       - logins:/logins:ro
       - controller-state:/var/lib/evictd
-    healthcheck: {<<: *healthcheck, test: ["CMD", "evictd", "health", "controller"]}
+    healthcheck: {<<: *healthcheck, test: ["CMD", "sh", "/opt/evictd/health.sh", "controller"]}
 
   responder:
     <<: *engine-client
@@ -268,7 +268,7 @@ services:
       - logins:/logins:ro
       - responder-state:/var/lib/evictd
       - *socket
-    healthcheck: {<<: *healthcheck, test: ["CMD", "evictd", "health", "responder"]}
+    healthcheck: {<<: *healthcheck, test: ["CMD", "sh", "/opt/evictd/health.sh", "responder"]}
 
   # The dashboard, HTTP API and metrics. Only the host can read them without the token.
   gateway:
@@ -301,7 +301,7 @@ services:
       - gateway-state:/var/lib/evictd
       - controller-state:/state/controller:ro
       - evictor-state:/state/evictor:ro # the usage history
-    healthcheck: {<<: *healthcheck, test: ["CMD", "evictd", "health", "gateway"]}
+    healthcheck: {<<: *healthcheck, test: ["CMD", "sh", "/opt/evictd/health.sh", "gateway"]}
 
   # Prints the ready line and exits. Fails if the configuration is invalid or a worker is missing.
   startup-check:

@@ -4,6 +4,7 @@ import argparse
 import ctypes
 import os
 import time
+from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
 
@@ -14,6 +15,8 @@ from benchmarks.workloads import Launcher
 SETTLE_SECONDS = 5.0
 """Delay that excludes start-up from the measurement."""
 MEMORY_FIELDS = ("Pss", "Rss", "Anonymous", "Locked")
+ENGINE_PROGRAMS = ("containerd", "docker")
+"""Name prefixes. A health check counts toward its container's `containerd-shim`."""
 
 
 def read_memory_mib(pid: int) -> dict[str, float]:
@@ -29,25 +32,29 @@ def read_cpu_seconds(pid: int) -> float:
     return time.clock_gettime(clock.value)
 
 
-def read_host_usage() -> tuple[float, float]:
-    """Return the CPU seconds and the PSS in MiB of the virtual host, except for this process.
+def read_host_usage() -> tuple[dict[str, float], dict[str, float]]:
+    """Return the virtual host's CPU seconds and PSS in MiB by program, except for this process.
 
     The time includes the children that have been waited for, such as health checks.
     """
-    ticks, mebibytes = 0, 0.0
+    seconds: dict[str, float] = defaultdict(float)
+    mebibytes: dict[str, float] = defaultdict(float)
     for directory in Path("/proc").glob("[0-9]*"):
         if int(directory.name) != os.getpid():
             with suppress(OSError, KeyError):  # It has exited.
-                fields = (directory / "stat").read_text().rpartition(")")[2].split()
-                ticks += sum(map(int, fields[11:15]))
-                mebibytes += read_memory_mib(int(directory.name))["Pss"]
-    return ticks / os.sysconf("SC_CLK_TCK"), mebibytes
+                head, _, fields = (directory / "stat").read_text().rpartition(")")
+                program = head.partition("(")[2]
+                seconds[program] += sum(map(int, fields.split()[11:15])) / os.sysconf("SC_CLK_TCK")
+                mebibytes[program] += read_memory_mib(int(directory.name))["Pss"]
+    return seconds, mebibytes
 
 
-def measure(pids: dict[str, list[int]], seconds: float) -> tuple[float, float, float, float]:
+def measure(
+    pids: dict[str, list[int]], seconds: float
+) -> tuple[float, float, dict[str, float], dict[str, float]]:
     """Print the usage of named groups of processes.
 
-    Returns their total share of a core and PSS, and then the same for the whole host.
+    Returns their total share of a core and PSS, and then the same for each program on the host.
     """
     time.sleep(SETTLE_SECONDS)
     before = {name: sum(map(read_cpu_seconds, group)) for name, group in pids.items()}
@@ -62,7 +69,8 @@ def measure(pids: dict[str, list[int]], seconds: float) -> tuple[float, float, f
         sizes = ", ".join(f"{field} {size:.1f}" for field, size in memory.items())
         print(f"{name:11}{share:.2%} of a core; MiB: {sizes}")
         total_share, total_mib = total_share + share, total_mib + memory["Pss"]
-    return total_share, total_mib, (host_after - host_before) / seconds, host_mib
+    shares = {name: (used - host_before[name]) / seconds for name, used in host_after.items()}
+    return total_share, total_mib, defaultdict(float, shares), host_mib
 
 
 def measure_stack(launcher: Launcher, options: argparse.Namespace) -> None:
@@ -74,12 +82,16 @@ def measure_stack(launcher: Launcher, options: argparse.Namespace) -> None:
             if state.startswith("Up"):
                 listing = stack.engine.docker("top", state.split()[-1], "-o", "pid,args")
                 rows = (line.split() for line in listing.splitlines()[1:])
-                pids[service] = [int(row[0]) for row in rows if "health" not in row]
+                pids[service] = [int(row[0]) for row in rows if "health" not in " ".join(row)]
         share, mebibytes, host_share, host_mib = measure(pids, options.seconds)
     print(f"services   {share:.2%} of a core; Pss {mebibytes:.0f} MiB")
+    extra_share = {name: host_share[name] - idle_share[name] for name in host_share}
+    extra_mib = {name: host_mib[name] - idle_mib[name] for name in host_mib}
+    for name in sorted(name for name in extra_mib if name.startswith(ENGINE_PROGRAMS)):
+        print(f"{name:16}{extra_share[name]:+.2%} of a core; Pss {extra_mib[name]:+.1f} MiB")
     print(
-        f"with health checks and the engine's extra work: {host_share - idle_share:.2%} of a core; "
-        f"Pss {host_mib - idle_mib:.0f} MiB"
+        f"with health checks and the engine's extra work: {sum(extra_share.values()):.2%} of a "
+        f"core; Pss {sum(extra_mib.values()):.0f} MiB"
     )
 
 
