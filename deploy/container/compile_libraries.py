@@ -10,6 +10,7 @@ the standard library, so without this step every process would compile it at eac
 import ast
 import marshal
 import sys
+from contextlib import suppress
 from importlib.util import MAGIC_NUMBER, cache_from_source, source_hash
 from pathlib import Path
 
@@ -43,7 +44,8 @@ def main() -> None:
     for directory in map(Path, sys.argv[1:]):
         for file in directory.rglob("*.py"):
             if SKIPPED_DIRECTORIES.isdisjoint(file.relative_to(directory).parts):
-                compile_library(file)
+                with suppress(SyntaxError):  # Packages may ship templates, which pip skips too.
+                    compile_library(file)
 
 
 if __name__ == "__main__":

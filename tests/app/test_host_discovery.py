@@ -11,6 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from evictd.app import host_discovery, runtimes
+from evictd.app.engine_name import engine_name
 from evictd.app.host_discovery import CONFIG_PATH_FILE, last_config_path, save_config_path
 from evictd.cli import evictd
 from evictd.config import load_text
@@ -105,8 +106,8 @@ def test_engine_name_is_preferred_to_hostname(engine: Path) -> None:
 def test_hostname_is_used_without_an_engine(tmp_path: Path) -> None:
     text = f"sources: {{runtimes: {{docker: {{socket: {tmp_path}/none}}}}}}"
     assert host_discovery.local_node_name(configured(text)) == "attic"
-    assert host_discovery.engine_name(f"unix://{tmp_path}/none") is None
-    assert host_discovery.engine_name("tcp://127.0.0.1:9") is None
+    assert engine_name(f"unix://{tmp_path}/none") is None
+    assert engine_name("tcp://127.0.0.1:9") is None
 
 
 @pytest.mark.parametrize("name", ["3f1c0de4b5a6", "3f1c0de4b5a6" + "0" * 52])

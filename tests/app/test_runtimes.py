@@ -5,7 +5,7 @@ import time
 
 from tests.integration.fake_cgroups import create_cgroups
 
-from evictd.app.runtimes import sample_host
+from evictd.app.host_sample import sample_host
 from evictd.collector.sources import workloads
 from evictd.config import load_text
 

@@ -10,8 +10,8 @@ from click.testing import Result
 
 from evictd.app.bootstrap import ROLES, Application
 from evictd.app.host_discovery import save_config_path
+from evictd.app.host_sample import sample_host
 from evictd.app.live_configuration import LiveConfiguration
-from evictd.app.runtimes import sample_host
 from evictd.config import ConfigurationError, load_text
 from evictd.core.errors import InputError
 from evictd.infra import logs

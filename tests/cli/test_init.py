@@ -10,7 +10,7 @@ import pytest
 from click.testing import Result
 from msgspec import structs
 
-from evictd.app.runtimes import HostSample, sample_host
+from evictd.app.host_sample import HostSample, sample_host
 from evictd.cli import init
 from evictd.config import load
 from evictd.runtimes.settings import build_settings_lookup

@@ -15,7 +15,7 @@ from msgspec import structs
 from tests.cli.journals import evictions, journal_with
 from tests.views.bus import DRAIN, EVICTED, MIB, NODE, NOW, WEB, FakeBus, ago, pod
 
-from evictd.app.runtimes import HostSample
+from evictd.app.host_sample import HostSample
 from evictd.cli import offline_status, status
 from evictd.config import rules_of
 from evictd.core.errors import HostError, PeerError

@@ -6,7 +6,6 @@ from collections.abc import Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import dataclass, replace
 from functools import partial
-from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +23,7 @@ from evictd.core.signals.filesystems import filesystem_paths
 from evictd.infra import logs
 from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import in_thread
+from evictd.infra.lazy_imports import read_version
 from evictd.infra.process_protection import name_process, protect_process
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.supervisor import Process, Worker, WorkerSpec, run_workers
@@ -126,7 +126,7 @@ class Application:
             runtime_folder=ensure_directory(runtime_directory()),
             serves=tuple(served_patterns(self.configuration)),
             machine=host_identity(),
-            version=version("evictd"),
+            version=read_version(),
         )
 
     def _build_worker_specs(self, runtimes: Sequence[Runtime]) -> Iterator[WorkerSpec]:

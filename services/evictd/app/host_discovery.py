@@ -4,7 +4,6 @@
 `--config` read the same file.
 """
 
-import http.client
 import os
 import re
 import socket
@@ -13,11 +12,7 @@ from hashlib import blake2b
 from pathlib import Path
 from urllib.parse import urlsplit
 
-import msgspec
-from msgspec import Struct
-
 from evictd.core.errors import HostError, InputError
-from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes.cgroup import mounts
 from evictd_schemas.configuration import Configuration
@@ -36,10 +31,6 @@ USER_RUNTIME_ROOT = Path("/run/user")
 """Contains each user's runtime directory. Root can also use the engine sockets there."""
 
 CONFIG_PATH_FILE = "configuration-file"
-ENGINE_TIMEOUT_SECONDS = 3.0
-"""Timeout for requesting the host name from the container engine."""
-RESPONSE_BYTES_MAX = 1 << 20
-"""Size limit for the engine's `/info` response, which is normally a few kilobytes."""
 CONTAINER_ID = re.compile(r"[0-9a-f]{12}([0-9a-f]{52})?")
 """Matches a container's default host name, which changes whenever it is recreated."""
 SHARED_IDENTITY = Path("/run/node/machine-id")
@@ -105,25 +96,6 @@ def last_config_path(directory: Path) -> Path | None:
         return None
 
 
-class EngineInfo(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """The host name field of the engine's `/info` response."""
-
-    name: str = ""
-
-
-class SocketConnection(http.client.HTTPConnection):
-    """An HTTP connection over a Unix socket."""
-
-    def __init__(self, path: str) -> None:
-        super().__init__("engine", timeout=ENGINE_TIMEOUT_SECONDS)
-        self._path = path
-
-    def connect(self) -> None:
-        self.sock = socket.socket(socket.AF_UNIX)
-        self.sock.settimeout(self.timeout)
-        self.sock.connect(self._path)
-
-
 def local_node_name(configuration: Configuration) -> str:
     """Return the configured node name, else the engine's host name, else the local host name.
 
@@ -132,6 +104,8 @@ def local_node_name(configuration: Configuration) -> str:
     """
     if configuration.node is not None:
         return configuration.node
+    from evictd.app.engine_name import engine_name  # noqa: PLC0415 - its imports take 1 MiB
+
     name = engine_name(engine_address(configuration)) or socket.gethostname()
     if CONTAINER_ID.fullmatch(name):
         raise InputError(
@@ -162,24 +136,9 @@ def engine_address(configuration: Configuration) -> str | None:
     return f"unix://{socket_path}" if exists or docker.enabled else None
 
 
-def engine_name(address: str | None) -> str | None:
-    """Query the container engine for its host name; None if it is absent or does not respond."""
-    if address is None:
-        return None
-    parts = urlsplit(address)
-    connection = (
-        SocketConnection(parts.path)
-        if parts.scheme == "unix"
-        else http.client.HTTPConnection(parts.netloc, timeout=ENGINE_TIMEOUT_SECONDS)
-    )
-    try:
-        connection.request("GET", "/info")
-        body = connection.getresponse().read(RESPONSE_BYTES_MAX)
-        return msgspec.json.decode(body, type=EngineInfo).name or None
-    except (OSError, http.client.HTTPException, *DECODE_ERRORS):
-        return None
-    finally:
-        connection.close()
+def needs_https(configuration: Configuration) -> bool:
+    """Return whether a responder or the engine client may send HTTPS requests."""
+    return bool(configuration.responders) or "https:" in (engine_address(configuration) or "")
 
 
 def host_identity() -> str:

@@ -11,28 +11,13 @@ worker, 130 interrupted.
 import io
 import sys
 import traceback
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 from evictd.cli.commands import evictd
 from evictd.core.errors import Bug, EvictdError
 from evictd.core.redaction import redact
+from evictd.infra.lazy_imports import avoid_unused_imports
 
 __all__ = ["evictd", "main"]
-
-UNUSED_MODULES = frozenset(("rich", "greenlet"))
-"""structlog imports these if they are installed, which takes about 5 MiB per process."""
-
-
-@contextmanager
-def _block_unused_imports() -> Iterator[None]:
-    blocked = UNUSED_MODULES - sys.modules.keys()
-    sys.modules.update(dict.fromkeys(blocked))  # type: ignore[arg-type]  # None fails the import
-    try:
-        yield
-    finally:
-        for name in blocked:
-            del sys.modules[name]
 
 
 def main() -> None:
@@ -44,7 +29,7 @@ def main() -> None:
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="backslashreplace")
     try:
-        with _block_unused_imports():
+        with avoid_unused_imports():
             evictd()
     except EvictdError as error:
         if isinstance(error, Bug):

@@ -12,8 +12,8 @@ from msgspec import structs
 
 from evictd.app.credentials import broker_address, connect_client
 from evictd.app.host_discovery import node_name_for_checks
+from evictd.app.host_sample import sample_host
 from evictd.app.node_settings_lookup import rules_on_bus
-from evictd.app.runtimes import sample_host
 from evictd.cli.config_loading import find_active_file, load_running_config
 from evictd.cli.connection import INTERRUPTED, BusOptions, bus_options, run_async, utc_now
 from evictd.cli.output import output_option, print_notice, print_result

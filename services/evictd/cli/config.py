@@ -15,7 +15,7 @@ from evictd.app.host_discovery import (
     local_node_name,
     node_name_for_checks,
 )
-from evictd.app.runtimes import HostSample, sample_host
+from evictd.app.host_sample import HostSample, sample_host
 from evictd.cli.config_loading import find_active_file, load_config, print_warnings
 from evictd.cli.options import config_option
 from evictd.cli.output import output_option

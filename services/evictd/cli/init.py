@@ -12,7 +12,7 @@ import click
 from click.core import ParameterSource
 
 from evictd.app.host_discovery import node_name_for_checks
-from evictd.app.runtimes import sample_host
+from evictd.app.host_sample import sample_host
 from evictd.cli.config_loading import load_config_quietly
 from evictd.cli.options import config_option
 from evictd.cli.output import print_notice

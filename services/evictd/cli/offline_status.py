@@ -12,8 +12,8 @@ from pathlib import Path
 from msgspec import structs
 
 from evictd.app.credentials import state_directory_of
+from evictd.app.host_sample import HostSample, sample_host
 from evictd.app.liveness_files import has_exited, liveness_files, runtime_directory
-from evictd.app.runtimes import HostSample, sample_host
 from evictd.app.stored_holds import read_stored_holds
 from evictd.cli.health import is_alive, read_heartbeat
 from evictd.cli.ranking_input import build_snapshot

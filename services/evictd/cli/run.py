@@ -1,6 +1,7 @@
 """`evictd up` runs all workers in one process; `evictd run` runs a single worker."""
 
 import asyncio
+from functools import partial
 from importlib import import_module
 from pathlib import Path
 
@@ -22,6 +23,7 @@ from evictd.core.errors import InputError
 from evictd.gateway.worker import with_gateway
 from evictd.infra.broker import OwnedBroker
 from evictd.infra.concurrency import in_thread
+from evictd.infra.lazy_imports import call_in_child_process
 from evictd.infra.process_protection import lower_oom_score
 from evictd_schemas.topics import WORKERS, Role
 
@@ -46,7 +48,7 @@ def run_command(worker: str, file: Path | None, broker: str | None, node: str | 
     application = build_application(configuration, startup, (Role(worker),))
     if worker == Role.COLLECTOR:
         # Only the collector has access to the host.
-        _check_host(config, application.node)
+        call_in_child_process(partial(_check_host, config, application.node))
     elif worker == Role.GATEWAY:
         application = with_gateway(application)
     asyncio.run(application.run(operator_address(configuration, application.worker)))

@@ -2,7 +2,7 @@
 
 from importlib import import_module
 
-from evictd.app.runtimes import sample_host
+from evictd.app.host_sample import sample_host
 from evictd.cli.config_loading import print_warnings
 from evictd.config import Loaded, rules_of
 from evictd.views.config import host_warnings, requires_opt_in

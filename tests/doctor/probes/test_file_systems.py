@@ -4,7 +4,7 @@ import os
 from datetime import UTC, datetime
 from pathlib import Path
 
-from evictd.app.runtimes import sample_host
+from evictd.app.host_sample import sample_host
 from evictd.doctor.checks.disks import check_filesystems
 from evictd.doctor.checks.findings import Severity
 from evictd.doctor.probes.host import probe_filesystems

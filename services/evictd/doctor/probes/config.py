@@ -7,7 +7,7 @@ from pathlib import Path
 
 from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import last_config_path
-from evictd.app.runtimes import HostSample, sample_host
+from evictd.app.host_sample import HostSample, sample_host
 from evictd.config import ConfigurationError, Loaded, load, rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.errors import InputError

@@ -1,0 +1,127 @@
+"""Sample the host once, without a broker."""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import AsyncExitStack
+from dataclasses import dataclass
+
+import anyio
+from msgspec import structs
+
+from evictd.app.runtimes import runtimes
+from evictd.collector.observation import build_observation, drop_invalid_pods
+from evictd.collector.sampler import Sample, Sampler
+from evictd.core.errors import InputError
+from evictd.core.pods import KUBERNETES_RUNTIME
+from evictd.core.redaction import redact
+from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.infra.clock import SystemClock
+from evictd.infra.concurrency import in_thread
+from evictd.runtimes import Runtime
+from evictd_schemas import Observation
+from evictd_schemas.configuration import Configuration
+
+SAMPLE_TIMEOUT_SECONDS = 2.0
+"""Kept short so that a hung disk cannot block a CLI command or startup."""
+RETRY_SECONDS = 0.05
+"""Delay between samples while a source has not responded."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class HostSample:
+    """A single observation of the host.
+
+    `failures` maps failed sources to their errors; `silent` lists those that have not responded.
+    """
+
+    observation: Observation
+    failures: dict[str, str]
+    silent: tuple[str, ...] = ()
+
+
+def sample_host(
+    configuration: Configuration, node: str, *, with_workloads: bool, seconds: float | None = None
+) -> HostSample:
+    """Sample the host once, also listing its workloads if `with_workloads` is set.
+
+    `seconds` overrides how long to wait for slow sources.
+    """
+    timeout = seconds or SAMPLE_TIMEOUT_SECONDS
+    try:
+        return asyncio.run(
+            _sample_host(configuration, node, timeout, with_workloads=with_workloads)
+        )
+    except InputError as error:
+        if not configuration.sources.runtimes.kubernetes.enabled:
+            raise
+        # A cluster's configuration can be checked on a machine that has no credentials for it.
+        empty = Observation(node=node, time=SystemClock().now().utc, signals={})
+        return HostSample(observation=empty, failures={KUBERNETES_RUNTIME: str(error)})
+
+
+async def _sample_host(
+    configuration: Configuration, node: str, seconds: float, *, with_workloads: bool
+) -> HostSample:
+    sample, silent = await _take_sample(configuration, seconds, with_workloads=with_workloads)
+    observation = build_observation(
+        sample.readings,
+        node=node,
+        sequence=1,
+        boot_id=None,
+        interval_seconds=configuration.sources.interval_seconds,
+    )
+    valid, _ = drop_invalid_pods(observation)
+    # None means "not listed"; an empty list would claim that there are no workloads.
+    result = valid if with_workloads else structs.replace(valid, pods=None)
+    failures = {source: redact(reason) for source, reason in sample.failures.items()}
+    return HostSample(observation=result, failures=failures, silent=silent)
+
+
+async def _take_sample(
+    configuration: Configuration, seconds: float, *, with_workloads: bool
+) -> tuple[Sample, tuple[str, ...]]:
+    if configuration.sources.runtimes.kubernetes.enabled:
+        from evictd.app.kubernetes import sample_once  # noqa: PLC0415 - an optional dependency
+
+        return await sample_once(configuration), ()
+    async with AsyncExitStack() as stack:
+        active_runtimes: list[Runtime] = []
+        created = await in_thread(lambda: tuple(runtimes(configuration))) if with_workloads else ()
+        for runtime in created:
+            stack.push_async_callback(runtime.close)
+            active_runtimes.append(runtime)
+        return await _wait_for_sample(configuration, active_runtimes, seconds)
+
+
+async def _wait_for_sample(
+    configuration: Configuration, active_runtimes: Sequence[Runtime], seconds: float
+) -> tuple[Sample, tuple[str, ...]]:
+    """Sample until complete or timed out; return the sample and the unresponsive sources."""
+    sampler = Sampler(
+        sources=configuration.sources,
+        runtimes=active_runtimes,
+        clock=SystemClock(),
+        run_blocking=in_thread,
+        answered=lambda _source: None,
+    )
+    async with anyio.create_task_group() as tasks:
+        sample = await sampler.sample(tasks)
+        with anyio.move_on_after(seconds):
+            while not _is_complete(sample, active_runtimes):
+                await anyio.sleep(RETRY_SECONDS)
+                sample = await sampler.sample(tasks)
+            # A sample omits workloads whose first measurement is still running.
+            if len(sample.measured) < len(sampler.workloads):
+                await sampler.wait_for_usage(tasks)
+                sample = await sampler.sample(tasks)
+        silent = tuple(sampler.silent())
+        tasks.cancel_scope.cancel()
+    return sample, silent
+
+
+def _is_complete(sample: Sample, active_runtimes: Sequence[Runtime]) -> bool:
+    layout = sample.readings.layout
+    signals = set(sample.readings.signals)
+    has_readings = MEMORY_AVAILABLE in signals and layout is not None and layout.error is None
+    has_failed = all(runtime.name in sample.failures for runtime in active_runtimes)
+    return (has_readings or bool(sample.failures)) and (sample.readings.pods_complete or has_failed)

@@ -1,0 +1,92 @@
+"""Keep code and data that a worker does not need out of its memory."""
+
+import os
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from importlib import import_module
+from pathlib import Path
+from types import ModuleType
+
+UNUSED_MODULES = frozenset(("rich", "greenlet"))
+"""structlog imports these if they are installed, which takes about 5 MiB per process."""
+CERTIFICATE_FILE_VARIABLE = "SSL_CERT_FILE"
+
+
+@contextmanager
+def avoid_unused_imports() -> Iterator[None]:
+    """Keep libraries from importing large modules for features that evictd does not use."""
+    defer_import("urllib.request")  # paho needs it only to find a proxy.
+    blocked = UNUSED_MODULES - sys.modules.keys()
+    sys.modules.update(dict.fromkeys(blocked))  # type: ignore[arg-type]  # None fails the import
+    try:
+        yield
+    finally:
+        for name in blocked:
+            del sys.modules[name]
+
+
+def defer_import(name: str) -> None:
+    """Load a submodule when its first attribute is read, instead of when it is imported.
+
+    With `importlib.util.LazyLoader`, the `import` statement itself would load it.
+    """
+    if name in sys.modules:
+        return
+    placeholder = ModuleType(name)
+
+    def load(attribute: str) -> object:
+        if attribute.startswith("__"):
+            raise AttributeError(attribute)
+        if sys.modules.get(name) is placeholder:
+            sys.modules.pop(name, None)
+        return getattr(import_module(name), attribute)
+
+    vars(placeholder)["__getattr__"] = load
+    package, _, child = name.rpartition(".")
+    setattr(import_module(package), child, placeholder)
+    sys.modules[name] = placeholder
+
+
+def import_aiohttp(*, for_https: bool) -> None:
+    """Import aiohttp, which reads the system's CA bundle into 1.7 MiB only if `for_https` is set.
+
+    The first call decides for the process. Certificates are verified either way.
+    """
+    if for_https or CERTIFICATE_FILE_VARIABLE in os.environ or "aiohttp" in sys.modules:
+        import_module("aiohttp")
+        return
+    os.environ[CERTIFICATE_FILE_VARIABLE] = os.devnull
+    try:
+        import_module("aiohttp")
+    finally:
+        del os.environ[CERTIFICATE_FILE_VARIABLE]
+
+
+def read_version() -> str:
+    """Return evictd's version, if possible without `importlib.metadata`, which takes 1 MiB."""
+    for directory in sys.path:
+        for metadata in Path(directory).glob("evictd-*.dist-info"):
+            return metadata.stem.removeprefix("evictd-")
+    return str(import_module("importlib.metadata").version("evictd"))
+
+
+def call_in_child_process(function: Callable[[], None]) -> None:
+    """Call a function that only prints, so that what it imports does not stay in this process.
+
+    Use this before any thread starts. If the child fails, the function runs again here, so that its
+    exception reaches the caller.
+    """
+    try:
+        child = os.fork()
+        if child == 0:
+            try:
+                function()
+                os._exit(0)
+            finally:
+                os._exit(1)
+        has_succeeded = os.waitpid(child, 0)[1] == 0
+    except OSError:
+        has_succeeded = False
+    if not has_succeeded:
+        function()

@@ -1,0 +1,51 @@
+"""Code and data that a worker does not need stay out of its memory, but remain usable."""
+
+import subprocess
+import sys
+from importlib.metadata import version
+from textwrap import dedent
+
+import pytest
+
+
+def run(program: str) -> list[str]:
+    prelude = "import os, sys; from evictd.infra.lazy_imports import *\n"
+    command = [sys.executable, "-c", prelude + dedent(program)]
+    return subprocess.check_output(command, text=True, env={}).split()
+
+
+def test_deferred_module_is_loaded_on_first_use() -> None:
+    program = """
+        with avoid_unused_imports():
+            import aiomqtt, urllib.request
+            print("http.client" in sys.modules, urllib.request.Request("http://edge/").host)
+            from urllib.request import Request
+            print(Request is urllib.request.Request, "http.client" in sys.modules)
+    """
+    assert run(program) == ["False", "edge", "True", "True"]
+
+
+@pytest.mark.parametrize("for_https", [False, True])
+def test_ca_bundle_is_loaded_only_for_https(for_https: bool) -> None:
+    program = f"""
+        import_aiohttp(for_https={for_https})
+        from aiohttp.connector import _SSL_CONTEXT_VERIFIED as context
+        print(bool(context.get_ca_certs()), context.verify_mode.name, "SSL_CERT_FILE" in os.environ)
+    """
+    assert run(program) == [str(for_https), "CERT_REQUIRED", "False"]
+
+
+def test_child_process_leaves_no_imports_but_passes_errors_on() -> None:
+    program = """
+        call_in_child_process(lambda: print(__import__("csv").__name__, flush=True))
+        print("csv" in sys.modules, flush=True)
+        try:
+            call_in_child_process(lambda: int("x"))
+        except ValueError:
+            print("raised")
+    """
+    assert run(program) == ["csv", "False", "raised"]
+
+
+def test_version_is_that_of_the_installed_package() -> None:
+    assert run("print(read_version())") == [version("evictd")]
