@@ -69,6 +69,14 @@ def leaf_exceptions(error: BaseException) -> list[BaseException]:
     return [error]
 
 
+def seconds_until_tick(period_seconds: float) -> float:
+    """Return the time until the event loop's clock next reaches a multiple of the period.
+
+    Periodic tasks that sleep this long share their wake-ups, which dominate an idle worker's cost.
+    """
+    return period_seconds - asyncio.get_running_loop().time() % period_seconds
+
+
 async def cancel_and_wait(task: asyncio.Future[Any] | None) -> None:
     """Cancel the task, if any, and wait for it to finish, ignoring its result."""
     if task is not None:

@@ -4,6 +4,7 @@ This is the only module that uses private members of aiomqtt and paho. Their ver
 capped in `pyproject.toml`.
 """
 
+import asyncio
 import logging
 import socket
 from collections.abc import AsyncIterator, Callable, Sequence
@@ -15,6 +16,7 @@ import anyio
 import structlog
 from aiomqtt import Client, MqttCodeError, MqttError, ProtocolVersion, Will
 from paho.mqtt.client import PUBACK
+from paho.mqtt.enums import MQTTErrorCode
 from paho.mqtt.reasoncodes import ReasonCode
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
@@ -24,10 +26,11 @@ from evictd.infra.bus.address import Address
 from evictd.infra.bus.publish_reader import PublishReader
 from evictd.infra.bus.receive_queue import ReceiveQueue
 from evictd.infra.bus.router import Delivery
-from evictd.infra.concurrency import in_thread
+from evictd.infra.concurrency import in_thread, seconds_until_tick
 
 KEEPALIVE_SECONDS = 15
 """Exceeds the time a broker blocks while saving its database. `MqttLink` detects stalls sooner."""
+KEEPALIVE_CHECK_SECONDS = 2.0
 CONNECT_SECONDS = 5.0
 RECEIVE_MAX = 200_000
 """Capacity of the receive queue; far more than any realistic number of retained messages."""
@@ -60,6 +63,11 @@ class _Client(Client):
         self._refused: dict[str, None] = {}
         self._context = copy_context()
         """The logging context (worker and node), which paho's callbacks would otherwise lack."""
+
+    async def _misc_loop(self) -> None:
+        """Check the keepalive when the worker is awake anyway, unlike aiomqtt's own timer."""
+        while self._client.loop_misc() == MQTTErrorCode.MQTT_ERR_SUCCESS:  # noqa: ASYNC110 - a timer
+            await asyncio.sleep(seconds_until_tick(KEEPALIVE_CHECK_SECONDS))
 
     def _on_connect(
         self,

@@ -47,7 +47,7 @@ from evictd.infra.bus.retained_message_sync import (
     skip_validation,
 )
 from evictd.infra.bus.router import Delivery, Router
-from evictd.infra.concurrency import cancel_and_wait, leaf_exceptions
+from evictd.infra.concurrency import cancel_and_wait, leaf_exceptions, seconds_until_tick
 from evictd_schemas import WorkerStatus
 from evictd_schemas.topics import ALL, REQUEST, ROOT, WORKERS, matches
 
@@ -407,7 +407,7 @@ class MqttLink:
             self._presence.member.peer_topics[:1] if self._presence else tuple(self._filters)[:1]
         )
         while filters:
-            await anyio.sleep(PING_INTERVAL_SECONDS)
+            await anyio.sleep(seconds_until_tick(PING_INTERVAL_SECONDS))
             sent_at = loop.time()
             async with anyio.create_task_group() as watchdog:
                 watchdog.start_soon(self._fail_when_silent)

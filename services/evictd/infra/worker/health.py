@@ -16,6 +16,7 @@ from typing import Any, BinaryIO, Protocol, runtime_checkable
 
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.clock import Clock
+from evictd.infra.concurrency import seconds_until_tick
 from evictd.infra.journal.sqlite import SqliteJournal
 from evictd.infra.reload_requests import Reloader
 from evictd.infra.worker.inbox import Inbox
@@ -77,8 +78,9 @@ class Liveness:
     async def beat(self) -> list[str]:
         """Sleep for a heartbeat, update the lag and liveness files, and return live workers."""
         loop = asyncio.get_running_loop()
-        due_seconds = loop.time() + HEARTBEAT_SECONDS
-        await asyncio.sleep(HEARTBEAT_SECONDS)
+        delay_seconds = seconds_until_tick(HEARTBEAT_SECONDS)
+        due_seconds = loop.time() + delay_seconds
+        await asyncio.sleep(delay_seconds)
         self._lags = [*self._lags[1:], max(0.0, loop.time() - due_seconds)]
         alive, unready = self.alive(), self.find_unready()
         has_changed = unready.keys() != self._written_unready.keys()
