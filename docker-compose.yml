@@ -51,6 +51,7 @@ x-environment: &environment
   EVICTD_CONFIG: /etc/evictd/evictd.yaml
   EVICTD_LOCAL_CONFIG: /etc/evictd/deploy/evictd.local.yaml # used instead once it exists
   EVICTD_KEEP_LAST_VALID_CONFIG: "true" # a typo and a restart must not end the protection
+  EVICTD_QUIET_STARTUP: "true" # startup-check and oom-guard report for all workers
   # A container's host name changes when it is recreated; the node name must not.
   EVICTD_NODE_FILE: /run/node/name
 

@@ -7,8 +7,11 @@ set -eu
 CONFIG=/etc/evictd/deploy/evictd.local.yaml
 [ -e "$CONFIG" ] || CONFIG=/etc/evictd/evictd.yaml
 
-# The workers report an invalid configuration; it must not keep the broker from starting.
-evictd access-list --config "$CONFIG" >/tmp/configured || exit 0
+# Other services report problems in the file; they must not keep the broker from starting.
+evictd access-list --config "$CONFIG" >/tmp/configured 2>/tmp/problems || {
+  [ $? -eq 3 ] || cat /tmp/problems >&2
+  exit 0
+}
 evictd access-list >/tmp/default
 awk '
   $1 == "user" { user = $0 }

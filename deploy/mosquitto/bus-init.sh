@@ -113,4 +113,3 @@ write_file "$AUTH/mosquitto.conf" 0400 "$BROKER" </mosquitto/config/mosquitto.co
 for file in /state/*/*; do
   [ ! -e "$file" ] || chown -hR "$STATE_OWNER" "$file" || [ ! -e "$file" ]
 done
-echo "bus-init: every login is ready"

@@ -47,3 +47,18 @@ def test_only_lasting_refusals_are_logged(monkeypatch, second_attempt, warnings)
     with capture_logs() as logs:
         asyncio.run(process_protection._protect())
     assert [entry["event"].partition(",")[0] for entry in logs] == warnings
+
+
+@pytest.mark.parametrize("warns_of_locking", [False, True])
+def test_quiet_startup_leaves_refusals_to_other_services(monkeypatch, warns_of_locking):
+    monkeypatch.setenv("EVICTD_QUIET_STARTUP", "true")
+    monkeypatch.setattr(process_protection, "lock_memory", Mock(side_effect=PermissionError))
+    monkeypatch.setattr(process_protection, "lower_oom_score", Mock(return_value=False))
+    monkeypatch.setattr(process_protection, "ATTEMPT_DELAYS_SECONDS", (0,))
+    monkeypatch.setattr(process_protection, "raise_cpu_priority", Mock())
+    with capture_logs() as logs:
+        asyncio.run(process_protection._protect(warns_of_locking=warns_of_locking))
+    warnings = [entry["event"] for entry in logs if entry["log_level"] == "warning"]
+    assert [text.partition(",")[0] for text in warnings] == [
+        "cannot lock memory"
+    ] * warns_of_locking

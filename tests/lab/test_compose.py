@@ -90,7 +90,9 @@ def test_stack_starts_healthy_without_restarts(
         assert_only_the_host_can_read(running)
         ready = running.compose("logs", "startup-check")
         assert re.search(r"evictd is ready on node \S+ in mode observe; .*dashboard", ready)
-        assert "New client" not in running.compose("logs", "bus")
+        logs = running.compose("logs")
+        assert not re.search(r'New client|"connected"|dashboard is ready|lower oom_score', logs)
+        assert logs.count("cannot lock memory") <= 1
 
 
 def assert_only_the_host_can_read(running: ComposeStack) -> None:

@@ -68,7 +68,9 @@ class Application:
         runtimes = self._create_runtimes()
         async with AsyncExitStack() as stack:
             if self.worker != Role.GATEWAY:
-                stack.enter_context(protect_process())
+                # No worker has fewer privileges than the evictor.
+                warns = Role.EVICTOR in self.roles or not logs.is_startup_quiet()
+                stack.enter_context(protect_process(warns_of_locking=warns))
             for runtime in runtimes:
                 stack.push_async_callback(runtime.close)
                 if isinstance(runtime, SettingsCache):

@@ -29,16 +29,17 @@ def load_config_quietly(file: Path | None, **flags: str | None) -> Configuration
 
 
 def load_startup_config(
-    file: Path | None, *, only_reports: bool = False, **flags: str | None
+    file: Path | None, *, only_reports: bool = False, warns: bool = True, **flags: str | None
 ) -> tuple[Loaded, StartupConfig]:
     """Load the configuration of a worker process.
 
     With `EVICTD_KEEP_LAST_VALID_CONFIG`, an invalid file is replaced by its last valid content. If
     there is none, a gateway (`only_reports`) starts with the valid sections, to report the error.
+    Without `warns`, problems that do not prevent the start are left to another process.
     """
-    text = _read(file)
+    text, parse = _read(file), _parse_and_warn if warns else _parse
     try:
-        return _parse_and_warn(text, flags), StartupConfig(text=text, flags=flags)
+        return parse(text, flags), StartupConfig(text=text, flags=flags)
     except ConfigurationError as error:
         if text is None or os.environ.get(KEEP_LAST_VALID) != "true":
             raise
@@ -49,7 +50,8 @@ def load_startup_config(
             substitute = "its valid sections"
         else:
             raise
-        _warn_once(f"{error}\nwarning: using {substitute} instead")
+        if warns:
+            _warn_once(f"{error}\nwarning: using {substitute} instead")
         return loaded, StartupConfig(text=text, flags=flags, error=str(error))
 
 

@@ -24,6 +24,7 @@ from evictd.gateway.worker import with_gateway
 from evictd.infra.broker import OwnedBroker
 from evictd.infra.concurrency import in_thread
 from evictd.infra.lazy_imports import call_in_child_process
+from evictd.infra.logs import is_startup_quiet
 from evictd.infra.process_protection import lower_oom_score
 from evictd_schemas.topics import WORKERS, Role
 
@@ -36,11 +37,16 @@ def run_command(worker: str, file: Path | None, broker: str | None, node: str | 
 
     The gateway can also join the broker of an `evictd up` on this host.
     """
+    is_gateway = worker == Role.GATEWAY
     config, startup = load_startup_config(
-        file, only_reports=worker == Role.GATEWAY, broker=broker, node=node
+        file,
+        only_reports=is_gateway,
+        warns=is_gateway or not is_startup_quiet(),
+        broker=broker,
+        node=node,
     )
     configuration = config.configuration
-    if is_owned(configuration.broker) and worker != Role.GATEWAY:
+    if is_owned(configuration.broker) and not is_gateway:
         raise InputError(
             "a single worker needs the address of a broker: "
             "--broker mqtt://127.0.0.1:1883, or EVICTD_BROKER"
@@ -49,7 +55,7 @@ def run_command(worker: str, file: Path | None, broker: str | None, node: str | 
     if worker == Role.COLLECTOR:
         # Only the collector has access to the host.
         call_in_child_process(partial(_check_host, config, application.node))
-    elif worker == Role.GATEWAY:
+    elif is_gateway:
         application = with_gateway(application)
     asyncio.run(application.run(operator_address(configuration, application.worker)))
 

@@ -38,6 +38,7 @@ NON_CONFIG_VARIABLES = (
     "EVICTD_LOCAL_CONFIG",
     "EVICTD_OOM_SCORE_ADJ",
     "EVICTD_PORT",
+    "EVICTD_QUIET_STARTUP",
     "EVICTD_WORKER_STATE",
 )
 """Environment variables used by the CLI and the Compose files that are not configuration keys."""

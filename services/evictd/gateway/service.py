@@ -37,6 +37,7 @@ from evictd.gateway.usage_api import UsageApi
 from evictd.gateway.web_app import build_app
 from evictd.infra.concurrency import in_thread
 from evictd.infra.files import write_atomically
+from evictd.infra.logs import is_startup_quiet
 from evictd.infra.worker.context import WorkerContext
 
 SAVE_SECONDS = 600.0
@@ -112,10 +113,11 @@ class Gateway:
             bound = address._replace(port=listener.getsockname()[1])
             shown = parse_listen_address(settings.published) if settings.published else bound
             self.url = format_url(shown)
+            report = log.debug if is_startup_quiet() else log.info
             if shown.port:
-                log.info("the dashboard is ready", url=self.url)
+                report("the dashboard is ready", url=self.url)
             else:
-                log.info("the dashboard is ready; `docker compose ps` shows its port")
+                report("the dashboard is ready; `docker compose ps` shows its port")
             await serve(app, listener, self._stream.is_streaming)
 
     async def _load_history(self) -> None:

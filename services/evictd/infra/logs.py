@@ -18,6 +18,7 @@ from evictd.core.redaction import redact
 QUEUE_BYTES_MAX = 1 << 20
 """Log output that may wait for a blocked reader. Further lines are dropped and counted."""
 FLUSH_MILLISECONDS = 500
+QUIET_STARTUP = "EVICTD_QUIET_STARTUP"
 
 SHARED_PROCESSORS: tuple[Processor, ...] = (
     structlog.contextvars.merge_contextvars,
@@ -54,6 +55,14 @@ def configure(
     root.setLevel(level)
     logging.getLogger("evictd.mqtt").setLevel(max(level, logging.CRITICAL))  # MqttLink logs these
     structlog.contextvars.bind_contextvars(worker=worker, node=node)
+
+
+def is_startup_quiet() -> bool:
+    """Return whether other services report a normal start and the OOM score, as under Compose.
+
+    The workers then also leave a problem that they have in common to one of them.
+    """
+    return os.environ.get(QUIET_STARTUP) == "true"
 
 
 @asynccontextmanager

@@ -14,6 +14,7 @@ import structlog
 
 from evictd.infra.concurrency import in_thread
 from evictd.infra.kernel_values import read_kernel_integer
+from evictd.infra.logs import is_startup_quiet
 
 NAME_FILE = Path("/proc/self/comm")
 OOM_SCORE_FILE = Path("/proc/self/oom_score_adj")
@@ -29,9 +30,9 @@ log = structlog.get_logger()
 
 
 @contextmanager
-def protect_process() -> Iterator[None]:
+def protect_process(*, warns_of_locking: bool = True) -> Iterator[None]:
     """Set the CPU priority and OOM score and lock memory, in a background task."""
-    task = asyncio.create_task(_protect())
+    task = asyncio.create_task(_protect(warns_of_locking=warns_of_locking))
     try:
         yield
     finally:
@@ -82,7 +83,7 @@ def lock_memory() -> None:
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
-async def _protect() -> None:
+async def _protect(*, warns_of_locking: bool = True) -> None:
     await in_thread(lower_oom_score)
     for seconds in ATTEMPT_DELAYS_SECONDS:
         await asyncio.sleep(seconds)
@@ -91,11 +92,12 @@ async def _protect() -> None:
             await in_thread(lock_memory)
             break
     else:
-        log.warning(
+        report = log.warning if warns_of_locking else log.debug
+        report(
             "cannot lock memory, so evictions may be slow while the host thrashes",
             remedy="grant CAP_IPC_LOCK or an unlimited RLIMIT_MEMLOCK",
         )
-    if not await in_thread(lower_oom_score):
+    if not await in_thread(lower_oom_score) and not is_startup_quiet():
         log.warning(
             "cannot lower oom_score_adj, so the kernel may kill evictd before a workload",
             remedy="grant CAP_SYS_RESOURCE, or start evictd with a negative score",

@@ -48,6 +48,7 @@ from evictd.infra.bus.retained_message_sync import (
 )
 from evictd.infra.bus.router import Delivery, Router
 from evictd.infra.concurrency import cancel_and_wait, leaf_exceptions, seconds_until_tick
+from evictd.infra.logs import is_startup_quiet
 from evictd_schemas import WorkerStatus
 from evictd_schemas.topics import ALL, REQUEST, ROOT, WORKERS, matches
 
@@ -281,8 +282,9 @@ class MqttLink:
         await self._load_snapshot(client, PresenceStatus.INIT)
         await self._announce(client, PresenceStatus.READY)
         self.connected.set()
+        if self.problem or not is_startup_quiet():
+            log.info("connected", broker=self._address.url)
         self.problem = ""
-        log.info("connected", broker=self._address.url)
         for _ in range(IN_FLIGHT_MAX):
             tasks.start_soon(self._send, client)
         tasks.start_soon(self._ping_broker, client)
