@@ -195,11 +195,13 @@ services:
       - *socket
     healthcheck: {<<: *healthcheck, test: ["CMD", "sh", "/opt/evictd/health.sh"]}
 
-  # Prints the ready line and exits. Fails if the configuration is invalid or a worker is missing.
-  startup-check:
+  # Fails if the configuration is invalid, and logs the error and whether protection continues.
+  # It is separate from startup-check because `up -d` shows only the name of a failed service.
+  config-check: &check
     <<: *evictd
     restart: "no"
-    command: ["wait"]
+    user: ${EVICTD_ENGINE_USER:-0:0} # owns the state
+    command: ["wait", "--config-only"]
     group_add: ["18807"]
     depends_on:
       oom-guard: {condition: service_started}
@@ -214,6 +216,14 @@ services:
       - *local-config
       - node:/run/node:ro
       - logins:/logins:ro
+      - state:/var/lib/evictd:ro # the last valid configuration
+
+  # Prints the ready line and exits. Fails if a worker is missing.
+  startup-check:
+    <<: *check
+    command: ["wait"]
+    depends_on:
+      config-check: {condition: service_completed_successfully}
 
   # Does nothing, but `docker compose up` reports a failed service only if another depends on it.
   ready:

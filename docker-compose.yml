@@ -304,11 +304,12 @@ services:
       - evictor-state:/state/evictor:ro # the usage history
     healthcheck: {<<: *healthcheck, test: ["CMD", "sh", "/opt/evictd/health.sh", "gateway"]}
 
-  # Prints the ready line and exits. Fails if the configuration is invalid or a worker is missing.
-  startup-check:
+  # Fails if the configuration is invalid, and logs the error and whether protection continues.
+  # It is separate from startup-check because `up -d` shows only the name of a failed service.
+  config-check: &check
     <<: *evictd
     restart: "no"
-    command: ["wait"]
+    command: ["wait", "--config-only"]
     group_add: ["18806"]
     depends_on:
       gateway: {condition: service_started}
@@ -322,6 +323,14 @@ services:
       - *local-config
       - node:/run/node:ro
       - logins:/logins:ro
+      - gateway-state:/var/lib/evictd:ro # the last valid configuration
+
+  # Prints the ready line and exits. Fails if a worker is missing.
+  startup-check:
+    <<: *check
+    command: ["wait"]
+    depends_on:
+      config-check: {condition: service_completed_successfully}
 
   # Does nothing, but `docker compose up` reports a failed service only if another depends on it.
   ready:

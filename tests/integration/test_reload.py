@@ -1,6 +1,7 @@
 """Reloading the configuration of running workers, in one process and in one each."""
 
 import json
+import re
 import signal
 
 import pytest
@@ -175,7 +176,15 @@ def test_wait_names_missing_workers_and_then_the_mode(node):
         node.call("reload")
         assert "in mode observe, until a workload is opted in" in node.call("wait").stdout
         (node.directory / "evictd.yaml").write_text(TYPO)
-        assert node.ends("wait").returncode == 3
+        result = node.ends("wait", "--config-only")
+        assert (result.returncode, result.stderr.count("unknown key")) == (3, 1)
+        assert "keeps running with the last valid configuration on node" in result.stderr
+        result = node.call("status")
+        assert (result.stdout + result.stderr).count("unknown key") == 1
+        assert "is invalid and not in effect" in result.stdout
+        node.ends("reload")
+        result = node.call("status")
+        assert not re.search("unknown key|late: .*configuration|has changed", result.stdout)
 
 
 def test_reload_without_workers_says_so(node):

@@ -120,8 +120,9 @@ def test_up_fails_on_a_typo_that_the_dashboard_reports(
     try:
         started = stack.attempt(*stack.command, "up", "-d", "--no-build")
         assert started.returncode
-        assert "startup-check" in started.stderr.splitlines()[-1]
-        assert "mdoe: unknown key" in stack.compose("logs", "startup-check")
+        assert "config-check" in started.stderr.splitlines()[-1]
+        report = stack.compose("logs", "config-check")
+        assert re.search(r"mdoe: unknown key.*workers cannot start", report, re.DOTALL)
         stack.until(
             "the dashboard names the typo",
             lambda: "mdoe" in stack.attempt(*on_host, "http://127.0.0.1:18880/api/v1/nodes").stdout,

@@ -77,7 +77,8 @@ def test_only_setup_cli_and_engine_clients_run_as_root() -> None:
     for file in (SYSTEM, SMALL):
         users = {name: service.get("user") for name, service in services(file).items()}
         root = {"bus-acl", "bus-init", "cli"}
-        holders = engine_users(file) - root
+        state_readers = {"config-check", "startup-check"} if file == SMALL else set()
+        holders = (engine_users(file) | state_readers) - root
         assert {name for name, user in users.items() if user == "0:0"} == root
         assert {users[name] for name in holders} == {"${EVICTD_ENGINE_USER:-0:0}"}
         assert {users[name] for name in set(users) - holders - root - {"bus"}} <= {None}
@@ -169,7 +170,7 @@ def test_broker_user_matches_the_password_file(file: str) -> None:
     logins = [
         environment for environment in environments if "EVICTD_BROKERPASSWORD_FILE" in environment
     ]
-    assert len(logins) == (9 if file == SYSTEM else 3)
+    assert len(logins) == (10 if file == SYSTEM else 4)
     for environment in logins:
         assert (
             Path(environment["EVICTD_BROKERPASSWORD_FILE"]).stem == environment["EVICTD_BROKERUSER"]
@@ -198,7 +199,7 @@ def test_long_running_services_have_a_health_check_every_minute(file: str) -> No
     checks = {
         name: service.get("healthcheck")
         for name, service in services(file).items()
-        if name not in {"oom-guard", "startup-check", "ready", *ONE_SHOT}
+        if name not in {"oom-guard", "config-check", "startup-check", "ready", *ONE_SHOT}
         and "profiles" not in service
     }
     assert all(check and check["interval"] == "60s" for check in checks.values()), checks

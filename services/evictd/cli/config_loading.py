@@ -74,6 +74,15 @@ def load_running_config(file: Path | None, broker: str | None) -> Configuration:
         return configuration
 
 
+def is_valid_config(file: Path | None, broker: str | None) -> bool:
+    """Return whether `load_running_config` uses the file itself instead of a substitute."""
+    try:
+        load_config_quietly(file, broker=broker)
+    except ConfigurationError:
+        return False
+    return True
+
+
 def find_active_file(file: Path | None) -> Path | None:
     """Return `file`, or by default the file that evictd last started with on this host."""
     return file or last_config_path(state_directory_of(load_config_quietly(None)))

@@ -50,10 +50,12 @@ class BusOptions:
     broker: str | None
     node: str | None
     timeout: float | None
+    loaded: Configuration | None = None
+    """The configuration to use instead of reading `file`."""
 
     def configuration(self) -> Configuration:
         """Load the selected configuration. Raises `ConfigurationError`."""
-        return load_running_config(self.file, self.broker)
+        return self.loaded or load_running_config(self.file, self.broker)
 
     @asynccontextmanager
     async def connect(

@@ -4,6 +4,7 @@ import sys
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime
+from pathlib import Path
 from typing import Any
 
 import click
@@ -13,7 +14,7 @@ from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import local_node_name, node_name_for_checks
 from evictd.app.liveness_files import runtime_directory
 from evictd.app.node_settings_lookup import rules_on_bus
-from evictd.cli.config_loading import find_active_file, load_running_config
+from evictd.cli.config_loading import find_active_file, is_valid_config, load_running_config
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.offline_status import describe_stalled_workers, read_offline_status
 from evictd.cli.output import output_option, print_notice, print_result
@@ -32,7 +33,7 @@ from evictd.views.history import find_controller_journal
 from evictd.views.holds import BY_HOLD_FILE, merge_descriptions
 from evictd.views.node_health import BridgeState, rule_out_clock_skew
 from evictd.views.responders import responder_warnings
-from evictd.views.running_configuration import describe_unapplied_changes
+from evictd.views.running_configuration import describe_unapplied_changes, list_file_errors
 from evictd.views.status import NodeStatus, OtherNode, RecentEviction, RunningEviction, build_status
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
@@ -175,10 +176,12 @@ def status_command(bus: BusOptions, output: str) -> None:
     a fresh sample, and exits with code 5. A silent or disconnected node is Unknown, also with
     code 5.
     """
-    configuration = load_running_config(find_active_file(bus.file), bus.broker)
+    file = find_active_file(bus.file)
+    configuration = load_running_config(file, bus.broker)
+    invalid = None if is_valid_config(file, bus.broker) else file
     node = bus.node or local_node_name(configuration)
     try:
-        status = run_async(_fetch_status(bus, configuration, node))
+        status = run_async(_fetch_status(bus, configuration, node, invalid))
     except PeerError as error:
         if configuration.node == CENTRAL_NODE:
             raise
@@ -206,7 +209,9 @@ def _with_file_holds(status: NodeStatus, configuration: Configuration) -> NodeSt
     return structs.replace(status, holds=merge_descriptions(others, in_file))
 
 
-async def _fetch_status(bus: BusOptions, configuration: Configuration, node: str) -> NodeStatus:
+async def _fetch_status(
+    bus: BusOptions, configuration: Configuration, node: str, invalid: Path | None
+) -> NodeStatus:
     seconds = CONNECT_SECONDS if bus.timeout is None else bus.timeout
     all_nodes = replace(bus, node=None)  # Another node's workers may serve this node.
     async with all_nodes.connect(seconds) as cache:
@@ -216,9 +221,13 @@ async def _fetch_status(bus: BusOptions, configuration: Configuration, node: str
         await rule_out_clock_skew(cache, node, seconds)
         status = build_status(cache, rules_on_bus(cache, configuration, node), node, utc_now())
         if bus.node is None or node == await in_thread(lambda: node_name_for_checks(configuration)):
-            unapplied = await in_thread(lambda: tuple(describe_unapplied_changes(cache, node)))
+            unapplied = await in_thread(
+                lambda: tuple(describe_unapplied_changes(cache, node, invalid))
+            )
             warnings = (*unapplied, *responder_warnings(cache, configuration, node))
             status = _with_file_holds(structs.replace(status, warnings=warnings), configuration)
+        else:
+            status = structs.replace(status, warnings=tuple(list_file_errors(cache, node)))
         return status if bus.node is None else structs.replace(status, others=())
 
 

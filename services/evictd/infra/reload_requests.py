@@ -70,3 +70,10 @@ class ReloadRequests:
         if request != self._latest:  # Overlapping subscriptions can deliver it twice.
             self._latest = request
             self._arrived.set()
+
+
+def describe_file_error(status: ConfigurationStatus | None) -> str:
+    """Say why a worker does not use its configuration file; empty if it does."""
+    if status is None or not (status.file and status.error):
+        return ""
+    return "the configuration file is not in effect: " + status.error.partition("\n")[0]

@@ -32,6 +32,7 @@ from evictd.views.node_health import (
     list_protecting_workers,
 )
 from evictd.views.nodes import list_node_names, summarize_conditions
+from evictd.views.running_configuration import omit_file_error
 from evictd_schemas import (
     Cause,
     Eviction,
@@ -176,7 +177,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
             status.worker for status in statuses if status.status == PresenceStatus.READY
         ),
         served_by=() if statuses else tuple(list_serving_nodes(cache, node)),
-        late=tuple(describe_worker_problems(statuses)),
+        late=tuple(describe_worker_problems([*map(omit_file_error, statuses)])),
         missing=()
         if ALL in names or not names
         else tuple(role.value for role in REQUIRED_ROLES if role not in names),

@@ -18,7 +18,7 @@ from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import seconds_until_tick
 from evictd.infra.journal.sqlite import SqliteJournal
-from evictd.infra.reload_requests import Reloader
+from evictd.infra.reload_requests import Reloader, describe_file_error
 from evictd.infra.worker.inbox import Inbox
 from evictd_schemas import OperatorCommand
 from evictd_schemas.topics import Role
@@ -225,9 +225,8 @@ class Health:
             for role, journal in self.journals.items()
             if journal.damage
         ]
-        if self.reloader is not None and self.reloader.status.file and self.reloader.status.error:
-            first_error = self.reloader.status.error.partition("\n")[0]
-            problems.append(f"the configuration file is not in effect: {first_error}")
+        if self.reloader is not None and (error := describe_file_error(self.reloader.status)):
+            problems.append(error)
         if self.liveness.problem:
             problems.append(self.liveness.problem)
         if broker_problem := self._describe_broker_problem():
