@@ -170,8 +170,8 @@ services:
     init: true # reaps the children of `command` responders
     pids_limit: 256
     stop_grace_period: 30s # lets a stop in progress finish
-    # A taken port would keep this container from starting, so by default the engine picks one.
-    ports: ["${EVICTD_GATEWAY_ADDRESS:-127.0.0.1}:${EVICTD_GATEWAY_PORT:-}:18880"]
+    # A taken port keeps this container from starting. With port 0, the engine picks a free one.
+    ports: ["${EVICTD_GATEWAY_ADDRESS:-127.0.0.1}:${EVICTD_GATEWAY_PORT:-18880}:18880"]
     extra_hosts: ["host.docker.internal:host-gateway"] # for notifications and Home Assistant
     environment:
       <<: *environment
@@ -179,7 +179,7 @@ services:
       EVICTD_BROKERPASSWORD_FILE: /logins/all
       EVICTD_GATEWAY: &gateway-address >-
         {listen: "0.0.0.0:18880",
-        published: "${EVICTD_GATEWAY_ADDRESS:-127.0.0.1}:${EVICTD_GATEWAY_PORT:-0}"}
+        published: "${EVICTD_GATEWAY_ADDRESS:-127.0.0.1}:${EVICTD_GATEWAY_PORT:-18880}"}
       EVICTD_SOURCES: *sources
     volumes:
       - *config

@@ -215,8 +215,9 @@ def test_both_compose_files_have_the_same_broker() -> None:
         assert full[name] == small[name]
 
 
-def test_ports_are_published_on_loopback_only() -> None:
-    published = [port for service in services(SYSTEM).values() for port in service.get("ports", [])]
+@pytest.mark.parametrize("file", [SYSTEM, SMALL])
+def test_ports_are_fixed_and_published_on_loopback_only(file: str) -> None:
+    published = [port for service in services(file).values() for port in service.get("ports", [])]
     assert published == [
         "127.0.0.1:${EVICTD_PORT:-18830}:1883",
         "${EVICTD_GATEWAY_ADDRESS:-127.0.0.1}:${EVICTD_GATEWAY_PORT:-18880}:18880",
