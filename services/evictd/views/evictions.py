@@ -22,6 +22,7 @@ from evictd.views.formatting import (
     format_age,
     format_deadline,
     format_list,
+    round_amounts,
 )
 from evictd_schemas import (
     Condition,
@@ -143,7 +144,9 @@ def build_eviction_item(cached: CacheEntry[Eviction], now: datetime) -> Item:
         ),
         wide=(
             format_list(item.name for item in status.requesters if item.intent == Intent.EVICTION),
-            EMPTY_CELL if reason is None else reason.message or reason.signal or EMPTY_CELL,
+            EMPTY_CELL
+            if reason is None
+            else round_amounts(reason.signal, reason.message) or reason.signal or EMPTY_CELL,
             EMPTY_CELL if entry is None else entry.message or EMPTY_CELL,
             metadata.uid,
         ),
@@ -182,7 +185,9 @@ def build_request_item(
             if spec.type == RequestType.SOFT_WITH_DEADLINE and spec.deadline_seconds is not None
             else EMPTY_CELL,
             "default" if grace is None else f"{grace}s",
-            EMPTY_CELL if spec.reason is None else spec.reason.message or EMPTY_CELL,
+            EMPTY_CELL
+            if spec.reason is None
+            else round_amounts(spec.reason.signal, spec.reason.message) or EMPTY_CELL,
             EMPTY_CELL if status is None else status.uid,
         ),
         document=build_message_document(cached, **extra),

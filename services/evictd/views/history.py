@@ -25,7 +25,14 @@ from evictd.infra.journal.store import read_events as read_journal_events
 from evictd.infra.journal.store import read_history, read_states
 from evictd.responder.builtin.policy.state import StopState
 from evictd.views.evictions import end_time, format_state, format_target
-from evictd.views.formatting import EMPTY_CELL, Item, format_duration, format_list, format_timestamp
+from evictd.views.formatting import (
+    EMPTY_CELL,
+    Item,
+    format_duration,
+    format_list,
+    format_timestamp,
+    round_amounts,
+)
 from evictd_schemas import Event, Eviction, Pod, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ParsedTopic, Role
@@ -173,7 +180,7 @@ def format_reason(eviction: Eviction) -> str:
     reason = eviction.status.reason
     if reason is None:
         return ""
-    return reason.message.strip() or reason.signal or ""
+    return round_amounts(reason.signal, reason.message).strip() or reason.signal or ""
 
 
 def duration_seconds(eviction: Eviction) -> float | None:
