@@ -244,6 +244,17 @@ def test_finished_jobs_do_not_displace_a_running_workload_from_the_chart(
     expect(panel(page, "Memory by workload")).to_contain_text("shop/db")
 
 
+def test_own_services_take_no_line_of_the_chart(page: Page, evictd: WorkerProcesses) -> None:
+    pod = {"namespace": "shop", "stats": {"memory": {"workingSetBytes": "50Mi"}}}
+    own = pod | {"name": "collector", "protected": True, "managedBy": "evictd"}
+    signals = {"memory.available": {"available": "2Gi", "capacity": "4Gi"}}
+    observation = {"signals": signals, "pods": [own, pod | {"name": "db"}]}
+    evictd.send("evictd/v1/demo-own/observation", observation, retain=False)
+    visit(page, evictd, "node=demo-own")
+    expect(panel(page, "Memory by workload")).to_contain_text("Showing 1 of 2")
+    expect(panel(page, "Memory by workload")).not_to_contain_text("shop/collector")
+
+
 def test_incident_shows_a_restart_and_its_failed_responder(
     page: Page, evictd: WorkerProcesses
 ) -> None:

@@ -159,6 +159,33 @@ def test_find_evict_and_restore_a_leaking_container(
         expect(dialog).to_contain_text("home/indexer was restored")
 
 
+def test_evict_and_restore_without_candidates(
+    page: Page, docker_engine: DockerEngine, tmp_path: Path
+) -> None:
+    port = free_port()
+    gateway = {"listen": f"127.0.0.1:{port}", "token": TOKEN, "allowWrites": True}
+    settings = act_mode_settings(docker_engine, 50, gateway=gateway, broker=f"owned:{free_port()}")
+    services = {"web": service(docker_engine, 1)}
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        Node(directory=Path(directory), settings=settings).run_single_process(),
+        compose_project(docker_engine, "plain", tmp_path, services) as compose,
+    ):
+        compose("up", "--detach")
+        until("the gateway listens", lambda: is_listening(port))
+        page.goto(f"http://127.0.0.1:{port}/")
+        expect(page.locator("main > header")).to_contain_text("act mode, no candidates")
+        usage = panel(page, "Memory by workload")
+        usage.get_by_role("button", name="plain/web").click()
+        usage.get_by_role("button", name="Evict plain/web").click()
+        sign_in(page)
+        click(page, "Evict now")
+        click(page, "Restore plain/web")
+        expect(panel(page, "Stopped workloads")).to_be_hidden()
+        until("it runs again", lambda: "web" in compose("ps", "--services", "--status=running"))
+        page.goto("about:blank")  # or it would log that the gateway has gone
+
+
 def test_one_login_serves_every_tab(page: Page, site: Site, expected_errors: list[str]) -> None:
     expected_errors.append("401")
     page.goto(f"{site.url}/good/")

@@ -15,6 +15,7 @@ from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError
 from evictd.core.formatting import qualified_name
 from evictd.core.holds import CommandVerb
+from evictd.evictor.mode import find_configured_mode
 from evictd.operations.name_lookup import (
     NO_STOPPED_WORKLOADS,
     find_stopped_pod,
@@ -110,7 +111,7 @@ async def _restore(bus: BusOptions, pod: str | None, output: str, *, force: bool
             node, workload = find_stopped_pod(stopped, resolve_name(cache, pod))
             target = qualified_name(workload)
         decision = cache.get(topics.DECISION, node)
-        if decision is not None and decision.mode != Mode.ACT:
+        if decision is not None and find_configured_mode(decision) != Mode.ACT:
             print_notice(f"cannot restore workloads on {node}: mode is {decision.mode}")
             return 1
         message = OperatorCommand(

@@ -58,6 +58,7 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     """A node's health, with the reason in `message` if it is Unknown or Degraded.
 
     `conditions` lists the active pressure conditions. `evictions` counts the running ones.
+    `mode` is `observe` while no workload is opted in; requests follow `configuredMode` even then.
     """
 
     node: str
@@ -65,6 +66,7 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     message: str
     conditions: tuple[str, ...]
     mode: str | None
+    configured_mode: str | None
     demo: bool
     observed: Timestamp | None
     age_seconds: float | None
@@ -146,13 +148,14 @@ class WorkloadUsage(Output, frozen=True, kw_only=True):
     """A workload's highest memory usage per step, in bytes.
 
     A value is 0 while the workload was not running, and null if nothing was recorded. `latest`
-    is the usage in the last few seconds on record.
+    is the usage in the last few seconds on record. `partOfEvictd` marks evictd's running services.
     """
 
     workload: str
     values: list[int | None]
     latest: int
     leak: SuspectedLeak | None
+    part_of_evictd: bool
 
 
 class Usage(Output, frozen=True, kw_only=True):

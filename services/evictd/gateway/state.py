@@ -14,6 +14,7 @@ from evictd.client import Bus, Change
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.observations import active_conditions
+from evictd.evictor.mode import find_configured_mode
 from evictd.gateway.cache import DeferredCache
 from evictd.gateway.models import NodeList, NodeSummary, Signal
 from evictd.gateway.node_history import LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX, NodeHistory
@@ -113,6 +114,7 @@ class GatewayState:
             if pressure and health is NodeHealth.PRESSURE
             else (),
             mode=None if decision is None else decision.mode,
+            configured_mode=None if decision is None else find_configured_mode(decision),
             demo=self.is_demo(node),
             observed=None if observation is None else observation.time,
             age_seconds=observation_age_seconds(cache, node, now),

@@ -18,6 +18,7 @@ from evictd.gateway.usage_recorder import WORKLOADS_MAX
 from evictd.gateway.usage_steps import SteppedHistory, build_grid, list_end_times, read_peaks
 from evictd.infra.concurrency import in_thread
 from evictd.views.history import find_journal
+from evictd.views.ranking import OWN_COMPONENTS
 from evictd_schemas import topics
 
 STEPS_MAX = 240
@@ -88,6 +89,9 @@ async def _build_usage(call: Call, saved: UsageHistory) -> Usage:
         for leak in (() if decision is None else decision.leaks)
         if leak.signal == MEMORY_AVAILABLE
     }
+    observation = call.state.cache.select(node).get(topics.OBSERVATION, node)
+    pods = () if observation is None else observation.pods or ()
+    own = {qualified_name(pod) for pod in pods if pod.managed_by in OWN_COMPONENTS}
     names = {*saved.series, *recent.series} - {OUTSIDE}
     if query.workload:
         names &= {query.workload}
@@ -108,7 +112,13 @@ async def _build_usage(call: Call, saved: UsageHistory) -> Usage:
         if peak := max(filter(None, values), default=0):
             series = (recent if recent.times else saved).series.get(name)
             latest = 0 if series is None else int(series.usage[-1])
-            item = WorkloadUsage(workload=name, values=values, latest=latest, leak=leaks.get(name))
+            item = WorkloadUsage(
+                workload=name,
+                values=values,
+                latest=latest,
+                leak=leaks.get(name),
+                part_of_evictd=name in own,
+            )
             found.append((peak, item))
     found.sort(key=lambda entry: -entry[0])
     since = min(saved_start, recent_start)

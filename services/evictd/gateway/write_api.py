@@ -8,6 +8,7 @@ from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name
 from evictd.core.holds import CommandVerb
 from evictd.core.protocol.constants import RequestType
+from evictd.evictor.mode import find_configured_mode
 from evictd.gateway.commands import build_command, end_holds
 from evictd.gateway.models import (
     AcceptedRequest,
@@ -114,7 +115,7 @@ async def create_restore(call: Call) -> CommandResult:
     with field_errors("workload"):
         _, pod = find_stopped_pod([*list_stopped_pods(view)], resolve_name(view, body.workload))
     decision = view.get(topics.DECISION, node)
-    if decision is not None and decision.mode != Mode.ACT:
+    if decision is not None and find_configured_mode(decision) != Mode.ACT:
         raise ApiError(HTTPStatus.CONFLICT, f"cannot restore workloads in mode {decision.mode}")
     restore = build_command(
         node, CommandVerb.RESTORE, RESTORE_EXPIRY_SECONDS, qualified_name(pod), force=body.force

@@ -14,6 +14,7 @@ from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active, pod_reference
 from evictd.core.protocol.constants import RetryCause
 from evictd.core.protocol.responders import active_responder_status
+from evictd.evictor.mode import find_configured_mode
 from evictd.evictor.requests.builder import request_name
 from evictd.operations.drain_plan import DrainState, DrainStep
 from evictd.operations.eviction_requests import (
@@ -44,7 +45,7 @@ def explain_undrainable(cache: Cache, node: str) -> str:
     if offline := find_offline_roles(cache, node):
         return f"the {offline[0]} is not connected to the broker"
     decision = cache.get(topics.DECISION, node)
-    if decision is not None and decision.mode != Mode.ACT:
+    if decision is not None and find_configured_mode(decision) != Mode.ACT:
         return f"mode is {decision.mode}; set `mode: act` on the node"
     return ""
 

@@ -15,12 +15,12 @@ const HOLD_SECONDS = { "15 min": 900, "1 h": 3600, "8 h": 28_800, "24 h": 86_400
 /** The workload in the Hold dialog, or null for the whole node. */
 let holdTarget = null;
 
-export function workloadButtons(name, { status, ranking }) {
+export function workloadButtons(name, { summary, status, ranking }) {
   const isProtected = ranking.items.some((row) => row.status === "Protected" && qualifiedName(row.pod) === name);
   const isLeaving = status.leaving.some((entry) => !entry.dryRun && qualifiedName(entry) === name);
   const command = (label, action) => button(label, action, name, { class: "small", "aria-label": `${label} ${name}` });
   return h("div", { class: "row commands" },
-    status.mode === "act" && !isLeaving && !isProtected && command("Evict", "askToEvict"),
+    summary.configuredMode === "act" && !isLeaving && !isProtected && command("Evict", "askToEvict"),
     command("Hold", "askToHold"),
   );
 }

@@ -116,6 +116,6 @@ function describeRestore(eviction, { history = [], events = [], detail }, now) {
   if (!stopped) return h("p", {}, "No restore is on record.");
   return h("div", { class: "row" },
     h("p", {}, `Still stopped. Restore: ${stopped.returns}`),
-    canWrite(detail.summary) && detail.status.mode === "act" && button("Restore", "restore", eviction.workload, { class: "small end" }),
+    canWrite(detail.summary) && detail.summary.configuredMode === "act" && button("Restore", "restore", eviction.workload, { class: "small end" }),
   );
 }

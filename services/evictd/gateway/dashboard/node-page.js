@@ -13,13 +13,17 @@ import { signalsPanel } from "./signals.js";
 import { summaryPanels } from "./summary.js";
 import { usagePanel } from "./usage.js";
 
+function describeMode({ mode, configuredMode }) {
+  return mode === configuredMode ? `${mode} mode` : `${configuredMode} mode, no candidates`;
+}
+
 export function nodePage(state, name, now) {
   const summary = state.nodes.get(name);
   const node = state.node?.name === name ? state.node : {};
   const isWritable = Boolean(summary) && canWrite(summary);
   const heading = h("header", { class: "row" },
     h("h1", { tabindex: -1 }, name),
-    summary?.mode && badge(`${summary.mode} mode`, summary.mode === "act" ? "neutral" : "info"),
+    summary?.mode && badge(describeMode(summary), summary.mode === "act" ? "neutral" : "info"),
     summary?.demo && badge("demo node", "info"),
     summary?.observed && h("p", { class: "note end" },
       formatCount(summary.workloads, "workload"), " · sampled ", age(summary.observed, now),
@@ -39,7 +43,7 @@ export function nodePage(state, name, now) {
       h("p", { class: "notice warning" }, h("strong", {}, "Stale data: "), staleReason),
     summaryPanels(summary, node, isStale(state, name), now),
     runningPanel(node.detail.evictions, isWritable, now),
-    stoppedPanel(node.detail.status.down, isWritable && summary.mode === "act", now),
+    stoppedPanel(node.detail.status.down, isWritable && summary.configuredMode === "act", now),
     usagePanel(node, state, now),
     signalsPanel(node, state, now),
     h("div", { class: "columns" },

@@ -63,7 +63,7 @@ function leakNote({ pod, signal, before, usage, limit, expectedTime }, now) {
   );
 }
 
-function nextVictim({ status: { next, leaving, mode, holds }, ranking, thresholds, causeGoesFirst }) {
+function nextVictim({ summary, status: { next, leaving, mode, holds }, ranking, thresholds, causeGoesFirst }) {
   const running = leaving.find(({ dryRun }) => !dryRun);
   const holdNotes = holds.map((hold) => note(h("strong", {}, "Hold: "), hold));
   if (running) {
@@ -77,7 +77,8 @@ function nextVictim({ status: { next, leaving, mode, holds }, ranking, threshold
     note(next ? next.why : explainNoVictim(ranking.items)),
     next && mode === "act" && !thresholds.some(({ met }) => met) && note("It keeps running unless a threshold is met."),
     next && causeGoesFirst && note("If a workload grows and causes the pressure, that one goes first."),
-    mode !== "act" && note(`Nothing is stopped in ${mode} mode. Evictions need `, h("code", {}, "mode: act"), " and a workload that is opted in."),
+    mode !== summary.configuredMode && note("No workload is opted in, so only explicit requests stop one."),
+    summary.configuredMode !== "act" && note(`Nothing is stopped in ${mode} mode. Evictions need `, h("code", {}, "mode: act"), " and a workload that is opted in."),
     holdNotes,
   ];
 }

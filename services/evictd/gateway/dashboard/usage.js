@@ -42,8 +42,8 @@ export function usagePanel({ name, usage, history, detail }, state, now) {
       ),
     ),
     note(
-      !selected && usage.items.length > LINES_MAX &&
-        `Showing ${LINES_MAX} of ${formatCount(usage.items.length + usage.omitted, "workload")}, by growth and size. `,
+      !selected && usage.items.length > lines.length &&
+        `Showing ${lines.length} of ${formatCount(usage.items.length + usage.omitted, "workload")}, by growth and size. `,
       describeCoverage(usage, name === state.localNode),
     ),
   );
@@ -74,13 +74,17 @@ function measureGrowth({ values }) {
   return Math.max(...values) - values.find(Boolean);
 }
 
-/** Pick by growth. Ties go to running workloads, and then to the largest, which the gateway lists first. */
+/**
+ * Pick by growth. Ties go to running workloads, and then to the largest, which the gateway lists first.
+ * evictd's own services count only if they leak or nothing else runs.
+ */
 function pickNotable(items) {
   const score = (item) => {
     const growth = measureGrowth(item);
     return item.leak ? Number.MAX_VALUE : growth >= GROWTH_BYTES_MIN ? growth : 0;
   };
-  return items
+  const others = items.filter((item) => !item.partOfEvictd || item.leak);
+  return (others.length > 0 ? others : items)
     .map((item) => [score(item), item])
     .sort(([a, first], [b, second]) => b - a || Math.sign(second.latest) - Math.sign(first.latest))
     .slice(0, LINES_MAX)
