@@ -37,7 +37,8 @@ def test_ca_bundle_is_loaded_only_for_https(for_https: bool) -> None:
 
 def test_child_process_leaves_no_imports_but_passes_errors_on() -> None:
     program = """
-        call_in_child_process(lambda: print(__import__("csv").__name__, flush=True))
+        sys.stderr = sys.stdout
+        call_in_child_process(lambda: print(__import__("csv").__name__, file=sys.stderr))
         print("csv" in sys.modules, flush=True)
         try:
             call_in_child_process(lambda: int("x"))

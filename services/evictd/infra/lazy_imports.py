@@ -2,8 +2,9 @@
 
 import os
 import sys
+import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, redirect_stderr, suppress
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
@@ -72,21 +73,33 @@ def read_version() -> str:
 
 
 def call_in_child_process(function: Callable[[], None]) -> None:
-    """Call a function that only prints, so that what it imports does not stay in this process.
+    """Call a function that only prints to stderr, without keeping what it imports.
 
-    Use this before any thread starts. If the child fails, the function runs again here, so that its
-    exception reaches the caller.
+    If the child fails, the function runs again here, so that its exception reaches the caller. It
+    also runs here if there are threads, whose locks a child would inherit.
     """
-    try:
-        child = os.fork()
-        if child == 0:
+    with suppress(OSError):
+        if threading.active_count() == 1:
+            sys.stderr.write(_capture_in_child(function))
+            return
+    function()
+
+
+def _capture_in_child(function: Callable[[], None]) -> str:
+    read_end, write_end = os.pipe()
+    with (
+        os.fdopen(read_end, encoding="utf-8") as reader,
+        os.fdopen(write_end, "w", encoding="utf-8") as writer,
+    ):
+        if (child := os.fork()) == 0:
             try:
-                function()
+                with writer, redirect_stderr(writer):
+                    function()
                 os._exit(0)
             finally:
                 os._exit(1)
-        has_succeeded = os.waitpid(child, 0)[1] == 0
-    except OSError:
-        has_succeeded = False
-    if not has_succeeded:
-        function()
+        writer.close()
+        output = reader.read()
+    if os.waitpid(child, 0)[1]:
+        raise ChildProcessError(output)
+    return output
