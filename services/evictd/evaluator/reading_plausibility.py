@@ -3,13 +3,7 @@
 from msgspec import Struct, structs
 
 from evictd.core.compiled_config import Rules
-from evictd.core.signals.names import (
-    ALLOCATABLE_MEMORY_AVAILABLE,
-    PID_AVAILABLE,
-    SWAP_AVAILABLE,
-    Resource,
-    resource_of,
-)
+from evictd.core.signals.names import SIGNALS
 from evictd.core.signals.thresholds import Readings, ThresholdComparator
 from evictd.core.time import in_utc, observation_moment
 from evictd.evaluator.leak_detection import LowWaterMark, update_low_water_marks
@@ -21,9 +15,6 @@ from evictd.evaluator.stalls import (
     record_stalls,
 )
 from evictd_schemas import Observation, SignalReading
-
-LIMIT_SIGNALS = frozenset({PID_AVAILABLE, ALLOCATABLE_MEMORY_AVAILABLE})
-"""Signals measured against a configured limit. Usage can exceed it, so they can be negative."""
 
 
 class Evidence(Struct, frozen=True, kw_only=True):
@@ -97,10 +88,10 @@ def effective_readings(rules: Rules, observation: Observation) -> dict[str, Sign
 def _is_possible(signal: str, reading: SignalReading) -> bool:
     if reading.capacity <= 0 or reading.available > reading.capacity:
         return False
-    return reading.available >= 0 or signal in LIMIT_SIGNALS
+    return reading.available >= 0 or (signal in SIGNALS and SIGNALS[signal].may_be_negative)
 
 
 def _is_absent(signal: str, reading: SignalReading) -> bool:
     """Whether the reading is the 0 of 0 that stands for no swap or no inode limit."""
-    is_optional = signal == SWAP_AVAILABLE or resource_of(signal) is Resource.INODES
+    is_optional = signal in SIGNALS and SIGNALS[signal].may_be_absent
     return is_optional and reading.capacity == reading.available == 0

@@ -27,14 +27,10 @@ from evictd.config.profiles import (
 from evictd.config.validation.ineffective import DERIVED_SIGNALS, NEVER_CLEARED
 from evictd.config.validation.patterns import match_warnings
 from evictd.config.validation.settings import locate_problem, setting_path
-from evictd.config.validation.thresholds import (
-    COUNT_SIGNALS,
-    PLAUSIBLE_COUNT_MAX,
-    PLAUSIBLE_COUNT_MIN,
-)
+from evictd.config.validation.thresholds import PLAUSIBLE_COUNT_MAX, PLAUSIBLE_COUNT_MIN
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
 from evictd.core.demo_node_detection import NodeKind
-from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, SWAP_AVAILABLE
+from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, feature_of, is_count_signal
 from evictd.core.signals.quantities import format_reading, format_threshold_value
 from evictd.core.signals.threshold_settings import (
     Fault,
@@ -61,7 +57,7 @@ from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettin
 MIN_USEFUL_FRACTION = Fraction(1, 10_000)
 """An inode or PID threshold below this fraction of capacity triggers too late to help."""
 NOT_OBSERVED = "is not observed on this host, so the threshold is never met"
-NO_SWAP = "this host has no swap, so the threshold is never met"
+NO_FEATURE = "this host has no {}, so the threshold is never met"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -155,11 +151,12 @@ def _check_threshold(
     """
     reading = readings.get(signal)
     if reading is None:
-        return NO_SWAP if signal == SWAP_AVAILABLE else NOT_OBSERVED
+        feature = feature_of(signal)
+        return NOT_OBSERVED if feature is None else NO_FEATURE.format(feature)
     amount, capacity = comparator.absolute(value, reading.capacity), reading.capacity
     total = format_reading(signal, capacity)
     shown = format_threshold_value(signal, value.text, amount)
-    already_warned = signal in COUNT_SIGNALS and amount > PLAUSIBLE_COUNT_MAX
+    already_warned = is_count_signal(signal) and amount > PLAUSIBLE_COUNT_MAX
     if amount >= capacity and not already_warned and not isinstance(value, Share):
         return f"{shown} is at least the capacity of {total}, so the threshold is always met"
     if (
@@ -167,7 +164,7 @@ def _check_threshold(
         and amount + comparator.absolute(minimum_reclaim, capacity) >= capacity
     ):
         return f"threshold plus minimum reclaim reaches the capacity of {total}: {NEVER_CLEARED}"
-    if signal in COUNT_SIGNALS and PLAUSIBLE_COUNT_MIN <= amount < capacity * MIN_USEFUL_FRACTION:
+    if is_count_signal(signal) and PLAUSIBLE_COUNT_MIN <= amount < capacity * MIN_USEFUL_FRACTION:
         return f"{shown} of {total} is too low: the host fails before the threshold is met"
     if comparator.below(value, reading) and not already_warned:
         available = format_reading(signal, reading.available)
@@ -272,7 +269,8 @@ def _format_term(part: Part) -> str:
     if part.within_seconds is not None:
         text += f" within {part.within_seconds:g} s"
     if part.met_when_absent:
-        text += " or no swap" if part.signal == SWAP_AVAILABLE else " or not observed"
+        feature = feature_of(part.signal)
+        text += " or not observed" if feature is None else f" or no {feature}"
     return text
 
 

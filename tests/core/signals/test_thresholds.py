@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec import structs
 from tests.conformance.signals_operations import build_status, parse_flag
 
 from evictd.core.signals.filesystems import (
@@ -30,6 +31,7 @@ from evictd.core.signals.thresholds import (
 )
 from evictd.evictor.inputs import acting_threshold, sort_by_urgency
 from evictd_schemas import Layout, SignalReading
+from evictd_schemas.configuration import Signals
 
 MEMORY = "memory.available"
 CAPACITY = 2**40
@@ -250,6 +252,10 @@ def test_containerfs_derivation_is_idempotent(
     layout = Layout(dedicated_image_fs=image, dedicated_container_fs=container)
     once = with_containerfs(tuple(thresholds), layout).thresholds
     assert with_containerfs(once, layout).thresholds == once
+
+
+def test_every_signal_can_be_configured() -> None:
+    assert {item.encode_name for item in structs.fields(Signals)} == set(SIGNALS)
 
 
 def test_only_memory_and_space_are_in_bytes() -> None:

@@ -3,13 +3,11 @@
 from fractions import Fraction
 
 from evictd.core.signals.names import (
-    CONTAINERFS_INODES_FREE,
-    IMAGEFS_INODES_FREE,
-    NODEFS_INODES_FREE,
-    PID_AVAILABLE,
     STALL_SIGNALS,
     is_byte_signal,
+    is_count_signal,
     resource_of,
+    unit_of,
 )
 from evictd.core.signals.threshold_settings import (
     Fault,
@@ -18,8 +16,6 @@ from evictd.core.signals.threshold_settings import (
 )
 from evictd.core.signals.thresholds import Amount, Largest, Share, Smallest
 
-COUNT_SIGNALS = (NODEFS_INODES_FREE, IMAGEFS_INODES_FREE, CONTAINERFS_INODES_FREE, PID_AVAILABLE)
-"""Signals measured as counts instead of bytes."""
 PLAUSIBLE_COUNT_MIN = 1000
 """A lower inode or PID threshold is met only when the host is already failing."""
 PLAUSIBLE_COUNT_MAX = 10_000_000
@@ -64,7 +60,7 @@ def describe_suspicious_reclaim(signal: str, text: str) -> str | None:
 
 def _check_amount(signal: str, text: str, amount: Amount) -> str | None:
     """Return a warning if an amount has a missing or unsuitable unit, otherwise None."""
-    if signal in COUNT_SIGNALS:
+    if is_count_signal(signal):
         return _check_count(signal, text, amount)
     if text.endswith("m"):
         return f"m is a thousandth; did you mean {text[:-1]}Mi?"
@@ -128,7 +124,7 @@ def _check_expression(signal: str, expression: Largest | Smallest) -> str | None
 
 
 def _check_count(signal: str, text: str, amount: Amount) -> str | None:
-    unit = "PIDs" if signal == PID_AVAILABLE else "inodes"
+    unit = unit_of(signal)
     if amount.quantity < PLAUSIBLE_COUNT_MIN:
         number = float(amount.quantity)
         percent = text if amount.quantity >= 1 else f"{number * 100:g}"

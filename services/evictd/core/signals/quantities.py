@@ -365,7 +365,7 @@ def format_exact(signal: str, amount: Number | Fraction) -> str:
 
 def format_rounded(signal: str, amount: Number) -> str:
     """Format an amount of the signal's resource with at most one decimal, such as `1.5Gi`."""
-    if resource_of(signal) not in BYTE_RESOURCES:
+    if not is_byte_signal(signal) and resource_of(signal) not in BYTE_RESOURCES:
         return f"{amount:,.0f}"
     size, unit = float(abs(amount)), " bytes"
     for larger in ("Ki", "Mi", "Gi", "Ti", "Pi"):

@@ -20,16 +20,7 @@ from evictd_schemas import Event, NodeCondition
 
 Json = dict[str, Any]
 
-SIGNAL_NAMES = {
-    names.MEMORY_AVAILABLE: "Memory available",
-    names.SWAP_AVAILABLE: "Swap available",
-    names.NODEFS_AVAILABLE: "Disk available",
-    names.NODEFS_INODES_FREE: "Inodes free",
-    names.IMAGEFS_AVAILABLE: "Image disk available",
-    names.IMAGEFS_INODES_FREE: "Image inodes free",
-    names.PID_AVAILABLE: "PIDs available",
-    names.PSI_MEMORY_FULL: "Memory stall",
-}
+SENSOR_NAMES = {name: item.sensor_name for name, item in names.SIGNALS.items() if item.sensor_name}
 CONDITION_NAMES = {
     ConditionType.MEMORY: "Memory pressure",
     ConditionType.DISK: "Disk pressure",
@@ -140,7 +131,7 @@ def build_unknown_state() -> Json:
 
 def build_readings(signals: Iterable[Signal]) -> dict[str, float]:
     """Return the sensor values, rounded so that Home Assistant does not record noise."""
-    return {item.signal: _convert(item) for item in signals if item.signal in SIGNAL_NAMES}
+    return {item.signal: _convert(item) for item in signals if item.signal in SENSOR_NAMES}
 
 
 def build_event(event: Event) -> Json | None:
@@ -161,7 +152,7 @@ def _convert(reading: Signal) -> float:
 
 
 def _build_sensor(signal: str) -> Json:
-    sensor = {"platform": "sensor", "name": SIGNAL_NAMES[signal], "state_class": "measurement"}
+    sensor = {"platform": "sensor", "name": SENSOR_NAMES[signal], "state_class": "measurement"}
     if names.is_byte_signal(signal):
         return {**sensor, "device_class": "data_size", "unit_of_measurement": "MiB"}
     return {**sensor, "unit_of_measurement": "%"} if signal in names.STALL_SIGNALS else sensor

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from evictd.core.formatting import qualified_name, threshold_kind
 from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
-from evictd.core.signals.names import SIGNALS, STALL_SIGNALS, is_byte_signal
+from evictd.core.signals.names import SIGNALS, Unit, unit_of
 from evictd.gateway.state import GatewayState
 from evictd.views.node_health import REQUIRED_ROLES, NodeHealth
 from evictd_schemas import Pressure, topics
@@ -28,6 +28,7 @@ GAUGES = {
     "condition_active": "Whether the node has the pressure condition. Absent if unknown.",
     "leak_exhaustion_timestamp_seconds": "When a suspected leak will use up its headroom.",
 }
+UNIT_SUFFIXES: dict[Unit | None, str] = {Unit.BYTES: "bytes", Unit.PERCENT: "ratio"}
 
 Sample = tuple[str, dict[str, str], float]
 """A metric's name without the prefix, its labels other than `node`, and its value."""
@@ -83,9 +84,9 @@ def _read_signals(state: GatewayState, node: str) -> Iterator[Sample]:
         labels = {"signal": reading.signal}
         if reading.capacity > 0:
             yield "signal_available_ratio", labels, reading.available / reading.capacity
-        if reading.signal not in STALL_SIGNALS:
-            yield f"signal_available_{_get_unit(reading.signal)}", labels, reading.available
-            yield f"signal_capacity_{_get_unit(reading.signal)}", labels, reading.capacity
+        if (unit := _get_unit(reading.signal)) != "ratio":
+            yield f"signal_available_{unit}", labels, reading.available
+            yield f"signal_capacity_{unit}", labels, reading.capacity
 
 
 def _read_pressure(pressure: Pressure) -> Iterator[Sample]:
@@ -102,11 +103,10 @@ def _read_pressure(pressure: Pressure) -> Iterator[Sample]:
             continue
         labels = {"signal": signal, "kind": kind, "name": name}
         yield "threshold_met", labels, threshold.met
-        if signal in STALL_SIGNALS:
-            yield "threshold_ratio", labels, threshold.quantity / 100
-        else:
-            yield f"threshold_{_get_unit(signal)}", labels, threshold.quantity
+        unit = _get_unit(signal)
+        amount = threshold.quantity / 100 if unit == "ratio" else threshold.quantity
+        yield f"threshold_{unit}", labels, amount
 
 
 def _get_unit(signal: str) -> str:
-    return "bytes" if is_byte_signal(signal) else "objects"
+    return UNIT_SUFFIXES.get(unit_of(signal), "objects")
