@@ -11,6 +11,7 @@ from tests.gateway.conftest import BEARER, NODE_URL, TOKEN, RunningGateway, Star
 from tests.views.bus import EVICTED, EVICTION, MIB, NODE, WEB, ago, pod
 from tests.waiting import until
 
+from evictd.core.signals.names import SIGNALS
 from evictd.gateway.node_history import SIGNALS_FILE
 from evictd.infra.concurrency import in_thread
 from evictd_schemas import topics
@@ -113,6 +114,20 @@ async def test_answered_restore_is_cleared(
     bus.decide(wishes=[msgspec.to_builtins(command.message) | answer])
     assert (await call)[0] == status
     assert not bus.cache.objects(topics.OPERATOR_COMMAND)
+
+
+async def test_signals_are_described(gateway: RunningGateway) -> None:
+    _, signals = await gateway.call("/api/v1/signals")
+    by_name = {item.pop("signal"): item for item in signals["items"]}
+    assert list(by_name) == list(SIGNALS)
+    assert by_name["pid.available"] == {
+        "label": "PIDs",
+        "unit": "PIDs",
+        "resource": "pids",
+        "prominent": True,
+        "chartOrder": 4,
+    }
+    assert by_name["psi.io.full.avg10"]["resource"] is None
 
 
 async def test_errors_have_the_security_headers_too(gateway: RunningGateway) -> None:

@@ -4,6 +4,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct
 
+from evictd.core.signals.names import Resource, Unit
 from evictd.operations.operator_commands import HOLD_SECONDS_MAX
 from evictd.views.node_health import NodeHealth
 from evictd.views.status import NodeStatus
@@ -94,6 +95,27 @@ class Signal(Output, frozen=True, kw_only=True):
     signal: str
     available: Number
     capacity: Number
+
+
+class SignalDescription(Output, frozen=True, kw_only=True):
+    """How to display a signal. `resource` is null if it never triggers an eviction.
+
+    The unit `percent` is the time without stalls. The dashboard sorts its charts by `chartOrder`,
+    and shows a `prominent` signal even while none of its thresholds is met.
+    """
+
+    signal: str
+    label: str
+    unit: Unit
+    resource: Resource | None
+    prominent: bool
+    chart_order: int
+
+
+class SignalList(Output, frozen=True, kw_only=True):
+    """The known signals. The first one of each resource is its main signal."""
+
+    items: tuple[SignalDescription, ...]
 
 
 class RankingRow(RankedPod, frozen=True, kw_only=True, rename="camel"):

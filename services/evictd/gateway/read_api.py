@@ -6,6 +6,7 @@ from itertools import pairwise
 
 from msgspec import structs
 
+from evictd.core.signals.names import SIGNALS
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.explanation import explain_ranking
 from evictd.gateway.models import (
@@ -20,6 +21,8 @@ from evictd.gateway.models import (
     RankingQuery,
     RankingRow,
     SeriesQuery,
+    SignalDescription,
+    SignalList,
     SignalSeries,
 )
 from evictd.gateway.routing import NODE_PATH, Access, ApiError, Call, Route, field_errors
@@ -52,6 +55,22 @@ async def check_readiness(call: Call) -> Probe:
     if not call.state.is_ready:
         raise ApiError(HTTPStatus.SERVICE_UNAVAILABLE, "the gateway is not connected to the broker")
     return Probe()
+
+
+async def list_signals(_call: Call) -> SignalList:
+    """List the known signals with their labels and units."""
+    items = (
+        SignalDescription(
+            signal=name,
+            label=signal.label,
+            unit=signal.unit,
+            resource=signal.resource,
+            prominent=signal.prominent,
+            chart_order=signal.chart_order,
+        )
+        for name, signal in SIGNALS.items()
+    )
+    return SignalList(items=tuple(items))
 
 
 async def list_nodes(call: Call) -> NodeList:
@@ -148,6 +167,7 @@ def _build_ranking(state: GatewayState, node: str, signal: str | None) -> Rankin
 ROUTES = (
     Route("GET", "/healthz", check_liveness, Probe, access=Access.PUBLIC),
     Route("GET", "/readyz", check_readiness, Probe, access=Access.PUBLIC),
+    Route("GET", "/api/v1/signals", list_signals, SignalList),
     Route("GET", "/api/v1/nodes", list_nodes, NodeList),
     Route("GET", NODE_PATH, get_node, NodeDetail),
     Route("GET", f"{NODE_PATH}/ranking", get_ranking, Ranking, query=RankingQuery),

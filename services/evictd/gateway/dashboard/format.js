@@ -1,7 +1,8 @@
 // Format amounts, durations and times. Times are milliseconds since the epoch.
 
+import { describeSignal } from "./signal-table.js";
+
 const BYTE_UNITS = [" bytes", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
-const BYTE_SIGNAL = /^(memory|allocatableMemory|swap|nodefs|imagefs|containerfs)\.available$/;
 
 const decimal = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
 const compact = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
@@ -14,27 +15,27 @@ export const formatDate = date.format;
 export const formatMinute = minutes.format;
 export const formatSecond = seconds.format;
 
-export function isStallSignal(signal) {
-  return signal.startsWith("psi.");
-}
-
 /** Format an amount in the unit of `signal`: bytes, a percentage or a count. */
 export function formatAmount(signal, amount) {
+  return formatInUnit(describeSignal(signal).unit, amount);
+}
+
+export function formatBytes(amount) {
+  return formatInUnit("bytes", amount);
+}
+
+function formatInUnit(unit, amount) {
   if (amount === null || amount === undefined) return "–";
-  if (isStallSignal(signal)) return `${decimal.format(amount)}%`;
-  if (!BYTE_SIGNAL.test(signal)) return (amount < 1e5 ? decimal : compact).format(amount);
+  if (unit === "percent") return `${decimal.format(amount)}%`;
+  if (unit !== "bytes") return (amount < 1e5 ? decimal : compact).format(amount);
   const power = Math.min(Math.floor(Math.log2(Math.max(amount, 1)) / 10), BYTE_UNITS.length - 1);
   const scaled = amount / 1024 ** power;
   return `${decimal.format(scaled < 100 ? scaled : Math.round(scaled))}${BYTE_UNITS[power]}`;
 }
 
-export function formatBytes(amount) {
-  return formatAmount("memory.available", amount);
-}
-
 /** Round the exact byte counts in an eviction's reason, which uses the kubelet's wording. */
 export function formatReason(signal, message = "") {
-  if (!BYTE_SIGNAL.test(signal)) return message;
+  if (describeSignal(signal).unit !== "bytes") return message;
   return message.replace(/(quantity:|available:|was using) (\d+)(Ki)?(?=[,.])/g, (_, label, digits, unit) =>
     `${label} ${formatAmount(signal, Number(digits) * (unit ? 1024 : 1))}`,
   );

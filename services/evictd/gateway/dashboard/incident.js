@@ -9,13 +9,12 @@ import { responderChain } from "./evictions.js";
 import { formatAmount, formatBytes, formatDay, formatReason, formatSecond, qualifiedName } from "./format.js";
 import { eventReason, isEvicted, outcomeBadges } from "./history.js";
 import { canWrite } from "./session.js";
-import { signalTitle } from "./signals.js";
+import { describeSignal, signalTitle } from "./signal-table.js";
 import { currentTime, setState, state } from "./store.js";
 import { USAGE_SECONDS_MAX, chartOptions, listPoints } from "./usage.js";
 
 const LEAD_SECONDS_MIN = 600;
 const SIGNAL_SECONDS_MAX = 86_400;
-const DISK_OR_PID_SIGNAL = /^(nodefs|imagefs|containerfs|pid)\./;
 const DURATION_UNITS = { s: 1, min: 60, h: 3600, days: 86_400 };
 
 export async function openIncident(uid) {
@@ -24,7 +23,8 @@ export async function openIncident(uid) {
   let buildChart = () => note("Loading the chart…");
   openDialog(`Incident: ${opened.workload}`, (now) => incident(find() ?? opened, buildChart(), now));
   try {
-    const load = DISK_OR_PID_SIGNAL.test(opened.signal) ? loadSignalChart : loadMemoryChart;
+    const resource = describeSignal(opened.signal).resource ?? "memory";
+    const load = resource === "memory" ? loadMemoryChart : loadSignalChart;
     buildChart = await load(nodePath(state.node.name), opened, currentTime());
   } catch (error) {
     buildChart = () => note(`The chart failed to load: ${error.message}`);
@@ -95,7 +95,8 @@ function dayAndTime(timestamp, now) {
 
 function describeRelief({ relief }) {
   if (relief === null) return "Not on record. evictd measures it for evictions under memory or PID pressure.";
-  const format = (amount) => (relief.signal === "pid.available" ? `${formatAmount(relief.signal, amount)} PIDs` : formatBytes(amount));
+  const isPids = describeSignal(relief.signal).resource === "pids";
+  const format = (amount) => (isPids ? `${formatAmount(relief.signal, amount)} PIDs` : formatBytes(amount));
   const expected = relief.expected === null ? "" : ` Expected: ${format(relief.expected)}.`;
   if (relief.actual === null) return `No sample has confirmed the relief.${expected}`;
   const verdict = { Releasing: " so far", Ineffective: ", which was ineffective" }[relief.state] ?? "";

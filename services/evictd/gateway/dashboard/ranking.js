@@ -2,13 +2,12 @@
 
 import { badge, button, disclosure, note, panel, placeholder, table } from "./components.js";
 import { h } from "./dom.js";
-import { formatAmount, formatCount, isStallSignal, qualifiedName } from "./format.js";
-import { signalTitle } from "./signals.js";
+import { formatAmount, formatBytes, formatCount, qualifiedName } from "./format.js";
+import { isStallSignal, listMainSignals, signalTitle } from "./signal-table.js";
 import { leakBadge, sparkline } from "./usage.js";
 import { workloadButtons } from "./commands.js";
 
 const VISIBLE_ROWS = 8;
-const SIGNALS = ["memory.available", "nodefs.available", "nodefs.inodesFree", "pid.available"];
 const COLUMNS = { "#": "number", Workload: null, Priority: "number optional", Usage: "number" };
 
 export function rankingPanel({ ranking: { signal, items }, detail, usage }, canWrite, state, now) {
@@ -40,7 +39,7 @@ export function rankingPanel({ ranking: { signal, items }, detail, usage }, canW
 }
 
 function signalButtons({ signals, ranking }, selected) {
-  const observed = SIGNALS.filter((name) => signals.some(({ signal }) => signal === name));
+  const observed = listMainSignals().filter((name) => signals.some(({ signal }) => signal === name));
   const choices = [...new Set([...observed, ranking.signal, selected])];
   return choices.length > 1 && h("div", { class: "row", role: "group", "aria-label": "Rank by" },
     choices.map((signal) =>
@@ -64,7 +63,7 @@ function rankingRow(row, following, signal, { leak, trend, buttons }) {
         buttons,
       ],
       row.priority,
-      [h("div", {}, formatAmount(isStallSignal(signal) ? "memory.available" : signal, row.usage)), trend],
+      [h("div", {}, isStallSignal(signal) ? formatBytes(row.usage) : formatAmount(signal, row.usage)), trend],
     ],
   };
 }

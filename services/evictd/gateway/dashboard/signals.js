@@ -3,51 +3,25 @@
 import { chart } from "./chart.js";
 import { badge, disclosure, note, panel, placeholder, rangeButtons, table } from "./components.js";
 import { h } from "./dom.js";
-import { formatAmount, isStallSignal } from "./format.js";
+import { formatAmount } from "./format.js";
 import { evictionMarker, isEvicted } from "./history.js";
+import { describeSignal, isStallSignal, signalTitle } from "./signal-table.js";
 
 const RANGES = { "10 min": 600, "1 h": 3600, "12 h": 43_200, "24 h": 86_400 };
 /** Samples further apart than this, plus one step, are drawn with a gap between them. */
 const GAP_MS = 60_000;
 
-/** Signals that are always shown. The others join them once they meet a threshold. */
-const MAIN_TITLES = [
-  ["memory.available", "Memory"],
-  ["psi.memory.full.avg10", "Memory stalls"],
-  ["nodefs.available", "Disk"],
-  ["pid.available", "PIDs"],
-];
-const TITLES = new Map([
-  ...MAIN_TITLES,
-  ["swap.available", "Swap"],
-  ["allocatableMemory.available", "Allocatable memory"],
-  ["psi.memory.some.avg10", "Partial memory stalls"],
-  ["psi.io.full.avg10", "I/O stalls"],
-  ["nodefs.inodesFree", "Inodes"],
-  ["imagefs.available", "Image disk"],
-  ["imagefs.inodesFree", "Image inodes"],
-  ["containerfs.available", "Container disk"],
-  ["containerfs.inodesFree", "Container inodes"],
-]);
-
-export function signalTitle(signal) {
-  return TITLES.get(signal) ?? signal;
-}
-
 export function signalsPanel(node, { rangeSeconds, cursor }, now) {
   const { thresholds } = node.detail;
   const start = now - rangeSeconds * 1000;
   const evictions = node.history.filter((entry) => isEvicted(entry) && Date.parse(entry.time) >= start);
-  const order = [...TITLES.keys(), ...node.detail.signals.map(({ signal }) => signal)];
-  const readings = [...node.detail.signals].sort((a, b) => order.indexOf(a.signal) - order.indexOf(b.signal));
-  const prominent = new Set([
-    ...MAIN_TITLES.map(([signal]) => signal),
-    ...[...thresholds.filter(({ met }) => met), ...evictions].map(({ signal }) => signal),
-  ]);
+  const order = ({ signal }) => describeSignal(signal).chartOrder;
+  const readings = [...node.detail.signals].sort((a, b) => order(a) - order(b));
+  const pressured = new Set([...thresholds.filter(({ met }) => met), ...evictions].map(({ signal }) => signal));
   const markers = evictions.map(evictionMarker);
   const charts = (isProminent) => h("div", { class: "charts" },
     readings
-      .filter(({ signal }) => prominent.has(signal) === isProminent)
+      .filter(({ signal }) => (describeSignal(signal).prominent || pressured.has(signal)) === isProminent)
       .map((reading) => signalChart(node, reading, { start, end: now, cursor, markers })),
   );
   const ranges = rangeButtons("Time range", RANGES, "setRange", rangeSeconds);

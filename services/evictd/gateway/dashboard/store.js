@@ -4,6 +4,7 @@
 // that node's details are fetched again.
 
 import { nodePath, readStream, request } from "./api.js";
+import { loadSignalTable } from "./signal-table.js";
 
 const RECONNECT_MS = 2000;
 const REFRESH_PAUSE_MS = 500;
@@ -78,6 +79,7 @@ export async function connect() {
   try {
     let isSnapshot = true;
     setState({ session: await request("session") });
+    await loadSignalTable();
     for await (const { type, data } of readStream(controller)) {
       if (type === "nodes") {
         receiveNodes(data, isSnapshot);
