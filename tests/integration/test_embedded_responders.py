@@ -1,5 +1,6 @@
 """Embedded responders recover from stale registrations, broker loss and their own errors."""
 
+from collections.abc import Callable
 from typing import Any
 
 import anyio
@@ -18,6 +19,7 @@ from evictd_schemas import Registration, topics
 NODE = "edge-7"
 DRAIN = Responder(name="acme.io/drain", respond=skip_restore)
 LEVELS = topics.levels(DRAIN.name)
+UNREADY = "configured responders are not connected to the broker: acme.io/drain"
 
 
 async def wait_for_holder(cache: Cache, **fields: object) -> Registration:
@@ -28,6 +30,32 @@ async def wait_for_holder(cache: Cache, **fields: object) -> Registration:
             if holder and all(getattr(holder, name) == value for name, value in expected):
                 return holder
             await anyio.sleep(0.05)
+
+
+async def wait_for_reason(explain_unready: Callable[[], str], reason: str) -> None:
+    with anyio.fail_after(30):
+        while explain_unready() != reason:  # noqa: ASYNC110 - readiness has no event
+            await anyio.sleep(0.05)
+
+
+async def test_readiness_follows_the_connection(broker: Mosquitto) -> None:
+    async with run_embedded([DRAIN], parse_address(broker.url), NODE) as explain_unready:
+        await wait_for_reason(explain_unready, "")
+        await in_thread(broker.kill)
+        await wait_for_reason(explain_unready, UNREADY)
+        await in_thread(broker.start)
+        await wait_for_reason(explain_unready, "")
+
+
+@pytest.mark.parametrize(("status", "reason"), [("ready", ""), ("lost", UNREADY)])
+async def test_standby_is_ready_while_the_other_process_is_online(
+    broker: Mosquitto, status: str, reason: str
+) -> None:
+    other = Registration(status=status, epoch=10**12)
+    async with connect(broker.url) as writer:
+        writer.publish(topics.REGISTRATION, other, NODE, **LEVELS)
+    async with run_embedded([DRAIN], parse_address(broker.url), NODE) as explain_unready:
+        await wait_for_reason(explain_unready, reason)
 
 
 @pytest.mark.parametrize("status", ["ready", "lost"])

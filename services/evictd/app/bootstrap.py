@@ -2,7 +2,7 @@
 
 # ruff: noqa: PLC0415 - a process imports only the workers that it runs, to save memory
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import dataclass, replace
 from functools import partial
@@ -75,8 +75,9 @@ class Application:
                 stack.push_async_callback(runtime.close)
                 if isinstance(runtime, SettingsCache):
                     self.live.subscribe(runtime.drop_cached_settings)
+            explain_unready: Callable[[], str] = str
             if Role.RESPONDER in self.roles and self.configuration.responders:
-                await stack.enter_async_context(self._run_responders(broker))
+                explain_unready = await stack.enter_async_context(self._run_responders(broker))
             kubernetes = self.configuration.sources.runtimes.kubernetes
             if Role.RESPONDER in self.roles and kubernetes.enabled:
                 from evictd.app.kubernetes import maintain_taint
@@ -86,12 +87,12 @@ class Application:
                 from evictd.app.kubernetes import serve_custom_resources
 
                 await stack.enter_async_context(serve_custom_resources(self.live, runtimes))
-            process = self._build_process(broker)
+            process = replace(self._build_process(broker), explain_unready=explain_unready)
             if self.reloader is not None:
                 await self.reloader.save()
             await run_workers(process, (*self._build_worker_specs(runtimes), *self.extra_workers))
 
-    def _run_responders(self, broker: Address) -> AbstractAsyncContextManager[None]:
+    def _run_responders(self, broker: Address) -> AbstractAsyncContextManager[Callable[[], str]]:
         from evictd.responder.from_config import build_responders
         from evictd.responder.in_process_supervisor import run_embedded
 

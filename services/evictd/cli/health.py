@@ -20,7 +20,7 @@ HEARTBEAT_TIMEOUT_SECONDS = 30.0
 @click.option(
     "--ready",
     is_flag=True,
-    help="Also require a broker connection and, on Kubernetes, recent statistics and pods.",
+    help="Also require broker connections and, on Kubernetes, recent statistics and pods.",
 )
 def health_command(worker: str | None, *, ready: bool) -> None:
     """Exit 0 if WORKER is healthy. Default: all workers on this host."""

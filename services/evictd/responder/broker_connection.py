@@ -114,6 +114,8 @@ class ResponderPresence(Presence):
         self.responder = identity.responder
         self.replaces_live_process = False
         """True if another process was online under the same name at startup and is now exiting."""
+        self.is_connected = False
+        """True while the responder is connected to the broker and handles Evictions."""
 
     def take_over(self, statuses: Iterable[WorkerStatus]) -> None:
         """Claim the responder's name from earlier processes, noting whether one is still online."""
@@ -247,7 +249,8 @@ async def _monitor_connection(
     last_connected_seconds = anyio.current_time()
     while True:
         now_seconds = anyio.current_time()
-        if link.connected.is_set() and not link.stalled:
+        presence.is_connected = link.connected.is_set() and not link.stalled
+        if presence.is_connected:
             last_connected_seconds = now_seconds
             runner.contact(present=True)
         elif now_seconds - last_connected_seconds > DISCONNECT_TIMEOUT_SECONDS:

@@ -10,7 +10,7 @@ holds for standalone processes that do not know the `embedded` field.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -51,20 +51,26 @@ log = structlog.get_logger(__name__)
 @asynccontextmanager
 async def run_embedded(
     responders: Sequence[Responder], broker: Address, node: str
-) -> AsyncIterator[None]:
+) -> AsyncIterator[Callable[[], str]]:
     """Serve the responders for the duration of the block. Their errors never reach the block.
 
     Waits briefly for them to register, because an Eviction's responders are fixed when it is
-    created and a request may already be pending.
+    created and a request may already be pending. Yields a function that names the responders that
+    an eviction would skip now; its result is empty if there are none.
     """
     supervisors = [_Supervisor(responder, broker, node) for responder in responders]
     # Not a task group, which would wrap the block's own errors in an exception group.
     tasks = [asyncio.create_task(supervisor.run()) for supervisor in supervisors]
+
+    def explain_unready() -> str:
+        names = ", ".join(item.name for item in supervisors if not item.is_ready())
+        return names and f"configured responders are not connected to the broker: {names}"
+
     try:
         with anyio.move_on_after(STARTUP_SECONDS):
             for supervisor in supervisors:
                 await supervisor.started.wait()
-        yield
+        yield explain_unready
     finally:
         for supervisor in supervisors:
             supervisor.scope.cancel()
@@ -80,9 +86,12 @@ class _Supervisor:
         self._broker = broker
         self._node = node
         self._was_replaced = False
+        self.name = responder.name
         self.scope = anyio.CancelScope()
         self.started = asyncio.Event()
         """Set once the responder is registered or on standby."""
+        self.is_ready: Callable[[], bool] = lambda: False
+        """Whether the responder is connected, here or in the process that holds its name."""
 
     async def run(self) -> None:
         """Run the responder whenever no other process uses its name, restarting it after errors.
@@ -101,6 +110,7 @@ class _Supervisor:
                     log.error(  # noqa: TRY400 - formatting a traceback blocks
                         "responder crashed; restarting it", error=repr(leaf_exceptions(errors))
                     )
+                self.is_ready = lambda: False
                 await anyio.sleep(back_off.pause_seconds(anyio.current_time() - start_seconds))
 
     async def _wait_for_name(self) -> Registration | None:
@@ -112,6 +122,7 @@ class _Supervisor:
         link = MqttLink(router, self._broker)
         watch = _RegistrationWatch(self._node, self._responder.name)
         router.attach(watch)
+        self.is_ready = lambda: link.connected.is_set() and self._is_served_by(watch.registration)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(link.run)
             await link.connected.wait()
@@ -125,6 +136,11 @@ class _Supervisor:
                     await watch.updated.wait()
             link.stop()
         return watch.registration
+
+    def _is_served_by(self, holder: Registration | None) -> bool:
+        """Whether another process is online under the responder's name, and will keep it."""
+        is_online = holder is not None and holder.status in ONLINE_STATUSES
+        return is_online and self._standby_seconds(holder) > 0
 
     def _standby_seconds(self, holder: Registration | None) -> float:
         """Return how long to wait before taking over a responder name from another process.
@@ -147,7 +163,9 @@ class _Supervisor:
             start_time=datetime.now(UTC),
             responder=self._responder,
         )
-        await serve_registered(_EmbeddedPresence(registrant, previous, self.started), self._broker)
+        presence = _EmbeddedPresence(registrant, previous, self.started)
+        self.is_ready = lambda: presence.is_connected
+        await serve_registered(presence, self._broker)
 
 
 class _RegistrationWatch:

@@ -90,6 +90,19 @@ def test_status_warns_only_about_the_responder_that_is_not_running(separate: Dep
         assert NAME not in output
 
 
+def test_worker_is_not_ready_until_its_responder_is(separate: Deployment) -> None:
+    separate.settings |= responders("true")
+    with separate.running("responder"):
+        wait_for_registration(separate, embedded=True)
+        separate.publish(REGISTRATION, {"status": "ready", "epoch": 10**12}, retain=True)
+        until("standby", lambda: "standing by" in separate.log("responder"))
+        separate.publish(REGISTRATION, {"status": "lost", "epoch": 10**12}, retain=True)
+        until("not ready", lambda: NAME in separate.ends("health", "--ready").stderr)
+        separate.call("health")
+        separate.publish(REGISTRATION, b"", retain=True)
+        until("ready", lambda: separate.ends("health", "--ready").returncode == 0)
+
+
 def test_each_command_runs_once_as_a_standalone_process_comes_and_goes(
     separate: Deployment, cgroups: FakeCgroups, act_settings: Callable[[], dict[str, Any]]
 ) -> None:

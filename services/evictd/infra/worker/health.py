@@ -212,6 +212,7 @@ class Health:
     workers: Mapping[Role, object]
     link: MqttLink | None
     reloader: Reloader | None = None
+    explain_unready: Callable[[], str] = str
 
     def problems(self) -> str:
         """Describe all current problems in one line, which is empty if the process is healthy."""
@@ -238,9 +239,9 @@ class Health:
 
     def find_unready(self) -> dict[str, str]:
         """Return the reason for each worker that is not ready, by its name."""
-        broker_problem = self._describe_broker_problem()
+        process_problem = self._describe_broker_problem() or self.explain_unready()
         reasons = {
-            role.value: broker_problem
+            role.value: process_problem
             or (worker.explain_unready() if isinstance(worker, ReadinessReporter) else "")
             for role, worker in self.workers.items()
         }

@@ -155,6 +155,8 @@ class Process:
     """
     reloader: Reloader | None = None
     extensions: Extensions = field(default_factory=Extensions)
+    explain_unready: Callable[[], str] = str
+    """Returns what the process lacks outside its workers; empty if nothing."""
 
     def scope(self, spec: WorkerSpec) -> str:
         """Return the node segment of a worker's topic filters: the local node's name or `+`."""
@@ -224,6 +226,7 @@ class _Supervisor:
             workers=self._workers,
             link=self._link,
             reloader=process.reloader,
+            explain_unready=process.explain_unready,
         )
         self._stop = asyncio.Event()
         self._epoch.on_raise(self._save_epoch)
