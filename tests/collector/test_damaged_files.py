@@ -311,7 +311,7 @@ async def test_collector_reports_an_unreadable_file_and_keeps_sampling(
     async with harness.running() as watcher:
         await anyio.sleep(60)
     assert len(watcher.observations) > 5
-    result = harness.collector.sight.problems()
+    result = harness.collector.sampler.problems()
     assert {name.split(": ")[0] for name in result} == {
         name.format(root=host.root) for name in failing
     }
@@ -371,7 +371,7 @@ async def test_collector_survives_and_recovers_from_repeated_file_damage(
             full_host.write(name, text)
         await anyio.sleep(30)
     assert before >= 40
-    assert harness.collector.sight.problems() == []
+    assert harness.collector.sampler.problems() == []
     assert watcher.last.pods_complete
     assert {pod.name for pod in watcher.last.pods or ()} == {"w0", "w1", "w2"}
     assert all(pod.stats is not None for pod in watcher.last.pods or ())

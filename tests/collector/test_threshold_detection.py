@@ -250,7 +250,7 @@ def test_poll_agrees_with_a_sample(host: Any, scope: str | None) -> None:
 async def test_slow_first_listing_and_scan_are_followed_up(harness: Any, runtime: Any) -> None:
     runtime.takes_seconds = 0.15
     async with harness.running() as watcher:
-        probe = harness.collector.sight._usage
+        probe = harness.collector.sampler._usage
         read = probe._read
 
         async def read_slowly() -> Any:

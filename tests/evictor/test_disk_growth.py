@@ -214,7 +214,7 @@ def test_ranking_can_be_reproduced_from_decision() -> None:
     assert explanation.ranking[1].why.endswith(
         "wrote 7Gi in 30 s (238.9Mi/s), 1Gi of it to its logs"
     )
-    assert explanation.loss == decision.losses[0]
+    assert explanation.decline == decision.losses[0]
 
 
 def test_explanation_has_no_growth_without_decision() -> None:
@@ -224,7 +224,7 @@ def test_explanation_has_no_growth_without_decision() -> None:
     snapshot = NodeSnapshot(
         rules=harness.rules, state=harness.state, update=update, now=harness.now
     )
-    assert explain_ranking(snapshot, "nodefs.available").loss is None
+    assert explain_ranking(snapshot, "nodefs.available").decline is None
 
 
 def test_inode_growth_is_formatted_as_inodes() -> None:

@@ -56,7 +56,10 @@ class MessagingHarness:
 
 async def test_valid_message_is_decoded_with_its_parsed_topic() -> None:
     decoded = MessagingHarness().open(b'{"verb":"Hold","somethingNew":1}')
-    assert (decoded.message, decoded.place.names["name"]) == (OperatorCommand(verb="Hold"), "hold")
+    assert (decoded.message, decoded.parsed_topic.names["name"]) == (
+        OperatorCommand(verb="Hold"),
+        "hold",
+    )
 
 
 async def test_event_is_logged_on_one_line_with_control_characters_escaped(

@@ -92,8 +92,8 @@ def process(directory: Path) -> Process:
         node=NODE,
         address=None,
         rules=lambda _node: None,
-        state_folder=directory,
-        runtime_folder=directory,
+        state_directory=directory,
+        runtime_directory=directory,
     )
 
 

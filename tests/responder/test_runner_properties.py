@@ -41,7 +41,7 @@ class RandomHandler:
         try:
             return await self._work(work, uid)
         finally:
-            self.events[str(work.ending)] += 1
+            self.events[str(work.cancel_reason)] += 1
             with anyio.CancelScope(shield=True):
                 await anyio.sleep(self._random.choice((0, 0, 0.3)))
             del self.running[uid]
@@ -49,7 +49,7 @@ class RandomHandler:
             self.targets[work.pod.uid] -= 1
 
     async def restore(self, work: Work) -> None:
-        self._check(work.ending is CancelReason.CANCELED, "restored without being canceled")
+        self._check(work.cancel_reason is CancelReason.CANCELED, "restored without being canceled")
         self._check(not self.targets[work.pod.uid], "restored while work goes on")
         self.targets[work.pod.uid] += 1
         await anyio.sleep(self._random.uniform(0, 20))
@@ -121,7 +121,7 @@ async def test_invariants_hold_for_random_event_order(seed: int) -> None:
             await random.choice(possible_actions(harness, random))()
             await harness.after(LATE_SECONDS)
             for uid, work in handler.running.items():
-                assert is_active(harness, work) or uid in handler.committed, work.ending
+                assert is_active(harness, work) or uid in handler.committed, work.cancel_reason
         reports = [item for name in NAMES for item in harness.reports(name)]
         complete = Counter(
             item.eviction_uid for item in reports if item.completion_time is not None

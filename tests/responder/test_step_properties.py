@@ -86,10 +86,10 @@ class ActivationModel(RuleBasedStateMachine):
                 assert eviction.metadata.uid in self.needs_restore, "restore ran twice"
                 self.running[eviction.metadata.uid] = False
                 self.undoing = True
-            case CancelHandler(uid=uid, ending=ending):
+            case CancelHandler(uid=uid, reason=reason):
                 assert uid not in self.confirmed, "cancelled after the point of no return"
                 self.running[uid] = False
-                self.undoing = ending is CancelReason.CANCELED
+                self.undoing = reason is CancelReason.CANCELED
             case ConfirmCommit(uid=uid):
                 self.confirmed.add(uid)
             case Publish(message=message):

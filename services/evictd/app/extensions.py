@@ -22,7 +22,7 @@ class NodeExtensions(Extensions):
         """Keep the event and pressure logs in the controller's process."""
         if spec.role is not Role.CONTROLLER:
             return ()
-        directory, scope = process.state_folder, process.scope(spec)
+        directory, scope = process.state_directory, process.scope(spec)
         return EventLog(directory, scope), PressureLog(directory, process.node, scope)
 
     def is_urgent(self, topic: str, payload: bytes) -> bool:

@@ -91,7 +91,7 @@ class Collector:
         )
         self.publisher = Publisher(context.bus, context.epoch, self, context.inbox.wake_at)
         self.decoder = MessageDecoder(self.role, self.publisher, context.clock, _validate)
-        self.sight = Sampler(
+        self.sampler = Sampler(
             sources=sources,
             runtimes=runtimes,
             clock=context.clock,
@@ -148,8 +148,8 @@ class Collector:
                 self._on_pressure(pressure)
             case OrderStatus(state=state) if not decoded.listed and state != OrderState.RUNNING:
                 self._request_sample("an order finished")
-            case _ if decoded.place.kind is topics.EVICTION and not decoded.listed:
-                self.sight.invalidate()
+            case _ if decoded.parsed_topic.kind is topics.EVICTION and not decoded.listed:
+                self.sampler.invalidate()
                 if self._admit_change():
                     self._request_sample("an Eviction has changed")
 
@@ -174,7 +174,7 @@ class Collector:
                 tasks.start_soon(self._watch_runtime, runtime)
             tasks.start_soon(self._watcher.run)
             # Without a listing, readers would rank the workloads as they were before a restart.
-            await self.sight.wait_for_listings(tasks)
+            await self.sampler.wait_for_listings(tasks)
             self._request_sample("start")
             async for _ in self._context.inbox:
                 await self._sample_or_defer(tasks)
@@ -182,13 +182,13 @@ class Collector:
 
     def on_reload(self) -> None:
         """Sample now, so that the other workers see the workloads' new settings."""
-        self.sight.invalidate()
+        self.sampler.invalidate()
         self._request_sample("the configuration was reloaded")
 
     def statistics(self) -> dict[str, float]:
         """Return source timings and sample counters for the worker status."""
         return {
-            **self.sight.statistics(),
+            **self.sampler.statistics(),
             "looks": self.samples,
             "pods cut": self.pods_cut,
             "stall trigger": float(self._psi_trigger.armed),
@@ -198,7 +198,7 @@ class Collector:
 
     def problems(self) -> Sequence[str]:
         """Describe the data sources that are failing or unresponsive."""
-        return self.sight.problems()
+        return self.sampler.problems()
 
     async def _sample_or_defer(self, tasks: TaskGroup) -> None:
         """Take and publish a sample, or defer it if it is too early and reports no new breach."""
@@ -210,15 +210,15 @@ class Collector:
             self._schedule_sample(later_seconds)
             return
         self._last_seconds = now_seconds
-        partial = await self.sight.sample_partially(tasks) if is_breach else None
+        partial = await self.sampler.sample_partially(tasks) if is_breach else None
         if partial is None:
-            self._processes.start_measuring(tasks, self.sight.workloads)
-        sample = partial or await self.sight.sample(tasks)
+            self._processes.start_measuring(tasks, self.sampler.workloads)
+        sample = partial or await self.sampler.sample(tasks)
         self._watcher.on_sample(sample.readings.signals.get(memory.MEMORY), self._sequence)
         if is_breach:
             self._context.prioritize_eviction()
         else:
-            self._processes.scan_if_due(tasks, self.sight.workloads, sample.readings)
+            self._processes.scan_if_due(tasks, self.sampler.workloads, sample.readings)
         self._publish_events(sample, self._publish(sample))
         end_seconds = clock.now().boot_seconds
         if self._watcher.is_memory_low:
@@ -258,7 +258,7 @@ class Collector:
         )
         margin_seconds = 2 * self._sample_cost_seconds
         is_imminent = abs(self._watcher.breach_expected_seconds - now_seconds) < margin_seconds
-        if is_imminent and self.sight.can_sample_partially():
+        if is_imminent and self.sampler.can_sample_partially():
             limit_seconds = earliest_seconds + BREACH_WAIT_SECONDS_MAX
             earliest_seconds = max(
                 earliest_seconds, min(limit_seconds, now_seconds + margin_seconds)
@@ -348,7 +348,7 @@ class Collector:
 
     def _on_runtime_change(self, change: Change) -> None:
         del change  # The next sample lists all workloads anyway.
-        self.sight.invalidate()
+        self.sampler.invalidate()
         if self._admit_change():
             self._schedule_sample(
                 self._context.clock.now().boot_seconds + schedule.RUNTIME_CHANGE_DELAY_SECONDS
@@ -366,7 +366,7 @@ class Collector:
         if not self._psi_trigger.armed and now_seconds >= self._arm_seconds:
             self._arm_seconds = now_seconds + PSI_RETRY_SECONDS
             with suppress(HostError):  # The PSI source reports the same error.
-                path = await self._context.run_blocking(self.sight.stall_file)
+                path = await self._context.run_blocking(self.sampler.stall_file)
                 if path is not None:
                     await self._psi_trigger.arm(path, lambda: self._request_sample("memory stalls"))
 

@@ -456,7 +456,7 @@ class MessageRouter:
             return
         key = self.index.drop_request(topic)
         if key is not None:
-            requester, namespace, name = request_levels(decoded.place)
+            requester, namespace, name = request_levels(decoded.parsed_topic)
             update = RequestDeleted(requester=requester, namespace=namespace, name=name)
             yield InboxEntry(key=key, update=update, slot=("withdrawn", topic))
 
@@ -468,10 +468,10 @@ class MessageRouter:
         `status` is the request's status if it was recovered from the broker. The entry never
         replaces a queued deletion, because a request published after a deletion is a new object.
         """
-        requester, namespace, name = request_levels(decoded.place)
+        requester, namespace, name = request_levels(decoded.parsed_topic)
         request: EvictionRequest = decoded.message
         known = self.index.request(topic) is not None
-        key = _request_key(decoded.place, request)
+        key = _request_key(decoded.parsed_topic, request)
         self.index.add_request(topic, key, request)
         update = RequestUpdate(
             requester=requester,
@@ -514,7 +514,7 @@ class MessageRouter:
 
         Retained reports are checked later, when their Eviction is reconciled.
         """
-        parsed = decoded.place
+        parsed = decoded.parsed_topic
         namespace, name = parsed.names["namespace"], parsed.names["name"]
         key = self.index.key_of_eviction(parsed.node, namespace, name) or recovered_key
         update = ReportUpdate(
@@ -555,7 +555,7 @@ class MessageRouter:
 
     def route_registration(self, decoded: DecodedMessage, now: Now) -> Iterator[InboxEntry]:
         """Store a responder's registration, and yield updates for the Evictions that use it."""
-        node, responder = decoded.place.node, decoded.place.participant
+        node, responder = decoded.parsed_topic.node, decoded.parsed_topic.participant
         registration: Registration | None = decoded.message
         if not self.registry.update(node, responder, registration, now.boot_seconds):
             return
@@ -569,7 +569,7 @@ class MessageRouter:
 
         Unchanged pods are included if their eviction is waiting for a fresh list.
         """
-        node, observation = decoded.place.node, decoded.message
+        node, observation = decoded.parsed_topic.node, decoded.message
         if not isinstance(observation, Observation):
             self.observations.forget(node)
             return

@@ -88,7 +88,7 @@ class StartupSnapshot:
     def recover(self, topic: str, decoded: DecodedMessage) -> None:
         """Store an Eviction or request status that a previous controller run published."""
         if isinstance(decoded.message, Eviction):
-            self._recover_eviction(decoded.place.node, decoded.message)
+            self._recover_eviction(decoded.parsed_topic.node, decoded.message)
         elif isinstance(decoded.message, RequestStatus):
             self._statuses[topic.removesuffix("/status")] = without_revision(decoded.message)
 
@@ -340,7 +340,7 @@ class Controller:
 
     def _is_current(self, topic: str, decoded: DecodedMessage) -> bool:
         """Return False for a duplicate or out-of-order revision of a request or report."""
-        has_revision = decoded.place.kind in (topics.REQUEST, topics.REPORT)
+        has_revision = decoded.parsed_topic.kind in (topics.REQUEST, topics.REPORT)
         return not has_revision or self.revisions.is_newer(topic, decoded.message)
 
     def _handle_report(self, delivery: Delivery, decoded: DecodedMessage) -> None:
@@ -350,7 +350,7 @@ class Controller:
         """
         if decoded.message is None:
             return
-        parsed = decoded.place
+        parsed = decoded.parsed_topic
         recovered_key = self._startup.key_of_eviction(
             parsed.node, parsed.names["namespace"], parsed.names["name"]
         )

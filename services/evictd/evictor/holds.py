@@ -80,12 +80,12 @@ class HoldKeeper:
     def receive_list(self, _topic: str, decoded: DecodedMessage) -> None:
         """Note the broker's copy of the list of holds."""
         if decoded.listed:
-            self._broker_lists[decoded.place.node] = decoded.message or AcceptedHolds()
+            self._broker_lists[decoded.parsed_topic.node] = decoded.message or AcceptedHolds()
 
     def receive_command(self, topic: str, decoded: DecodedMessage) -> None:
         """Apply a command or its deletion. A retained one replaces a hold only in `reconcile`."""
-        node, name, command = decoded.place.node, _name_of(topic), decoded.message
-        if any(map(topics.segment_problem, decoded.place.names.values())):
+        node, name, command = decoded.parsed_topic.node, _name_of(topic), decoded.message
+        if any(map(topics.segment_problem, decoded.parsed_topic.names.values())):
             self._apply(node, topic, command)  # such a name could not be read back
             return
         holds = self._get_accepted(node).holds

@@ -78,14 +78,14 @@ def _merge_stops(earlier: RecentStops, current: RecentStops) -> RecentStops:
 
     That stop adds one only if it concerns a new pod UID.
     """
-    if earlier.told.pod.uid == current.told.pod.uid:
+    if earlier.published.pod.uid == current.published.pod.uid:
         return earlier
-    return add_stop(earlier, current.told.pod, current.boot_seconds, current.told.time)
+    return add_stop(earlier, current.published.pod, current.boot_seconds, current.published.time)
 
 
 def _import_stops(stop: StopHistory, now: Now) -> RecentStops:
     return RecentStops(
-        told=stop,
+        published=stop,
         first_boot_seconds=past_boot_seconds(stop.first_time, now),
         boot_seconds=past_boot_seconds(stop.time, now),
     )
@@ -104,7 +104,7 @@ def _with_persistent_state(state: EvictorState, decision: Decision, now: Now) ->
     return structs.replace(
         decision,
         absent=tuple(_export_stopped(restores, name) for name in list(restores.absent)[-ROWS_MAX:]),
-        falls=tuple(stops.told for stops in list(restores.falls.values())[-ROWS_MAX:]),
+        falls=tuple(stops.published for stops in list(restores.falls.values())[-ROWS_MAX:]),
         restore_plans=tuple(restores.plans.values())[-ROWS_MAX:],
         evictions=export_evictions(state.history, now)[-ROWS_MAX:],
         passed_over=export_failures(state.failed, now)[-ROWS_MAX:],
@@ -129,7 +129,7 @@ def _export_stopped(restores: RestoreState, name: str) -> PendingRestore:
         pod=instance_reference(name, stopped.uid),
         why=workload.why,
         next_try_time=max(times, default=None),
-        falls=1 if stops is None else stops.told.count,
+        falls=1 if stops is None else stops.published.count,
     )
 
 

@@ -357,7 +357,7 @@ class Evictor:
         self._recoveries.clear()
 
     def _handle_observation(self, _topic: str, decoded: DecodedMessage) -> None:
-        node = decoded.place.node
+        node = decoded.parsed_topic.node
         if decoded.message is not None:
             pairing = self._pairings.setdefault(node, PressureJoiner())
             self._feed_if_ready(
@@ -365,7 +365,7 @@ class Evictor:
             )
 
     def _handle_pressure(self, _topic: str, decoded: DecodedMessage) -> None:
-        node = decoded.place.node
+        node = decoded.parsed_topic.node
         if decoded.message is not None:
             pairing = self._pairings.setdefault(node, PressureJoiner())
             self._feed_if_ready(node, pairing.add_pressure(decoded.message, listed=decoded.listed))
@@ -391,13 +391,13 @@ class Evictor:
 
     def _handle_update(self, topic: str, decoded: DecodedMessage) -> None:
         """Queue a message as an input, buffering retained statuses until recovery ends."""
-        update = to_input(topic, decoded.place, decoded.message)
+        update = to_input(topic, decoded.parsed_topic, decoded.message)
         if update is None:
             return
         if decoded.listed and is_status_update(update):
-            self._recovery(decoded.place.node).status(topic, update)
+            self._recovery(decoded.parsed_topic.node).status(topic, update)
         else:
-            self._feed(decoded.place.node, update, topic)
+            self._feed(decoded.parsed_topic.node, update, topic)
 
     def _recover_decision(self, topic: str, decoded: DecodedMessage) -> None:
         """Save the previous evictor process's retained Decision message for restart recovery.
@@ -405,18 +405,18 @@ class Evictor:
         Live messages from a competing publisher are left to the MQTT connection to handle.
         """
         if self._adopt_if_from_previous_run(topic, decoded):
-            self._recovery(decoded.place.node).decision(decoded.message)
+            self._recovery(decoded.parsed_topic.node).decision(decoded.message)
 
     def _recover_superseded(self, payloads: Mapping[str, bytes]) -> None:
         """Save the previous process's Decisions if a pass ran before the broker was reached."""
         for topic, payload in payloads.items():
             decoded = self.decoder.open(Delivery(topic=topic, payload=payload, listed=True))
             if decoded is not None and decoded.message is not None:
-                self._recovery(decoded.place.node).decision(decoded.message)
+                self._recovery(decoded.parsed_topic.node).decision(decoded.message)
 
     def _recover_request(self, topic: str, decoded: DecodedMessage) -> None:
         if self._adopt_if_from_previous_run(topic, decoded):
-            self._recovery(decoded.place.node).request(topic, decoded.message)
+            self._recovery(decoded.parsed_topic.node).request(topic, decoded.message)
 
     def _adopt_if_from_previous_run(self, topic: str, decoded: DecodedMessage) -> bool:
         """Return whether an earlier evictor process left this retained MQTT message.

@@ -107,13 +107,13 @@ def _build_restore_context(
 ) -> RestoreContext:
     return RestoreContext(
         rules=rules,
-        returns=state.returns,
+        restores=state.returns,
         update=update,
         now=now,
         evicting=frozenset(
             request.signal for request in state.own if not request.withdrawn and not request.gone
         ),
-        leaving=frozenset(state.leaving.values()),
+        terminating=frozenset(state.leaving.values()),
         overrides=operator_commands.restore_overrides(state, now),
     )
 

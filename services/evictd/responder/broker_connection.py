@@ -227,7 +227,7 @@ async def serve_registered(
     epoch.
     """
     router, epoch = Router(), report_epoch or _new_epoch()
-    node = presence.member.node
+    node = presence.identity.node
     runner = ResponderRunner(presence.responder, node, router, SystemClock(), epoch, linked=True)
     link = MqttLink(router, address, presence, filters=runner.filters)
     async with anyio.create_task_group() as tasks:

@@ -172,8 +172,8 @@ class ResponderRunner:
         decoded = self._decoder.open(delivery)
         if decoded is None:
             return
-        key = f"{decoded.place.names['namespace']}/{decoded.place.names['name']}"
-        if decoded.place.kind is topics.EVICTION:
+        key = f"{decoded.parsed_topic.names['namespace']}/{decoded.parsed_topic.names['name']}"
+        if decoded.parsed_topic.kind is topics.EVICTION:
             self._assign(key, decoded)
         elif decoded.listed and isinstance(decoded.message, Report):
             self._epoch.raise_above(decoded.message.epoch)
@@ -233,9 +233,9 @@ class ResponderRunner:
             case ConfirmCommit(uid=uid):
                 if uid in self._jobs:  # the handler may have just returned
                     self._jobs[uid].committed.set()
-            case CancelHandler(uid=uid, ending=ending):
+            case CancelHandler(uid=uid, reason=reason):
                 if uid in self._jobs:
-                    self._jobs[uid].cancel(ending)
+                    self._jobs[uid].cancel(reason)
             case _:
                 await self._publisher.perform(key, effect)
 
@@ -295,7 +295,9 @@ class ResponderRunner:
             del self._jobs[uid]
             self._inbox.feed(key, result)
             log.info(
-                "responder handler finished", **log_fields, result=job.work.ending or result.message
+                "responder handler finished",
+                **log_fields,
+                result=job.work.cancel_reason or result.message,
             )
 
     @contextmanager
@@ -312,11 +314,11 @@ class ResponderRunner:
     async def _run_callbacks(self, work: Work) -> HandlerExited:
         """Call the responder's `respond`, followed by `restore` if the eviction was withdrawn."""
         try:
-            if work.ending is None:
+            if work.cancel_reason is None:
                 return await self._call(self._responder.respond, work)
             return HandlerExited(uid=work.eviction.metadata.uid)
         finally:
-            if work.ending is CancelReason.CANCELED:
+            if work.cancel_reason is CancelReason.CANCELED:
                 with anyio.CancelScope(shield=True):
                     await self._call(self._responder.restore, work)
 

@@ -156,7 +156,7 @@ class CancelHandler(Struct, frozen=True, kw_only=True, tag=True):
     """Effect: cancel the handler of the Eviction with this UID."""
 
     uid: str
-    ending: CancelReason
+    reason: CancelReason
 
 
 ActivationInput: TypeAlias = (
@@ -344,7 +344,7 @@ def _reconcile_handler(rules: ActivationRules, state: ActivationState, now: Now)
         cancelling = structs.replace(
             state, phase=Phase.CANCELLING, undone=cancel_reason is CancelReason.CANCELED
         )
-        return cancelling, (CancelHandler(uid=uid, ending=cancel_reason),)
+        return cancelling, (CancelHandler(uid=uid, reason=cancel_reason),)
     if state.phase is Phase.IDLE and rules.connected:
         if is_active(rules, state):
             return _start_handler(rules, state, state.eviction, now)

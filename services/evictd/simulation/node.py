@@ -410,7 +410,7 @@ async def run_simulated_node(
         node=machine.node,
         address=address,
         rules=rules,
-        state_folder=state_directory,
+        state_directory=state_directory,
         machine=SIMULATED_MACHINE,
         extensions=NodeExtensions(),
     )

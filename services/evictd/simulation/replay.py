@@ -244,7 +244,9 @@ class _NodeReplay:
         restores = self._evictor_state.returns
         usage = {entry.pod: entry.normal_usage for entry in recorded.falls}
         falls = {
-            name: stops.changed(normal_usage=usage.get(stops.told.pod, stops.told.normal_usage))
+            name: stops.changed(
+                normal_usage=usage.get(stops.published.pod, stops.published.normal_usage)
+            )
             for name, stops in restores.falls.items()
         }
         plans = {qualified_name(plan.pod): plan for plan in recorded.restore_plans}

@@ -184,7 +184,7 @@ class ResponderHarness:
     async def die(self) -> None:
         """Simulate a crash: stop the responder and publish its MQTT last will."""
         await self._stop_responder()
-        self.bus.publish(self._presence.member.topic, self._presence.will(), retain=True)
+        self.bus.publish(self._presence.identity.topic, self._presence.will(), retain=True)
         await self.settle()
 
     async def restart(self) -> None:
@@ -200,7 +200,7 @@ class ResponderHarness:
         self._responder_scope = await self._tasks.start(self._run_responder)
         self._presence.connect()
         self.bus.publish(
-            self._presence.member.topic, self._presence.encode_status("ready"), retain=True
+            self._presence.identity.topic, self._presence.encode_status("ready"), retain=True
         )
         await self.settle()
 

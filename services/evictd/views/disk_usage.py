@@ -44,14 +44,14 @@ def _describe_pressure(snapshot: NodeSnapshot, explanation: Explanation) -> Iter
             affected = f"{count} of {len(explanation.entries)} workloads"
             yield f"disk usage is unknown or incomplete for {affected}: {error}"
     if explanation.spared:
-        if not errors or explanation.loss or any(row.usage for row in explanation.ranking):
-            yield _describe_loss(explanation.signal, explanation.loss)
+        if not errors or explanation.decline or any(row.usage for row in explanation.ranking):
+            yield _describe_loss(explanation.signal, explanation.decline)
         yield ("stopping a workload frees no space, so only workloads filling the disk are stopped")
 
 
 def format_write_rate(explanation: Explanation, uid: str) -> str:
     """Format how fast a workload consumes disk bytes or inodes, or `-` if that is unknown."""
-    growth = growth_of(explanation.loss, uid)
+    growth = growth_of(explanation.decline, uid)
     return EMPTY_CELL if growth is None else format_rate(explanation.signal, growth.per_second)
 
 
@@ -63,7 +63,7 @@ def describe_disk_growth(
         yield _explain_growth(explanation, uid)
     for decline in snapshot.state.losses:
         growth = growth_of(decline, uid)
-        if growth is not None and decline != explanation.loss:
+        if growth is not None and decline != explanation.decline:
             yield f"{decline.signal}: {format_writes(decline.signal, growth)}"
 
 
@@ -103,24 +103,24 @@ def format_disk_usage(pod: Pod) -> str:
 
 def build_disk_document(explanation: Explanation) -> dict[str, Any]:
     """Build the disk cleanup and disk usage growth fields of `evictd rank -o json`."""
-    loss, outcome = explanation.loss, explanation.reclaimed
+    decline, outcome = explanation.decline, explanation.reclaimed
     return {
         "steps": list(explanation.steps),
         "reclaim": None if outcome is None else msgspec.to_builtins(outcome),
-        "loss": None if loss is None else msgspec.to_builtins(loss),
+        "loss": None if decline is None else msgspec.to_builtins(decline),
     }
 
 
 def _explain_growth(explanation: Explanation, uid: str) -> str:
     entry = explanation.entries[explanation.index_of(uid)]
-    growth = growth_of(explanation.loss, uid)
+    growth = growth_of(explanation.decline, uid)
     if growth is None and entry.pod.disk_usage_error and not entry.usage:
         return "its growth is unknown because its disk usage cannot be measured"
-    if explanation.loss is None:
+    if explanation.decline is None:
         return "its growth is unknown until its disk usage has been scanned twice"
     if growth is None:
         return "no growth detected on this filesystem"
-    return describe_growth(explanation.loss, growth)
+    return describe_growth(explanation.decline, growth)
 
 
 def _describe_loss(signal: str, decline: DiskDecline | None) -> str:

@@ -132,9 +132,9 @@ def recover_victims(restores: RestoreState, now: Now) -> dict[str, Victim]:
     A pod with a `Stopped` record was stopped, not restarted, hence `for_good`.
     """
     return {
-        name: Victim(pod=stops.told.pod, boot_seconds=stops.boot_seconds, for_good=True)
+        name: Victim(pod=stops.published.pod, boot_seconds=stops.boot_seconds, for_good=True)
         for name, stops in restores.falls.items()
-        if not stops.told.returned
+        if not stops.published.returned
         and now.boot_seconds - stops.boot_seconds <= EXTERNAL_RESTART_SECONDS
     }
 
@@ -206,7 +206,9 @@ def _was_restored(restores: RestoreState, name: str, victim: Victim) -> bool:
     if restores.returning is not None and restores.returning.name == name:
         return True
     stops = restores.falls.get(name)
-    return stops is not None and stops.told.returned and stops.told.pod.uid == victim.pod.uid
+    return (
+        stops is not None and stops.published.returned and stops.published.pod.uid == victim.pod.uid
+    )
 
 
 def _can_bypass_webhook(failure: Failure, pod: Pod, *, hard: bool) -> bool:

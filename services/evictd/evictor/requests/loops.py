@@ -101,11 +101,13 @@ def detect_stop_loop(
 
     A workload that is evicted on request and then started manually is not looping.
     """
-    if earlier is None or stops.told.count <= earlier.told.count:
+    if earlier is None or stops.published.count <= earlier.published.count:
         return ()
-    if stopped.signal is None and not earlier.told.returned:
+    if stopped.signal is None and not earlier.published.returned:
         return ()
-    return _emit_if_looping(rules, stops.told.pod, stops.told.count, stops.first_boot_seconds, now)
+    return _emit_if_looping(
+        rules, stops.published.pod, stops.published.count, stops.first_boot_seconds, now
+    )
 
 
 def _emit_if_looping(

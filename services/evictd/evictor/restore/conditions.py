@@ -85,15 +85,15 @@ class RestoreOverrides(Struct, frozen=True, kw_only=True):
 class RestoreContext(Struct, frozen=True, kw_only=True):
     """The inputs for deciding which stopped workload to restore.
 
-    `leaving` holds the UIDs of pods being evicted, and `evicting` the signals for which the evictor
-    has an eviction in progress.
+    `terminating` holds the UIDs of pods being evicted, and `evicting` the signals for which the
+    evictor has an eviction in progress.
     """
 
     rules: Rules
-    returns: RestoreState
+    restores: RestoreState
     update: PressureUpdate
     now: Now
-    leaving: frozenset[str] = frozenset()
+    terminating: frozenset[str] = frozenset()
     overrides: RestoreOverrides = RestoreOverrides()
     evicting: frozenset[str] = frozenset()
 
@@ -104,7 +104,7 @@ def restore_queue(context: RestoreContext) -> Iterator[tuple[str, str]]:
     Workloads requested by an operator come first. The rest follow in reverse eviction order,
     because the least important were evicted first.
     """
-    stopped = context.returns.absent
+    stopped = context.restores.absent
 
     def sort_key(name: str) -> tuple[bool, datetime, str]:
         return context.overrides.is_requested(name), stopped[name].stopped.time, name
@@ -121,7 +121,7 @@ def find_node_blockers(context: RestoreContext, name: str) -> Iterator[str]:
     """Yield the node states that prevent a workload's restore from starting or continuing."""
     if context.rules.mode is not Mode.ACT:
         yield f"mode is {context.rules.mode}"
-    stopped, pressure = context.returns.absent[name].stopped, context.update.pressure
+    stopped, pressure = context.restores.absent[name].stopped, context.update.pressure
     met = [item for item in pressure.thresholds if item.met and _is_relevant(item.signal, stopped)]
     if context.overrides.is_requested(name):
         if not context.overrides.is_forced(name):
@@ -141,7 +141,7 @@ def find_node_blockers(context: RestoreContext, name: str) -> Iterator[str]:
 
 def _find_condition(context: RestoreContext, name: str) -> NodeCondition | None:
     """Return the node condition of the resource that a workload was stopped for."""
-    kind = condition_of(context.returns.absent[name].stopped.signal or "")
+    kind = condition_of(context.restores.absent[name].stopped.signal or "")
     return next((item for item in context.update.pressure.conditions if item.type == kind), None)
 
 
@@ -158,13 +158,13 @@ def _is_relevant(signal: str, stopped: Stopped) -> bool:
 
 def _find_blockers(context: RestoreContext, pods: dict[str, Pod], name: str) -> Iterator[str]:
     """Yield the reasons why a workload cannot be restored now, longest-lasting first."""
-    workload = context.returns.absent[name]
+    workload = context.restores.absent[name]
     stopped, requested = workload.stopped, context.overrides.is_requested(name)
-    if context.returns.is_forgotten(name):
+    if context.restores.is_forgotten(name):
         yield "an operator asked evictd to forget it"
     if (hold := context.overrides.hold_for(name, context.now.utc)) is not None:
         yield f"held {format_hold_expiry(hold)}"
-    if name in pods or stopped.uid in context.leaving:
+    if name in pods or stopped.uid in context.terminating:
         yield "its eviction has not finished"
     if workload.refusal:
         yield workload.refusal
@@ -190,7 +190,7 @@ def _list_waits(
 
     A workload whose leader runs again follows it at once, unless its own start has failed.
     """
-    restores, now = context.returns, context.now.boot_seconds
+    restores, now = context.restores, context.now.boot_seconds
     workload, plan = restores.absent[name], restores.plan_of(name)
     leader = None if plan is None else pods.get(qualified_name(plan.leader))
     follows = plan is not None and leader is not None and leader.uid != plan.leader.uid
@@ -214,10 +214,10 @@ def _is_restored_early(context: RestoreContext, name: str) -> bool:
 
     A new workload that grew from nothing may just be too large for the host.
     """
-    plan = context.returns.plan_of(name)
+    plan = context.restores.plan_of(name)
     if plan is None or not plan.is_cause or not context.rules.restores_causes_early:
         return False
-    return any(_find_known_usage(context.returns, qualified_name(plan.leader)))
+    return any(_find_known_usage(context.restores, qualified_name(plan.leader)))
 
 
 def _remaining_transition_seconds(context: RestoreContext, condition: NodeCondition) -> float:
@@ -230,10 +230,10 @@ def _find_pacing_blockers(
     context: RestoreContext, pods: dict[str, Pod], name: str
 ) -> Iterator[str]:
     """Yield the reasons why a restore must wait for the previous one."""
-    last, seconds = context.returns.last, context.now.boot_seconds
-    if (pending := context.returns.returning) is not None:
+    last, seconds = context.restores.last, context.now.boot_seconds
+    if (pending := context.restores.returning) is not None:
         yield f"{pending.name} is being started"
-    if seconds < context.returns.absent[name].retry_boot_seconds:
+    if seconds < context.restores.absent[name].retry_boot_seconds:
         yield f"pausing for {PAUSE_SECONDS:g} s after an unsuccessful attempt to restore it"
     if context.overrides.is_requested(name):
         return
@@ -241,16 +241,16 @@ def _find_pacing_blockers(
         pod = pods.get(last.name)
         if pod is not None and not pod.ready:
             yield f"the previously restored {last.name} is not ready yet"
-    plan = context.returns.plan_of(name)
+    plan = context.restores.plan_of(name)
     is_same_unit = last is not None and plan is not None and last.leader == plan.leader
-    if seconds < context.returns.next_boot_seconds and not is_same_unit:
+    if seconds < context.restores.next_boot_seconds and not is_same_unit:
         yield f"pausing for {PAUSE_SECONDS:g} s after the previous restore"
 
 
 def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[str]:
     """Yield the reasons why the node may lack the memory or PIDs to restore a workload's group."""
     pressure = context.update.pressure
-    resource = relevant_resource(context.returns.absent[name].stopped)
+    resource = relevant_resource(context.restores.absent[name].stopped)
     signal = PID_AVAILABLE if resource is Resource.PIDS else MEMORY_AVAILABLE
     if any(item.signal == signal and item.available is None for item in pressure.thresholds):
         yield f"{signal} is unknown"
@@ -265,9 +265,9 @@ def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[str]
 
 
 def _expected_usage(context: RestoreContext, name: str) -> Number:
-    workload = context.returns.absent[name]
+    workload = context.restores.absent[name]
     seconds = context.now.boot_seconds - workload.since_boot_seconds
-    return estimate_usage(workload.stopped, *_find_known_usage(context.returns, name), seconds)
+    return estimate_usage(workload.stopped, *_find_known_usage(context.restores, name), seconds)
 
 
 def _find_known_usage(restores: RestoreState, name: str) -> tuple[int | None, Number | None]:
@@ -275,7 +275,7 @@ def _find_known_usage(restores: RestoreState, name: str) -> tuple[int | None, Nu
     plan, stops = restores.plan_of(name), restores.falls.get(name)
     return (
         None if plan is None else plan.usage_before,
-        None if stops is None else stops.told.normal_usage,
+        None if stops is None else stops.published.normal_usage,
     )
 
 
@@ -284,7 +284,7 @@ def _restorable_group(context: RestoreContext, name: str) -> tuple[str, ...]:
 
     Headroom is required for all of them, because a partial group is useless.
     """
-    stopped = context.returns.absent[name].stopped
+    stopped = context.restores.absent[name].stopped
     namespace = name.partition("/")[0]
 
     def is_restored_too(other: str, record: Stopped) -> bool:
@@ -294,17 +294,16 @@ def _restorable_group(context: RestoreContext, name: str) -> tuple[str, ...]:
             and record.restore == RestorePolicy.AUTO
             and _is_relevant(record.signal or "", stopped)
             and not (
-                context.returns.is_forgotten(other)
+                context.restores.is_forgotten(other)
                 or context.overrides.hold_for(other, context.now.utc)
             )
         )
 
     if not stopped.group:
         return (name,)
-    workload = context.returns.absent.items()
     return tuple(
         other
-        for other, member in workload
+        for other, member in context.restores.absent.items()
         if other == name or is_restored_too(other, member.stopped)
     )
 
@@ -317,7 +316,7 @@ def _find_unready_dependency(
     Workloads in a dependency cycle are restored in any order. A requested restore waits only for
     dependencies whose restore is also requested.
     """
-    stopped = context.returns.absent
+    stopped = context.restores.absent
     for dependency in stopped[name].stopped.depends_on:
         if context.overrides.is_requested(name) and not context.overrides.is_requested(dependency):
             continue
@@ -327,7 +326,7 @@ def _find_unready_dependency(
         if (
             pod is None
             and dependency in stopped
-            and not depends_on(context.returns, dependency, name)
+            and not depends_on(context.restores, dependency, name)
         ):
             return dependency
     return None
@@ -365,7 +364,7 @@ def restore_delay_seconds(restores: RestoreState, name: str) -> float:
     """
     workload, stops = restores.absent[name], restores.falls.get(name)
     failures = max(workload.failures, workload.stopped.attempts)
-    return back_off_seconds(failures + (0 if stops is None else stops.told.count - 1))
+    return back_off_seconds(failures + (0 if stops is None else stops.published.count - 1))
 
 
 def _due_boot_seconds(restores: RestoreState, name: str) -> float:

@@ -110,7 +110,7 @@ def _mark_forgotten(restores: RestoreState, names: Collection[str]) -> RestoreSt
     marked = {
         name: stops.changed(forgotten=True)
         for name, stops in restores.falls.items()
-        if name in names and name in restores.absent and not stops.told.forgotten
+        if name in names and name in restores.absent and not stops.published.forgotten
     }
     return structs.replace(restores, falls={**restores.falls, **marked}) if marked else restores
 
@@ -142,7 +142,7 @@ def handle_stopped_record(
         return restores.changed(name, **changes), ()
     earlier, since = restores.falls.get(name), past_boot_seconds(stopped.time, now)
     stops = _count_stop(earlier, instance_reference(name, stopped.uid), stopped.time, now)
-    if stops.told.normal_usage is None:
+    if stops.published.normal_usage is None:
         stops = stops.changed(normal_usage=derive_normal_usage(restores.baselines, stopped))
     workload = StoppedWorkload(
         stopped=stopped, since_boot_seconds=since, not_before_boot_seconds=earliest
@@ -180,15 +180,15 @@ def reconcile_restores(rules: Rules, context: RestoreContext) -> RestoreStep:
     """On new node statistics, check the restore in progress or start the next stopped workload."""
     update, now = context.update, context.now
     restores = structs.replace(
-        context.returns,
-        baselines=update_baselines(context.returns.baselines, update),
+        context.restores,
+        baselines=update_baselines(context.restores.baselines, update),
         latest=update if rules.mode is Mode.ACT else None,
         latest_boot_seconds=now.boot_seconds,
     )
     restores, swept = _clear_stale_order(rules, restores)
     restores, seen = _detect_started_or_removed(rules, restores, update, now)
     effects = (*swept, *seen)
-    context = structs.replace(context, returns=restores)
+    context = structs.replace(context, restores=restores)
     blockers = dict(restore_queue(context))
     restores = _store_blockers(restores, blockers)
     if (pending := restores.returning) is not None:
@@ -208,7 +208,7 @@ def start_requested(rules: Rules, context: RestoreContext) -> RestoreStep:
 
     Does nothing if the restore is blocked or the latest statistics are too old.
     """
-    restores, now = context.returns, context.now
+    restores, now = context.restores, context.now
     if now.boot_seconds - restores.latest_boot_seconds > SAMPLE_AGE_SECONDS_MAX:
         return restores, ()
     for name, why in restore_queue(context):
@@ -284,17 +284,19 @@ def _count_stop(
     seconds = now.boot_seconds
     if earlier is None or seconds - earlier.boot_seconds > STOP_COUNT_RESET_SECONDS:
         entry = StopHistory(pod=pod, count=1, first_time=time, time=time)
-        return RecentStops(told=entry, first_boot_seconds=seconds, boot_seconds=seconds)
-    return earlier if earlier.told.pod.uid == pod.uid else add_stop(earlier, pod, seconds, time)
+        return RecentStops(published=entry, first_boot_seconds=seconds, boot_seconds=seconds)
+    return (
+        earlier if earlier.published.pod.uid == pod.uid else add_stop(earlier, pod, seconds, time)
+    )
 
 
 def add_stop(
     earlier: RecentStops, pod: PodReference, boot_seconds: float, time: datetime
 ) -> RecentStops:
     """Increment a workload's stop count for a new instance."""
-    before = earlier.told
+    before = earlier.published
     entry = StopHistory(pod=pod, count=before.count + 1, first_time=before.first_time, time=time)
-    return structs.replace(earlier, told=entry, boot_seconds=boot_seconds)
+    return structs.replace(earlier, published=entry, boot_seconds=boot_seconds)
 
 
 def _detect_started_or_removed(

@@ -50,17 +50,17 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
 class RecentStops(Struct, frozen=True, kw_only=True):
     """How often evictd recently stopped one workload.
 
-    `told` is the entry published in the Decision, with times from the `Stopped` records.
+    `published` is the entry published in the Decision, with times from the `Stopped` records.
     `first_boot_seconds` and `boot_seconds` are when the evictor saw the first and the last stop.
     """
 
-    told: StopHistory
+    published: StopHistory
     first_boot_seconds: float
     boot_seconds: float
 
     def changed(self, **changes: Any) -> "RecentStops":
-        """Return a copy of a workload's stop history with published fields (`told`) replaced."""
-        return structs.replace(self, told=structs.replace(self.told, **changes))
+        """Return a copy of the history with these fields of `published` replaced."""
+        return structs.replace(self, published=structs.replace(self.published, **changes))
 
 
 class RestoreInFlight(Struct, frozen=True, kw_only=True):
@@ -136,8 +136,8 @@ class RestoreState(Struct, frozen=True, kw_only=True):
         return (
             workload is not None
             and stops is not None
-            and stops.told.forgotten
-            and stops.told.pod.uid == workload.stopped.uid
+            and stops.published.forgotten
+            and stops.published.pod.uid == workload.stopped.uid
         )
 
 

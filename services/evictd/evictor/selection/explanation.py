@@ -81,7 +81,7 @@ class Explanation(Struct, frozen=True, kw_only=True):
     - `entries`: the statistics behind each row of `ranking`.
     - `between[i]`: why row i precedes row i + 1.
     - `spared`: only a pod that is filling the disk can be evicted for this signal.
-    - `loss`: the measured drop in free disk space, if known.
+    - `decline`: the measured drop in free disk space, if known.
     - `steps`: the reclaim steps that run before any eviction.
     - `reclaimed`: their real or dry-run result during the current pressure, if any.
     - `shortfall`, `reliefs`: what memory or PID evictions must free, and what recent ones freed.
@@ -93,7 +93,7 @@ class Explanation(Struct, frozen=True, kw_only=True):
     entries: tuple[RankingEntry, ...]
     between: tuple[str, ...]
     spared: bool = False
-    loss: DiskDecline | None = None
+    decline: DiskDecline | None = None
     steps: tuple[str, ...] = ()
     reclaimed: ReclaimOutcome | None = None
     shortfall: Shortfall | None = None
@@ -127,7 +127,7 @@ def explain_ranking(snapshot: NodeSnapshot, signal: str | None = None) -> Explan
         entries=entries,
         between=tuple(explain_order(rules, subject, entries)),
         spared=stops_only_writer(rules, threshold.signal),
-        loss=find_loss(context.layout, snapshot.state, threshold.signal),
+        decline=find_loss(context.layout, snapshot.state, threshold.signal),
         steps=reclaim.steps_for(rules, context.layout, threshold.signal),
         reclaimed=_find_reclaim_outcome(context, snapshot.state, threshold.signal),
     )

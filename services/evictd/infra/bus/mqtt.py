@@ -145,8 +145,8 @@ class MqttLink:
         """True while the connection is open but the broker is not responding."""
         self.answer_seconds = 0.0
         """The most recent round-trip time to the broker."""
-        if presence is not None and presence.member.worker in (ALL, *WORKERS):
-            self.interested(list_bridge_filters(presence.member))
+        if presence is not None and presence.identity.worker in (ALL, *WORKERS):
+            self.interested(list_bridge_filters(presence.identity))
         router.attach_link(self)
 
     def outgoing(self, topic: str, payload: bytes, *, retain: bool) -> None:
@@ -228,7 +228,7 @@ class MqttLink:
         """
         if self._presence is None:
             return False
-        statuses = await fetch_peer_statuses(self._address, self._presence.member)
+        statuses = await fetch_peer_statuses(self._address, self._presence.identity)
         if not self._has_taken_over:
             self._presence.take_over(statuses)
             self._has_taken_over = True
@@ -253,7 +253,7 @@ class MqttLink:
         if self._presence is None:
             return f"evictd-reader-{uuid4().hex[:12]}", None
         self._presence.connect()
-        identity = self._presence.member
+        identity = self._presence.identity
         return identity.client_id, Will(identity.topic, self._presence.will(), qos=1, retain=True)
 
     async def _receive(self, client: Client) -> None:
@@ -264,7 +264,7 @@ class MqttLink:
         if self._presence is None:
             await receive(client, ReceiveQueue(), handle)
             return
-        identity = self._presence.member
+        identity = self._presence.identity
         bridge = BridgeReconnect(identity, self.outbox, handle, self._router)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(receive, client, ReceiveQueue(identity.node), bridge.take)
@@ -277,7 +277,7 @@ class MqttLink:
 
     async def _run_session(self, client: Client, tasks: anyio.abc.TaskGroup) -> None:
         if self._presence is not None:
-            await subscribe(client, self._presence.member.peer_topics[:1], no_local=False)
+            await subscribe(client, self._presence.identity.peer_topics[:1], no_local=False)
             await self._wait_for_own_status()
         await self._load_snapshot(client, PresenceStatus.INIT)
         await self._announce(client, PresenceStatus.READY)
@@ -305,7 +305,7 @@ class MqttLink:
 
     async def _load_snapshot(self, client: Client, status: str) -> None:
         self._resubscribe.clear()
-        peer_topics = self._presence.member.peer_topics[1:] if self._presence is not None else ()
+        peer_topics = self._presence.identity.peer_topics[1:] if self._presence is not None else ()
         # Requests come last, so that a surplus of them displaces nothing else at the broker.
         filters = sorted(self._filters, key=lambda name: name.endswith(ALL_REQUESTS))
         if all_filters := (*peer_topics, *filters):
@@ -345,7 +345,7 @@ class MqttLink:
         router = self._router
         known = {*router.retained, *router.uncached.sizes}
         known |= {topic.removesuffix("/status") for topic in known & router.own}
-        subscribed = (*presence.member.peer_topics, *filters)
+        subscribed = (*presence.identity.peer_topics, *filters)
         missing = [
             topic
             for topic in known.difference(router.own, self.ledger.received, subscribed)
@@ -371,10 +371,10 @@ class MqttLink:
             return
         log.error(
             "the broker did not deliver this process's own status; check its access list",
-            topic=presence.member.topic,
+            topic=presence.identity.topic,
         )
         raise MqttError(
-            f"the broker did not deliver {presence.member.topic}"
+            f"the broker did not deliver {presence.identity.topic}"
             f" within {SNAPSHOT_TIMEOUT_SECONDS:g} s"
         )
 
@@ -406,7 +406,7 @@ class MqttLink:
         """
         loop = asyncio.get_running_loop()
         filters = (
-            self._presence.member.peer_topics[:1] if self._presence else tuple(self._filters)[:1]
+            self._presence.identity.peer_topics[:1] if self._presence else tuple(self._filters)[:1]
         )
         while filters:
             await anyio.sleep(seconds_until_tick(PING_INTERVAL_SECONDS))
@@ -449,10 +449,10 @@ class MqttLink:
         if self._presence is not None:
             payload = self._presence.encode_status(status)
             await self._publish_status(client, self._presence, payload)
-            self.ledger.confirm(self._presence.member.topic, payload)
+            self.ledger.confirm(self._presence.identity.topic, payload)
 
     async def _publish_status(self, client: Client, presence: Presence, payload: bytes) -> None:
-        topic = presence.member.topic
+        topic = presence.identity.topic
         await client.publish(topic, payload, qos=1, retain=True, timeout=PUBLISH_SECONDS)
 
     async def _shut_down(self, client: Client) -> None:
@@ -465,7 +465,7 @@ class MqttLink:
                 tasks.cancel_scope.cancel()
             # Unsubscribe first: if the broker writes to the closed socket, it treats the connection
             # as lost and publishes the will.
-            peer_topics = self._presence.member.peer_topics if self._presence is not None else ()
+            peer_topics = self._presence.identity.peer_topics if self._presence is not None else ()
             if all_filters := [*peer_topics, *self._filters]:
                 await client.unsubscribe(all_filters, timeout=PUBLISH_SECONDS)
             await self._announce(client, PresenceStatus.DISCONNECTED)

@@ -86,8 +86,8 @@ class ProcessIdentity:
 class Presence:
     """Builds the retained online/offline status messages and the MQTT will of this process."""
 
-    def __init__(self, member: ProcessIdentity, epoch: Epoch) -> None:
-        self.member = member
+    def __init__(self, identity: ProcessIdentity, epoch: Epoch) -> None:
+        self.identity = identity
         self.epoch = epoch
         self.connection = 0
         self.read_statistics: Callable[[], Mapping[str, float]] = dict
@@ -114,10 +114,10 @@ class Presence:
         for status in statuses:
             if status.status in ONLINE_STATUSES and self._is_other_host(status.machine):
                 raise NodeTaken(
-                    f"node {self.member.node!r} is already served by worker "
+                    f"node {self.identity.node!r} is already served by worker "
                     f"{status.worker} on machine {status.machine} (this is machine "
-                    f"{self.member.machine}); rename one of the nodes, or clear "
-                    f"{self.member.topic} if the other machine no longer exists"
+                    f"{self.identity.machine}); rename one of the nodes, or clear "
+                    f"{self.identity.topic} if the other machine no longer exists"
                 )
             self.epoch.raise_above(status.epoch)
 
@@ -145,33 +145,33 @@ class Presence:
         A takeover comes from a newer process with the same node and role. A stale status on this
         process's own topic must be overwritten.
         """
-        is_own_topic = topic == self.member.topic
+        is_own_topic = topic == self.identity.topic
         if is_own_topic and payload in self._echoes:
             return StatusVerdict.ECHO
-        status = self.member.read(payload)
+        status = self.identity.read(payload)
         if status is not None and status.epoch > self.epoch.epoch:
             return StatusVerdict.REPLACED
         return StatusVerdict.OVERWRITE if is_own_topic else StatusVerdict.OTHER
 
     def is_own_status(self, payload: bytes) -> bool:
         """Return whether this process wrote a status, also as an earlier connection's will."""
-        status = self.member.read(payload)
+        status = self.identity.read(payload)
         return status is not None and status.epoch == self.epoch.epoch
 
     def _is_other_host(self, machine: str) -> bool:
-        return bool(machine and self.member.machine) and machine != self.member.machine
+        return bool(machine and self.identity.machine) and machine != self.identity.machine
 
     def _encode(self, status: str) -> bytes:
         return msgspec.json.encode(
             WorkerStatus(
-                worker=self.member.worker,
+                worker=self.identity.worker,
                 status=status,
                 epoch=self.epoch.epoch,
                 connection=self.connection,
-                version=self.member.version,
-                machine=self.member.machine,
-                start_time=self.member.start_time,
-                serves=self.member.serves,
+                version=self.identity.version,
+                machine=self.identity.machine,
+                start_time=self.identity.start_time,
+                serves=self.identity.serves,
                 message=self.message,
                 lag={**self.read_statistics(), "lists": self._snapshot_count},
                 file_holds=None if status == PresenceStatus.LOST else self.file_holds,

@@ -217,7 +217,7 @@ class Intake:
         if parsed is None:
             self._handle_external(topic, payload, listed=listed)
             return
-        if self._presence is not None and topic in self._presence.member.peer_topics:
+        if self._presence is not None and topic in self._presence.identity.peer_topics:
             self._handle_status(self._presence, topic, payload, listed=listed)
             return
         self._ledger.record_received(topic, payload)
@@ -240,7 +240,7 @@ class Intake:
 
         Clears topics deleted in the meantime, republishes owned topics and notifies the listeners.
         """
-        own_status = () if self._presence is None else (self._presence.member.topic,)
+        own_status = () if self._presence is None else (self._presence.identity.topic,)
         if self._authoritative is None:
             owned = (topic for topic in self._router.own if topic in self._router.retained)
             self._authoritative = self._ledger.is_authoritative((*own_status, *filters), owned)
@@ -286,7 +286,7 @@ class Intake:
         """
         if self._presence is None or parsed.kind is topics.OBSERVATION:
             return False
-        identity = self._presence.member
+        identity = self._presence.identity
         return parsed.node == identity.node and parsed.kind.writer in identity.roles
 
     def _forward(
@@ -301,7 +301,7 @@ class Intake:
     def _handle_status(
         self, presence: Presence, topic: str, payload: bytes, *, listed: bool
     ) -> None:
-        if listed or topic != presence.member.topic:  # Echoes cannot reveal data loss.
+        if listed or topic != presence.identity.topic:  # Echoes cannot reveal data loss.
             self._ledger.record_received(topic, payload)
         verdict = presence.classify(topic, payload)
         if verdict is StatusVerdict.REPLACED:
@@ -311,7 +311,7 @@ class Intake:
         elif verdict is not StatusVerdict.OVERWRITE:
             delivery = Delivery(topic=topic, payload=payload, listed=listed)
             self._router.incoming(delivery, retain=True)
-        if topic == presence.member.topic and presence.is_own_status(payload):
+        if topic == presence.identity.topic and presence.is_own_status(payload):
             self.own_status_seen.set()
         if payload == self.marker:
             self.complete.set()
@@ -350,7 +350,7 @@ class Intake:
         loop.call_at(at, self._republish, topic)
 
     def _republish(self, topic: str) -> None:
-        if self._presence is not None and topic == self._presence.member.topic:
+        if self._presence is not None and topic == self._presence.identity.topic:
             self.status_outdated.set()
         elif topic in self._router.own:
             self._outbox.put(topic, self._router.retained.get(topic, b""), retain=True)

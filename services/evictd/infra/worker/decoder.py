@@ -105,7 +105,7 @@ class DecodedMessage:
     subscribing.
     """
 
-    place: ParsedTopic[Any]
+    parsed_topic: ParsedTopic[Any]
     message: Any
     listed: bool
     is_shorthand: bool = False
@@ -147,7 +147,7 @@ class MessageDecoder:
         if parsed_topic is None:
             return None
         if not delivery.payload:
-            return DecodedMessage(place=parsed_topic, message=None, listed=delivery.listed)
+            return DecodedMessage(parsed_topic=parsed_topic, message=None, listed=delivery.listed)
         decoded = self._decode(parsed_topic, delivery)
         if decoded.problems:
             self.reject(parsed_topic, delivery, decoded.problems)
@@ -159,7 +159,7 @@ class MessageDecoder:
         ):
             return None
         return DecodedMessage(
-            place=parsed_topic,
+            parsed_topic=parsed_topic,
             message=message,
             listed=delivery.listed,
             is_shorthand=decoded.is_shorthand,

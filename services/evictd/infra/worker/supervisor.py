@@ -141,8 +141,8 @@ class Process:
     node: str
     address: Address | None
     rules: Callable[[str], Rules | None]
-    state_folder: Path
-    runtime_folder: Path | None = None
+    state_directory: Path
+    runtime_directory: Path | None = None
     serves: tuple[str, ...] = ()
     """Glob patterns of additional nodes to serve. If empty, only the local node is
     subscribed to.
@@ -181,7 +181,7 @@ async def run_workers(
         journals: dict[Role, SqliteJournal[Any, Any]] = {
             spec.role: await stack.enter_async_context(
                 SqliteJournal(
-                    process.state_folder / f"{spec.role}.journal", spec.state, spec.effects
+                    process.state_directory / f"{spec.role}.journal", spec.state, spec.effects
                 )
             )
             for spec in specs
@@ -214,7 +214,7 @@ class _Supervisor:
             else Router()
         )
         self._inboxes = {spec.role.value: Inbox[Any](clock) for spec in specs}
-        self._liveness = Liveness(process.runtime_folder, self._inboxes, clock)
+        self._liveness = Liveness(process.runtime_directory, self._inboxes, clock)
         self._notifier = SystemdNotifier()
         self._presence = Presence(self._build_identity(), self._epoch)
         self._link = self._make_link()

@@ -261,7 +261,7 @@ class DefaultResponder:
         decoded = self.decoder.open(delivery)
         if decoded is None:
             return
-        kind = decoded.place.kind
+        kind = decoded.parsed_topic.kind
         if kind is topics.EVICTION:
             self._assign(decoded)
         elif kind is topics.OBSERVATION:
@@ -290,7 +290,7 @@ class DefaultResponder:
             self._context.inbox.feed(key, Assigned(eviction=None))
 
     def _assign(self, decoded: DecodedMessage) -> None:
-        names = decoded.place.names
+        names = decoded.parsed_topic.names
         key = f"{names['namespace']}/{names['name']}"
         eviction: Eviction | None = decoded.message
         if eviction is None:
@@ -324,7 +324,7 @@ class DefaultResponder:
                 self.order_tasks.restorer.observe(observation, self._tasks)
 
     def _receive_order(self, decoded: DecodedMessage) -> None:
-        name, order = decoded.place.names["name"], decoded.message
+        name, order = decoded.parsed_topic.names["name"], decoded.message
         self._retained_orders.pop(name, None)
         if decoded.listed and order is not None:
             self._retained_orders[name] = order
