@@ -57,9 +57,16 @@ def observation_age_seconds(cache: Cache, node: str, now: datetime) -> float | N
 
 
 def list_protecting_workers(cache: Cache, node: str) -> list[WorkerStatus]:
-    """Return the statuses of the workers on which a node's evictions depend."""
-    statuses = (entry.message for entry in cache.objects(topics.WORKER, node))
-    return [status for status in statuses if status.worker != Role.GATEWAY]
+    """Return the statuses of the workers on which a node's evictions depend.
+
+    A switch between one process and separate workers leaves the former's last statuses on the
+    broker. They are omitted while all roles are online.
+    """
+    cached = (entry.message for entry in cache.objects(topics.WORKER, node))
+    statuses = [status for status in cached if status.worker != Role.GATEWAY]
+    online = [status for status in statuses if status.status in ONLINE_STATUSES]
+    workers = {status.worker for status in online}
+    return online if ALL in workers or workers.issuperset(REQUIRED_ROLES) else statuses
 
 
 def find_offline_roles(cache: Cache, node: str) -> list[Role]:
