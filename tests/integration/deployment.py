@@ -92,12 +92,22 @@ class Deployment(WorkerProcesses):
 
     @contextmanager
     def running(self, *workers: str) -> Iterator[Deployment]:
-        """Start the workers (or `up`), wait until all are ready, and shut down cleanly on exit."""
-        with self.started(*workers):
+        """Start the workers (or `up`), wait until all are ready, and shut down cleanly on exit.
+
+        A retained observation is not evaluated. A collector that will not sample again in time
+        therefore starts last.
+        """
+        is_idle = self.settings.get("sources", {}).get("intervalSeconds", 0) > TIMEOUT_SECONDS
+        last = ["collector"] if is_idle and "collector" in workers else []
+        first = [worker for worker in workers if worker not in last]
+        with self.started(*first):
             self.subscriber = Subscriber(self.subscribe_command, self.environment)
             with closing(self.subscriber):
                 self.await_subscribed()
-                for worker in workers:
+                for worker in first:
+                    self.await_ready(worker)
+                for worker in last:
+                    self.start(worker)
                     self.await_ready(worker)
                 yield self
 
