@@ -242,3 +242,11 @@ def test_source_failure_is_reported_once_until_it_recovers() -> None:
     assert [effect.event.data["message"] for effect in first] == ["memory cannot be read: odd"]
     assert build({"memory": "odd"}, {"memory": "odder"}, "edge", TIME) == ()
     assert len(build({}, {"memory": "odd"}, "edge", TIME)) == 1
+
+
+@pytest.mark.parametrize(("quiet_samples", "suspects"), [(1, ["web"]), (2, [])])
+def test_exit_seen_just_before_the_kill_counter_is_a_suspect(quiet_samples, suspects):
+    counters, _ = events.detect_oom_kills(OomCounters(), 5, [measured("web", 0), measured("db", 0)])
+    for count in (*[5] * quiet_samples, 6, 6):
+        counters, kill = events.detect_oom_kills(counters, count, [measured("db", 0)])
+    assert [item.name for item in kill.gone] == suspects

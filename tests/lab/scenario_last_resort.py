@@ -74,7 +74,8 @@ def test_kernel_kills_the_steered_cause_instead_of_the_largest(host, tmp_path, w
         assert raised["subject"] == name
         assert f"{name} grew from" in raised["data"]["message"]
         assert not node.subscriber.events("EvictionRequested")
-        assert any(name in kill["data"]["message"] for kill in node.subscriber.events("SystemOOM"))
+        # The kernel counts the kills of the whole machine, so other tests may cause events too.
+        node.until("the kill names it", lambda: name in str(node.subscriber.events("SystemOOM")))
 
 
 @pytest.mark.parametrize(("where", "separate"), [("host", True), ("unlisted", False)])

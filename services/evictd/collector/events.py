@@ -42,6 +42,8 @@ class OomCounters(Struct, frozen=True, kw_only=True):
     host: int | None = None
     groups: dict[str, int] = {}
     pods: tuple[Pod, ...] = ()
+    exited: tuple[Pod, ...] = ()
+    """Those that the sample no longer listed. It may have read the host's counter too early."""
     unexplained: bool = False
     """True if the host's counter rose but no workload's did; the workload readings may be late."""
 
@@ -69,15 +71,16 @@ def detect_oom_kills(
     """
     groups = {item.pod.uid: item.kill_count for item in measured if item.kill_count is not None}
     pods = tuple(item.pod for item in measured)
+    present = {pod.uid for pod in pods}
+    exited = tuple(pod for pod in before.pods if pod.uid not in present)
     if before.host is None or host is None or host <= before.host:
         known = {uid: before.groups.get(uid, count) for uid, count in groups.items()}
         latest = host if host is not None else before.host
-        return OomCounters(host=latest, groups=known, pods=pods), None
+        return OomCounters(host=latest, groups=known, pods=pods, exited=exited), None
     victims = tuple(pod for pod in pods if groups.get(pod.uid, 0) > before.groups.get(pod.uid, 0))
-    present = {pod.uid for pod in pods}
-    gone = () if victims else tuple(pod for pod in before.pods if pod.uid not in present)
-    if not (victims or gone or before.unexplained):
+    if not (victims or exited or before.unexplained):
         return structs.replace(before, unexplained=True), None
+    gone = () if victims else exited or before.exited
     kill = OomKill(count=host - before.host, total=host, victims=victims, gone=gone)
     return OomCounters(host=host, groups=groups, pods=pods), kill
 
