@@ -226,7 +226,6 @@ def test_nothing_is_evicted_if_only_a_blocked_pod_would_help(node: Node) -> None
         release.report(path, "heartbeatTime", pointOfNoReturn=True)
         release.kubectl("delete", "evreq/committed")
     release.wait_for(path, "Withdrawn")
-    release.report(path, "completionTime", pointOfNoReturn=True)
     release.remove_pod("committed")
     release.wait_for(path, "PodDeleted")
 
