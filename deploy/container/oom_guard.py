@@ -9,22 +9,26 @@ exec, whose failure is harmless. The exec runs in this program's own container, 
 host's PID namespace, so no other container gains privileges. It also lifts RLIMIT_MEMLOCK, which
 needs the same capability, so that unprivileged workers can lock their memory.
 
-To keep the process small, it speaks HTTP/1.0 itself: `http.client` and `logging` would add 4 MiB.
+Only the standard library is imported, to keep the process small.
 """
 
+import http.client
 import json
+import logging
 import signal
 import socket
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any
 from urllib.parse import urlencode
 
 PROJECT_LABEL = "com.docker.compose.project"
 REQUEST_TIMEOUT_SECONDS = 30.0
 SCRIPT = 'prlimit --memlock=unlimited --pid "$3"; echo "$1" > "$2"'
+
+log = logging.getLogger("oom-guard")
 
 
 class EngineError(Exception):
@@ -62,16 +66,17 @@ class OomGuard:
             container = self._call(f"/containers/{container_id}/json")
             self._protect_process(str(container["State"]["Pid"]))
         except (FileNotFoundError, ProcessLookupError):
-            pass  # The container has already exited.
+            log.debug("%s has already exited", container_id)
         except EngineError as error:
-            self._report(f"the services run without OOM protection; the engine refused: {error}")
+            outcome = f"the services run without OOM protection; the engine refused: {error}"
+            self._report(logging.WARNING, outcome)
         else:
-            self._report(f"the services have oom_score_adj {self._score}")
+            self._report(logging.INFO, f"the services have oom_score_adj {self._score}")
 
-    def _report(self, outcome: str) -> None:
+    def _report(self, level: int, outcome: str) -> None:
         """Log an outcome once, since it is normally the same for every service."""
         if outcome != self._outcome:
-            sys.stderr.write(f"{outcome}\n")
+            log.log(level, "%s", outcome)
         self._outcome = outcome
 
     def _protect_process(self, pid: str) -> None:
@@ -109,25 +114,20 @@ class OomGuard:
     @contextmanager
     def _request(
         self, path: str, body: object = None, timeout: float | None = REQUEST_TIMEOUT_SECONDS
-    ) -> Iterator[BinaryIO]:
-        """Yield the response's body. In HTTP/1.0 it has no chunks and ends with the connection."""
-        content = "" if body is None else json.dumps(body)
-        request = (
-            f"{'GET' if body is None else 'POST'} {path} HTTP/1.0\r\nHost: engine\r\n"
-            f"Content-Type: application/json\r\nContent-Length: {len(content)}\r\n\r\n{content}"
-        )
-        with socket.socket(socket.AF_UNIX) as connection, connection.makefile("rb") as response:
-            connection.settimeout(timeout)
-            connection.connect(str(self._engine_socket))
-            connection.sendall(request.encode())
-            status = response.readline().partition(b" ")[2]
-            if not status:
-                raise ConnectionError("the connection was closed without a response")
-            while response.readline().strip():
-                pass
-            if not status.startswith(b"2"):
-                raise EngineError(response.read().decode(errors="replace").strip())
-            yield response
+    ) -> Iterator[http.client.HTTPResponse]:
+        with closing(http.client.HTTPConnection("engine")) as connection:
+            connection.sock = socket.socket(socket.AF_UNIX)
+            connection.sock.settimeout(timeout)
+            connection.sock.connect(str(self._engine_socket))
+            if body is None:
+                connection.request("GET", path)
+            else:
+                headers = {"Content-Type": "application/json"}
+                connection.request("POST", path, json.dumps(body), headers)
+            with connection.getresponse() as response:
+                if response.status >= http.HTTPStatus.BAD_REQUEST:
+                    raise EngineError(response.read().decode(errors="replace").strip())
+                yield response
 
 
 def _encode_filters(**filters: list[str]) -> str:
@@ -142,11 +142,12 @@ def read_score(file: Path) -> int:
 
 def main() -> None:
     """Run until the engine connection is lost; the restart policy then reconnects."""
+    logging.basicConfig(level=logging.INFO, format="%(message)s")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     engine_socket = Path("/var/run/docker.sock")
     try:
         OomGuard(engine_socket, Path("/proc"), socket.gethostname(), int(sys.argv[1])).run()
-    except (OSError, ValueError, EngineError) as error:
+    except (OSError, http.client.HTTPException, EngineError) as error:
         sys.exit(f"cannot use the container engine: {error}; check DOCKER_SOCKET")
 
 

@@ -1,11 +1,9 @@
-"""Code and data that a worker does not need stay out of its memory, but remain usable."""
+"""Code that a worker does not need stays out of its memory, but remains usable."""
 
 import subprocess
 import sys
 from importlib.metadata import version
 from textwrap import dedent
-
-import pytest
 
 
 def run(program: str) -> list[str]:
@@ -23,16 +21,6 @@ def test_deferred_module_is_loaded_on_first_use() -> None:
             print(Request is urllib.request.Request, "http.client" in sys.modules)
     """
     assert run(program) == ["False", "edge", "True", "True"]
-
-
-@pytest.mark.parametrize("for_https", [False, True])
-def test_ca_bundle_is_loaded_only_for_https(for_https: bool) -> None:
-    program = f"""
-        import_aiohttp(for_https={for_https})
-        from aiohttp.connector import _SSL_CONTEXT_VERIFIED as context
-        print(bool(context.get_ca_certs()), context.verify_mode.name, "SSL_CERT_FILE" in os.environ)
-    """
-    assert run(program) == [str(for_https), "CERT_REQUIRED", "False"]
 
 
 def test_child_process_leaves_no_imports_but_passes_errors_on() -> None:

@@ -87,10 +87,10 @@ def test_protects_running_and_restarted_services_with_their_children(engine: Moc
     assert calls == [f"--memlock=unlimited --pid {pid}" for pid in (20, 21, 30)]
 
 
-def test_reports_a_refusal_once(engine: MockEngine, capsys: pytest.CaptureFixture[str]) -> None:
+def test_reports_a_refusal_once(engine: MockEngine, caplog: pytest.LogCaptureFixture) -> None:
     engine.permits_privileges = False
     assert engine.run_guard(-900) == [0] * 3
-    assert capsys.readouterr().err.count("unable to apply caps") == 1
+    assert len([message for message in caplog.messages if "unable to apply caps" in message]) == 1
 
 
 def test_uses_no_privileges_if_the_engine_already_set_the_score(engine: MockEngine) -> None:

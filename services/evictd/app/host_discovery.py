@@ -136,11 +136,6 @@ def engine_address(configuration: Configuration) -> str | None:
     return f"unix://{socket_path}" if exists or docker.enabled else None
 
 
-def needs_https(configuration: Configuration) -> bool:
-    """Return whether a responder or the engine client may send HTTPS requests."""
-    return bool(configuration.responders) or "https:" in (engine_address(configuration) or "")
-
-
 def host_identity() -> str:
     """Return a hash that distinguishes hosts with the same name without exposing the machine ID."""
     texts = ((mounts.try_read_text(path) or "").strip() for path in MACHINE_ID_PATHS)

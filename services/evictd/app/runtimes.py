@@ -9,11 +9,10 @@ from socket import gethostname
 from urllib.parse import urlsplit
 
 from evictd.app.credentials import state_directory_of
-from evictd.app.host_discovery import engine_address, needs_https
+from evictd.app.host_discovery import engine_address
 from evictd.config import is_owned
 from evictd.config.compile import is_loopback
 from evictd.core.host_processes import BROKERS
-from evictd.infra.lazy_imports import import_aiohttp
 from evictd.runtimes import Runtime
 from evictd.runtimes.cgroup.runtime import CgroupPaths, CgroupRuntime
 from evictd.runtimes.settings import SettingsFor, build_settings_lookup, compile_reclaim_settings
@@ -51,7 +50,6 @@ def runtimes(
 def _create_docker_runtime(
     configuration: Configuration, address: str, settings_for: SettingsFor
 ) -> Runtime:
-    import_aiohttp(for_https=needs_https(configuration))
     from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine, image_usage_file
     from evictd.runtimes.systemd import Manager, Systemctl
 

@@ -7,8 +7,6 @@ from typing import Any
 import structlog
 
 from evictd.app.bootstrap import Application
-from evictd.app.host_discovery import needs_https
-from evictd.infra.lazy_imports import import_aiohttp
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.supervisor import WorkerSpec
 from evictd_schemas.topics import Role
@@ -32,7 +30,6 @@ def with_gateway(application: Application) -> Application:
     """Return the application of `evictd up` or `evictd run gateway` with its gateway worker."""
     configuration, standalone = application.configuration, application.worker == Role.GATEWAY
     if configuration.gateway.enabled:
-        import_aiohttp(for_https=needs_https(configuration))
         from evictd.gateway.service import Gateway  # noqa: PLC0415
 
         build = partial(Gateway, live=application.live, standalone=standalone)

@@ -1,4 +1,4 @@
-"""Keep code and data that a worker does not need out of its memory."""
+"""Keep code that a worker does not need out of its memory."""
 
 import os
 import sys
@@ -11,7 +11,6 @@ from types import ModuleType
 
 UNUSED_MODULES = frozenset(("rich", "greenlet"))
 """structlog imports these if they are installed, which takes about 5 MiB per process."""
-CERTIFICATE_FILE_VARIABLE = "SSL_CERT_FILE"
 
 
 @contextmanager
@@ -47,21 +46,6 @@ def defer_import(name: str) -> None:
     package, _, child = name.rpartition(".")
     setattr(import_module(package), child, placeholder)
     sys.modules[name] = placeholder
-
-
-def import_aiohttp(*, for_https: bool) -> None:
-    """Import aiohttp, which reads the system's CA bundle into 1.7 MiB only if `for_https` is set.
-
-    The first call decides for the process. Certificates are verified either way.
-    """
-    if for_https or CERTIFICATE_FILE_VARIABLE in os.environ or "aiohttp" in sys.modules:
-        import_module("aiohttp")
-        return
-    os.environ[CERTIFICATE_FILE_VARIABLE] = os.devnull
-    try:
-        import_module("aiohttp")
-    finally:
-        del os.environ[CERTIFICATE_FILE_VARIABLE]
 
 
 def read_version() -> str:
