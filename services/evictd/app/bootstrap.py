@@ -26,6 +26,7 @@ from evictd.infra.concurrency import in_thread
 from evictd.infra.lazy_imports import read_version
 from evictd.infra.process_protection import name_process, protect_process
 from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.health import report_nothing
 from evictd.infra.worker.supervisor import Process, Worker, WorkerSpec, run_workers
 from evictd.runtimes import Runtime
 from evictd.runtimes.interface import SettingsCache
@@ -75,7 +76,7 @@ class Application:
                 stack.push_async_callback(runtime.close)
                 if isinstance(runtime, SettingsCache):
                     self.live.subscribe(runtime.drop_cached_settings)
-            explain_unready: Callable[[], str] = str
+            explain_unready: Callable[[], str] = report_nothing
             if Role.RESPONDER in self.roles and self.configuration.responders:
                 explain_unready = await stack.enter_async_context(self._run_responders(broker))
             kubernetes = self.configuration.sources.runtimes.kubernetes
@@ -87,7 +88,7 @@ class Application:
                 from evictd.app.kubernetes import serve_custom_resources
 
                 await stack.enter_async_context(serve_custom_resources(self.live, runtimes))
-            process = replace(self._build_process(broker), explain_unready=explain_unready)
+            process = self._build_process(broker, explain_unready)
             if self.reloader is not None:
                 await self.reloader.save()
             await run_workers(process, (*self._build_worker_specs(runtimes), *self.extra_workers))
@@ -117,7 +118,7 @@ class Application:
         rules = self.live.rules_of(self.node)
         return rules.last_resort_exclude if rules.last_resort is LastResort.EVICT else ("*",)
 
-    def _build_process(self, broker: Address) -> Process:
+    def _build_process(self, broker: Address, explain_unready: Callable[[], str]) -> Process:
         return Process(
             node=self.node,
             address=broker,
@@ -125,6 +126,7 @@ class Application:
             rules_by_kind=self.live.rules_for,
             reloader=self.reloader,
             extensions=NodeExtensions(),
+            explain_unready=explain_unready,
             state_directory=ensure_state_directory(self.configuration),
             runtime_directory=ensure_directory(runtime_directory()),
             serves=tuple(served_patterns(self.configuration)),

@@ -23,6 +23,7 @@ from evictd.collector.sources import disk, memory, pids, psi, workloads
 from evictd.collector.sources.allocatable import AllocatableMeter
 from evictd.collector.sources.disk import DiskUsage, FileSystem
 from evictd.collector.sources.workloads import MeasuredWorkload
+from evictd.core.bounded import keep_newest
 from evictd.core.errors import PeerError
 from evictd.core.pods import memory_bytes
 from evictd.core.signals import filesystems
@@ -166,12 +167,12 @@ class TerminationTracker:
         return (*pods, *(pod for name, pod in ended.items() if name not in taken))
 
     def _prune(self, listed: dict[str, Pod], boot_seconds: float) -> None:
-        kept = [
-            (uid, (since, pod))
+        kept = {
+            uid: (since, pod)
             for uid, (since, pod) in self._ended.items()
             if uid not in listed and boot_seconds - since <= ENDED_RETENTION_SECONDS
-        ]
-        self._ended = dict(kept[-ENDED_MAX:])
+        }
+        self._ended = keep_newest(kept, ENDED_MAX)
 
 
 class Sample(Struct, frozen=True, kw_only=True):

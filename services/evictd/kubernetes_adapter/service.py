@@ -183,9 +183,9 @@ class Adapter:
 
     def _withdraw(self, matches: Callable[[str], bool]) -> None:
         """Clear forwarded requests by name, including those that only the controller remembers."""
-        places = [entry.place.names for entry in self._bus.objects(topics.REQUEST)]
-        places += [entry.place.names for entry in self._bus.objects(topics.REQUEST_STATUS)]
-        for names in places:
+        forwarded = [entry.place.names for entry in self._bus.objects(topics.REQUEST)]
+        forwarded += [entry.place.names for entry in self._bus.objects(topics.REQUEST_STATUS)]
+        for names in forwarded:
             if names["name"].startswith(NAME_PREFIX) and matches(names["name"]):
                 self._bus.clear(topics.REQUEST, self._node, **names)
 

@@ -147,8 +147,8 @@ def prune_failures(failures: Failures, now: Now) -> dict[str, Failure]:
 
 def add_victim(victims: Victims, name: str, victim: Victim) -> dict[str, Victim]:
     """Record an evicted pod, so that a quick restart under the same name is detected."""
-    others = [(key, other) for key, other in victims.items() if key != name]
-    return dict([*others, (name, victim)][-NAMES_MAX:])
+    others = {key: other for key, other in victims.items() if key != name}
+    return keep_newest({**others, name: victim}, NAMES_MAX)
 
 
 def detect_external_restarts(

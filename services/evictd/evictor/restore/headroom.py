@@ -12,6 +12,7 @@ from typing import TypeAlias
 from msgspec import Struct
 
 from evictd.core import pods
+from evictd.core.bounded import keep_newest
 from evictd.core.signals.names import (
     ALLOCATABLE_MEMORY_AVAILABLE,
     MEMORY_AVAILABLE,
@@ -118,8 +119,8 @@ def _update_resource(
             baseline = _sample_baseline(pod, resource, proven) or baseline
         if baseline is not None:
             running[pod.uid] = baseline
-    exited = [(uid, baseline) for uid, baseline in baselines.items() if uid not in running]
-    return dict(exited[-EXITED_BASELINES_MAX:]) | running
+    exited = {uid: baseline for uid, baseline in baselines.items() if uid not in running}
+    return keep_newest(exited, EXITED_BASELINES_MAX) | running
 
 
 def _is_warming_up(pod: Pod, observed: datetime) -> bool:

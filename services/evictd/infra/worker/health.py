@@ -38,6 +38,11 @@ WORKER_PROBLEMS_MAX = 5
 """The status message lists at most this many problems per worker."""
 
 
+def report_nothing() -> str:
+    """The readiness check of a process that runs nothing besides its workers."""
+    return ""
+
+
 class Liveness:
     """Measures event loop lag and updates a liveness file for each responsive worker.
 
@@ -212,7 +217,7 @@ class Health:
     workers: Mapping[Role, object]
     link: MqttLink | None
     reloader: Reloader | None = None
-    explain_unready: Callable[[], str] = str
+    explain_unready: Callable[[], str] = report_nothing
 
     def problems(self) -> str:
         """Describe all current problems in one line, which is empty if the process is healthy."""

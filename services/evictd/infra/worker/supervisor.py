@@ -36,7 +36,7 @@ from evictd.infra.reload_requests import Reloader, ReloadRequests
 from evictd.infra.revision_counter import Epoch, first_epoch
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.decoder import MessageDecoder
-from evictd.infra.worker.health import Health, Liveness, SystemdNotifier
+from evictd.infra.worker.health import Health, Liveness, SystemdNotifier, report_nothing
 from evictd.infra.worker.inbox import Inbox
 from evictd.infra.worker.node_ownership import NodeOwnership
 from evictd_schemas import topics
@@ -155,8 +155,8 @@ class Process:
     """
     reloader: Reloader | None = None
     extensions: Extensions = field(default_factory=Extensions)
-    explain_unready: Callable[[], str] = str
-    """Returns what the process lacks outside its workers; empty if nothing."""
+    explain_unready: Callable[[], str] = report_nothing
+    """Returns why a part of the process other than a worker is not ready; empty if all are."""
 
     def scope(self, spec: WorkerSpec) -> str:
         """Return the node segment of a worker's topic filters: the local node's name or `+`."""

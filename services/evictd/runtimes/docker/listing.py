@@ -9,6 +9,7 @@ from pathlib import Path
 import anyio
 from msgspec import Struct, structs
 
+from evictd.core.bounded import keep_newest
 from evictd.core.errors import PeerError
 from evictd.core.formatting import qualified_name
 from evictd.infra.concurrency import RunBlocking
@@ -409,8 +410,8 @@ class ContainerDiscovery:
         for workload in workloads:
             container = by_name[workload.pod.namespace, workload.pod.name]
             listed[workload.reference] = ListedContainer(workload=workload, container=container)
-        ended = [entry for entry in (self.ended | self.listed).items() if entry[0] not in listed]
-        self.listed, self.ended = listed, dict(ended[-ENDED_MAX:])
+        ended = {pod: item for pod, item in (self.ended | self.listed).items() if pod not in listed}
+        self.listed, self.ended = listed, keep_newest(ended, ENDED_MAX)
 
     def _forget_removed(self, summaries: Iterable[ContainerSummary]) -> None:
         """Drop cached entries for containers that no longer exist."""

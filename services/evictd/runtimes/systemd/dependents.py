@@ -10,6 +10,7 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
+from evictd.core.bounded import keep_newest
 from evictd.core.effects import StartOutcome, StartResult
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.state_file import StateFile
@@ -77,10 +78,10 @@ class DependentsTracker:
         previous = records.get(name, EMPTY_RECORD)
         # On a repeated stop, some dependents are already inactive.
         recorded = previous.names if previous.uid == stop_set.uid else ()
-        others = [(key, entry) for key, entry in records.items() if key != name]
+        others = {key: entry for key, entry in records.items() if key != name}
         entry = StopRecord(uid=stop_set.uid, names=tuple(dict.fromkeys((*recorded, *names))))
         if entry.names or previous.names:  # most stops need not wait for the disk
-            await self._update(dict([*others, (name, entry)][-STOPPED_MAX:]))
+            await self._update(keep_newest({**others, name: entry}, STOPPED_MAX))
 
     async def start_unit(self, name: str) -> StartOutcome:
         """Start a unit, then its dependents. A failed dependent is reported but is not fatal."""
