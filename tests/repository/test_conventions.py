@@ -70,3 +70,20 @@ def test_import_loads_no_runtime_or_test_framework(package):
     probe = f"import sys, {package}; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", probe], text=True).split()
     assert heavy.isdisjoint(loaded)
+
+
+def test_source_imports_only_the_preferred_names(nodes):
+    """Warnings catch the old names of other packages, but the public ones have none."""
+    original = {"Wish", "WishAnswer", "AbsentPod", "Setback", "PassedOver", "Fall", "Term", "Loss"}
+    original |= {"Place", "WISH", "Mirror", "Found", "Ending", "Stage", "staged"}
+    assert not [
+        f"{path}: {alias.name}"
+        for path, node in nodes
+        if isinstance(node, ast.ImportFrom) and path.startswith("services/")
+        for alias in node.names
+        if alias.name in original
+    ]
+
+
+def test_no_module_is_named_after_two_subjects(nodes):
+    assert not {path for path, _ in nodes if "_and_" in path}

@@ -1,0 +1,99 @@
+"""Upgrade a Compose installation of the previous release, as the changelog describes.
+
+The checkout needs its Git history, and only committed changes are tested.
+"""
+
+import subprocess
+from dataclasses import replace
+
+import pytest
+import yaml
+from tests.lab.compose_stack import FULL, ROOT, ComposeStack, build_stack
+from tests.lab.conftest import (  # noqa: F401  # for the fixture
+    ENGINE_SCRIPT,
+    PREPARATION_SECONDS,
+    docker_engine,
+    run_builder,
+)
+from tests.lab.test_compose_acceptance import (
+    host_observation,
+    run_cli,
+    running_workloads,
+    start_workload,
+    wait_until_observed,
+)
+
+pytestmark = pytest.mark.timeout(1800)
+
+RELEASE = "dfc5592"
+RELEASED_IMAGE = "evictd:released"
+COMMENT = "# written by the operator"
+LEAK = "import time; held = b'x' * (250 << 20); time.sleep(600)"
+
+
+def install_release(current, checkout):
+    """Check out the release, and give the engine its image."""
+    subprocess.run(["git", "clone", "-q", ROOT, checkout], check=True)
+    subprocess.run(["git", "-C", checkout, "reset", "-q", "--hard", RELEASE], check=True)
+    variables, archive = {"EVICTD_IMAGE": RELEASED_IMAGE}, checkout.with_suffix(".tar")
+    with run_builder() as builder:
+        files = (*FULL, "tests/lab/engine/compose.build.yml")
+        build = ComposeStack(engine=builder, variables=variables, files=files, checkout=checkout)
+        build.compose("build", seconds=PREPARATION_SECONDS)
+        builder.docker("save", f"--output={archive}", RELEASED_IMAGE, seconds=PREPARATION_SECONDS)
+        builder.docker("rmi", RELEASED_IMAGE)
+    current.engine.docker("load", f"--input={archive}", seconds=PREPARATION_SECONDS)
+    return replace(current, checkout=checkout, variables=current.variables | variables)
+
+
+def enable_evictions(stack):
+    run_cli(stack, "init", "deploy/evictd.yaml", "--force")
+    file = stack.checkout / "deploy/evictd.yaml"
+    settings = yaml.safe_load(file.read_text()) | {
+        "mode": "act",
+        "evictionHard": {"memory.available": "50Mi"},
+        "sources": {"intervalSeconds": 2, "memory": {"cgroup": f"/{stack.engine.cgroup}"}},
+        "workloads": {"db": {"protect": True}, "batch": {"priority": -100}},
+    }
+    file.write_text(f"{COMMENT}\n{yaml.safe_dump(settings)}")
+    stack.compose("restart")
+    stack.wait_until_healthy()
+
+
+def test_upgrade_keeps_settings_and_records_and_survives_a_typo(docker_engine, tmp_path):  # noqa: F811
+    built = build_stack(docker_engine)
+    released = install_release(built, tmp_path / "checkout")
+    current = replace(built, checkout=released.checkout)
+    tracked, local = (current.checkout / f"deploy/evictd{part}.yaml" for part in ("", ".local"))
+    for name in ("db", "batch"):
+        start_workload(released, name)
+    with released.up():
+        enable_evictions(released)
+        wait_until_observed(released, "batch")
+        run_cli(released, "request", "batch", "--wait")
+
+        subprocess.run(["git", "-C", current.checkout, "pull", "-q", "--ff-only"], check=True)
+        tracked.write_text(tracked.read_text() + "lastResort: none\n")
+        current.compose("up", "-d", "--no-build")
+        current.wait_until_healthy()
+        assert "batch" in run_cli(current, "history")
+
+        start_workload(current, "leak")
+        wait_until_observed(current, "leak")
+        run_cli(current, "init", "deploy/evictd.local.yaml", "--update")
+        before, after = (yaml.safe_load(file.read_text()) for file in (tracked, local))
+        assert before["workloads"].items() < after["workloads"].items()
+        assert after | {"workloads": None} == before | {"workloads": None}
+        assert COMMENT in local.read_text()
+        available = host_observation(current)["signals"]["memory.available"]["available"]
+        local.write_text(local.read_text().replace("50Mi", str(available - (100 << 20))))
+        assert "leak" in run_cli(current, "reload")
+
+        local.write_text(local.read_text().replace("priority: -100", "priorty: -100"))
+        refused = current.attempt(*current.command, "run", "--rm", "-T", "cli", "reload")
+        assert (refused.returncode, "priorty" in refused.stderr) == (3, True)
+        current.engine.docker("exec", "--detach", "leak", "python3", "-c", LEAK)
+        current.until("the leak is stopped", lambda: running_workloads(current) == {"db"})
+        current.until("it is recorded", lambda: "leak" in run_cli(current, "history"))
+        run_cli(current, "restore", "batch", "--force")
+        assert "batch" in running_workloads(current)
