@@ -44,7 +44,7 @@ nav:
       - Commands: commands.md
       - Operations: operations.md
       - Gateway: gateway.md
-      - MQTT protocol: protocol.md
+      - Protocol: protocol.md
       - Python API: python-api.md
       - Brokers: brokers.md
       - Kubelet files: kubelet-files.md
