@@ -36,6 +36,10 @@ async def test_only_changed_cgroups_are_read(
     monkeypatch.setattr(cgroup_runtime, "RESYNC_SECONDS", 3600.0)
     bench = CgroupBench(capped_cgroup)
     runtime, executor = bench.runtime, RuntimeExecutor([bench.runtime])
+
+    async def is_web_unlisted() -> bool:
+        return await listed(runtime, "web") is None
+
     async with watching(runtime):
         await running(bench, "idle")
         web = await running(bench, "web")
@@ -47,7 +51,7 @@ async def test_only_changed_cgroups_are_read(
             assert limited.pod.limits == {"memory": 32 * MIB}
             assert await executor.look_up(web.reference, None) == limited.pod
             assert (await executor.stop(web.reference, 5)).ended
-            assert await listed(runtime, "web") is None
+            await until(is_web_unlisted)  # the kernel's event follows the empty `cgroup.procs`
         assert {call.args[1] for call in reads.call_args_list} == {"web"}
     await in_thread(bench.reap)
 

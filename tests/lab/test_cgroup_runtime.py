@@ -8,11 +8,13 @@ import subprocess
 import threading
 import time
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import anyio
 import pytest
+from tests.lab.conftest import until
 from tests.runtimes.runtime_contract import RuntimeContract, killed_after, listed, running
 
 from evictd.core.effects import StopResult
@@ -59,9 +61,12 @@ class CgroupBench:
     async def start(self, name: str, *, deaf: bool = False, protected: bool = False) -> None:
         if protected:
             self.protected.add(name)
-        await anyio.to_thread.run_sync(
+        process = await anyio.to_thread.run_sync(
             self.begin, name, IGNORES_SIGTERM if deaf else EXITS_ON_SIGTERM
         )
+        # The runtime lists the workload as soon as it has joined the first hierarchy.
+        last = self.parent.directories[-1] / name / "cgroup.procs"
+        await anyio.to_thread.run_sync(until, lambda: str(process.pid) in last.read_text().split())
 
     async def end(self, name: str) -> None:
         await anyio.to_thread.run_sync(self.finish, name)
@@ -87,7 +92,8 @@ class CgroupBench:
         for directory in self.parent.directories:
             for listing in (directory / name).glob("cgroup.procs"):
                 for number in listing.read_text().split():
-                    os.kill(int(number), signal.SIGKILL)
+                    with suppress(ProcessLookupError):  # an orphaned `sleep` can end by itself
+                        os.kill(int(number), signal.SIGKILL)
 
     def reap(self) -> None:
         """Kill and reap all started processes."""

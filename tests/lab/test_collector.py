@@ -306,9 +306,10 @@ async def test_oom_event_names_its_victim(capped_cgroup: Any, start: Start) -> N
     async with collecting(cgroup_sources(capped_cgroup.name), (runtime,)) as watcher:
         await eventually(lambda: watcher.pod("web"))
         await in_thread(lambda: release(hog))
-        await eventually(lambda: watcher.events)
+        # OOM kills elsewhere on the host cause events too, but those have no victims.
+        await eventually(lambda: any(event.data.get("victims") for event in watcher.events))
     await runtime.close()
-    event = watcher.events[0]
+    event = next(event for event in watcher.events if event.data.get("victims"))
     assert event.data["reason"] == "SystemOOM"
     assert event.subject == f"{capped_cgroup.name}/web"
 

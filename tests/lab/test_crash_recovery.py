@@ -13,8 +13,8 @@ from tests.lab.workloads import MemoryLoad, workloads
 GRACE_SECONDS = 9
 """Shorter than both runtimes' defaults, which `hardRequesters` permits."""
 MIDDLE_SECONDS = 5
-SLACK_SECONDS = 4
-"""Time allowed after the grace period and the restart; too short for a second grace period."""
+RESUME_SECONDS = GRACE_SECONDS - 2
+"""Time allowed after the restart; too short for a second grace period."""
 IGNORES_SIGTERM = "trap '' TERM; while :; do sleep 0.1; done"
 
 
@@ -31,6 +31,7 @@ def settings(runtimes: dict[str, Any]) -> dict[str, Any]:
 def assert_evicted_once(node: Node, names: Sequence[str], killed: str) -> None:
     """Kill and restart a worker mid-eviction; each workload must be evicted once and on time."""
     pods = [wait_for_pod(node, name) for name in names]
+    requested = time.monotonic()
     for pod in pods:
         node.publish(*request(pod, gracePeriodSeconds=GRACE_SECONDS))
     node.until(
@@ -42,12 +43,12 @@ def assert_evicted_once(node: Node, names: Sequence[str], killed: str) -> None:
     node.kill(killed)
     node.start(killed)
     node.until("the worker has restarted", lambda: status(node, killed)["epoch"] > epoch, 30)
-    due = max(began + GRACE_SECONDS, time.monotonic()) + SLACK_SECONDS
-    rest_seconds = due - time.monotonic()
     node.until(
-        "all workloads are evicted", lambda: all(evictions(node, pod) for pod in pods), rest_seconds
+        "all workloads are evicted",
+        lambda: all(evictions(node, pod) for pod in pods),
+        RESUME_SECONDS,
     )
-    assert time.monotonic() - began >= GRACE_SECONDS - 2
+    assert time.monotonic() - requested >= GRACE_SECONDS - 1
     node.wait_for_observations()
     for pod in pods:
         (evicted,) = evictions(node, pod)

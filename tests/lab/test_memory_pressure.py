@@ -106,5 +106,6 @@ def test_growing_workload_that_ignores_sigterm_is_killed_before_oom(
         allocate_until_eviction(node, running)
         (evicted,) = node.subscriber.events("Evicted")
         assert evicted["data"]["pod"]["name"] == "greedy"
+        node.until("greedy has exited", lambda: not running["greedy"].is_running)
         assert not node.subscriber.oom_victims()
         assert [name for name, workload in running.items() if not workload.is_running] == ["greedy"]

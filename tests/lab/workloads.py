@@ -29,12 +29,14 @@ if cache:
     with open(cache, "rb") as file:
         while file.read(1 << 20):
             pass
-held, began = [], time.monotonic()
-for mib in range(4, peak_mib + 1, 4):
+held, due = [], time.monotonic()
+for _ in range(4, peak_mib + 1, 4):
     piece = mmap.mmap(-1, 4 << 20, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS)
     piece.write(b"x" * (4 << 20))
     held.append(piece)
-    time.sleep(max(0.0, began + mib / mib_per_second - time.monotonic()))
+    now = time.monotonic()
+    due = max(due + 4 / mib_per_second, now)  # catching up after a stall would exceed the rate
+    time.sleep(due - now)
 while True:
     time.sleep(60)
 """
