@@ -9,13 +9,23 @@ from typing import Any
 
 import pytest
 from tests.lab.node import Node
-from tests.lab.projects import Compose, act_mode_settings, compose_project, service
+from tests.lab.projects import (
+    HOLD,
+    WAIT_FOR_RELEASE,
+    Compose,
+    act_mode_settings,
+    compose_project,
+    first_exit_code,
+    release,
+    service,
+    wait_for_allocation,
+)
 
 THRESHOLD_MIB = 800
 GRACE_SECONDS = 10
 """Docker's default stop timeout."""
 PROJECT = "shop"
-LEAK = """
+LEAK = f"""{WAIT_FOR_RELEASE}
 import signal, time
 signal.signal(signal.SIGTERM, signal.SIG_IGN)
 held = []
@@ -30,7 +40,13 @@ while True:
 def project(docker_engine: Any, tmp_path: Path) -> Iterator[Compose]:
     """Define a Compose project with a low-priority, a protected and an unlabelled service."""
     services = {
-        "batch": service(docker_engine, 600, restart="always", labels={"evictd.priority": "low"}),
+        "batch": service(
+            docker_engine,
+            600,
+            program=WAIT_FOR_RELEASE + HOLD,
+            restart="always",
+            labels={"evictd.priority": "low"},
+        ),
         "db": service(docker_engine, 200, labels={"evictd.protect": "true"}),
         "web": service(docker_engine, 100),
     }
@@ -44,6 +60,11 @@ def test_labelled_container_is_evicted_despite_restart_always(
     node = Node(directory=tmp_path, settings=act_mode_settings(docker_engine, THRESHOLD_MIB))
     with node.run_single_process():
         project("up", "--detach")
+        # Whichever service grows last is the cause of the pressure.
+        wait_for_allocation(docker_engine, f"{PROJECT}-db-1", 200)
+        wait_for_allocation(docker_engine, f"{PROJECT}-web-1", 100)
+        node.until("all are observed", lambda: all(map(node.pod, ("batch", "db", "web"))))
+        release(docker_engine, f"{PROJECT}-batch-1")
         node.until("a workload is evicted", lambda: node.subscriber.events("Evicted"))
         node.until("memory recovers", lambda: node.available() >= THRESHOLD_MIB << 20)
         node.wait_for_observations()
@@ -51,8 +72,12 @@ def test_labelled_container_is_evicted_despite_restart_always(
         assert evicted["subject"] == f"{PROJECT}/batch"
         assert evicted["data"]["pod"]["name"] == "batch"
         assert not node.subscriber.oom_victims()
-        lines = project("ps", "--all", "--format={{.Service}} {{.State}} {{.ExitCode}}")
-        assert sorted(lines.splitlines()) == ["batch exited 0", "db running 0", "web running 0"]
+        states = ("ps", "--all", "--format={{.Service}} {{.State}}")
+        expected = ["batch exited", "db running", "web running"]
+        node.until(
+            "only batch has exited", lambda: sorted(project(*states).splitlines()) == expected
+        )
+        assert first_exit_code(docker_engine, f"{PROJECT}-batch-1") == 0
 
 
 def test_growing_container_that_ignores_sigterm_is_killed_before_oom(
@@ -66,10 +91,13 @@ def test_growing_container_that_ignores_sigterm_is_killed_before_oom(
                 *("run", "--detach", "--network=none", "--name=leaker"),
                 *("--label=evictd.priority=low", docker_engine.image, "python3", "-c", LEAK),
             )
+            node.until("the workload is observed", lambda: node.pod("leaker"))
+            release(docker_engine, "leaker")
             node.until("the workload is evicted", lambda: node.subscriber.events("Evicted"))
             (evicted,) = node.subscriber.events("Evicted")
             assert evicted["data"]["tookSeconds"] < GRACE_SECONDS - 1
             assert not node.subscriber.oom_victims()
+        docker_engine.docker("wait", "leaker")  # a direct stop ends before the engine notices
         inspected = docker_engine.docker("inspect", "--format={{json .State}}", "leaker")
         state = json.loads(inspected)
         assert (state["Status"], state["ExitCode"], state["OOMKilled"]) == ("exited", 137, False)

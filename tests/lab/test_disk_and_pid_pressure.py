@@ -17,6 +17,8 @@ from typing import Any
 import pytest
 from tests.lab.conftest import CGROUPS, ENGINE_SCRIPT, make_engine
 from tests.lab.node import Node
+from tests.lab.projects import main_process, release
+from tests.worker_processes import until
 
 from evictd.core.orders import HOST_RECLAIM_STEPS, OPT_IN_RECLAIM_STEPS
 from evictd.runtimes.docker import DockerRuntime, Engine
@@ -49,7 +51,8 @@ for number in itertools.count():
 """Creates up to 500 files per second."""
 CHAT = f"head -c 40M /dev/zero | tr '\\0' x | fold -w 1000; echo; echo after; {IDLE}"
 """Logs 40 MiB, then idles."""
-SPAWN = "trap 'exit 0' TERM; while :; do sleep 600 & sleep 0.04; done"
+WAIT_FOR_RELEASE = "until [ -e /released ]; do sleep 0.05; done"
+SPAWN = f"trap 'exit 0' TERM; {WAIT_FOR_RELEASE}; while :; do sleep 600 & sleep 0.04; done"
 
 
 class Machine:
@@ -76,6 +79,12 @@ class Machine:
             *("--volume=/usr:/usr:ro", *arguments, IMAGE, *command),
         )
 
+    def run_idle(self, name: str, mebibytes: int) -> None:
+        """Start a container that writes a file and then idles, and wait for the file."""
+        self.run(name, "sh", "-c", f"head -c {mebibytes}M /dev/zero > /held; {IDLE}")
+        file = Path(f"/proc/{main_process(self.engine, name)}/root/held")
+        until(f"{name} is idle", lambda: file.exists() and file.stat().st_size == mebibytes << 20)
+
     def image(self, mebibytes: int, *tag: str) -> str:
         """Import an image of this size and return its ID. Without a tag it is dangling."""
         self.images += 1
@@ -93,6 +102,10 @@ class Machine:
     def running(self) -> list[str]:
         """Return the names of the running containers."""
         return sorted(self.engine.docker("ps", "--format={{.Names}}").split())
+
+    def wait_until_running(self, *names: str) -> None:
+        """Wait until only these containers run. A direct stop ends before the engine notices."""
+        until(f"only {names} run", lambda: self.running() == sorted(names))
 
     def available_mib(self) -> int:
         stats = os.statvfs(self.disk)
@@ -128,7 +141,7 @@ def machine(small_engine: Any, tmp_path: Path) -> Iterator[Machine]:
     host = Machine(small_engine, tmp_path)
     if not small_engine.docker("image", "ls", "--quiet", IMAGE):
         host.image(0, IMAGE)
-    host.run("web", "sh", "-c", f"head -c 1M /dev/zero > /held; {IDLE}")
+    host.run_idle("web", 1)
     yield host
     host.clear()
 
@@ -250,7 +263,7 @@ def test_only_unreferenced_images_can_be_removed(machine: Machine) -> None:
 
 def test_writer_is_evicted_instead_of_a_larger_idle_workload(machine: Machine) -> None:
     machine.image(4)
-    machine.run("archive", "sh", "-c", f"head -c 48M /dev/urandom > /held; {IDLE}")
+    machine.run_idle("archive", 48)
     with node_on(machine, BYTES).run_single_process() as node:
         machine.run("writer", "python3", "-c", FILL)
         node.until("a workload is evicted", lambda: node.subscriber.events("Evicted"), 40)
@@ -259,7 +272,7 @@ def test_writer_is_evicted_instead_of_a_larger_idle_workload(machine: Machine) -
         (evicted,) = node.subscriber.events("Evicted")
         assert evicted["subject"] == "_/writer"
         assert node.subscriber.events("ReclaimFinished")[-1]["data"]["enough"] is False
-        assert machine.running() == ["archive", "web"]
+        machine.wait_until_running("archive", "web")
         assert left > 0
         same = pytest.approx(left, abs=TOLERANCE_MIB)
         assert machine.available_mib() == same, "growth has ended; nothing is removed"
@@ -288,7 +301,7 @@ def test_only_the_writers_to_a_shared_mount_are_evicted(kind: str, machine: Mach
             machine.run(name, "sh", "-c", record, volume=volume)
         node.until("both are evicted", lambda: len(node.subscriber.events("Evicted")) >= 2, 40)
         node.wait_for_observations()
-        assert machine.running() == ["idle", "reader", "web"]
+        machine.wait_until_running("idle", "reader", "web")
         assert machine.available_mib() > 0
 
 
@@ -316,7 +329,7 @@ def test_inode_pressure_evicts_the_file_creator(machine: Machine) -> None:
         (evicted,) = node.subscriber.events("Evicted")
         assert evicted["subject"] == "_/scatter"
         assert evicted["data"]["signal"] == "nodefs.inodesFree"
-        assert machine.running() == ["web"]
+        machine.wait_until_running("web")
         assert machine.available_mib() > THRESHOLD_MIB
 
 
@@ -328,13 +341,15 @@ def test_pid_pressure_ranks_by_priority_before_process_count(machine: Machine) -
     limit.write_text(str(PIDS_MAX))
     with node_on(machine, {"pid.available": str(PIDS_THRESHOLD)}).run_single_process() as node:
         machine.run("spawner", "sh", "-c", SPAWN, priority="low")
+        node.until("the spawner is observed", lambda: node.pod("spawner"))
+        release(machine.engine, "spawner")
         node.until("a workload is evicted", lambda: node.subscriber.events("Evicted"), 30)
         node.wait_for_observations()
         (evicted,) = node.subscriber.events("Evicted")
         assert evicted["subject"] == "_/spawner"
         order = [row["pod"]["name"] for row in _first_evict_decision(node)["ranking"]]
         assert order == ["spawner", "web", "db"]
-        assert machine.running() == ["db", "web"]
+        machine.wait_until_running("db", "web")
         signal = node.subscriber.newest("observation")["signals"]["pid.available"]
         assert signal["available"] > PIDS_THRESHOLD
 
@@ -352,13 +367,13 @@ def _layer_bytes(node: Node, name: str) -> int:
 
 @pytest.mark.timeout(180, func_only=True)
 def test_writer_is_stopped_when_only_the_engine_can_measure_its_layer(machine: Machine) -> None:
-    machine.run("archive", "sh", "-c", f"head -c 40M /dev/zero > /held; {IDLE}")
+    machine.run_idle("archive", 40)
     unmounted = node_on(machine, BYTES)
     unmounted.settings["sources"]["rootPath"] = str(machine.directory)
     with unmounted.run_single_process() as node:
         slowly = "while :; do head -c 1M /dev/zero >> /filling; sleep 0.4; done"
         machine.run("writer", "sh", "-c", slowly)
         node.until("the writer is evicted", lambda: node.subscriber.events("Evicted"), 50)
-        assert machine.running() == ["archive", "web"]
+        machine.wait_until_running("archive", "web")
         pods = {pod["name"]: pod for pod in node.subscriber.newest("observation")["pods"]}
         assert pods["web"]["diskUsageError"].startswith("inode count unknown")

@@ -6,7 +6,15 @@ from pathlib import Path
 from typing import Any
 
 from tests.lab.node import Node
-from tests.lab.projects import HOLD, act_mode_settings, compose_project, service
+from tests.lab.projects import (
+    HOLD,
+    WAIT_FOR_RELEASE,
+    act_mode_settings,
+    compose_project,
+    release,
+    service,
+    wait_for_allocation,
+)
 
 PROJECT = "ways"
 THRESHOLD_MIB = 1000  # of 1536 for all containers
@@ -51,7 +59,9 @@ def test_group_is_evicted_together_and_skipped_after_external_restart(
     labels = {"evictd.group": "front", "evictd.restore": "never"}
     services = {
         "db": service(docker_engine, 300, labels={**labels, "evictd.priority": "low"}),
-        "web": service(docker_engine, 330, labels=labels, depends_on=["db"]),
+        "web": service(
+            docker_engine, 330, program=WAIT_FOR_RELEASE + HOLD, labels=labels, depends_on=["db"]
+        ),
     }
     node = Node(directory=tmp_path, settings=act_mode_settings(docker_engine, THRESHOLD_MIB))
     with (
@@ -59,17 +69,31 @@ def test_group_is_evicted_together_and_skipped_after_external_restart(
         node.run_single_process(),
     ):
         project("up", "--detach")
+        wait_for_allocation(docker_engine, f"{PROJECT}-db-1", 300)
+        node.until("both are observed", lambda: all(map(node.pod, services)))
+        release(docker_engine, f"{PROJECT}-web-1")
         node.until("both are evicted", lambda: len(node.subscriber.events("Evicted")) == 2, 30)
         subjects = [event["subject"] for event in node.subscriber.events("Evicted")]
         assert subjects == [f"{PROJECT}/web", f"{PROJECT}/db"]
+        # A direct stop ends before the engine notices, and Compose starts only exited containers.
+        docker_engine.docker("wait", f"{PROJECT}-web-1", f"{PROJECT}-db-1")
         project("start")
         node.until("no candidate remains", lambda: node.subscriber.events("NothingLeftToEvict"), 30)
-        decision = node.subscriber.newest("decision")
-        assert {row["verdict"] for row in decision["ranking"]} == {"Failed"}
+        node.until("a Decision skips every workload", lambda: _skipped_ranking(node))
         assert all(
-            "it was restarted externally within" in row["why"] for row in decision["ranking"]
+            "it was restarted externally within" in row["why"] for row in _skipped_ranking(node)
         )
         node.wait_for_observations()
         assert len(node.subscriber.events("Evicted")) == 2
         states = project("ps", "--format={{.Service}} {{.State}}").splitlines()
         assert sorted(states) == ["db running", "web running"]
+
+
+def _skipped_ranking(node: Node) -> list[Any]:
+    """Return the first ranking in which every verdict is `Failed`, or an empty one."""
+    rankings = (
+        message.content.get("ranking", [])
+        for message in node.subscriber.all("decision")
+        if message.content
+    )
+    return next((rows for rows in rankings if {row["verdict"] for row in rows} == {"Failed"}), [])

@@ -14,9 +14,16 @@ from typing import Any
 
 import pytest
 from tests.lab.node import Node
-from tests.lab.projects import Compose, act_mode_settings, compose_project, service
+from tests.lab.projects import (
+    Compose,
+    act_mode_settings,
+    compose_project,
+    main_process,
+    service,
+    wait_for_allocation,
+)
 
-pytestmark = pytest.mark.timeout(120, func_only=True)
+pytestmark = pytest.mark.timeout(240, func_only=True)
 
 PROJECT = "home"
 THRESHOLD_MIB = 400
@@ -24,7 +31,7 @@ CAP_MIB = 1536
 ENGINE_SECONDS = 5
 """The delay that a sample would incur if it waited for the hung engine."""
 STEADY_SECONDS = 4
-"""Lets the services' start-up growth end, and shows that nothing more is evicted."""
+"""Shows that nothing more is evicted."""
 GROW = """
 import signal, sys
 steps = [int(word) for word in sys.argv[1:]]
@@ -46,8 +53,7 @@ class Project:
 
     def process(self, service: str) -> int:
         """Return the service's host PID, which can be signalled while the engine hangs."""
-        number = self.engine.docker("inspect", "--format={{.State.Pid}}", self.container(service))
-        return int(number)
+        return main_process(self.engine, self.container(service))
 
     def container(self, service: str) -> str:
         """Return the name of the service's container."""
@@ -116,13 +122,13 @@ def test_services_are_evicted_by_priority_and_restored_in_dependency_order(
     docker_engine: Any, tmp_path: Path
 ) -> None:
     node = build_node(docker_engine, tmp_path)
-    with (
-        project(docker_engine, tmp_path, SERVICES) as home,
-        node.run_single_process(),
-        ExitStack() as cleanup,
-    ):
-        cleanup.callback(set_capacity, docker_engine, CAP_MIB)
+    with project(docker_engine, tmp_path, SERVICES) as home, ExitStack() as cleanup:
+        # A service that is slow to allocate would otherwise count as the cause of the pressure.
         home.compose("up", "--detach")
+        for name, settings in SERVICES.items():
+            wait_for_allocation(docker_engine, home.container(name), settings["takes"][0])
+        cleanup.enter_context(node.run_single_process())
+        cleanup.callback(set_capacity, docker_engine, CAP_MIB)
         node.until("all are observed", lambda: all(node.pod(name) for name in SERVICES))
         gone: list[str] = []
         capacity_mib = CAP_MIB
@@ -136,7 +142,9 @@ def test_services_are_evicted_by_priority_and_restored_in_dependency_order(
             node.until(f"{step} evicted", partial(has_evicted, node, len(gone)), 20)
             node.until("memory recovers", lambda: node.available() >= THRESHOLD_MIB << 20)
         assert subjects(node, "Evicted") == list(ORDER)
-        assert set(stopped_services(node)) == set(ORDER)
+        node.until("the stops are recorded", lambda: set(stopped_services(node)) == set(ORDER))
+        # A direct stop ends before the engine notices.
+        docker_engine.docker("wait", *map(home.container, ORDER))
         states = home.states()
         assert {name for name, state in states.items() if state == "exited"} == set(ORDER)
         assert {name for name, state in states.items() if state == "running"} == set(
