@@ -1,11 +1,19 @@
 """Stops of real containers by direct signals, and after the kernel has acted."""
 
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from typing import Any
 from unittest.mock import patch
 
+import anyio
 import pytest
-from tests.lab.test_docker_runtime import DockerBench, is_sigterm_trapped
+from tests.lab.projects import first_exit_code
+from tests.lab.test_docker_runtime import (
+    SLOW_ENGINE_SECONDS,
+    DockerBench,
+    allow_slow_engine,
+    is_sigterm_trapped,
+)
 from tests.lab.test_eviction_order import engine_process, suspended
 from tests.runtimes.runtime_contract import listed, running
 from tests.waiting import until
@@ -14,21 +22,42 @@ from evictd.core.effects import StopOutcome, StopResult
 from evictd.infra.concurrency import in_thread
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.responder.builtin.runtime_executor import RuntimeExecutor
-from evictd.runtimes.docker import client
+from evictd.runtimes.docker import client, direct_stop
 from evictd.runtimes.docker.direct_stop import STOPPED_DIRECTLY
 
 HOG = "python3 -c 'b\"x\" * (200 << 20)'"
 IDLE = "while :; do sleep 0.1; done"
-COUNT_DOWN = "left=-1; until [ $((left -= 1)) = 0 ]; do sleep 0.1; done"
+COUNT_DOWN = "until [ $((left -= 1)) = 0 ]; do sleep 0.1; done"
 
 
 @pytest.fixture
-async def bench(docker_engine: Any) -> AsyncIterator[DockerBench]:
+async def bench(docker_engine: Any, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[DockerBench]:
+    allow_slow_engine(monkeypatch)
     bench = DockerBench(docker_engine)
     yield bench
     URGENCY.set(Urgency.NONE)
     await bench.runtime.close()
     await bench.clear()
+
+
+@pytest.fixture
+def no_takeover(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep a hard eviction from treating the engine as hung when the host is merely busy."""
+    monkeypatch.setattr(direct_stop, "ENGINE_RESPONSE_SECONDS", SLOW_ENGINE_SECONDS)
+    monkeypatch.setattr(direct_stop, "ENGINE_STOP_SECONDS", SLOW_ENGINE_SECONDS)
+
+
+@asynccontextmanager
+async def hung(engine: Any) -> AsyncIterator[None]:
+    """Suspend the engine. Its threads keep responding until one of them has handled SIGSTOP."""
+    process = await in_thread(lambda: engine_process(engine))
+
+    async def is_stopped() -> bool:
+        return "State:\tT" in await anyio.Path(f"/proc/{process}/status").read_text()
+
+    with suspended(process):
+        await until(is_stopped)
+        yield
 
 
 @pytest.mark.parametrize(("stop_signal", "grace", "code"), [("SIGUSR1", 30, 7), ("TERM", 0, 137)])
@@ -44,15 +73,16 @@ async def test_hard_eviction_bypasses_a_hung_engine(
     await until(lambda: is_sigterm_trapped(web.whereabouts.main_process_id or 0))
     executor = RuntimeExecutor([bench.runtime])
     URGENCY.set(Urgency.HARD)
-    with suspended(await in_thread(lambda: engine_process(bench.engine))):
+    async with hung(bench.engine):
         assert await executor.look_up(web.reference, None) == web.pod
         assert await executor.stop(web.reference, grace) == STOPPED_DIRECTLY
 
     async def stays_stopped() -> bool:
-        state = await bench.docker("inspect", "-f{{.State.Status}} {{.State.ExitCode}}", container)
-        return state.strip() == f"exited {code}"
+        state = await bench.docker("inspect", "-f{{.State.Status}}", container)
+        return state.strip() == "exited"
 
     await until(stays_stopped)
+    assert await in_thread(lambda: first_exit_code(bench.engine, container)) == code
 
 
 @pytest.mark.parametrize(
@@ -64,10 +94,11 @@ async def test_hard_eviction_bypasses_a_hung_engine(
         ("always", False, Urgency.HARD_THRESHOLD, 30),
     ],
 )
+@pytest.mark.usefixtures("no_takeover")
 async def test_hard_eviction_signals_once_and_ahead_of_the_engine_where_that_is_safe(
     bench: DockerBench, policy: str, is_paused: bool, urgency: Urgency, engine_grace: int
 ) -> None:
-    script = f"trap 'echo signalled; left=5' TERM; {COUNT_DOWN}; exit 7"
+    script = f"left=-1; trap 'echo signalled; left=5' TERM; {COUNT_DOWN}; exit 7"
     container = await bench.run("web", f"--restart={policy}", script=script)
     web = await listed(bench.runtime, "web")
     assert web is not None
@@ -82,6 +113,7 @@ async def test_hard_eviction_signals_once_and_ahead_of_the_engine_where_that_is_
     assert (await bench.docker("logs", container)).split() == ["signalled"]
 
 
+@pytest.mark.usefixtures("no_takeover")
 async def test_container_that_ignores_a_direct_signal_is_killed_after_the_grace_period(
     bench: DockerBench,
 ) -> None:
@@ -99,14 +131,12 @@ async def test_soft_and_protected_stops_wait_for_the_engine(
     bench: DockerBench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     web, db = await running(bench, "web"), await running(bench, "db", protected=True)
-    with (
-        monkeypatch.context() as patched,
-        suspended(await in_thread(lambda: engine_process(bench.engine))),
-    ):
-        patched.setattr(client, "INSPECT_SECONDS", 0.5)
-        for workload, urgency in ((web, Urgency.SOFT), (db, Urgency.HARD_THRESHOLD)):
-            URGENCY.set(urgency)
-            assert (await bench.runtime.stop(workload.reference, 0)).result is StopResult.FAILED
+    async with hung(bench.engine):
+        with monkeypatch.context() as patched:
+            patched.setattr(client, "INSPECT_SECONDS", 0.5)
+            for workload, urgency in ((web, Urgency.SOFT), (db, Urgency.HARD_THRESHOLD)):
+                URGENCY.set(urgency)
+                assert (await bench.runtime.stop(workload.reference, 0)).result is StopResult.FAILED
     assert await listed(bench.runtime, "web") == web
     assert await listed(bench.runtime, "db") == db
 

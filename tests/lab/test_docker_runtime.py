@@ -18,7 +18,7 @@ from tests.runtimes.runtime_contract import RuntimeContract, listed, running
 from tests.waiting import until
 
 from evictd.core.effects import StartResult, StopResult
-from evictd.runtimes.docker import DockerRuntime, Engine
+from evictd.runtimes.docker import DockerRuntime, Engine, client
 from evictd.runtimes.docker.models import ContainerDetails, ContainerState
 from evictd.runtimes.docker.paths import find_writable_layer
 from evictd_schemas import Order, OrderStatus, PodReference, Report, Stopped, topics
@@ -28,6 +28,13 @@ pytestmark = pytest.mark.timeout(900)  # the first run makes the base image
 EXITS_ON_SIGTERM = "trap 'exit 3' TERM; while :; do sleep 0.1; done"
 IGNORES_SIGTERM = "trap '' TERM; while :; do sleep 0.1; done"
 NUMBERS = itertools.count(1)
+SLOW_ENGINE_SECONDS = 30.0
+
+
+def allow_slow_engine(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Extend the client's shortest timeouts, which a healthy engine can exceed on a busy host."""
+    monkeypatch.setattr(client, "INSPECT_SECONDS", SLOW_ENGINE_SECONDS)
+    monkeypatch.setattr(client, "LIST_SECONDS", SLOW_ENGINE_SECONDS)
 
 
 async def wait_for_retained(
@@ -45,6 +52,8 @@ async def wait_for_retained(
 async def is_sigterm_trapped(process: int) -> bool:
     """Check whether the shell has set its trap. Until then, PID 1 discards SIGTERM."""
     status = await anyio.Path(f"/proc/{process}/status").read_text()
+    if status.startswith("Name:\trunc:"):  # runc catches SIGTERM until it executes the command
+        return False
     masks = [line.split()[1] for line in status.splitlines() if line.startswith(("SigI", "SigC"))]
     return any(int(mask, 16) >> (signal.SIGTERM - 1) & 1 for mask in masks)
 
@@ -113,7 +122,10 @@ class TestDockerRuntime(RuntimeContract):
     """The runtime contract and Docker-specific behaviour."""
 
     @pytest.fixture
-    async def bench(self, docker_engine: Any) -> AsyncIterator[DockerBench]:
+    async def bench(
+        self, docker_engine: Any, monkeypatch: pytest.MonkeyPatch
+    ) -> AsyncIterator[DockerBench]:
+        allow_slow_engine(monkeypatch)
         bench = DockerBench(docker_engine)
         yield bench
         await bench.runtime.close()

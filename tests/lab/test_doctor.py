@@ -120,7 +120,7 @@ def test_blocked_endpoints_are_reported_with_their_proxy_variable(
         "sh",
         "-c",
         "i=0; until python3 -c 'import socket; socket.create_connection((\"127.0.0.1\", 2375))'"
-        " 2>/dev/null; do i=$((i + 1)); test $i -lt 100; done",
+        " 2>/dev/null; do i=$((i + 1)); test $i -lt 100 || exit 1; sleep 0.2; done",
     )
     findings = run_doctor(populated_engine, tmp_path, "tcp://127.0.0.1:2375", mode="act")
     endpoints = endpoint_states(findings)

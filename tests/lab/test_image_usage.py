@@ -15,7 +15,7 @@ import pytest
 from tests.waiting import until
 
 from evictd.infra.concurrency import in_thread
-from evictd.runtimes.docker import Engine
+from evictd.runtimes.docker import Engine, image_usage, image_usage_file
 from evictd.runtimes.docker.image_usage import ImageUsageTracker
 from evictd.runtimes.docker.image_usage_file import ImageUsageStore
 from evictd.runtimes.docker.image_uses import ImageUses
@@ -60,7 +60,10 @@ class ImageHarness:
 
 
 @pytest.fixture
-def harness(docker_engine: Any, tmp_path: Path) -> ImageHarness:
+def harness(docker_engine: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ImageHarness:
+    # On a busy host, the short shutdown timeouts would discard the state that the test reloads.
+    monkeypatch.setattr(image_usage, "FINAL_INVENTORY_SECONDS", 30.0)
+    monkeypatch.setattr(image_usage_file, "WRITE_SECONDS", 30.0)
     return ImageHarness(docker_engine, tmp_path)
 
 

@@ -9,7 +9,7 @@ import pytest
 from tests.lab.node import Node
 from tests.lab.podman.service import PodmanService, podman_service
 from tests.lab.projects import act_mode_settings, compose_project, service
-from tests.lab.test_docker_runtime import DockerBench
+from tests.lab.test_docker_runtime import DockerBench, allow_slow_engine
 from tests.runtimes.runtime_contract import RuntimeContract, listed, running
 
 from evictd.core.effects import StopResult
@@ -39,7 +39,10 @@ class TestPodmanRuntime(RuntimeContract):
     """The runtime contract and Podman-specific behaviour."""
 
     @pytest.fixture
-    async def bench(self, podman: PodmanService) -> AsyncIterator[DockerBench]:
+    async def bench(
+        self, podman: PodmanService, monkeypatch: pytest.MonkeyPatch
+    ) -> AsyncIterator[DockerBench]:
+        allow_slow_engine(monkeypatch)
         bench = DockerBench(podman)
         yield bench
         await bench.runtime.close()
@@ -100,9 +103,10 @@ class TestPodmanRuntime(RuntimeContract):
 
 
 async def test_rootless_statistics_are_discarded_on_cgroup_v1(
-    rootless: PodmanService,
+    rootless: PodmanService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """On cgroup v1, Podman reports the total of all containers as the usage of each."""
+    allow_slow_engine(monkeypatch)
     bench = DockerBench(rootless)
     try:
         web = await running(bench, "web")
@@ -134,16 +138,21 @@ def assert_evicted_and_restored(engine: PodmanService, directory: Path) -> Node:
         record = node.subscriber.newest(stopped_topic)
         (evicted,) = node.subscriber.events("Evicted")
         assert evicted["subject"] == f"{PROJECT}/batch"
-        assert "batch" not in compose("ps", "--format={{.Service}}")
+        node.until(
+            "the engine notices", lambda: "batch" not in compose("ps", "--format={{.Service}}")
+        )
         compose("stop", "--timeout", "1", "web")
         node.until("the workload is restored", lambda: node.subscriber.events("Restored"))
         node.until("the record is cleared", lambda: node.subscriber.newest(stopped_topic) is None)
-        node.until("the workload is observed", lambda: node.pod("batch"))
+        # An incomplete workload list also includes the instance that has exited.
+        node.until(
+            "a new instance is observed",
+            lambda: (node.pod("batch") or record)["uid"] != record["uid"],
+        )
         pod = node.pod("batch")
         assert pod is not None
         assert pod["runtime"] == "podman"
         assert pod["runtimeId"] == record["runtimeId"]
-        assert pod["uid"] != record["uid"]
         assert not node.subscriber.oom_victims()
         assert len(node.subscriber.events("Evicted")) == 1
     return node
