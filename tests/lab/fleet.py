@@ -11,7 +11,7 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -27,12 +27,19 @@ from evictd.infra.broker import owned_address
 
 HOST, PORT = "192.0.2.1", 8883
 EVICTD = (sys.executable, "-m", "evictd")
+LONG_TIMEOUT = ("--timeout", "30s")
+"""For commands that must get an answer. Their defaults of 3 to 5 s are too short on a busy host."""
 SETTINGS = {
     "mode": "act",
     "lastResort": "none",
     "candidates": "all",
     "evictionHard": {"memory.available": "100Mi"},
 }
+
+
+def wait(description: str, condition: Callable[[], object]) -> None:
+    """Poll slowly, for a condition that starts a process."""
+    until(description, condition, poll_seconds=0.3)
 
 
 @dataclass(frozen=True)
@@ -93,21 +100,28 @@ class Client:
         return result.returncode == 0 and not result.stderr
 
     def retained(self, topic_filter: str) -> dict[str, Any]:
-        """Return the decoded retained messages by topic. Takes up to a second."""
-        single = () if {"#", "+"} & set(topic_filter) else ("-C", "1")
-        result = self.network.run(
-            "mosquitto_sub",
-            *self.options,
-            *single,
-            "--retained-only",
-            "-v",
-            "-W",
-            "1",
-            "-t",
-            topic_filter,
+        """Return the decoded retained messages by topic, or none if the broker is down.
+
+        The broker sends them before it acknowledges the UNSUBSCRIBE that follows the SUBSCRIBE.
+        Only the debug output shows that acknowledgement, and it is not flushed without `stdbuf`.
+        """
+        command = (
+            *("stdbuf", "-oL", *self.subscribe_command, "-d", "-W", f"{TIMEOUT_SECONDS:.0f}"),
+            *("--retained-only", "-F", "message %t %p", "-t", topic_filter, "-U", "unused"),
         )
-        rows = (line.split(" ", 1) for line in result.stdout.splitlines())
-        return {topic: json.loads(payload) for topic, payload in rows}
+        messages = {}
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+            assert process.stdout is not None
+            try:
+                for line in process.stdout:
+                    if line.startswith("message "):
+                        _, topic, payload = line.split(" ", 2)
+                        messages[topic] = json.loads(payload)
+                    elif line.endswith(" received UNSUBACK\n"):
+                        break
+            finally:
+                process.kill()
+        return messages
 
 
 @dataclass(kw_only=True)
@@ -189,10 +203,8 @@ class Fleet:
     def await_bridge(self, name: str, *, connected: bool = True) -> None:
         """Wait until the central broker reports this state of a node's bridge."""
         topic = f"evictd/v1/{name}/bridge"
-        until(
-            f"{topic} is {connected:d}",
-            lambda: self.login().retained(topic) == {topic: connected},
-            poll_seconds=0.3,
+        wait(
+            f"{topic} is {connected:d}", lambda: self.login().retained(topic) == {topic: connected}
         )
 
 
@@ -246,8 +258,13 @@ def run_fleet(
             stack.enter_context(node._attach_logs_on_failure())
             stack.callback(node.end)
             node.start("up")
-        until(
+        expected = {
+            f"{node.root}/{kind}"
+            for node in fleet.nodes.values()
+            for kind in ("observation", "decision")
+        }
+        wait(
             "every node reports to the center",
-            lambda: len(fleet.login().retained("evictd/v1/+/decision")) == len(names),
+            lambda: fleet.login().retained("evictd/v1/+/+").keys() >= expected,
         )
         yield fleet

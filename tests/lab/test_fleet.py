@@ -6,13 +6,14 @@ import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
-from tests.lab.fleet import EVICTD, Client, Fleet, FleetNode, run_fleet
+from tests.lab.fleet import EVICTD, LONG_TIMEOUT, Client, Fleet, FleetNode, run_fleet, wait
 from tests.lab.node import request
 from tests.worker_processes import until
 
@@ -70,7 +71,7 @@ def test_central_requester_and_responder_evict_on_one_node(fleet: Fleet) -> None
     respond = ("respond", "--name", "acme.io/save", "--every", "--", "touch", str(saved))
     topic = f"{node.root}/responders/acme.io/save"
     with run_centrally(fleet, *respond, file="logins/saver.yaml"):
-        until("it registers", lambda: "ready" in str(node.client.retained(topic)))
+        wait("it registers", lambda: "ready" in str(node.client.retained(topic)))
         result = fleet.evictd("request", "web", "--node", "b", "--wait", file="logins/deploy.yaml")
     assert result.returncode == 0, result.stderr
     assert saved.exists()
@@ -81,10 +82,12 @@ def test_central_requester_and_responder_evict_on_one_node(fleet: Fleet) -> None
 def test_partitioned_nodes_evict_locally_and_converge(fleet: Fleet) -> None:
     """During the outage the center restarts, b's broker is killed and c's evictd restarts."""
     operator, nodes = fleet.login(), fleet.nodes.values()
+    stops = "evictd/v1/+/stopped/+/before"
     deleted = [request_centrally(fleet, node, "before") for node in nodes]
     with run_centrally(fleet, "run", "gateway"):
         for node in nodes:
             await_stopped(node, "before")
+        wait("the center has the stops", lambda: len(operator.retained(stops)) == 3)
         until("the gateway sees the nodes", lambda: '"c"' in fetch_nodes(fleet), poll_seconds=0.3)
         assert "bridge" not in fetch_nodes(fleet)
         for node in nodes:
@@ -99,10 +102,11 @@ def test_partitioned_nodes_evict_locally_and_converge(fleet: Fleet) -> None:
         for node in nodes:
             fleet.await_bridge(node.node, connected=False)
         until("the gateway notices", lambda: "bridge" in fetch_nodes(fleet), poll_seconds=0.3)
-    assert "a: Unknown" in fleet.evictd("status").stdout
-    assert "Unknown" in fleet.evictd("get", "nodes").stdout
-    assert not json.loads(fleet.nodes["b"].call("status", "-o", "json").stdout).get("unreachable")
-    forgotten = operator.retained("evictd/v1/+/stopped/+/before")
+    assert "a: Unknown" in fleet.evictd("status", *LONG_TIMEOUT).stdout
+    assert "Unknown" in fleet.evictd("get", "nodes", *LONG_TIMEOUT).stdout
+    status = fleet.nodes["b"].call("status", "-o", "json", *LONG_TIMEOUT)
+    assert not json.loads(status.stdout).get("unreachable")
+    forgotten = operator.retained(stops)
     assert len(forgotten) == 3
 
     withdrawn = [request_centrally(fleet, node, "withdrawn") for node in nodes]
@@ -116,7 +120,7 @@ def test_partitioned_nodes_evict_locally_and_converge(fleet: Fleet) -> None:
 
     for node in nodes:
         await_stopped(node, "queued")
-        until(f"{node.node} converges", partial(has_converged, fleet, node))
+        wait(f"{node.node} converges", partial(has_converged, fleet, node))
         assert node.cgroups.workloads["withdrawn"].sigterm_count == 0
         log = node.log("up")
         assert "MessageRejected" not in log
@@ -145,11 +149,15 @@ def test_nodes_correct_a_center_that_crashed_with_an_outdated_database(fleet: Fl
         until("the database is saved", database.exists)
     finally:
         node.processes["up"].send_signal(signal.SIGCONT)
-    until("the objects are deleted", partial(has_converged, fleet, node))
+    wait("the objects are deleted", partial(has_converged, fleet, node))
     fleet.stop_broker(signal.SIGKILL)
     fleet.start_broker()
-    until("they are deleted again", partial(has_converged, fleet, node))
-    assert not [topic for topic in list_objects(fleet.login(), node) if "/old" in topic]
+    # A responder's report is bridged both ways, so the brokers can agree before it is deleted.
+    wait(
+        "they are deleted again",
+        lambda: not any("/old" in topic for topic in list_objects(fleet.login(), node)),
+    )
+    wait("the brokers agree", partial(has_converged, fleet, node))
     for name in fleet.nodes:
         fleet.await_bridge(name)
 
@@ -158,7 +166,7 @@ def test_revoked_node_is_disconnected_until_it_has_a_new_password(fleet: Fleet) 
     node, directory = fleet.nodes["c"], str(fleet.directory.path)
     old = fleet.login("nodes/c/evictd.yaml")
     fleet.evictd("fleet", "revoke", directory, "c").check_returncode()
-    until(
+    wait(
         "the bridge is down",
         lambda: node.client.retained("+/+/c/bridge") == {f"{node.root}/bridge": 0},
     )
@@ -170,4 +178,13 @@ def test_revoked_node_is_disconnected_until_it_has_a_new_password(fleet: Fleet) 
     settings = node.settings | yaml.safe_load(file.read_text())
     (node.directory / "evictd.yaml").write_text(json.dumps(settings))
     node.start("up")
+    # The center can still have a recent status from before the revocation.
+    started, topic = datetime.now(UTC), f"{node.root}/observation"
+    wait(
+        "a new observation arrives",
+        lambda: any(
+            datetime.fromisoformat(observation["time"]) > started
+            for observation in fleet.login().retained(topic).values()
+        ),
+    )
     until("it reports again", lambda: fleet.evictd("status", "--node", "c").returncode == 0)

@@ -6,8 +6,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from tests.lab.fleet import EVICTD, run_fleet
-from tests.worker_processes import until
+from tests.lab.fleet import EVICTD, run_fleet, wait
 
 SETTINGS = {
     "workloads": {"vpn": {"protect": True}},
@@ -33,6 +32,10 @@ def test_central_drain_respects_the_settings_of_the_node(tmp_path: Path) -> None
         assert list_states(result.stdout) == ["Blocked", "Evicted", "Evicted", "Skipped"]
         assert result.returncode == 1
 
+        wait(
+            "the center no longer lists the evicted workloads",
+            lambda: len(list_states(fleet.evictd(*DRAIN, "--dry-run").stdout)) == 2,
+        )
         result = fleet.evictd(*DRAIN, "--timeout", "1s")
         assert (result.returncode, list_states(result.stdout)) == (6, ["Canceled", "Skipped"])
 
@@ -43,7 +46,7 @@ def test_central_drain_respects_the_settings_of_the_node(tmp_path: Path) -> None
             assert b"Traceback" not in waiting.stderr.read()
         assert waiting.returncode == 130
         requests = f"{node.root}/evictionrequests/#"
-        until("the requests are withdrawn", lambda: not node.client.retained(requests))
+        wait("the requests are withdrawn", lambda: not node.client.retained(requests))
         assert sum(workload.sigterm_count for workload in workloads) == 2
 
         result = fleet.evictd("restore", "--all")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from tests.lab.fleet import Fleet, run_fleet
+from tests.lab.fleet import LONG_TIMEOUT, Fleet, run_fleet, wait
 from tests.lab.node import request
 from tests.worker_processes import until
 
@@ -42,7 +42,7 @@ def replace_password(fleet: Fleet) -> Iterator[None]:
     node, directory = fleet.nodes["a"], str(fleet.directory.path)
     fleet.evictd("fleet", "revoke", directory, "a").check_returncode()
     state = f"{node.root}/bridge"
-    until("the bridge is down", lambda: node.client.retained(state) == {state: 0})
+    wait("the bridge is down", lambda: node.client.retained(state) == {state: 0})
     yield
     file = Path(fleet.evictd("fleet", "add-node", directory, "a").stdout.strip())
     node.end()
@@ -64,44 +64,47 @@ def cut_bridge(fleet: Fleet) -> Iterator[None]:
 
 def test_hold_ended_during_a_password_change_ends_on_the_node(fleet: Fleet) -> None:
     node = fleet.nodes["a"]
-    call(fleet, "hold", "20d", "ended", "--include-hard")
-    call(fleet, "hold", "20d", "kept")
-    node.call("hold", "20d", "local")
-    assert call(fleet, "status").count("held: ") == 3
-    assert "bridge:      connected" in node.call("status").stdout
+    call(fleet, "hold", "20d", "ended", "--include-hard", *LONG_TIMEOUT)
+    call(fleet, "hold", "20d", "kept", *LONG_TIMEOUT)
+    node.call("hold", "20d", "local", *LONG_TIMEOUT)
+    wait(
+        "the center shows the node's own hold too",
+        lambda: call(fleet, "status", *LONG_TIMEOUT).count("held: ") == 3,
+    )
+    assert "bridge:      connected" in node.call("status", *LONG_TIMEOUT).stdout
 
     with replace_password(fleet):
-        assert "bridge:      disconnected" in node.call("status").stdout
+        assert "bridge:      disconnected" in node.call("status", *LONG_TIMEOUT).stdout
         assert "with no time limit" in call(fleet, "request", "late")
         call(fleet, "withdraw", "late")
         for _ in range(2):
             assert "a has not confirmed the removal" in call(fleet, "hold", "--end", "ended")
         assert fleet.evictd("status", "--node", "a").stdout.count("held: ") == 3
-    until("only that hold ends", lambda: list_held(fleet) == ["kept", "local"])
+    wait("only that hold ends", lambda: list_held(fleet) == ["kept", "local"])
 
     node.end()
     node.start("up")
     until("it reports again", lambda: fleet.evictd("status", "--node", "a").returncode == 0)
-    assert call(fleet, "hold", "--end", "kept") == "Hold on pods/kept removed.\n"
+    assert call(fleet, "hold", "--end", "kept", *LONG_TIMEOUT) == "Hold on pods/kept removed.\n"
     assert list_held(fleet) == ["local"]
     node.call("hold", "--end")
 
 
 def test_center_that_lost_its_database_takes_its_messages_along(fleet: Fleet) -> None:
     node = fleet.nodes["a"]
-    call(fleet, "hold", "20d", "--include-hard")
-    node.call("hold", "20d", "withdrawn")
+    call(fleet, "hold", "20d", "--include-hard", *LONG_TIMEOUT)
+    node.call("hold", "20d", "withdrawn", *LONG_TIMEOUT)
     (observation,) = fleet.login().retained(f"{node.root}/observation").values()
     path, message = request(next(pod for pod in observation["pods"] if pod["name"] == "withdrawn"))
     assert fleet.login().publish(f"{node.root}/{path}", message)
     requests = f"{node.root}/evictionrequests/#"
-    until("the request is accepted", lambda: len(node.client.retained(requests)) == 2)
+    wait("the request is accepted", lambda: len(node.client.retained(requests)) == 2)
 
     fleet.stop_broker(signal.SIGKILL)
     (fleet.directory.path / "broker/mosquitto.db").unlink(missing_ok=True)
     fleet.start_broker()
-    until("the central hold ends", lambda: list_held(fleet) == ["withdrawn"])
-    until("the request ends", lambda: not node.client.retained(requests))
+    wait("the central hold ends", lambda: list_held(fleet) == ["withdrawn"])
+    wait("the request ends", lambda: not node.client.retained(requests))
     fleet.await_bridge("a")
     node.call("hold", "--end")
     node.cgroups.workloads["hog"].set_usage(1000)
@@ -124,7 +127,7 @@ def test_request_expires_during_an_outage(fleet: Fleet) -> None:
         path, message = request(pod, expirationTime=datetime.now(UTC).isoformat())
         assert fleet.login().publish(f"{node.root}/{path}", message)
     status = f"{node.root}/{path}/status"
-    until("it expires", lambda: "Expired" in str(fleet.login().retained(status)))
+    wait("it expires", lambda: "Expired" in str(fleet.login().retained(status)))
     assert node.cgroups.workloads["late"].sigterm_count == 0
 
 
