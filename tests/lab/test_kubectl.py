@@ -205,6 +205,9 @@ def release(
         created.start("broker", "evictd")
         probe = created.containers["evictd"]["startupProbe"]["exec"]["command"]
         wait("the startup probe passes", lambda: created.execute(*probe).returncode == 0)
+        # The startup probe passes without a broker, which commands such as `reload` need.
+        ready = created.containers["evictd"]["readinessProbe"]["exec"]["command"]
+        wait("the readiness probe passes", lambda: created.execute(*ready).returncode == 0)
         yield created
     assert "crashed" not in (created.directory / "evictd.log").read_text()
 

@@ -16,7 +16,7 @@ import pytest
 from tests.integration.conftest import free_port
 from tests.lab.control_plane import CHART, ControlPlane
 from tests.lab.mock_kubelet import MockKubelet, run_mock_kubelet
-from tests.lab.test_kubectl import WITH_RESPONDER, Release
+from tests.lab.test_kubectl import WITH_RESPONDER, Release, wait
 from tests.worker_processes import until
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
@@ -31,6 +31,14 @@ OTHER_TAINT = {"key": "acme.io/spot", "value": "yes", "effect": "PreferNoSchedul
 def cluster(control_plane: ControlPlane) -> ControlPlane:
     """Add the custom resources, the scheduler and the workload controllers."""
     control_plane.run("kubectl", "apply", "-f", f"{CHART}/crds")
+    # `kubectl wait` fails on a definition whose conditions are still null.
+    path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+    wait(
+        "the definitions have conditions",
+        lambda: all(
+            item["status"].get("conditions") for item in control_plane.call("GET", path)["items"]
+        ),
+    )
     control_plane.run("kubectl", "wait", "--for=condition=Established", "crd", "--all")
     control_plane.start_scheduling()
     return control_plane
@@ -77,6 +85,7 @@ class Node:
                 "broker": {"port": free_port()},
             }
         )
+        self.sync_pods()  # so that the first sample has every pod's usage
         self.release.start("broker", "evictd")
 
     def deploy(self, app: str, usage_mib: int, **spec: Any) -> None:
@@ -106,12 +115,15 @@ class Node:
         return [pod["spec"]["nodeName"] for pod in pods if pod["status"]["phase"] == "Running"]
 
     def sync_pods(self) -> None:
-        """Start bound pods, remove terminating ones, and report the resulting usage."""
-        usage = {}
+        """Start bound pods, report their usage, and then remove terminating ones.
+
+        In the other order, a sample could show that a pod is gone but has freed nothing.
+        """
+        usage, terminating = {}, []
         for pod in self.list_pods():
             metadata, node = pod["metadata"], pod["spec"].get("nodeName")
             if "deletionTimestamp" in metadata:
-                self.release.remove_pod(metadata["name"])
+                terminating.append(metadata["name"])
             elif node and pod["status"]["phase"] == "Pending":
                 ready = [{"type": "Ready", "status": "True"}]
                 self.release.set_status(metadata["name"], phase="Running", conditions=ready)
@@ -119,6 +131,8 @@ class Node:
                 usage[metadata["uid"]] = self.usage_mib[metadata["labels"]["app"]] * MIB
         self.kubelet.usage = usage
         self.kubelet.available_bytes = (CAPACITY_MIB - SYSTEM_MIB) * MIB - sum(usage.values())
+        for name in terminating:
+            self.release.remove_pod(name)
 
     def wait(self, description: str, condition: Callable[[], object]) -> None:
         def poll() -> object:
@@ -268,6 +282,12 @@ def test_taint_moves_a_leak_and_never_outlives_evictd(node: Node) -> None:
     assert {"key": TAINT["key"], "operator": "Exists"} in release.template["spec"]["tolerations"]
 
     node.usage_mib["leak"] = 7000
+    node.sync_pods()
+    # Until the next sync, the evicted pod keeps its memory, so the taint outlasts a slow scheduler.
+    wait(
+        "the replacement is bound elsewhere",
+        lambda: other in [pod["spec"].get("nodeName") for pod in node.list_pods("app=leak")],
+    )
     node.wait("the replacement runs elsewhere", lambda: node.find_nodes("leak") == [other])
     node.wait_for_taints(OTHER_TAINT)
     assert node.list_evicted() == ["leak"]
