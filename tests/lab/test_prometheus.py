@@ -4,6 +4,7 @@ import json
 import re
 import subprocess
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from urllib.parse import urlencode
 from urllib.request import urlopen
@@ -98,9 +99,11 @@ def test_first_eviction_fires_an_alert(tmp_path):
         names = set(re.findall(r"evictd_\w+", RULES.read_text() + DASHBOARD.read_text()))
         # These exist only with a leak or a bridge, and are checked by the tests of those.
         names -= {"evictd_leak_exhaustion_timestamp_seconds", "evictd_bridge_connected"}
-        for name in names:
-            assert query(name), name
-        for panel in json.loads(DASHBOARD.read_text())["panels"]:
-            for target in panel["targets"]:
-                values = query(target["expr"].replace("$node", ".+"))
-                assert values or "psi" in target["expr"], target  # The host may lack PSI.
+        panels = json.loads(DASHBOARD.read_text())["panels"]
+        targets = [target["expr"] for panel in panels for target in panel["targets"]]
+        for expression in (*names, *(target.replace("$node", ".+") for target in targets)):
+            if "psi" in expression and expression not in names:
+                query(expression)  # The host may lack PSI, but the query must be valid.
+            else:
+                # A scrape that takes over a second hides every series until the next one.
+                until(f"{expression} has a value", partial(query, expression), 60, 0.2)
