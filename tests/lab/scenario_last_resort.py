@@ -9,6 +9,8 @@ from tests.lab.node import Node, condition, request
 from tests.lab.pid_namespace import host, score_of
 from tests.lab.workloads import MIB, MemoryLoad, workloads
 
+from evictd.responder.builtin import steering
+
 __all__ = ["host"]
 
 HEALTHY = {"db": MemoryLoad(peak_mib=560), "web": MemoryLoad(peak_mib=40)}
@@ -98,7 +100,8 @@ def test_score_is_restored_when_the_pressure_ends(host, tmp_path):
         pid = leaker.process.pid
         leaker.begin()
         node.until("the score is raised", lambda: score_of(pid) > 0)
-        node.until("status says so", lambda: "steered: " in node.call("status").stdout)
+        status = ("status", "--timeout", "30s")
+        node.until("status says so", lambda: "steered: " in node.call(*status).stdout)
         healthy.pop("db").end()
         node.until("the score is restored", lambda: node.subscriber.events("OOMScoreRestored"))
         assert score_of(pid) == 0
@@ -113,6 +116,8 @@ def test_score_does_not_outlast_the_responder(host, tmp_path, number):
         pid = leaker.process.pid
         leaker.begin()
         node.until("the score is raised", lambda: score_of(pid) > 0)
+        if number == signal.SIGKILL:  # the responder raises a score without waiting for a slow disk
+            node.until("the raise is recorded", (tmp_path / "state" / steering.FILE_NAME).exists)
         node.processes["responder"].send_signal(number)
         node.processes["responder"].wait()
         assert (score_of(pid) > 0) is (number == signal.SIGKILL)

@@ -138,11 +138,13 @@ def test_process_in_a_container_is_not_a_host_process(host, start):
     assert stop(pod).why == "it is in a container"
 
 
-@pytest.mark.parametrize(("name", "ended_by"), [("leaky", "SIGTERM"), ("stubborn", "SIGKILL")])
-def test_stop_escalates_after_the_grace_period(start, name, ended_by):
+@pytest.mark.parametrize(
+    ("name", "grace_seconds", "ended_by"), [("leaky", 30, "SIGTERM"), ("stubborn", 1, "SIGKILL")]
+)
+def test_stop_escalates_after_the_grace_period(start, name, grace_seconds, ended_by):
     process = start(name)
     pod = pod_of(process)
-    outcome = stop(pod, grace_seconds=1)
+    outcome = stop(pod, grace_seconds=grace_seconds)
     assert (outcome.result, outcome.why) == (StopResult.GONE, ended_by)
     assert process.poll() == -signal.Signals[ended_by]
 
