@@ -5,7 +5,7 @@ import socket
 import subprocess
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -84,8 +84,8 @@ def run_nginx(directory: Path, upstream_port: int) -> Iterator[str]:
             process.wait(TIMEOUT_SECONDS)
 
 
-@pytest.fixture(scope="module")
-def site(docker_engine: DockerEngine) -> Iterator[Site]:
+@contextmanager
+def run_site(docker_engine: DockerEngine) -> Iterator[Site]:
     port = free_port()
     gateway = {
         "listen": f"127.0.0.1:{port}",
@@ -101,21 +101,32 @@ def site(docker_engine: DockerEngine) -> Iterator[Site]:
             yield Site(node, url)
 
 
+@pytest.fixture(scope="module")
+def site(docker_engine: DockerEngine) -> Iterator[Site]:
+    with run_site(docker_engine) as running:
+        yield running
+
+
 def test_find_evict_and_restore_a_leaking_container(
-    page: Page, site: Site, docker_engine: DockerEngine, tmp_path: Path, expected_errors: list[str]
+    page: Page, docker_engine: DockerEngine, tmp_path: Path, expected_errors: list[str]
 ) -> None:
     expected_errors.append("401")
     services = {
         "database": service(docker_engine, 200),
         "indexer": service(docker_engine, program=LEAK, labels={"evictd.restore": "manual"}),
     }
-    with compose_project(docker_engine, "home", tmp_path, services) as compose:
+    with (
+        compose_project(docker_engine, "home", tmp_path, services) as compose,
+        ExitStack() as stack,
+    ):
 
         def is_running() -> bool:
             return "indexer" in compose("ps", "--services", "--status=running")
 
         compose("up", "--detach")
         until("the indexer is ready", lambda: "ready" in compose("logs", "indexer"))
+        # Growth counts from the first sample, which must not catch the indexer as it starts.
+        site = stack.enter_context(run_site(docker_engine))
         page.goto(f"{site.url}/good/")
         sign_in(page)
         usage, dialog = panel(page, "Memory by workload"), page.get_by_role("dialog")
@@ -157,6 +168,7 @@ def test_find_evict_and_restore_a_leaking_container(
         expect(dialog).to_contain_text("Requested from the dashboard")
         expect(dialog).to_contain_text("Built-in responderCompleted")
         expect(dialog).to_contain_text("home/indexer was restored")
+        page.goto("about:blank")  # or it would log that the gateway has gone
 
 
 def test_evict_and_restore_without_candidates(
