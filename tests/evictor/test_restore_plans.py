@@ -162,6 +162,17 @@ def test_new_workload_that_is_too_large_is_not_restored_early():
     assert host.downtime("huge") == 300
 
 
+@pytest.mark.parametrize(("samples", "downtime"), [(1, 300), (2, 30)])
+def test_first_sample_of_a_starting_cause_is_not_its_normal_usage(samples, downtime):
+    host = Host()
+    host.fields["huge"], host.instances["huge"] = {"start_time": host.harness.now.utc}, 1
+    host.usage["huge"] = 4
+    host.run(5 * samples)
+    host.usage["huge"] = 2_500
+    host.run(400)
+    assert host.downtime("huge") == downtime
+
+
 @pytest.mark.parametrize("settings", ["", "evictionPressureTransitionPeriod: 10m"])
 @pytest.mark.parametrize(("own", "other"), [({}, DEPENDENT), (GROUP, GROUP)])
 def test_workloads_stopped_with_a_restarted_one_follow_it_every_time(settings, own, other):

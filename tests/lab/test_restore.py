@@ -32,6 +32,11 @@ def project(docker_engine: Any, tmp_path: Path) -> Iterator[Compose]:
         yield compose
 
 
+def working_set(pod: dict[str, Any] | None) -> int:
+    """Return an observed workload's working set in bytes, or 0 if it is not measured yet."""
+    return (pod or {}).get("stats", {}).get("memory", {}).get("workingSetBytes", 0)
+
+
 def test_container_is_restored_only_when_it_fits(
     docker_engine: Any, project: Any, tmp_path: Path
 ) -> None:
@@ -41,7 +46,9 @@ def test_container_is_restored_only_when_it_fits(
     node = Node(directory=tmp_path, settings=settings)
     stopped_topic = f"stopped/{PROJECT}/batch"
     with node.run_single_process():
-        project("up", "--detach")
+        project("up", "--detach", "web")
+        node.until("web has allocated", lambda: working_set(node.pod("web")) > TAKES_MIB << 20)
+        project("up", "--detach", "batch")
         node.until("a workload is evicted", lambda: node.subscriber.events("Evicted"))
         node.until("the stop is recorded", lambda: node.subscriber.newest(stopped_topic))
         node.until("the pressure clears", lambda: node.subscriber.events("NodeHasSufficientMemory"))

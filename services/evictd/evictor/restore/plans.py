@@ -5,6 +5,7 @@ the pressure ended because its cause was stopped, or if the victim is restarted 
 """
 
 from collections.abc import Iterator, Sequence
+from datetime import datetime
 
 from msgspec import structs
 
@@ -20,6 +21,14 @@ from evictd.evictor.selection.groups import Relations
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Pod, Shortfall
 from evictd_schemas.decision import RestorePlan
+from evictd_schemas.relief import Cause
+
+STARTING_SECONDS = 10.0
+"""Growth that begins this soon after a start has no earlier level.
+
+With the default sampling interval, this covers the first sample, which may catch a program at any
+point of loading.
+"""
 
 
 def plan_restores(
@@ -43,23 +52,34 @@ def plan_restores(
         unit = [pods[pod.uid] for pod in (request.pod, *request.following) if pod.uid in pods]
         for pod in unit:
             plans.pop(qualified_name(pod), None)
-        for plan in _plan_unit(unit, state.decision.shortfall):
+        for plan in _plan_unit(unit, state.decision.shortfall, update.observation.time):
             plans[qualified_name(plan.pod)] = plan
     newest = keep_newest(plans, ROWS_MAX)
     return structs.replace(state, returns=structs.replace(state.returns, plans=newest))
 
 
-def _plan_unit(unit: Sequence[Pod], shortfall: Shortfall | None) -> Iterator[RestorePlan]:
+def _plan_unit(
+    unit: Sequence[Pod], shortfall: Shortfall | None, observed: datetime
+) -> Iterator[RestorePlan]:
     """Yield the plans for workloads that are evicted together; none if they are bystanders."""
     members = [pod_reference(pod) for pod in unit]
     cause = shortfall.cause if shortfall is not None and shortfall.rule == Rule.CAUSE else None
     restarted = _find_restarted(unit)
     if cause is not None and cause.pod is not None and cause.pod in members:
+        level = _find_earlier_level(unit[members.index(cause.pod)], cause, observed)
         for pod in members:
-            before = cause.before if pod == cause.pod else None
+            before = level if pod == cause.pod else None
             yield RestorePlan(pod=pod, leader=cause.pod, is_cause=True, usage_before=before)
     elif restarted is not None:
         yield from (RestorePlan(pod=pod, leader=pod_reference(restarted)) for pod in members)
+
+
+def _find_earlier_level(pod: Pod, cause: Cause, observed: datetime) -> int | None:
+    """Return the usage of a cause before its growth, or None if it was still starting then."""
+    if pod.start_time is None:
+        return cause.before
+    age_seconds = (observed - pod.start_time).total_seconds() - cause.seconds
+    return None if 0 <= age_seconds < STARTING_SECONDS else cause.before
 
 
 def _find_restarted(unit: Sequence[Pod]) -> Pod | None:
