@@ -134,8 +134,20 @@ class Deployment(WorkerProcesses):
 
         until(f"{worker} is ready", is_ready)
 
+    def await_workloads(self) -> Any:
+        """Wait for and return the local node's pods. A slow listing misses the first samples."""
+
+        def list_pods() -> Any:
+            return (self.subscriber.latest(f"{self.root}/observation") or {}).get("pods")
+
+        until("the workloads are observed", list_pods)
+        return list_pods()
+
     def await_subscribed(self) -> None:
-        """Wait until a probe message reaches the subscriber, for example after a broker restart."""
+        """Wait until a probe message reaches the subscriber, for example after a broker restart.
+
+        A subscriber that was connected has then also recorded the broker's earlier messages.
+        """
         self.probes += 1
         payload = str(self.probes).encode()
         self.publish(PROBE, payload, retain=True)

@@ -7,12 +7,13 @@ as the kernel would.
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
 import sys
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -60,8 +61,16 @@ class Workload:
 
     @property
     def is_running(self) -> bool:
-        """Whether the process is running. Avoids `poll()`, which would reap it too early."""
-        return self._thread.is_alive()
+        """Whether the process is running. If it has exited, waits until its cgroup is empty.
+
+        evictd can report an exit before the monitor thread ends. `poll()` would reap too early.
+        """
+        with suppress(ChildProcessError):  # The monitor thread has reaped it.
+            flags = os.WEXITED | os.WNOHANG | os.WNOWAIT
+            if self._thread.is_alive() and os.waitid(os.P_PID, self.process.pid, flags) is None:
+                return True
+        self._thread.join()
+        return False
 
     def set_usage(self, mib: int) -> None:
         """Set the memory usage that the cgroup reports."""

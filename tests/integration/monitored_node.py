@@ -45,6 +45,7 @@ def run_monitored_node(directory: Path, **sections: object) -> Iterator[Monitore
         }
         with Deployment(directory=directory, settings=settings).running("up") as deployment:
             until("the gateway listens", lambda: f":{port}/" in deployment.log("up"))
+            deployment.await_workloads()  # Growth is measured from this sample.
             yield MonitoredNode(deployment, workload, port)
             assert "Traceback" not in deployment.log("up")
 
