@@ -37,6 +37,7 @@ def host(request: Any, cgroups: FakeCgroups, broker: Any, tmp_path: Path) -> Ite
     )
     with deployment.running(*(ROLES if separate else ("up",))):
         until("a Decision is published", lambda: deployment.subscriber.latest(f"{ROOT}/decision"))
+        deployment.await_workloads()
         yield deployment
 
 
@@ -118,6 +119,7 @@ def test_invalid_retained_messages_do_not_block_startup(fresh_deployment: Deploy
     for topic in topics:
         forged = {**fresh_deployment.subscriber.latest(topic), "epoch": 10**30, "status": "lost"}
         fresh_deployment.publish(topic, forged, retain=True)
+    fresh_deployment.await_subscribed()  # The old, plausible epochs would end the wait below.
     for worker in ("evaluator", "evictor"):
         fresh_deployment.start(worker)
     for topic in topics:

@@ -17,6 +17,7 @@ def count_refused(deployment: Deployment, worker: str) -> float:
     """Return a worker's refusal counter, overwriting its status to force a fresh one."""
     topic = f"{deployment.root}/workers/{worker}"
     deployment.publish(topic, b"nonsense", retain=True)
+    deployment.await_subscribed()  # Until then, the subscriber may still hold the old status.
     until(
         "the worker republishes its status",
         lambda: deployment.subscriber.state[topic] != b"nonsense",
@@ -131,10 +132,14 @@ def test_more_than_a_hundred_nodes_are_refused_and_counted(fresh_deployment: Dep
             f"the {worker} counts a refusal",
             lambda target=worker: count_refused(fresh_deployment, target) > 0,
         )
-    served = {
-        node.node for node in nodes if fresh_deployment.subscriber.latest(node.topic("decision"))
-    }
-    assert NODES_MAX - 1 <= len(served) <= NODES_MAX  # the local node also counts
+
+    def count_served() -> int:
+        latest = fresh_deployment.subscriber.latest
+        return sum(bool(latest(node.topic("decision"))) for node in nodes)
+
+    # The local node also counts. A refusal can be reported before the queued Decisions.
+    until("the accepted nodes have a Decision", lambda: count_served() >= NODES_MAX - 1)
+    assert count_served() <= NODES_MAX
     for node in nodes[:2]:
         fresh_deployment.publish(node.topic("observation"), b"", retain=True)
         until(

@@ -87,6 +87,7 @@ def test_only_complete_pod_list_proves_deletion(
         lambda: client.status("move-ghost")["Failed"][0] == "True",
     )
     client.await_evicted()
+    until("the request succeeds", lambda: client.status("move-web")["TargetEvicted"][0] == "True")
     assert client.status("move-web")["TargetEvicted"] == ("True", "PodDeleted")
 
 

@@ -46,10 +46,13 @@ def test_hold_blocks_hard_eviction_only_with_include_hard(
 
 
 def test_hold_expires(client: NodeClient) -> None:
-    end = datetime.now(UTC) + timedelta(seconds=2)
+    """The hold is shortened only after it is seen in force, so that it cannot expire unseen."""
+    end = datetime.now(UTC) + timedelta(hours=1)
     publish_command(client, {**HARD_HOLD, "until": end.isoformat()})
     client.observe(WEB, available_mib=400)
     assert verdicts(client) == {"web": "Held"}
+    end = datetime.now(UTC) + timedelta(seconds=2)
+    publish_command(client, {**HARD_HOLD, "until": end.isoformat()})
 
     def has_expired() -> bool:
         client.observe(WEB, available_mib=400)

@@ -197,6 +197,10 @@ def deployment(
             "the drain responder is Active",
             lambda: deployment.subscriber.events(LOCAL_NODE, "ResponderActive"),
         )
+        until(
+            "the request status names the Eviction",
+            lambda: (deployment.subscriber.latest(f"{REQUEST}/status") or {}).get("eviction"),
+        )
         until("the workers have settled", lambda: is_settled(deployment))
         yield deployment
 

@@ -280,8 +280,10 @@ def test_stopped_record_survives_crash_of_evictd_and_broker(
     during_grace: bool,
 ) -> None:
     """A stop that is interrupted during the grace period resumes from the journal."""
+    # The kill must fall within the grace period, even if the test stalls for a few seconds.
+    grace_seconds = 2 * GRACE_SECONDS if during_grace else GRACE_SECONDS
     scenario = Scenario(
-        cgroups, act_settings() | {"evictionHardGracePeriod": GRACE_SECONDS}, ignores_sigterm=True
+        cgroups, act_settings() | {"evictionHardGracePeriod": grace_seconds}, ignores_sigterm=True
     )
     separate.settings = scenario.settings
     record = f"{ROOT}/stopped/{PARENT}/greedy"

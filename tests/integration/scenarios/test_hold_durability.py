@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 from tests.integration.conftest import Mosquitto
-from tests.integration.deployment import LOCAL_NODE, Deployment, until
+from tests.integration.deployment import LOCAL_NODE, PROBE, TIMEOUT_SECONDS, Deployment, until
 from tests.integration.fake_cgroups import PARENT, FakeCgroups, Workload
 from tests.integration.scenarios.conftest import settings
 from tests.integration.test_gateway import GATEWAY, Api
@@ -56,8 +56,10 @@ class Node:
         until("the broker has saved", (self.deployment.directory / "mosquitto.db").exists)
 
     def is_retained(self) -> bool:
-        command = [*self.deployment.subscriber.command, "-t", TOPIC, "-C", "1", "-W", "1"]
-        return bool(subprocess.run(command, capture_output=True, check=False).stdout)
+        """Mosquitto serves the filters in order, so the retained probe is first without a hold."""
+        command = [*self.deployment.subscriber.command, "-t", TOPIC, "-t", PROBE, "-C", "1"]
+        first = subprocess.check_output([*command, "-F", "%t"], text=True, timeout=TIMEOUT_SECONDS)
+        return first.strip() == TOPIC
 
     def assert_held(self) -> None:
         self.job.set_usage(950)

@@ -20,10 +20,7 @@ def test_empty_hold_file_postpones_eviction(
     combined.settings = act_settings()
     greedy = cgroups.start("greedy")
     with combined.running("up"):
-        until(
-            "an observation is published", lambda: combined.subscriber.latest(f"{ROOT}/observation")
-        )
-        (pod,) = combined.subscriber.latest(f"{ROOT}/observation")["pods"]
+        (pod,) = combined.await_workloads()
         file = combined.directory / "state" / "hold"
         file.touch()
         target = {"pod": {"name": "greedy", "uid": pod["uid"]}}

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import json
 import signal
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 from tests.integration.deployment import ROLES, TIMEOUT_SECONDS, Deployment, until
 from tests.integration.scenarios.conftest import DEMO, TRANSITION_SECONDS, ObservationFactory, pod
+
+from evictd.simulation.recording import read_recording
 
 ROOT = f"evictd/v1/{DEMO}"
 WEB = pod("web", usage_mib=512, request_mib=256)
@@ -39,6 +43,14 @@ def decision_sequence(deployment: Deployment) -> int:
     return int((deployment.subscriber.latest(f"{ROOT}/decision") or {"sequence": 0})["sequence"])
 
 
+def has_last_decision(file: Path) -> bool:
+    """Return whether the recording contains the Decision on the scenario's last observation."""
+    return any(
+        line.topic == f"{ROOT}/decision" and json.loads(line.content)["sequence"] == 4
+        for line in read_recording(file).lines
+    )
+
+
 @pytest.mark.parametrize("workers", [("up",), ROLES], ids=["combined", "separate"])
 def test_live_and_replay_decide_the_same(
     workers: tuple[str, ...], request: pytest.FixtureRequest
@@ -56,6 +68,7 @@ def test_live_and_replay_decide_the_same(
         )
         until("the recording has begun", lambda: file.exists() and b'"topic"' in file.read_bytes())
         run_scenario(deployment)
+        until("the recorder has caught up", lambda: has_last_decision(file))
         recorder.send_signal(signal.SIGINT)
         _, stderr = recorder.communicate(timeout=TIMEOUT_SECONDS)
         assert recorder.returncode == 0, stderr

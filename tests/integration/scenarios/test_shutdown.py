@@ -58,8 +58,8 @@ def test_replacement_continues_eviction(separate: Deployment) -> None:
         first = separate.processes.pop("up")
         epoch = separate.status("up")["epoch"]
         separate.start("up", EVICTD_STATEFOLDER=str(separate.directory / "another"))
-        assert first.wait(STOP_SECONDS) == EXIT_REPLACED
         separate.await_ready("up", after_epoch=epoch)
+        assert first.wait(STOP_SECONDS) == EXIT_REPLACED
         separate.publish(factory.topic, factory.observation(10, 912), retain=True)
         until("the eviction completes", lambda: separate.subscriber.events(DEMO, "Evicted"))
         assert len(separate.subscriber.events(DEMO, "EvictionRequested")) == 1
