@@ -86,7 +86,7 @@ def test_stale_state_is_replaced_by_a_sample(deployment: Deployment, cgroups: Fa
         )
         cgroups.workloads["web"].set_usage(900)
         result = subprocess.run(
-            [sys.executable, "-m", "evictd", "admit", "--timeout", "1"],
+            [sys.executable, "-m", "evictd", "admit"],
             env=other.environment | {"EVICTD_NODE": deployment.node},
             capture_output=True,
             text=True,

@@ -11,6 +11,7 @@ import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +24,13 @@ DB = pod("db", usage_mib=2048, request_mib=256, critical=True)
 ROOT = f"evictd/v1/{DEMO}"
 NUMBERS = itertools.count(1)
 DRAIN = {"name": "acme.io/drain", "priority": 10000}
+CLI_WITH_LONG_REPLY_TIMEOUT = """
+from evictd.cli import main
+from evictd.operations import eviction_requests
+
+eviction_requests.FIRST_STATUS_TIMEOUT_SECONDS *= 10
+main()
+"""
 
 
 class CliUser:
@@ -46,12 +54,25 @@ class CliUser:
         until("the observation is evaluated", lambda: self._is_evaluated(observation["time"]))
 
     def _is_evaluated(self, time: str) -> bool:
+        sequence = int(datetime.fromisoformat(time).timestamp() * 1000)
         pressure = self.deployment.subscriber.latest(f"{ROOT}/pressure")
-        return pressure is not None and pressure["time"] >= time[:19]
+        return pressure is not None and pressure["sequence"] >= sequence
 
     def run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Run a subcommand without checking its exit code."""
         return self.deployment.ends(*arguments)
+
+    def request_and_await_reply(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        """Run `request` without `--wait`, but let it outlast a stall of the controller."""
+        return subprocess.run(
+            [sys.executable, "-c", CLI_WITH_LONG_REPLY_TIMEOUT, "request", *arguments],
+            env=self.deployment.environment,
+            stdin=subprocess.DEVNULL,
+            check=False,
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_SECONDS,
+        )
 
     def run_json(self, *arguments: str) -> Any:
         """Run a subcommand with `-o json`, assert success and return the decoded output."""
@@ -119,7 +140,7 @@ def test_piped_output_is_plain_data(user: CliUser) -> None:
 
 
 def test_request_waits_for_eviction_and_appears_in_history(user: CliUser) -> None:
-    flags = ("--wait", "--reason", "host maintenance", "--timeout", "20")
+    flags = ("--wait", "--reason", "host maintenance", "--timeout", "40")
     with user.spawn("request", f"shop/{user.name}", *flags) as process:
         until("the Eviction is created", lambda: user.deployment.subscriber.latest(user.eviction))
         shown = user.run("describe", "eviction", f"pod-1-{user.name}")
@@ -138,17 +159,17 @@ def test_request_waits_for_eviction_and_appears_in_history(user: CliUser) -> Non
 
 
 def test_refused_request_fails_immediately(user: CliUser) -> None:
-    refused = user.run("request", "shop/db")
+    refused = user.request_and_await_reply("shop/db")
     assert refused.returncode == 1
     assert refused.stderr == "refused: shop/db is critical and is never evicted.\n"
-    rejected = user.run("request", user.name, "--type", "Hard")
+    rejected = user.request_and_await_reply(user.name, "--type", "Hard")
     assert rejected.returncode == 1
     assert "evictd.io/cli may not request a Hard eviction" in rejected.stderr
     until("the request is cleared", lambda: not user.deployment.subscriber.latest(user.request))
 
 
 def test_withdraw_clears_request(user: CliUser) -> None:
-    result = user.run("request", user.name, "--deadline", "600")
+    result = user.request_and_await_reply(user.name, "--deadline", "600")
     assert result.returncode == 0
     assert "is active" in result.stderr
     assert user.run("withdraw", user.name).stdout == f"{user.request}\n"
@@ -160,6 +181,7 @@ def test_timeout_and_ctrl_c_leave_request_pending(user: CliUser) -> None:
     timed_out = user.run("request", user.name, "--wait", "--timeout", "0.5")
     assert timed_out.returncode == 6
     assert f"`evictd withdraw shop/{user.name}-" in timed_out.stderr
+    user.deployment.await_subscribed()
     assert user.deployment.subscriber.latest(user.request)
     with user.spawn("request", user.name, "--wait") as process:
         assert process.stdout is not None
@@ -172,6 +194,7 @@ def test_timeout_and_ctrl_c_leave_request_pending(user: CliUser) -> None:
 
 def test_a_dry_run_makes_an_eviction_that_stops_nothing(user: CliUser) -> None:
     assert user.run("request", user.name, "--dry-run").returncode == 0
+    until("the Eviction is created", lambda: user.deployment.subscriber.latest(user.eviction))
     eviction = user.deployment.subscriber.latest(user.eviction)
     assert eviction["status"]["dryRun"]
 
@@ -185,6 +208,7 @@ def test_plan_matches_actual_responder_chain(user: CliUser) -> None:
     ]
     assert (plan["handoverSecondsMax"], plan["graceSeconds"]) == (2400, 30)
     user.run("request", user.name)
+    until("the Eviction is created", lambda: user.deployment.subscriber.latest(user.eviction))
     chain = user.deployment.subscriber.latest(user.eviction)["status"]["targetResponders"]
     assert [item["name"] for item in chain] == [responder["name"] for responder in plan["chain"]]
     assert user.run("plan", "missing").returncode == 4

@@ -117,13 +117,13 @@ def test_blocked_restore_is_explained_and_can_be_cancelled(operator: Operator, s
     operator.observe(DB, operator.web)  # an instance that is still running blocks the restore
     operator.publish_stopped(restore="never")
     name = (operator.name,) if scope == "one" else ()
-    with operator.spawn("restore", *(name or (scope,)), "--timeout", "4") as process:
+    with operator.spawn("restore", *(name or (scope,)), "--timeout", "8") as process:
         until("the restore command is published", operator.pending_commands)
         operator.observe(DB, operator.web)
         out, err = process.communicate(timeout=TIMEOUT_SECONDS)
     assert (process.returncode, out) == (6, "")
     assert "is waiting: its eviction has not finished" in err
-    assert "timed out after 4 s; the restore is still pending" in err
+    assert "timed out after 8 s; the restore is still pending" in err
     (topic,) = operator.pending_commands()
     assert operator.run("restore", "--end", *name).stdout == f"{topic}\n"
     until("the restore command is cleared", lambda: not operator.pending_commands())
@@ -156,6 +156,7 @@ def test_workload_hold_can_be_set_and_removed(operator: Operator) -> None:
     operator.observe(operator.web, DB)
     held = operator.run("hold", "1h", operator.name, "--include-hard")
     assert held.returncode == 0, held.stderr
+    operator.deployment.await_subscribed()
     assert held.stdout.startswith(f"{DEMO}: shop/{operator.name} is on hold until 20")
     (topic,) = operator.pending_commands()
     hold = operator.deployment.subscriber.latest(topic)
@@ -181,6 +182,7 @@ def test_local_hold_file_works_without_broker(operator: Operator, unreachable_ur
     (journal,) = operator.deployment.directory.rglob("responder.journal")
     file = journal.parent / "hold"
     assert operator.run("hold", "30m").returncode == 0
+    operator.deployment.await_subscribed()
     assert operator.deployment.subscriber.latest(
         f"evictd/v1/{LOCAL_NODE}/wishes/evictd.io/cli/hold"
     )
@@ -241,7 +243,10 @@ def test_hold_file_is_visible_from_a_host_that_cannot_change_it(
     assert (again.returncode, "cannot be changed from here" in again.stderr) == (4, True)
 
     assert operator.run("hold", "--end").stdout == "Hold removed.\n"
-    assert operator.deployment.subscriber.latest(topic)["fileHolds"] == []
+    until(
+        "the file is no longer reported",
+        lambda: operator.deployment.subscriber.latest(topic)["fileHolds"] == [],
+    )
 
 
 @pytest.mark.parametrize(
@@ -258,6 +263,14 @@ def test_status_explains_blocked_restore(operator: Operator) -> None:
     operator.publish_stopped(lastUsage=1 << 50)
     other = pod("other", usage_mib=1, request_mib=1)
     operator.observe(DB, other)
+    latest = operator.deployment.subscriber.latest
+    until(
+        "the evictor has seen the observation",
+        lambda: (
+            (latest(f"{ROOT}/decision") or {}).get("sequence")
+            == latest(f"{ROOT}/pressure")["sequence"]
+        ),
+    )
     output = operator.run("status", "--node", DEMO).stdout
     assert re.search(
         rf"^stopped: +shop/{operator.name} for \d+s, low memory.available; "

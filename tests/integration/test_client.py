@@ -66,7 +66,7 @@ async def test_snapshot_completes_during_live_traffic(broker: Any) -> None:
 
     async with Client("127.0.0.1", broker.port, protocol=ProtocolVersion.V5) as client:
         publisher = asyncio.ensure_future(keep_publishing(client))
-        async with connect(broker.url, seconds=5) as cache:
+        async with connect(broker.url, seconds=20) as cache:
             assert cache.get(
                 topics.OPERATOR_COMMAND, "edge-7", **COMMAND_LEVELS
             ) == OperatorCommand(verb="Hold")

@@ -58,6 +58,9 @@ def test_device_follows_the_node_and_is_removed_cleanly(tmp_path, broker):
         until("the device is published again", lambda: read(DISCOVERY) and read(f"{DEVICE}/state"))
 
         node.deployment.end()
-        until("the device is unavailable", lambda: latest()[STATUS].payload == b"offline")
+        until(
+            "the device is unavailable",
+            lambda: STATUS in latest() and latest()[STATUS].payload == b"offline",
+        )
         assert node.deployment.call("home-assistant", "remove").stdout == "removed edge-7\n"
         until("nothing is retained", lambda: not any(item.payload for item in latest().values()))

@@ -56,6 +56,7 @@ async def test_state_is_republished_after_broker_data_loss(broker: Any) -> None:
         await until(process.link.connected.is_set)
         async with external_client(broker) as client:
             await until(lambda: client.latest.get(DECISION) == b'{"epoch":100,"rev":1}')
+            await until(client.status)
             assert client.status().connection == 2
         lost = frozenset({command_topic("hold")})
         assert process.recorder.lists[-1] == RetainedSnapshot(authoritative=False, unconfirmed=lost)
@@ -194,6 +195,7 @@ async def test_combined_process_replaces_single_worker(broker: Any) -> None:
     older_task = asyncio.create_task(older.link.run())
     await until(older.link.connected.is_set)
     async with external_client(broker) as client:
+        await until(lambda: (current := client.status()) and current.status == "ready")
         await client.publish(
             topics.WORKER.at(NODE, worker="all"),
             msgspec.json.encode(WorkerStatus(worker="all", status="init", epoch=200)),
@@ -329,7 +331,7 @@ async def test_cancellation_disconnects_cleanly(broker: Any) -> None:
         task.cancel()
         with contextlib.suppress(asyncio.CancelledError):
             await task
-        await until(lambda: client.status().status == "disconnected")
+        await until(lambda: (current := client.status()) and current.status == "disconnected")
         assert task.cancelled()
 
 

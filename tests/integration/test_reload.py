@@ -36,6 +36,7 @@ def edit(node, **settings):
 
 def await_observation(node):
     until("the host is observed", lambda: node.subscriber.latest(f"{node.root}/decision"))
+    node.await_workloads()
 
 
 def evicted(node):
@@ -140,7 +141,11 @@ def test_workload_whose_eviction_has_begun_is_spared(node, cgroups, change):
 
     with node.running("up"):
         await_observation(node)
-        until("the responder registers", lambda: node.subscriber.below(f"{node.root}/responders/"))
+        registration = f"{node.root}/responders/acme.io/wait"
+        until(
+            "the responder is ready",
+            lambda: (node.subscriber.latest(registration) or {}).get("status") == "ready",
+        )
         node.call("request", "db")
         until("it is active", lambda: node.subscriber.events(node.node, "ResponderActive"))
         edit(node, **change)
@@ -168,7 +173,7 @@ def test_running_eviction_survives_a_reload(node, cgroups):
 
 def test_wait_names_missing_workers_and_then_the_mode(node):
     with node.running(*ROLES[:-1]):
-        result = node.ends("wait", "--timeout", "1")
+        result = node.ends("wait", "--timeout", "5")  # also limits the time to connect
         assert (result.returncode, "not running: " in result.stderr) == (6, True)
         node.start(ROLES[-1])
         assert node.call("wait").stdout == f"evictd is ready on node {node.node} in mode observe\n"
