@@ -120,6 +120,7 @@ async def test_writes_to_a_full_disk_are_retried_without_loss(
         ((pages,),) = await execute(journal, "PRAGMA page_count")
         await execute(journal, f"PRAGMA max_page_count = {pages}")
         await journal.commit(large)
+        await until(lambda: journal.problem)  # A commit does not wait for a slow write.
         assert journal.problem == "database or disk is full"
         assert journal.behind_seconds > 0
         await journal.commit([make_row(1)])

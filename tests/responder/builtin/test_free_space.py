@@ -6,6 +6,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from tests.waiting import until
 
 from evictd.responder.builtin import disk_reclaim
 from evictd.responder.builtin.disk_reclaim import Disks, FreeSpace, measure_free_space
@@ -28,12 +29,14 @@ async def test_hung_filesystem_blocks_only_one_thread(
 
     def hang(path: str) -> None:
         calls.append(path)
-        release.wait(10)
+        release.wait(30)
 
     monkeypatch.setattr(disk_reclaim, "measure_free_space", hang)
     monkeypatch.setattr(disk_reclaim, "MEASURE_SECONDS", 0.1)
     disks = Disks({"nodefs": "/hung"})
-    assert [await disks.free_space("nodefs.available") for _ in range(3)] == [None, None, None]
+    assert await disks.free_space("nodefs.available") is None
+    await until(lambda: calls)  # The filesystem counts as busy only once the thread runs.
+    assert [await disks.free_space("nodefs.available") for _ in range(2)] == [None, None]
     assert calls == ["/hung"]
     release.set()
 

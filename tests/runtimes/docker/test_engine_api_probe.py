@@ -4,6 +4,7 @@ import asyncio
 from pathlib import Path
 
 import pytest
+from aiohttp import ClientSession, ClientTimeout
 from tests.runtimes.docker import endpoints
 from tests.runtimes.docker.engine_double import EngineDouble
 from tests.sockets import short_path
@@ -72,6 +73,14 @@ async def test_probe_continues_after_timeout(
     double: EngineDouble, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(engine_api, "CALL_SECONDS", 0.2)
+    request = ClientSession.request
+
+    def request_with_timeout(session: ClientSession, method: str, url: str) -> object:
+        # A stall of the test must not make the healthy endpoints time out.
+        timeout = session.timeout if url.endswith("/info") else ClientTimeout(total=20)
+        return request(session, method, url, timeout=timeout)
+
+    monkeypatch.setattr(ClientSession, "request", request_with_timeout)
     double.hanging = {"info"}
     probe = await probe_engine(double.address)
     hanging = next(result for result in probe.answers if result.endpoint == "GET /info")

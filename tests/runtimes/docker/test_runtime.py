@@ -23,8 +23,15 @@ async def test_hung_container_is_reported_and_others_are_listed(
     double: EngineDouble, docker: DockerRuntime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The listing is incomplete, so the hung container is not assumed to have exited."""
-    monkeypatch.setattr(client, "INSPECT_SECONDS", 0.2)
     hung = double.add("1", "hung")
+    inspect = Engine.inspect
+
+    async def inspect_with_timeout(engine: Engine, container_id: str) -> object:
+        # A stall of the test must not make the healthy container time out.
+        monkeypatch.setattr(client, "INSPECT_SECONDS", 0.2 if container_id == hung else 20)
+        return await inspect(engine, container_id)
+
+    monkeypatch.setattr(Engine, "inspect", inspect_with_timeout)
     double.add("2", "web")
     double.hanging.add(f"containers/{hung}")
     listing = await docker.list()

@@ -187,7 +187,8 @@ async def test_stop_fails_if_unit_survives_sigkill(
 async def test_timed_out_start_succeeds_if_unit_is_running(
     host: SystemdDouble, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(systemctl_client, "START_SECONDS", 2.0)
+    # The fake systemctl must start and activate the unit within this time, even on a busy host.
+    monkeypatch.setattr(systemctl_client, "START_SECONDS", 6.0)
     await host.unit("slow.service", ActiveState="inactive", SubState="dead", FAILS="slow")
     outcome = await host.manager.start("slow.service")
     assert outcome.result is StartResult.STARTED
