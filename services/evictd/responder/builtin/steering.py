@@ -10,6 +10,7 @@ from typing import Any
 
 import anyio
 import msgspec
+from anyio.abc import TaskGroup
 from msgspec import Struct
 
 from evictd.core.causes import describe_cause
@@ -35,9 +36,9 @@ RECHECK_SECONDS = 5.0
 """How often raised scores are checked against new processes and the hold file."""
 DECISION_SECONDS_MAX = 600.0
 """Scores are restored if the evictor is silent for longer than a thrashing host would stall it."""
-WRITE_SECONDS = 0.1
-"""The longest that a slow disk may delay a raise."""
-READ_SECONDS = 5.0
+WRITE_WAIT_SECONDS = 0.1
+"""The longest that a slow disk may delay a raise. The write then finishes in the background."""
+FILE_SECONDS = 5.0
 SHUTDOWN_SECONDS = 5.0
 REMEDY = "the responder needs to run as root with CAP_DAC_OVERRIDE; run `evictd doctor`"
 
@@ -70,6 +71,7 @@ class Steering:
         self._causes: dict[PodReference, Cause] = {}
         self._decided_seconds = 0.0
         self._changed = anyio.Event()
+        self._writes: TaskGroup
         self.observation: Observation | None = None
         """The latest observation that lists workloads."""
 
@@ -87,9 +89,13 @@ class Steering:
             return
         self._boot_id = await self._context.run_blocking(partial(read_boot_id, self._proc))
         decode = partial(msgspec.json.decode, type=_StoredScores)
-        stored = await self._file.read(decode, READ_SECONDS)
+        stored = await self._file.read(decode, FILE_SECONDS)
         if stored is not None and stored.boot_id == self._boot_id:
             self._raised = stored.raised
+        async with anyio.create_task_group() as self._writes:
+            await self._serve()
+
+    async def _serve(self) -> None:
         try:
             while True:
                 self._changed = anyio.Event()
@@ -165,7 +171,16 @@ class Steering:
 
     async def _save(self) -> None:
         content = msgspec.json.encode(_StoredScores(boot_id=self._boot_id, raised=self._raised))
-        await self._file.write(lambda: content, WRITE_SECONDS)
+        written = anyio.Event()
+
+        async def write() -> None:
+            with anyio.CancelScope(shield=True):  # so that the last restore is recorded too
+                await self._file.write(lambda: content, FILE_SECONDS)
+            written.set()
+
+        self._writes.start_soon(write)
+        with anyio.move_on_after(WRITE_WAIT_SECONDS):
+            await written.wait()
 
     def _report_failure(self, action: str, target: Pod | PodReference, error: Exception) -> None:
         """Report a failure once, although the action is retried."""
