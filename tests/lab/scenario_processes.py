@@ -157,3 +157,16 @@ def test_missing_permission_is_an_error(start):
             steer(pod)
     finally:
         os.seteuid(0)
+
+
+def test_exit_just_before_sigkill_is_attributed_to_sigterm(start, monkeypatch):
+    process = start()
+    send_signal = ProcessRuntime.send_signal
+
+    async def send_and_stall(runtime, pod, number):
+        outcome = await send_signal(runtime, pod, number)
+        await asyncio.to_thread(process.wait)
+        return outcome
+
+    monkeypatch.setattr(ProcessRuntime, "send_signal", send_and_stall)
+    assert stop(pod_of(process), grace_seconds=0).why == "SIGTERM"

@@ -143,8 +143,9 @@ class _ProcessStop(StopOperation):
             return unsent
         if await self._wait_for_exit(lambda: self._deadline_seconds):
             return StopOutcome(result=StopResult.GONE, why="SIGTERM")
-        unsent = await self._runtime.send_signal(self._pod, signal.SIGKILL)
-        if unsent is not None and not unsent.ended:
+        if (unsent := await self._runtime.send_signal(self._pod, signal.SIGKILL)) is not None:
+            if unsent.ended:
+                return StopOutcome(result=StopResult.GONE, why="SIGTERM")
             return StopOutcome(result=StopResult.FAILED, why=unsent.why)
         kill_deadline_seconds = anyio.current_time() + KILL_SECONDS
         if await self._wait_for_exit(lambda: kill_deadline_seconds):
