@@ -121,12 +121,13 @@ class Liveness:
             # A user's runtime directory can be removed at logout.
             directory.mkdir(mode=0o711, parents=True, exist_ok=True)
             for name in alive:
+                temporary = directory / f"{name}.fresh"
                 if (reason := self._written_unready.get(name)) is None:
                     (directory / f"{name}.unready").unlink(missing_ok=True)
                 else:
-                    (directory / f"{name}.unready").write_text(reason, "utf-8", "replace")
+                    temporary.write_text(reason, "utf-8", "replace")
+                    temporary.replace(directory / f"{name}.unready")
                 self._renew_lock(directory, name)
-                temporary = directory / f"{name}.fresh"
                 temporary.write_text(f"{seconds:.3f}\n")
                 temporary.replace(directory / f"{name}.alive")
         except OSError as error:
