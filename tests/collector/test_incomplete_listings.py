@@ -8,7 +8,7 @@ import pytest
 from msgspec import structs
 
 from evictd.collector import observation
-from evictd.collector.sampler import (
+from evictd.collector.listings import (
     ENDED_MAX,
     ENDED_RETENTION_SECONDS,
     Coverage,

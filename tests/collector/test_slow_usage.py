@@ -7,6 +7,7 @@ from typing import Any
 import anyio
 import pytest
 
+from evictd.collector.listings import LISTING_WAIT_SECONDS
 from evictd.collector.sampler import Sampler
 from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
@@ -40,22 +41,26 @@ async def test_complete_sample_lists_every_workload(
             assert readings.pods_complete
 
 
-@pytest.mark.looptime
-async def test_decline_comes_with_current_usage(
-    harness: Any, host: Any, runtime: Any, workload: Callable[..., Workload]
-) -> None:
+def sampler_with_slow_scan(harness: Any, runtime: Any) -> Sampler:
     async def measure_slowly(function: Callable[[], Any]) -> Any:
         result = await inline(function)
         await asyncio.sleep(0.5 if function.__name__ == "_measure" else 0)
         return result
 
-    sampler = Sampler(
+    return Sampler(
         sources=harness.sources,
         runtimes=(runtime,),
         clock=LoopClock(),
         run_blocking=measure_slowly,
         answered=lambda _: None,
     )
+
+
+@pytest.mark.looptime
+async def test_decline_comes_with_current_usage(
+    harness: Any, host: Any, runtime: Any, workload: Callable[..., Workload]
+) -> None:
+    sampler = sampler_with_slow_scan(harness, runtime)
     async with anyio.create_task_group() as tasks:
         for usage_mib in (100, 2900):
             runtime.workloads = (workload("web", host.group("web", usage_mib=usage_mib)),)
@@ -126,3 +131,35 @@ async def test_first_sample_includes_growth_that_its_first_scan_missed(
     async with anyio.create_task_group() as tasks:
         sample = await sampler_with_changes(harness, runtime, changes).sample(tasks)
     assert [pod.stats.memory.working_set_bytes >> 20 for pod in sample.readings.pods] == [2900]
+
+
+@pytest.mark.looptime
+async def test_oom_kill_comes_with_current_counters(
+    harness: Any, host: Any, runtime: Any, workload: Callable[..., Workload]
+) -> None:
+    runtime.workloads = (workload("web", host.group("web", usage_mib=100)),)
+    sampler = sampler_with_slow_scan(harness, runtime)
+    async with anyio.create_task_group() as tasks:
+        await sampler.sample(tasks)
+        host.kills(1)
+        host.group("web", usage_mib=100, kills=1)
+        sample = await sampler.sample(tasks)
+    assert (sample.kill_count, sample.measured[0].kill_count) == (1, 1)
+
+
+@pytest.mark.looptime
+@pytest.mark.parametrize("is_hung", [False, True])
+async def test_unexplained_decline_waits_briefly_for_a_new_workload(
+    harness: Any, host: Any, runtime: Any, workload: Callable[..., Workload], is_hung: bool
+) -> None:
+    runtime.workloads = (workload("web", host.group("web", usage_mib=100)),)
+    sampler = sampler_with_changes(harness, runtime, [])
+    async with anyio.create_task_group() as tasks:
+        await sampler.sample(tasks)
+        runtime.takes_seconds = 60 if is_hung else 0.4
+        runtime.workloads += (workload("new", host.group("new", usage_mib=2800)),)
+        host.memory(available_mib=200)
+        with anyio.fail_after(LISTING_WAIT_SECONDS + 0.01):
+            readings = (await sampler.sample(tasks)).readings
+    assert [pod.name for pod in readings.pods] == (["web"] if is_hung else ["web", "new"])
+    assert readings.pods_complete is not is_hung

@@ -5,7 +5,8 @@ from contextlib import suppress
 
 import anyio
 
-from evictd.collector.sampler import Coverage, Sample
+from evictd.collector.listings import Coverage
+from evictd.collector.sampler import Sample
 from evictd.collector.service import Collector, SampleRequest
 from evictd.collector.sources.kubelet import SUMMARY_ENDPOINT, SummaryResponse, build_readings
 from evictd.core.effects import BusEffect

@@ -2,10 +2,10 @@
 
 A slow source does not delay the sample: its last result is used, with its original timestamp. If a
 runtime is slow or failing, its known workloads are still measured and the list is marked
-incomplete.
+incomplete. The sample waits longer only if it could otherwise not explain a change.
 """
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from heapq import nlargest
 from pathlib import Path
 from typing import Any, TypeVar
@@ -15,32 +15,24 @@ from anyio.abc import TaskGroup
 from msgspec import Struct, structs
 
 from evictd.collector import events, observation, partial_sample
-from evictd.collector.background_reader import DEADLINE_SECONDS, Probe
+from evictd.collector.background_reader import Probe
 from evictd.collector.disk_usage import DiskScanner, LayerSizes
+from evictd.collector.listings import Coverage, Listings
 from evictd.collector.observation import Readings
 from evictd.collector.runtime_memory_fallback import RuntimeUsage
 from evictd.collector.sources import disk, memory, pids, psi, workloads
 from evictd.collector.sources.allocatable import AllocatableMeter
 from evictd.collector.sources.disk import DiskUsage, FileSystem
 from evictd.collector.sources.workloads import MeasuredWorkload
-from evictd.core.bounded import keep_newest
-from evictd.core.errors import PeerError
 from evictd.core.pods import memory_bytes
 from evictd.core.signals import filesystems
 from evictd.core.time import Now
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
-from evictd.runtimes import Listing, Runtime, Workload
+from evictd.runtimes import Runtime, Workload
 from evictd.runtimes.cgroup.mounts import Hierarchies, locate
-from evictd_schemas import Layout, MemoryStatistics, Pod, SignalReading
+from evictd_schemas import Layout, MemoryStatistics, SignalReading
 from evictd_schemas.sources import Sources
-
-ENDED_PHASE = "Succeeded"
-"""The phase reported for any exited workload, since listings do not include exit statuses."""
-ENDED_RETENTION_SECONDS = 600.0
-"""How long an exited workload stays in observations, so that reconnecting readers still see it."""
-ENDED_MAX = 200
-"""Maximum number of exited workloads reported. Many can exit while a runtime fails for days."""
 
 STORAGE_DEADLINE_SECONDS = 300.0
 """Deadline for a disk usage scan, which may walk large writable layers on a slow disk."""
@@ -59,120 +51,6 @@ T = TypeVar("T")
 Signals = dict[str, SignalReading]
 Usage = tuple[frozenset[str], tuple[MeasuredWorkload, ...]]
 """The UIDs that a scan covered, and those workloads that were still running."""
-
-
-class Coverage(Struct, frozen=True, kw_only=True):
-    """Records how complete each runtime's workload list is.
-
-    This determines whether a workload that is missing from the list can be assumed to have exited.
-    """
-
-    complete: bool = False
-    """True if every runtime returned a new, complete listing."""
-    unread: dict[str, frozenset[tuple[str, str]]] = {}
-    """For each runtime with a usable listing, the names of the workloads it could not inspect."""
-
-    def has_ended(self, unlisted: Pod) -> bool:
-        """Return whether a workload that its runtime no longer lists has certainly exited."""
-        unread = self.unread.get(unlisted.runtime)
-        return unread is not None and (unlisted.namespace, unlisted.name) not in unread
-
-
-class Listings:
-    """Caches each runtime's workload list, fetched separately so a hung runtime blocks no other."""
-
-    def __init__(
-        self, runtimes: Sequence[Runtime], clock: Clock, answered: Callable[[str], None]
-    ) -> None:
-        self._runtimes = {runtime.name: runtime for runtime in runtimes}
-        self._probes = {
-            runtime.name: Probe(runtime.name, _list_with_timeout(runtime), clock, answered)
-            for runtime in runtimes
-        }
-        # Threads iterate over this while values are replaced, so its keys must never change.
-        self._workloads: dict[str, tuple[Workload, ...]] = dict.fromkeys(self._probes, ())
-
-    @property
-    def probes(self) -> tuple[Probe[Listing], ...]:
-        """The background readers that fetch the workload list, one per runtime."""
-        return tuple(self._probes.values())
-
-    @property
-    def workloads(self) -> tuple[Workload, ...]:
-        """The most recently listed workloads of all runtimes."""
-        return tuple(workload for listed in self._workloads.values() for workload in listed)
-
-    def take(self) -> tuple[Coverage, tuple[str, ...]]:
-        """Store the newly fetched workload lists; return how complete they are and any warnings."""
-        complete = True
-        unread: dict[str, frozenset[tuple[str, str]]] = {}
-        problems: list[str] = []
-        for name, probe in self._probes.items():
-            listing = probe.value if probe.consume() else None
-            complete &= listing is not None and listing.complete
-            if listing is not None:
-                self._workloads[name] = listing.workloads
-                if listing.complete or listing.unread is not None:
-                    # The Docker runtime changes its name once it has detected Podman.
-                    unread[self._runtimes[name].name] = listing.unread or frozenset()
-            problems += [] if probe.value is None else probe.value.problems
-        return Coverage(complete=complete, unread=unread), tuple(problems)
-
-
-def _list_with_timeout(runtime: Runtime) -> Callable[[], Awaitable[Listing]]:
-    """Wrap `runtime.list` so that it is cancelled and raises `PeerError` after the deadline."""
-
-    async def read() -> Listing:
-        with anyio.move_on_after(DEADLINE_SECONDS):
-            return await runtime.list()
-        raise PeerError(f"no answer within {DEADLINE_SECONDS:g} s")
-
-    return read
-
-
-class TerminationTracker:
-    """Reports exited workloads explicitly while the workload list is incomplete.
-
-    Readers assume that a workload missing from an incomplete list is still running. Without an
-    explicit final phase, it would be evicted repeatedly and never restored for as long as another
-    runtime fails.
-    """
-
-    def __init__(self) -> None:
-        self._listed: dict[str, Pod] = {}
-        self._ended: dict[str, tuple[float, Pod]] = {}
-
-    def add_terminated(
-        self, pods: tuple[Pod, ...], coverage: Coverage, *, complete: bool, boot_seconds: float
-    ) -> tuple[Pod, ...]:
-        """Return the sample's pods plus, unless the list is `complete`, the recently exited ones.
-
-        `complete` describes the published list, from which running pods may have been dropped.
-        """
-        listed = {pod.uid: pod for pod in pods}
-        missing = [pod for uid, pod in self._listed.items() if uid not in listed]
-        unknown = {pod.uid: pod for pod in missing if not coverage.has_ended(pod)}
-        self._listed = {**unknown, **listed}
-        if complete:
-            self._ended.clear()
-            return pods
-        self._ended.update(
-            (pod.uid, (boot_seconds, structs.replace(pod, phase=ENDED_PHASE, stats=None)))
-            for pod in missing
-            if coverage.has_ended(pod)
-        )
-        self._prune(listed, boot_seconds)
-        taken = {(pod.namespace, pod.name) for pod in pods}
-        ended = {(pod.namespace, pod.name): pod for _, pod in self._ended.values()}
-        return (*pods, *(pod for name, pod in ended.items() if name not in taken))
-
-    def _prune(self, listed: dict[str, Pod], boot_seconds: float) -> None:
-        kept = {
-            uid: (since, pod)
-            for uid, (since, pod) in self._ended.items()
-            if uid not in listed and boot_seconds - since <= ENDED_RETENTION_SECONDS
-        }
-        self._ended = keep_newest(kept, ENDED_MAX)
 
 
 class Sample(Struct, frozen=True, kw_only=True):
@@ -274,11 +152,15 @@ class Sampler:
             # With no earlier sample to compare with, read the signals between two scans.
             before = self._memory_by_uid()
             await self._reread_signals(tasks)
-        if is_first or not self._is_listing_scanned() or self._is_decline_unexplained(before):
-            # A breach that comes with outdated usage would evict the wrong workload.
-            with anyio.move_on_after(UNRESPONSIVE_SECONDS - self._usage.waiting_seconds):
-                await self._usage.refresh(tasks)
-            self._take_usage()
+        if is_first or self._is_scan_outdated(before):
+            # Outdated usage would evict the wrong workload, or miss the victim of an OOM kill.
+            await self._rescan(tasks)
+        if self._is_decline_unexplained(before):
+            # A workload runs before it is listed, and another would be evicted for its growth.
+            await self._listings.refresh(tasks)
+            coverage, problems = self._listings.take()
+            if not self._is_listing_scanned():
+                await self._rescan(tasks)
         after = self._memory_by_uid()
         growth = {uid: used - before.get(uid, 0) for uid, used in after.items()}
         # Ties go to the largest workloads, one of which may only have paused.
@@ -327,6 +209,18 @@ class Sampler:
             ),
         )
         return self._latest
+
+    async def _rescan(self, tasks: TaskGroup) -> None:
+        with anyio.move_on_after(UNRESPONSIVE_SECONDS - self._usage.waiting_seconds):
+            await self._usage.refresh(tasks)
+        self._take_usage()
+
+    def _is_scan_outdated(self, usage_before: dict[str, int]) -> bool:
+        """Return whether the usage scan may have missed a start, growth or an OOM kill."""
+        has_kill = self._latest is not None and self._kills.value != self._latest.kill_count
+        return (
+            has_kill or not self._is_listing_scanned() or self._is_decline_unexplained(usage_before)
+        )
 
     def _is_listing_scanned(self) -> bool:
         return all(workload.pod.uid in self._scanned for workload in self.workloads)

@@ -16,8 +16,9 @@ from msgspec import Struct, structs
 from evictd.collector import events, observation, schedule
 from evictd.collector.events import OomCounters
 from evictd.collector.host_processes import ProcessScanner
+from evictd.collector.listings import TerminationTracker
 from evictd.collector.memory_watcher import MemoryWatcher
-from evictd.collector.sampler import Sample, Sampler, TerminationTracker
+from evictd.collector.sampler import Sample, Sampler
 from evictd.collector.schedule import KernelPsiTrigger, PsiTrigger, SamplingIntervals
 from evictd.collector.sources import kernel_files, memory
 from evictd.collector.sources.workloads import MeasuredWorkload
