@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -35,6 +35,8 @@ pytestmark = pytest.mark.timeout(300, func_only=True)
 OWNER = 1234
 IDLE = "trap 'exit 0' TERM; sleep 600 & wait"
 CANDIDATE = "--label=evictd.priority=low"
+SETTLING_TIME = timedelta(seconds=40)
+"""Keeps a leak apart from the growth at start-up, so that the normal usage is known."""
 CONNECT = "docker compose run --rm -T cli client-config -o script | sh"
 RESPONDERS = [
     {
@@ -179,6 +181,11 @@ def running_workloads(stack: ComposeStack) -> set[str]:
     return set(listing.split())
 
 
+def wait_until_running(stack: ComposeStack, names: set[str]) -> None:
+    """Wait until only these workloads run. A hard eviction can end before the engine notices."""
+    stack.until("the engine lists only the survivors", lambda: running_workloads(stack) == names)
+
+
 def host_observation(stack: ComposeStack) -> dict[str, Any]:
     node = stack.engine.docker("info", "--format={{.Name}}").strip()
     return stack.retained(f"{TOPICS}/{node}/observation") or {"pods": []}
@@ -233,7 +240,7 @@ def test_hard_eviction_finishes_while_the_engine_hangs(stack: ComposeStack, tmp_
         run_on_host(stack, shlex.join([*publish, "-m", json.dumps(message)]))
         until(lambda: evicted_names(events) == ["victim"], 40)
 
-    stack.until("the engine notices", lambda: not running_workloads(stack))
+    wait_until_running(stack, set())
 
 
 def test_container_that_fills_its_layer_is_named_and_stopped(
@@ -250,7 +257,7 @@ def test_container_that_fills_its_layer_is_named_and_stopped(
         stack.until("the writer is evicted", lambda: events("Evicted"), seconds=140)
 
         assert evicted_names(events) == ["writer"]
-        assert running_workloads(stack) == {"large"}
+        wait_until_running(stack, {"large"})
         assert re.search(r"writer .*ephemeral-storage", run_cli(stack, "history"))
 
 
@@ -277,7 +284,7 @@ def test_memory_pressure_evicts_two_of_fifty_workloads(stack: ComposeStack, tmp_
         stack.until("both are evicted", lambda: len(events("Evicted")) >= 2)
 
         assert evicted_names(events) == ["first", "second"]
-        assert running_workloads(stack) == {*idle, "patient", "database"}
+        wait_until_running(stack, {*idle, "patient", "database"})
 
 
 def test_starter_configuration_leads_to_a_report(stack: ComposeStack) -> None:
@@ -381,6 +388,8 @@ def test_leaking_dependency_is_named_drained_stopped_and_restored(
         pods = {pod["name"]: pod for pod in host_observation(stack)["pods"]}
         assert pods["proxy"]["protected"]
         assert len(pods["proxy"]["inferredDependencies"]) == 49
+        settled = datetime.fromisoformat(pods["ml"]["startTime"]) + SETTLING_TIME
+        stack.until("the start-up is over", lambda: datetime.now(UTC) > settled)
         stack.engine.docker("exec", "--detach", "home-ml-1", "sh", "-c", leak_script(stack))
         stack.until("the service is evicted", lambda: events("Evicted"), seconds=90)
         stack.until("the service is restored", lambda: events("Restored"), seconds=120)
