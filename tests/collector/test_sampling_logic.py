@@ -121,52 +121,56 @@ def measured(name: str, count: int | None) -> MeasuredWorkload:
     return MeasuredWorkload(pod=pod(name), kill_count=count)
 
 
+def detect(counters, host, workloads, seconds=0):
+    return events.detect_oom_kills(counters, host, workloads, seconds)
+
+
 def test_first_sample_only_sets_the_oom_baseline() -> None:
-    counters, kill = events.detect_oom_kills(OomCounters(), 5, [measured("web", 2)])
+    counters, kill = detect(OomCounters(), 5, [measured("web", 2)])
     assert (counters.host, kill) == (5, None)
 
 
 def test_oom_victim_is_the_workload_whose_counter_rose() -> None:
     workloads = [measured("web", 2), measured("db", 0)]
-    counters, _ = events.detect_oom_kills(OomCounters(), 5, workloads)
-    counters, kill = events.detect_oom_kills(counters, 6, [measured("web", 3), measured("db", 0)])
+    counters, _ = detect(OomCounters(), 5, workloads)
+    counters, kill = detect(counters, 6, [measured("web", 3), measured("db", 0)])
     assert kill is not None
     assert (kill.count, [victim.name for victim in kill.victims]) == (1, ["web"])
-    assert events.detect_oom_kills(counters, 6, [measured("web", 3)])[1] is None
+    assert detect(counters, 6, [measured("web", 3)])[1] is None
 
 
 def test_oom_victim_is_found_if_its_counter_rises_before_the_host_counter() -> None:
     """The kill can happen between the reads of the two files."""
-    counters, _ = events.detect_oom_kills(OomCounters(), 5, [measured("web", 2)])
-    counters, early = events.detect_oom_kills(counters, 5, [measured("web", 3)])
-    _, kill = events.detect_oom_kills(counters, 6, [measured("web", 3)])
+    counters, _ = detect(OomCounters(), 5, [measured("web", 2)])
+    counters, early = detect(counters, 5, [measured("web", 3)])
+    _, kill = detect(counters, 6, [measured("web", 3)])
     assert early is None
     assert kill is not None
     assert [victim.name for victim in kill.victims] == ["web"]
 
 
 def test_oom_victim_is_found_if_its_counter_rises_after_the_host_counter() -> None:
-    counters, _ = events.detect_oom_kills(OomCounters(), 5, [measured("web", 2)])
-    counters, early = events.detect_oom_kills(counters, 6, [measured("web", 2)])
-    counters, kill = events.detect_oom_kills(counters, 6, [measured("web", 3)])
+    counters, _ = detect(OomCounters(), 5, [measured("web", 2)])
+    counters, early = detect(counters, 6, [measured("web", 2)])
+    counters, kill = detect(counters, 6, [measured("web", 3)])
     assert early is None
     assert kill is not None
     assert (kill.count, [victim.name for victim in kill.victims]) == (1, ["web"])
-    assert events.detect_oom_kills(counters, 6, [measured("web", 3)])[1] is None
+    assert detect(counters, 6, [measured("web", 3)])[1] is None
 
 
-def test_unattributed_oom_kill_is_reported_one_sample_later() -> None:
-    counters, _ = events.detect_oom_kills(OomCounters(), 5, [measured("web", 2)])
-    counters, early = events.detect_oom_kills(counters, 6, [measured("web", 2)])
-    counters, kill = events.detect_oom_kills(counters, 7, [measured("web", 2)])
+def test_unattributed_oom_kill_is_reported_after_a_wait() -> None:
+    counters, _ = detect(OomCounters(), 5, [measured("web", 2)])
+    counters, early = detect(counters, 6, [measured("web", 2)])
+    counters, kill = detect(counters, 7, [measured("web", 2)], events.ATTRIBUTION_SECONDS)
     assert early is None
     assert kill == OomKill(count=2, total=7)
-    assert events.detect_oom_kills(counters, 7, [measured("web", 2)])[1] is None
+    assert detect(counters, 7, [measured("web", 2)])[1] is None
 
 
 def test_exited_workload_is_only_a_possible_oom_victim() -> None:
-    counters, _ = events.detect_oom_kills(OomCounters(), 5, [measured("web", 0), measured("db", 0)])
-    _, kill = events.detect_oom_kills(counters, 7, [measured("db", 0)])
+    counters, _ = detect(OomCounters(), 5, [measured("web", 0), measured("db", 0)])
+    _, kill = detect(counters, 7, [measured("db", 0)])
     assert kill is not None
     assert ([p.name for p in kill.victims], [p.name for p in kill.gone]) == ([], ["web"])
 
@@ -244,9 +248,13 @@ def test_source_failure_is_reported_once_until_it_recovers() -> None:
     assert len(build({}, {"memory": "odd"}, "edge", TIME)) == 1
 
 
-@pytest.mark.parametrize(("quiet_samples", "suspects"), [(1, ["web"]), (2, [])])
-def test_exit_seen_just_before_the_kill_counter_is_a_suspect(quiet_samples, suspects):
-    counters, _ = events.detect_oom_kills(OomCounters(), 5, [measured("web", 0), measured("db", 0)])
-    for count in (*[5] * quiet_samples, 6, 6):
-        counters, kill = events.detect_oom_kills(counters, count, [measured("db", 0)])
-    assert [item.name for item in kill.gone] == suspects
+@pytest.mark.parametrize(
+    ("exit_seconds", "suspects"), [(2, []), (6, ["web"]), (10, ["web"]), (14, ["web"]), (18, [])]
+)
+def test_exit_near_an_oom_kill_is_a_suspect_however_frequent_the_samples(exit_seconds, suspects):
+    counters, kills = OomCounters(), []
+    for seconds in (tenths / 10 for tenths in range(200)):
+        running = [measured("web", 0)] if seconds < exit_seconds else []
+        counters, kill = detect(counters, 5 if seconds < 10 else 6, running, seconds)
+        kills += [kill] if kill else []
+    assert [[item.name for item in kill.gone] for kill in kills] == [suspects]

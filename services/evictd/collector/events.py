@@ -20,6 +20,12 @@ PROBLEMS_MAX = 100
 """Maximum number of problems reported as `ProtectionDegraded` at one time."""
 PROBLEM_LENGTH_MAX = 1_000
 """Maximum length of a problem message, which may quote an arbitrarily long label."""
+ATTRIBUTION_SECONDS = 5.0
+"""How far apart an OOM kill and its victim's exit may be seen.
+
+A killed process first frees its memory, and the counters and processes are not read together.
+"""
+RECENT_EXITS_MAX = 100
 
 NO_PSI = (
     "memory pressure stall information (PSI) is unavailable for this node, so psi.memory "
@@ -42,10 +48,10 @@ class OomCounters(Struct, frozen=True, kw_only=True):
     host: int | None = None
     groups: dict[str, int] = {}
     pods: tuple[Pod, ...] = ()
-    exited: tuple[Pod, ...] = ()
-    """Those that the sample no longer listed. It may have read the host's counter too early."""
-    unexplained: bool = False
-    """True if the host's counter rose but no workload's did; the workload readings may be late."""
+    recent_exits: tuple[tuple[float, Pod], ...] = ()
+    """Those that were recently no longer listed, with the boot time of that sample."""
+    unexplained_boot_seconds: float | None = None
+    """When the host's counter rose without a victim; None if no such kill is waiting."""
 
 
 class OomKill(Struct, frozen=True, kw_only=True):
@@ -62,12 +68,12 @@ class OomKill(Struct, frozen=True, kw_only=True):
 
 
 def detect_oom_kills(
-    before: OomCounters, host: int | None, measured: Sequence[MeasuredWorkload]
+    before: OomCounters, host: int | None, measured: Sequence[MeasuredWorkload], boot_seconds: float
 ) -> tuple[OomCounters, OomKill | None]:
     """Compare OOM kill counters with the previous sample; return the new counters and any kills.
 
-    The first sample only sets a baseline. A kill that matches no workload is reported one sample
-    later.
+    The first sample only sets a baseline. A kill that matches no workload is reported after
+    `ATTRIBUTION_SECONDS`.
     """
     groups = {item.pod.uid: item.kill_count for item in measured if item.kill_count is not None}
     pods = tuple(item.pod for item in measured)
@@ -76,11 +82,17 @@ def detect_oom_kills(
     if before.host is None or host is None or host <= before.host:
         known = {uid: before.groups.get(uid, count) for uid, count in groups.items()}
         latest = host if host is not None else before.host
-        return OomCounters(host=latest, groups=known, pods=pods, exited=exited), None
+        exits = (
+            *(item for item in before.recent_exits if boot_seconds - item[0] < ATTRIBUTION_SECONDS),
+            *((boot_seconds, pod) for pod in exited),
+        )[-RECENT_EXITS_MAX:]
+        return OomCounters(host=latest, groups=known, pods=pods, recent_exits=exits), None
     victims = tuple(pod for pod in pods if groups.get(pod.uid, 0) > before.groups.get(pod.uid, 0))
-    if not (victims or exited or before.unexplained):
-        return structs.replace(before, unexplained=True), None
-    gone = () if victims else exited or before.exited
+    since = before.unexplained_boot_seconds
+    since = boot_seconds if since is None else since
+    if not (victims or exited) and boot_seconds - since < ATTRIBUTION_SECONDS:
+        return structs.replace(before, unexplained_boot_seconds=since), None
+    gone = () if victims else (*exited, *(pod for _, pod in before.recent_exits))
     kill = OomKill(count=host - before.host, total=host, victims=victims, gone=gone)
     return OomCounters(host=host, groups=groups, pods=pods), kill
 

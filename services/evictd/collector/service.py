@@ -303,7 +303,10 @@ class Collector:
             MeasuredWorkload(pod=process_pod(process)) for process in self._processes.tracked or ()
         )
         self._oom_counters, kill = events.detect_oom_kills(
-            self._oom_counters, sample.kill_count, (*sample.measured, *processes)
+            self._oom_counters,
+            sample.kill_count,
+            (*sample.measured, *processes),
+            sample.readings.now.boot_seconds,
         )
         problems = (*problems, *sample.problems)[: events.PROBLEMS_MAX]
         effects = [
