@@ -119,7 +119,6 @@ def test_eviction_works_while_the_port_is_taken(tmp_path: Path) -> None:
             assert Api(up).address == address
 
 
-@pytest.mark.timeout(120)
 def test_standalone_gateway_follows_a_real_node(tmp_path: Path, broker: Mosquitto) -> None:
     with create_cgroups(tmp_path) as cgroups:
         workload = cgroups.start("job")

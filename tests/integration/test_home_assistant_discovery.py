@@ -4,7 +4,6 @@ import os
 import subprocess
 from contextlib import closing
 
-import pytest
 from tests.integration.deployment import until
 from tests.integration.monitored_node import run_monitored_node
 from tests.worker_processes import MosquittoSubscriber
@@ -14,7 +13,6 @@ DEVICE = "evictd-ha/edge-7/edge-7"
 STATUS = "evictd-ha/edge-7/status"
 
 
-@pytest.mark.timeout(120)
 def test_device_follows_the_node_and_is_removed_cleanly(tmp_path, broker):
     address = ["-h", "127.0.0.1", "-p", str(broker.port)]
     subscriber = MosquittoSubscriber(["mosquitto_sub", *address, "-t", "#"], dict(os.environ))

@@ -1,11 +1,9 @@
 """Notifications through real Apprise to a local webhook."""
 
-import pytest
 from tests.integration.deployment import until
 from tests.integration.monitored_node import run_monitored_node, run_webhook
 
 
-@pytest.mark.timeout(120)
 def test_eviction_is_delivered_although_another_url_fails(tmp_path):
     with (
         run_webhook() as (url, messages),

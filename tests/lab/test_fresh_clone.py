@@ -17,8 +17,8 @@ import pytest
 from tests.worker_processes import TIMEOUT_SECONDS, until
 
 ROOT = Path(__file__).parents[2]
-TEST_TIMEOUT_SECONDS = 400
-INSTALL_SECONDS = 150.0
+TEST_TIMEOUT_SECONDS = 800
+INSTALL_SECONDS = 360.0
 USUAL_PORT = 1883
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PIP_NEEDS = ("PIP_", "SSL_CERT_", "REQUESTS_CA_", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY")

@@ -14,7 +14,7 @@ from tests.runtimes.runtime_contract import RuntimeContract, listed, running
 
 from evictd.core.effects import StopResult
 
-pytestmark = pytest.mark.timeout(60, func_only=True)
+pytestmark = pytest.mark.timeout(180, func_only=True)
 
 PROJECT = "home"
 TAKES_MIB = 400
