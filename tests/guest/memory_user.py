@@ -5,7 +5,8 @@
     thrash       allocate up to MIB, then write to random pages
     thrash-file  allocate up to MIB, then read random pages of /data
 
-Each exits on SIGTERM. Only the standard library is imported.
+Each exits on SIGTERM, and waits until the file `START_FILE` exists if that variable is set. Only
+the standard library is imported.
 """
 
 import mmap
@@ -81,5 +82,7 @@ def thrash_file(mebibytes: int) -> None:
 
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+    while not Path(os.environ.get("START_FILE", "/")).exists():
+        time.sleep(0.2)
     programs = {"serve": serve, "leak": leak, "thrash": thrash, "thrash-file": thrash_file}
     programs[sys.argv[1]](int(sys.argv[2]))

@@ -60,10 +60,10 @@ def host(stock_host: StockHost) -> Iterator[StockHost]:
     run("dmesg", "--clear")
 
 
-def start_leak(kind: str, name: str) -> AbstractContextManager[int]:
+def start_leak(host: StockHost, kind: str, name: str) -> AbstractContextManager[int]:
     if kind == "host":
         return machine.host_process(name, "leak", LEAK_MIB)
-    return container(name, "leak", LEAK_MIB, *([CANDIDATE] if kind == "candidate" else []))
+    return container(host, name, "leak", LEAK_MIB, *([CANDIDATE] if kind == "candidate" else []))
 
 
 def wait_for_end(host: StockHost, pid: int) -> None:
@@ -139,7 +139,7 @@ def test_readme_example(host: StockHost, tmp_path: Path) -> None:
 @pytest.mark.parametrize("swap", SWAP_KINDS)
 def test_leaking_candidate_is_evicted(host: StockHost, swap: str) -> None:
     name = f"leak-{swap}"
-    with swap_enabled(swap, LEAK_SWAP_MIB), start_leak("candidate", name) as pid:
+    with swap_enabled(swap, LEAK_SWAP_MIB), start_leak(host, "candidate", name) as pid:
         assert assert_evicted_before_oom(host, pid) == f"_/{name}"
 
 
@@ -148,7 +148,7 @@ def test_candidate_that_thrashes_the_page_cache_is_evicted(host: StockHost) -> N
     run("dd", "if=/dev/zero", f"of={data}", "bs=1M", f"count={count}", "oflag=direct")
     options = (CANDIDATE, SLOW_READS, f"--volume={data}:/data:ro")
     size = machine.available_mib() - THRASH_AVAILABLE_MIB
-    with container("thrash-none", "thrash-file", size, *options) as pid:
+    with container(host, "thrash-none", "thrash-file", size, *options) as pid:
         assert assert_evicted_before_oom(host, pid) == "_/thrash-none"
 
 
@@ -158,7 +158,7 @@ def test_candidate_that_thrashes_swap_is_evicted(host: StockHost, swap: str) -> 
     name, size = f"thrash-{swap}", machine.available_mib() + THRASH_EXCESS_MIB
     with (
         swap_enabled(swap, THRASH_SWAP_MIB),
-        container(name, "thrash", size, CANDIDATE, SLOW_READS) as pid,
+        container(host, name, "thrash", size, CANDIDATE, SLOW_READS) as pid,
     ):
         assert assert_evicted_before_oom(host, pid) == f"_/{name}"
 
@@ -167,7 +167,7 @@ def test_candidate_that_thrashes_swap_is_evicted(host: StockHost, swap: str) -> 
     ("kind", "swap"), [("host", "none"), ("unlisted", "disk"), ("host", "zram")]
 )
 def test_kernel_is_steered_to_an_exempt_leak(host: StockHost, kind: str, swap: str) -> None:
-    with swap_enabled(swap, LEAK_SWAP_MIB), start_leak(kind, f"{kind}-{swap}") as pid:
+    with swap_enabled(swap, LEAK_SWAP_MIB), start_leak(host, kind, f"{kind}-{swap}") as pid:
         wait_for_end(host, pid)
         assert machine.oom_victims() == [pid]
         assert_others_are_unharmed(host)
@@ -176,7 +176,7 @@ def test_kernel_is_steered_to_an_exempt_leak(host: StockHost, kind: str, swap: s
 
 
 def test_score_is_restored_when_a_host_leak_ends(host: StockHost) -> None:
-    with start_leak("host", "transient") as pid:
+    with start_leak(host, "host", "transient") as pid:
         host.until("the score is raised", lambda: machine.oom_score_adj(pid) != 0)
         os.kill(pid, signal.SIGUSR1)
         host.until("the score is restored", lambda: host.events("OOMScoreRestored"))
@@ -194,5 +194,5 @@ class TestLastResortEvict:
 
     @pytest.mark.parametrize(("kind", "swap"), [("host", "disk"), ("unlisted", "none")])
     def test_exempt_leak_is_evicted(self, host: StockHost, kind: str, swap: str) -> None:
-        with swap_enabled(swap, LEAK_SWAP_MIB), start_leak(kind, f"evict-{kind}") as pid:
+        with swap_enabled(swap, LEAK_SWAP_MIB), start_leak(host, kind, f"evict-{kind}") as pid:
             assert_evicted_before_oom(host, pid)

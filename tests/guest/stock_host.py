@@ -92,6 +92,11 @@ class StockHost:
     def events(self, reason: str) -> list[dict[str, Any]]:
         return [m.content for m in self.messages("events/") if m.topic.endswith(f"/{reason}")]
 
+    def is_listed(self, name: str) -> bool:
+        """Return whether the latest observation has this workload."""
+        latest = self.messages("observation")[-1:]
+        return any(pod["name"] == name for m in latest for pod in m.content.get("pods", ()))
+
     def until(self, description: str, condition: Callable[[], object]) -> None:
         def poll() -> object:
             self._print_progress()
@@ -141,10 +146,19 @@ def start_container(name: str, program: str, mebibytes: int, *options: str) -> i
 
 
 @contextmanager
-def container(name: str, program: str, mebibytes: int, *options: str) -> Iterator[int]:
-    """Like `start_container`, but remove it on exit, so that evictd cannot restore it."""
+def container(
+    host: StockHost, name: str, program: str, mebibytes: int, *options: str
+) -> Iterator[int]:
+    """Like `start_container`, but remove it on exit, so that evictd cannot restore it.
+
+    The program waits until evictd lists it. The emulated engine can take longer to report a start
+    than the program takes to fill the machine, and evictd never touches an unknown container.
+    """
     try:
-        yield start_container(name, program, mebibytes, *options)
+        pid = start_container(name, program, mebibytes, "--env=START_FILE=/start", *options)
+        host.until(f"{name} is listed", lambda: host.is_listed(name))
+        (PROC / f"{pid}/root/start").touch()
+        yield pid
     finally:
         run("docker", "rm", "--force", name)
 
