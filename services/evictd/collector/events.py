@@ -49,7 +49,7 @@ class OomCounters(Struct, frozen=True, kw_only=True):
     groups: dict[str, int] = {}
     pods: tuple[Pod, ...] = ()
     recent_exits: tuple[tuple[float, Pod], ...] = ()
-    """Those that were recently no longer listed, with the boot time of that sample."""
+    """Pods that exited recently, each with the boot time of the sample that showed the exit."""
     unexplained_boot_seconds: float | None = None
     """When the host's counter rose without a victim; None if no such kill is waiting."""
 

@@ -156,7 +156,7 @@ class Sampler:
             # Outdated usage would evict the wrong workload, or miss the victim of an OOM kill.
             await self._rescan(tasks)
         if self._is_decline_unexplained(before):
-            # A workload runs before it is listed, and another would be evicted for its growth.
+            # The cause may be a new workload. Until it is listed, a bystander could be evicted.
             await self._listings.refresh(tasks)
             coverage, problems = self._listings.take()
             if not self._is_listing_scanned():
