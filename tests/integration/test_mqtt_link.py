@@ -145,6 +145,18 @@ async def test_broker_stall_is_detected_without_message_loss(
             await until(lambda: client.latest.get(DECISION) == b'{"epoch":100,"rev":1}')
 
 
+async def test_messages_that_fill_the_socket_are_sent_once_it_drains(broker: Any) -> None:
+    payloads = {command_topic(f"large-{n}"): b"%d" % n * 1_000_000 for n in range(10)}
+    async with running(StubEvictor(broker.url)) as process, external_client(broker) as client:
+        broker.signal(signal.SIGSTOP)
+        for topic, payload in payloads.items():
+            process.publish(topic, payload)
+        await until(lambda: not process.link.outbox._waiting)
+        await asyncio.sleep(0.1)
+        broker.signal(signal.SIGCONT)
+        await until(lambda: payloads.items() <= client.latest.items())
+
+
 async def test_shutdown_with_hung_broker(broker: Any) -> None:
     process = StubEvictor(broker.url)
     task = asyncio.create_task(process.link.run())

@@ -10,6 +10,7 @@ import socket
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from contextvars import copy_context
+from functools import partial
 from typing import Any
 
 import anyio
@@ -68,6 +69,24 @@ class _Client(Client):
         """Check the keepalive when the worker is awake anyway, unlike aiomqtt's own timer."""
         while self._client.loop_misc() == MQTTErrorCode.MQTT_ERR_SUCCESS:  # noqa: ASYNC110 - a timer
             await asyncio.sleep(seconds_until_tick(KEEPALIVE_CHECK_SECONDS))
+
+    def _on_socket_register_write(self, client: Any, userdata: Any, sock: Any) -> None:
+        """Write first, and poll the socket only if it is full. aiomqtt polls before every write."""
+        wait_until_writable = partial(super()._on_socket_register_write, client, userdata, sock)
+
+        def write() -> None:
+            try:
+                client.loop_write()
+            except Exception as error:  # It is raised in the tasks that use the client.
+                if not self._disconnected.done():
+                    self._disconnected.set_exception(error)
+            if client.socket() is sock and client.want_write():
+                wait_until_writable()
+
+        if self._connected.done():
+            self._loop.call_soon(write)
+        else:  # This may be the thread that connects.
+            wait_until_writable()
 
     def _on_connect(
         self,
