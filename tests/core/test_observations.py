@@ -26,6 +26,7 @@ from evictd_schemas import (
     Pod,
     PodStatistics,
     SignalReading,
+    TrackedProcess,
 )
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
@@ -56,6 +57,17 @@ def invalid_fields(candidate: Observation, previous: Observation | None = None) 
 
 def test_valid_observation_has_no_problems() -> None:
     assert observation_problems("edge", observation(pods=(pod("web"),)), None) == ()
+
+
+def test_host_processes_are_validated_when_they_change() -> None:
+    process = TrackedProcess(name="backup", pid=7, uid=uid(7), memory_bytes=1)
+    previous = observation(tracked_processes=(process,))
+    changed = msgspec.structs.replace(process, name="a\0", memory_bytes=-1)
+    assert invalid_fields(observation(2, tracked_processes=(process,)), previous) == []
+    assert invalid_fields(observation(2, tracked_processes=(changed,)), previous) == [
+        "trackedProcesses[0].name",
+        "trackedProcesses[0].memoryBytes",
+    ]
 
 
 @pytest.mark.parametrize(

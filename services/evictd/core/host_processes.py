@@ -3,6 +3,7 @@
 import re
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
+from functools import lru_cache
 
 from evictd_schemas import MemoryStatistics, Observation, Pod, PodStatistics, TrackedProcess
 
@@ -41,22 +42,26 @@ def explain_exemption(process: TrackedProcess, excluded: Sequence[str] = ()) -> 
         return "it is PID 1"
     if process.oom_score_adj < 0:
         return "it has a negative oom_score_adj"
+    return _explain_name(process.name, process.unit, tuple(excluded))
+
+
+@lru_cache(maxsize=32)  # The same few processes are in every observation.
+def _explain_name(name: str, unit: str, excluded: tuple[str, ...]) -> str | None:
     for reason, patterns in _ESSENTIAL_NAMES.items():
-        if _has_name(process, patterns):
+        if _matches_name(name, patterns):
             return reason
-    services = {**_ESSENTIAL_SERVICES, "it is in lastResortExclude": tuple(excluded)}
+    services = {**_ESSENTIAL_SERVICES, "it is in lastResortExclude": excluded}
     for reason, patterns in services.items():
-        if _has_name(process, patterns) or any(fnmatchcase(process.unit, p) for p in patterns):
+        if _matches_name(name, patterns) or any(fnmatchcase(unit, item) for item in patterns):
             return reason
     return None
 
 
-def _has_name(process: TrackedProcess, patterns: Sequence[str]) -> bool:
-    """Match the process's name, allowing for the end that the kernel has cut off."""
-    is_cut = len(process.name) == NAME_LENGTH_MAX
+def _matches_name(name: str, patterns: Sequence[str]) -> bool:
+    """Match a process's name, allowing for the end that the kernel has cut off."""
+    is_cut = len(name) == NAME_LENGTH_MAX
     return any(
-        fnmatchcase(process.name, pattern) or (is_cut and pattern.startswith(process.name))
-        for pattern in patterns
+        fnmatchcase(name, pattern) or (is_cut and pattern.startswith(name)) for pattern in patterns
     )
 
 

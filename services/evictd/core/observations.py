@@ -5,6 +5,7 @@ observations are valid and which workloads exist.
 """
 
 from collections.abc import Iterator, Sequence
+from datetime import datetime
 from itertools import islice
 from math import isfinite
 from typing import Any
@@ -158,7 +159,13 @@ def _validate_observation(
     yield from _validate_time(observation)
     yield from _validate_signals(observation.signals)
     yield from _validate_pods(observation.pods or ())
-    yield from _validate_value("", msgspec.structs.replace(observation, pods=None))
+    # Host processes are measured less often than the rest, so their lists mostly repeat.
+    unchecked = {
+        name: None
+        for name in ("processes", "tracked_processes")
+        if previous is not None and getattr(observation, name) == getattr(previous, name)
+    }
+    yield from _validate_value("", msgspec.structs.replace(observation, pods=None, **unchecked))
 
 
 def check_collector_conflict(
@@ -290,8 +297,7 @@ def _validate_struct(path: str, value: Struct) -> Iterator[Problem]:
     fields = zip(value.__struct_fields__, value.__struct_encode_fields__, strict=True)
     for name, wire_name in fields:
         item = getattr(value, name)
-        # Most values are empty or ordinary counts, which always pass.
-        if item and not (type(item) is int and 0 < item <= AMOUNT_MAX):
+        if item and not _is_ordinary(item):
             inner = f"{path}.{wire_name}" if path else wire_name
             yield from _validate_value(inner, item, signed=name in _SIGNED_FIELDS)
 
@@ -302,7 +308,16 @@ def _validate_map(path: str, value: dict[str, Any], *, signed: bool) -> Iterator
     for key, item in value.items():
         if "\0" in key:
             yield Problem(field=path, reason="keys must not contain a NUL character")
-        yield from _validate_value(f"{path}[{key}]", item, signed=signed)
+        if not _is_ordinary(item):
+            yield from _validate_value(f"{path}[{key}]", item, signed=signed)
+
+
+def _is_ordinary(value: Any) -> bool:
+    """Recognize the most common valid values, which saves building their paths."""
+    kind = type(value)
+    if kind is int or kind is float:
+        return bool(0 <= value <= AMOUNT_MAX)
+    return kind is datetime or (kind is str and "\0" not in value)
 
 
 def _validate_number(path: str, value: float, *, signed: bool) -> Iterator[Problem]:

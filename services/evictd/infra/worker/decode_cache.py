@@ -1,29 +1,81 @@
-"""Decode each message once for all workers in a process."""
+"""Avoid decoding a message, or the unchanged pods of an observation, more than once."""
 
+from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
+import msgspec
+from msgspec import Raw, structs
+
 from evictd.core.validation.decoding import Decoded, decode
 from evictd.infra.bus import Delivery
+from evictd.infra.concurrency import DECODE_ERRORS
+from evictd_schemas import Observation, Pod
 from evictd_schemas.topics import ParsedTopic
+
+_FIELDS = msgspec.json.Decoder(dict[str, Raw])
+_ITEMS = msgspec.json.Decoder(list[Raw])
+
+
+class ObservationDecoder:
+    """Decodes like `decode`, but reuses the pods that are unchanged since the last observation.
+
+    The observation that reports a breach repeats all but a few pods, and four workers decode it
+    before the victim is signalled.
+    """
+
+    def __init__(self) -> None:
+        self._node = ""
+        self._pods: dict[bytes, Pod] = {}
+
+    def decode(self, payload: bytes, node: str, now: datetime) -> Decoded:
+        if node != self._node:  # When nodes take turns, nothing can be reused.
+            self._node, self._pods = node, {}
+        elif (decoded := self._decode_changes(payload, now)) is not None:
+            return decoded
+        return decode(Observation, payload, node, now)
+
+    def _decode_changes(self, payload: bytes, now: datetime) -> Decoded | None:
+        """Decode all but the known pods. Return None unless the payload is complete and valid."""
+        try:
+            fields = _FIELDS.decode(payload)
+            texts = [bytes(item) for item in _ITEMS.decode(fields.get("pods", b"[]"))]
+        except DECODE_ERRORS:
+            return None
+        if not texts or msgspec.json.encode(fields) != payload:  # as with a repeated key
+            return None
+        changed = [text for text in texts if text not in self._pods]
+        reduced = msgspec.json.encode({**fields, "pods": list(map(Raw, changed))})
+        decoded = decode(Observation, reduced, self._node, now)
+        if decoded.problems or decoded.is_shorthand:
+            return None
+        known = self._pods | dict(zip(changed, decoded.message.pods, strict=True))
+        self._pods = {text: known[text] for text in texts}
+        pods = tuple(known[text] for text in texts)
+        return replace(decoded, message=structs.replace(decoded.message, pods=pods))
 
 
 class _SharedDecoder:
     """Decodes a delivery once for all workers in the process. Messages are immutable."""
 
     def __init__(self) -> None:
+        self._observations = ObservationDecoder()
         self._last: tuple[Delivery | None, Decoded] = (None, Decoded())
         self.published: tuple[bytes | None, Decoded] = (None, Decoded())
         """The last large message that this process encoded. It is validated but not decoded."""
 
     def decode(self, parsed_topic: ParsedTopic[Any], delivery: Delivery, now: datetime) -> Decoded:
         payload, decoded = self.published
-        if delivery.payload is payload and parsed_topic.kind.message is type(decoded.message):
+        message_type, node = parsed_topic.kind.message, parsed_topic.node
+        if delivery.payload is payload and message_type is type(decoded.message):
             return decoded
         last_delivery, decoded = self._last
         if delivery is last_delivery and not decoded.has_default_time:
             return decoded
-        decoded = decode(parsed_topic.kind.message, delivery.payload, parsed_topic.node, now)
+        if message_type is Observation:
+            decoded = self._observations.decode(delivery.payload, node, now)
+        else:
+            decoded = decode(message_type, delivery.payload, node, now)
         self._last = (delivery, decoded)
         return decoded
 
