@@ -10,6 +10,7 @@ kernels without MemAvailable, and underflows in a container's virtualized meminf
 
 import re
 from collections.abc import Mapping
+from functools import lru_cache
 from pathlib import Path
 
 from msgspec import Struct, structs
@@ -180,10 +181,12 @@ def read_minimum_free_bytes(proc: Path) -> int:
     return (kernel_files.read_amount(proc / "sys/vm/min_free_kbytes") or 0) * KIBIBYTE
 
 
+@lru_cache(maxsize=1)
 def is_meminfo_virtualized(proc: Path) -> bool:
     """Return whether a file is mounted over `/proc/meminfo`, as in LXC containers.
 
-    Its values then describe the container and must not be combined with host-wide statistics.
+    Its values then describe the container and must not be combined with host-wide statistics. The
+    mount predates this process, and the mount table is slow to read on a host with many containers.
     """
     mounts = kernel_files.read_optional(proc / "self/mountinfo") or ""
     path = f"{proc}/meminfo"
