@@ -227,6 +227,8 @@ def _find_explicit_relations(pods: Sequence[Pod]) -> Relations:
 
 
 def _without_dependencies(pod: Pod, names: Collection[str]) -> Pod:
+    if not names:
+        return pod
     kept = tuple(name for name in pod.depends_on if name not in names)
     return pod if len(kept) == len(pod.depends_on) else structs.replace(pod, depends_on=kept)
 
@@ -346,8 +348,9 @@ def _find_members(pods: Sequence[Pod]) -> dict[str, int]:
     dependents: list[list[int]] = [[] for _ in pods]
     for index, (pod, vertex) in enumerate(zip(pods, vertices, strict=True)):
         members[vertex] |= 1 << index
-        for name in by_name.keys() & pod.depends_on:
-            dependents[by_name[name]].append(vertex)
+        for name in pod.depends_on:
+            if name in by_name:
+                dependents[by_name[name]].append(vertex)
 
     # One sweep is enough without cycles. Alternating its direction resolves those quickly.
     order = list(_walk_postorder(dependents))
@@ -366,9 +369,9 @@ def _find_members(pods: Sequence[Pod]) -> dict[str, int]:
 
 
 def _walk_postorder(successors: Sequence[Sequence[int]]) -> Iterator[int]:
-    """Yield each vertex of a graph after its successors, as far as cycles allow."""
+    """Yield each connected vertex of a graph after its successors, as far as cycles allow."""
     entered: set[int] = set()
-    stack = [(vertex, False) for vertex in range(len(successors))]
+    stack = [(vertex, False) for vertex, others in enumerate(successors) if others]
     while stack:
         vertex, is_finished = stack.pop()
         if is_finished:
