@@ -52,7 +52,7 @@ from evictd_schemas.topics import ParsedTopic, Role
 
 EVICTIONS_MAX = 10_000
 """Maximum number of tracked Evictions. Others are counted and ignored until redelivered."""
-STOP_HEAD_START_SECONDS = 0.005
+STOP_HEAD_START_SECONDS = 0.01
 """How long an urgent stop's report waits, so that handling it does not delay the signal."""
 
 
