@@ -18,8 +18,8 @@ import time
 from pathlib import Path
 
 MIB = 1 << 20
-LEAK_MIB_PER_SECOND = 10
-"""Leaves about ten seconds between the hard threshold and the kernel's OOM killer."""
+LEAK_MIB_PER_SECOND = 4
+"""Leaves about 25 s after the hard threshold, since an emulated sample can take several."""
 THRASH_MIB_PER_SECOND = 40
 THRASH_PROCESSES = 16
 SERVE_INTERVAL_SECONDS = 5

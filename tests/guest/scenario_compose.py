@@ -28,7 +28,7 @@ from tests.guest.stock_host import (
 )
 from tests.lab.compose_stack import ROOT
 
-pytestmark = pytest.mark.timeout(400, func_only=True)
+pytestmark = pytest.mark.timeout(600, func_only=True)
 
 SWAP_KINDS = ("none", "disk", "zram")
 LEAK_SWAP_MIB = 128

@@ -29,7 +29,7 @@ CANDIDATE = "--label=evictd.enable=true"
 HEADROOM_MIB = 280
 """What the database leaves available. The default soft level is 200 MiB, and the hard one 100."""
 BYSTANDER_MIB = 20
-WAIT_SECONDS = 120
+WAIT_SECONDS = 240
 POLL_SECONDS = 0.5
 STATUS_SECONDS = 3
 
