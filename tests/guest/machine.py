@@ -14,8 +14,7 @@ from tests.lab.conftest import run_program
 
 PROC = Path("/proc")
 MEMORY_USER = Path(__file__).with_name("memory_user.py")
-CALL_SECONDS = 900
-"""On a slow host, the emulated `docker compose up` alone takes over five minutes."""
+CALL_SECONDS = 300
 SWAP_FILE = Path("/var/lib/docker/swap")
 ZRAM = Path("/sys/block/zram0")
 
