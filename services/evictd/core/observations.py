@@ -159,13 +159,7 @@ def _validate_observation(
     yield from _validate_time(observation)
     yield from _validate_signals(observation.signals)
     yield from _validate_pods(observation.pods or ())
-    # Host processes are measured less often than the rest, so their lists mostly repeat.
-    unchecked = {
-        name: None
-        for name in ("processes", "tracked_processes")
-        if previous is not None and getattr(observation, name) == getattr(previous, name)
-    }
-    yield from _validate_value("", msgspec.structs.replace(observation, pods=None, **unchecked))
+    yield from _validate_value("", msgspec.structs.replace(observation, pods=None))
 
 
 def check_collector_conflict(
