@@ -85,7 +85,7 @@ class _Client(Client):
 
         if self._connected.done():
             self._loop.call_soon(write)
-        else:  # This may be the thread that connects.
+        else:  # While connecting, paho may call this from another thread.
             wait_until_writable()
 
     def _on_connect(

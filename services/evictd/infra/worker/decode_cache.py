@@ -42,7 +42,8 @@ class ObservationDecoder:
             texts = [bytes(item) for item in _ITEMS.decode(fields.get("pods", b"[]"))]
         except DECODE_ERRORS:
             return None
-        if not texts or msgspec.json.encode(fields) != payload:  # as with a repeated key
+        # Rebuilding the payload would hide a repeated key, whose first value may be invalid.
+        if not texts or msgspec.json.encode(fields) != payload:
             return None
         changed = [text for text in texts if text not in self._pods]
         reduced = msgspec.json.encode({**fields, "pods": list(map(Raw, changed))})
