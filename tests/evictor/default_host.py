@@ -1,5 +1,6 @@
 """A host with the default thresholds, whose workloads follow curves of usage over time."""
 
+import math
 from datetime import timedelta
 
 from msgspec import structs
@@ -8,7 +9,7 @@ from tests.evictor.harness import NODE, START, EvictorHarness, pod_of, uid_of
 from evictd.config import load_text, rules_of
 from evictd.evictor.inputs import SavedUsage
 from evictd.evictor.relief import usage_history
-from evictd_schemas import TrackedProcess
+from evictd_schemas import MemoryStatistics, PodStatistics, SignalReading, TrackedProcess
 
 MIB = 1 << 20
 MINUTE, HOUR, DAY = 60, 3_600, 86_400
@@ -100,11 +101,12 @@ class DefaultHost:
         self.free = self._total - self._outside(seconds) - sum(usage.values())
         processes = tuple(self._build_processes(seconds))
         self.free -= sum(process.memory_bytes for process in processes) / MIB
-        assert self.free > 0, "the host ran out of memory"
         self.harness.pods = [self._build_pod(name, usage[name], seconds) for name in usage]
-        return self.harness.observe(
-            str(int(self.free * MIB)), after=after, tracked_processes=processes
-        )
+        return self._observe(after=after, tracked_processes=processes)
+
+    def _observe(self, **fields):
+        assert self.free > 0, "the host ran out of memory"
+        return self.harness.observe(str(int(self.free * MIB)), **fields)
 
     def _build_processes(self, seconds):
         for key, curve in self._processes.items():
@@ -124,3 +126,34 @@ class DefaultHost:
         pod = pod_of(name, uses=str(int(usage * MIB)), **self.fields.get(name, {}))
         uid = f"{int(start) % 2**32:08x}{pod.uid[8:]}"
         return structs.replace(pod, uid=uid, start_time=START + timedelta(seconds=start))
+
+
+class StallingHost(DefaultHost):
+    """A host with PSI and `swap` Mi, which takes whatever would leave less than `RESIDENT_FREE`.
+
+    From `stall_start` on, all tasks stall `percent` of the time. `free` includes no swap.
+    """
+
+    RESIDENT_FREE = 200
+
+    def __init__(self, free, curves, *, stall_start, percent=50, swap=0, **options):
+        super().__init__(free, curves, **options)
+        self._stall_start, self._percent, self._swap = stall_start, percent, swap
+
+    def _observe(self, **fields):
+        stalled_seconds = max(0, self.harness.seconds + fields["after"] - self._stall_start)
+        average = self._percent * (1 - math.exp(-stalled_seconds / 10))
+        readings = {"psi.memory.full.avg10": SignalReading(available=100 - average, capacity=100)}
+        if self._swap:
+            swapped = max(0, self.RESIDENT_FREE - self.free)
+            self.free += swapped
+            readings["swap.available"] = SignalReading(
+                available=int((self._swap - swapped) * MIB), capacity=self._swap * MIB
+            )
+        return super()._observe(readings=readings, **fields)
+
+    def _build_pod(self, name, usage, seconds):
+        size = int(usage * MIB)
+        memory = MemoryStatistics(working_set_bytes=size, rss_bytes=size, swap_bytes=0)
+        pod = super()._build_pod(name, usage, seconds)
+        return structs.replace(pod, stats=PodStatistics(memory=memory))

@@ -235,6 +235,7 @@ class EvictorHarness:
         *,
         after: float = 10,
         signals: dict[str, str] | None = None,
+        readings: dict[str, SignalReading] | None = None,
         **fields: Any,
     ) -> PressureUpdate | None:
         """Run an observation through the evaluator only, and return the evictor's input."""
@@ -244,7 +245,7 @@ class EvictorHarness:
         readings = {
             name: SignalReading(available=amount(text), capacity=amount(CAPACITY))
             for name, text in {**available, **(signals or {})}.items()
-        }
+        } | (readings or {})
         observation = Observation(
             **{
                 "node": NODE,

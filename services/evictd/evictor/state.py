@@ -207,6 +207,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     - `writing`, `losses`: disk usage samples and the growth computed from them (host profile).
     - `leaks`: the suspected leaks, which are next updated at `leak_check_boot_seconds`.
     - `steering`: the causes that `lastResort` follows while memory is near a threshold.
+    - `memory_low_since`: since when memory has been below the amount of a hard threshold.
     - `returns`: stopped workloads and restore progress.
     - `wishes`, `answers`: operator commands and their statuses, by topic.
     """
@@ -241,6 +242,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     leaks: tuple[SuspectedLeak, ...] = ()
     leak_check_boot_seconds: float = 0.0
     steering: SteeringState = SteeringState()
+    memory_low_since: Moment | None = None
     responders: dict[str, Registration] = {}
     reliefs: tuple[Relief, ...] = ()
     warned: dict[str, float] = {}

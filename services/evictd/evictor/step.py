@@ -33,7 +33,7 @@ from evictd.evictor.inputs import (
     is_superseded,
     observation_times,
 )
-from evictd.evictor.relief import last_resort, leaks, verification
+from evictd.evictor.relief import last_resort, leaks, onset, verification
 from evictd.evictor.requests import evicted_instances, progress
 from evictd.evictor.requests.progress import reconcile_requests
 from evictd.evictor.restore import orders as restore_orders
@@ -73,6 +73,7 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     state, request_effects = reconcile_requests(rules, state, update, layout, now)
     previous_memory = state.usage.get(MEMORY_AVAILABLE)
     state = verification.observe(rules, state, update.observation)
+    state = onset.track_low_memory(state, update.pressure)
     state, warnings = leaks.check_for_leaks(rules, state, update, now)
     state, group_effects = groups.evict_followers(rules, state, update, now)
     state = verification.track_requests(state)

@@ -4,7 +4,7 @@
 `rules` needs, so that `evictd rank` reaches the evictor's result from a single observation.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from enum import StrEnum
 from functools import cached_property
 from itertools import takewhile
@@ -20,7 +20,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_MEMORY_FULL, STALL_S
 from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.evictor.inputs import PassContext, is_hard_threshold
-from evictd.evictor.relief import consumers, verification
+from evictd.evictor.relief import consumers, onset, verification
 from evictd.evictor.relief.causes import (
     Grower,
     attribute_to_processes,
@@ -116,11 +116,12 @@ class Breach:
         return decision.shortfall if (decision.signal, decision.hard) == key else None
 
     def _search(self, key: str, pods: Iterable[Pod], *, with_outside: bool) -> tuple[Grower, ...]:
+        delay = onset.estimate_delay(self.state, self.signal, self.began)
         return find_growers(
             self.state.usage_history,
             key,
             pods,
-            breach_seconds=elapsed_seconds(self.began, self.sample.moment),
+            breach_seconds=delay + elapsed_seconds(self.began, self.sample.moment),
             significant=self.reserve * CAUSE_FRACTION,
             with_outside=with_outside,
         )
@@ -157,6 +158,11 @@ class Breach:
             others += find(unlisted, with_outside=largest.pod is not None)
         faster = (item for item in others if item.per_second > largest.per_second)
         return (*growers, *(item for item in faster if item.is_steady and item not in growers))
+
+    def find_grown(self, uids: Collection[str]) -> tuple[Grower, ...]:
+        """Return the largest growth among these workloads, however much anything else has grown."""
+        pods = (pod for pod in self.context.active_pods if pod.uid in uids)
+        return self._find(pods, with_outside=False)
 
     @cached_property
     def causes(self) -> tuple[Grower, ...]:
@@ -264,7 +270,7 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
     if (stop := _find_settling_stop(breach)) is not None:
         reason = f"usage has stopped growing since {qualified_name(stop.pod)} was evicted"
         return _spare_all(shortfall, Rule.SETTLED, reason)
-    return _follow_ranking(breach, shortfall, list(filter(is_candidate, breach.growers)))
+    return _follow_ranking(breach, shortfall, breach.find_grown(eligible))
 
 
 def _evict_cause(shortfall: Shortfall, causes: Sequence[Grower]) -> Shortfall:
