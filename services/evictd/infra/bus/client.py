@@ -64,6 +64,24 @@ class _Client(Client):
         self._refused: dict[str, None] = {}
         self._context = copy_context()
         """The logging context (worker and node), which paho's callbacks would otherwise lack."""
+        self._is_attached = False
+
+    def _client_connect(self) -> None:
+        """Connect in a thread, and only then hand the socket to the event loop.
+
+        aiomqtt does that as soon as it is open, so that the loop can close it under the thread.
+        """
+        super()._client_connect()
+        self._loop.call_soon_threadsafe(self._attach_socket)
+
+    def _on_socket_open(self, client: Any, userdata: Any, sock: Any) -> None:
+        """Leave the socket to the connecting thread."""
+
+    def _attach_socket(self) -> None:
+        self._is_attached = True
+        if (sock := self._client.socket()) is not None:
+            super()._on_socket_open(self._client, None, sock)
+            self._on_socket_register_write(self._client, None, sock)  # sends the login
 
     async def _misc_loop(self) -> None:
         """Check the keepalive when the worker is awake anyway, unlike aiomqtt's own timer."""
@@ -83,10 +101,8 @@ class _Client(Client):
             if client.socket() is sock and client.want_write():
                 wait_until_writable()
 
-        if self._connected.done():
+        if self._is_attached:
             self._loop.call_soon(write)
-        else:  # While connecting, paho may call this from another thread.
-            wait_until_writable()
 
     def _on_connect(
         self,

@@ -1,0 +1,30 @@
+"""Connecting to a broker while the host is too slow to run the connecting thread."""
+
+import asyncio
+import time
+
+import paho.mqtt.client as paho
+import pytest
+from aiomqtt import MqttError
+
+from evictd.infra.bus.address import Address
+from evictd.infra.bus.client import connect
+
+
+async def test_hang_up_before_the_login_is_sent_is_a_connection_error(monkeypatch):
+    """If the event loop closed the socket under the thread, paho would raise arbitrary errors."""
+    send_connect, sockets = paho.Client._send_connect, []
+
+    def send_late(client, keepalive):
+        time.sleep(0.3)  # lets the event loop see the hang-up
+        sockets.append(client.socket())
+        return send_connect(client, keepalive)
+
+    monkeypatch.setattr(paho.Client, "_send_connect", send_late)
+    server = await asyncio.start_server(lambda _reader, writer: writer.close(), "127.0.0.1", 0)
+    async with server:
+        address = Address(host="127.0.0.1", port=server.sockets[0].getsockname()[1])
+        with pytest.raises(MqttError, match="closed during login"):
+            async with connect(address, "late"):
+                pass
+    assert sockets[0] is not None
