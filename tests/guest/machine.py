@@ -14,7 +14,8 @@ from tests.lab.conftest import run_program
 
 PROC = Path("/proc")
 MEMORY_USER = Path(__file__).with_name("memory_user.py")
-CALL_SECONDS = 300
+CALL_SECONDS = 600
+"""The longest call is `docker compose up`, which takes minutes under emulation."""
 SWAP_FILE = Path("/var/lib/docker/swap")
 ZRAM = Path("/sys/block/zram0")
 
@@ -52,6 +53,15 @@ def oom_score_adj(pid: int) -> int | None:
     with suppress(FileNotFoundError, ProcessLookupError):
         return int((PROC / str(pid) / "oom_score_adj").read_text())
     return None
+
+
+def open_files(pid: int) -> list[Path]:
+    """Return the files that a process has open, without those that it closes meanwhile."""
+    files = []
+    for descriptor in (PROC / str(pid) / "fd").iterdir():
+        with suppress(FileNotFoundError):
+            files.append(descriptor.readlink())
+    return files
 
 
 def raised_scores() -> dict[int, int]:

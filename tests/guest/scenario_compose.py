@@ -81,7 +81,8 @@ def wait_for_end(host: StockHost, pid: int) -> None:
 def assert_others_are_unharmed(host: StockHost) -> None:
     host.wait_for_observations(1)
     others = host.neighbors | host.services
-    assert [name for name, pid in others.items() if not machine.is_running(pid)] == []
+    ended = [name for name, pid in others.items() if not machine.is_running(pid)]
+    assert ended == [], host.logs()
     host.until("no score is left raised", lambda: not machine.raised_scores())
 
 
@@ -109,7 +110,7 @@ def test_host_has_cgroup_v2_systemd_and_apparmor(host: StockHost) -> None:
 
 def test_collector_has_a_psi_trigger(host: StockHost) -> None:
     """The collector keeps the file open only if the kernel accepts its trigger."""
-    assert "/proc/pressure/memory\n" in run("ls", "-l", f"/proc/{host.services['collector']}/fd")
+    assert PROC / "pressure/memory" in machine.open_files(host.services["collector"])
 
 
 def test_readme_example(host: StockHost, tmp_path: Path) -> None:

@@ -44,12 +44,14 @@ class StockHost:
     """The PIDs of the database and the bystanders."""
     services: dict[str, int] = field(default_factory=dict)
     """The PIDs of the stack's containers."""
-    _first_message: int = 0
     _printed_messages: int = 0
     _printed_seconds: float = 0.0
 
     def shell(self, script: str) -> str:
         return run("sh", "-ec", script, directory=self.checkout)
+
+    def logs(self) -> str:
+        return self.shell("docker compose logs --no-color --tail=40")
 
     def configure(self, *lines: str) -> None:
         """Write the shipped configuration with `mode: act` and further lines."""
@@ -82,12 +84,14 @@ class StockHost:
         self.until("the evictor has decided", lambda: self.messages("decision"))
 
     def forget_messages(self) -> None:
-        self._first_message = len(self.subscriber.messages)
+        """Drop the recorded messages, which would otherwise make this process a leak."""
+        self.subscriber.messages.clear()
+        self._printed_messages = 0
 
     def messages(self, prefix: str) -> list[ReceivedMessage]:
         """Return this node's messages below a topic prefix since `forget_messages`."""
-        recent = self.subscriber.messages[self._first_message :]
-        return [m for m in recent if m.topic.startswith(f"{TOPICS}/{NODE}/{prefix}")]
+        start = f"{TOPICS}/{NODE}/{prefix}"
+        return [message for message in self.subscriber.messages if message.topic.startswith(start)]
 
     def events(self, reason: str) -> list[dict[str, Any]]:
         return [m.content for m in self.messages("events/") if m.topic.endswith(f"/{reason}")]
@@ -105,7 +109,7 @@ class StockHost:
         try:
             until(description, poll, WAIT_SECONDS, POLL_SECONDS)
         except AssertionError as failure:
-            failure.add_note(self.shell("docker compose logs --no-color --tail=8"))
+            failure.add_note(self.logs())
             raise
         _report(f"reached: {description}")
 
