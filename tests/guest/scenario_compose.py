@@ -28,7 +28,7 @@ from tests.guest.stock_host import (
 )
 from tests.lab.compose_stack import ROOT
 
-pytestmark = pytest.mark.timeout(600, func_only=True)
+pytestmark = pytest.mark.timeout(900, func_only=True)
 
 SWAP_KINDS = ("none", "disk", "zram")
 LEAK_SWAP_MIB = 128
@@ -177,10 +177,14 @@ def test_kernel_is_steered_to_an_exempt_leak(host: StockHost, kind: str, swap: s
 
 
 def test_score_is_restored_when_a_host_leak_ends(host: StockHost) -> None:
+    def is_restored(pid: int) -> bool:
+        subjects = (event["subject"] for event in host.events("OOMScoreRestored"))
+        return f"host/python3-{pid}" in subjects
+
     with start_leak(host, "host", "transient") as pid:
         host.until("the score is raised", lambda: machine.oom_score_adj(pid) != 0)
         os.kill(pid, signal.SIGUSR1)
-        host.until("the score is restored", lambda: host.events("OOMScoreRestored"))
+        host.until("the score is restored", lambda: is_restored(pid))
         assert machine.oom_score_adj(pid) == 0
         assert machine.oom_victims() == []
         assert_others_are_unharmed(host)

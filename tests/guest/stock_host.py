@@ -29,7 +29,8 @@ CANDIDATE = "--label=evictd.enable=true"
 HEADROOM_MIB = 280
 """What the database leaves available. The default soft level is 200 MiB, and the hard one 100."""
 BYSTANDER_MIB = 20
-WAIT_SECONDS = 240
+WAIT_SECONDS = 480
+"""The emulated kernel can stall for minutes before its OOM killer acts."""
 POLL_SECONDS = 0.5
 STATUS_SECONDS = 3
 
