@@ -14,7 +14,7 @@ x-service: &service
   userns_mode: host # with userns-remap, required for `pid: host` and to share volumes
   pids_limit: 64
   mem_limit: 256m
-  cpu_shares: 4096 # four times the default, so that busy workloads do not delay an eviction
+  cpu_shares: 4096 # more than the default, so that busy workloads delay an eviction less
   # Some engines refuse to start a container with a negative value, so oom-guard lowers it later.
   oom_score_adj: ${EVICTD_OOM_SCORE_ADJ:-0}
   labels: {evictd.protect: "true"}
