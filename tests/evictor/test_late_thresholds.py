@@ -78,3 +78,19 @@ def test_jump_of_a_protected_workload_does_not_hide_a_leaking_candidate(swap):
         stall_start=RISE_START + MINUTE,
     )
     assert host.run(RISE_START + 2 * MINUTE, step=2) == ["app"]
+
+
+@pytest.mark.parametrize(
+    ("curve", "expected"), [(leak(50, 300, RISE_START + 20, MINUTE), ["script-100"]), (DRIFT, [])]
+)
+def test_jump_of_a_protected_workload_hides_a_drift_but_no_leak_from_steering(curve, expected):
+    host = run_until_rise(
+        HARD + 1200,
+        {"jumper": ramp(100, 4000, RISE_START, 1)},
+        fields={"jumper": {"protected": True}},
+        processes={"script": curve},
+        swap=8192,
+        stall_start=2 * HOUR,
+    )
+    assert host.run(RISE_START + 2 * MINUTE, step=2) == []
+    assert [cause.pod.name for cause in host.harness.state.decision.steered] == expected

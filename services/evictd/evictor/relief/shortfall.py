@@ -145,18 +145,23 @@ class Breach:
         """The consumers with the largest growth, including growth too slight to be a cause.
 
         If the largest is exempt, those that evictd can act on follow if they are growing faster, so
-        that weeks of drift in a protected workload or on the host cannot hide a new leak.
+        that weeks of drift in a protected workload or on the host cannot hide a new leak. If it
+        only jumped, they follow if they have grown enough since then to be a cause.
         """
         find, rules, pods = self._find, self.context.rules, self.context.active_pods
         growers = find(pods, with_outside=True)
-        largest = next((grower for grower in growers if grower.is_steady), None)
+        active = [grower for grower in growers if not grower.has_ended]
+        largest = max(active, key=lambda grower: (grower.is_steady, grower.weight), default=None)
         if largest is None or (largest.pod is not None and is_evictable(rules, largest.pod)):
             return growers
         others = find((pod for pod in pods if is_evictable(rules, pod)), with_outside=False)
         if rules.last_resort is not LastResort.NONE:
             unlisted = (pod for pod in pods if is_unlisted(rules, pod) and pod is not largest.pod)
             others += find(unlisted, with_outside=largest.pod is not None)
-        faster = (item for item in others if item.per_second > largest.per_second)
+        rate = largest.per_second
+        if not largest.is_steady:
+            rate = self.reserve * CAUSE_FRACTION / largest.growth.seconds
+        faster = (item for item in others if item.per_second > rate)
         return (*growers, *(item for item in faster if item.is_steady and item not in growers))
 
     def find_grown(self, uids: Collection[str]) -> tuple[Grower, ...]:
