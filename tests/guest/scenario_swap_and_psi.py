@@ -90,9 +90,10 @@ async def test_psi_trigger_fires_with_a_one_second_window(
 
 
 def _held_bytes(group: Path) -> int:
-    """Return the cgroup's memory plus swap usage."""
-    names = ("memory.current", "memory.swap.current")
-    return sum(int((group / name).read_text()) for name in names)
+    """Return the cgroup's anonymous memory, counting pages in both memory and swap once."""
+    swapped = int((group / "memory.swap.current").read_text())
+    counters = dict(map(str.split, (group / "memory.stat").read_text().splitlines()))
+    return int(counters["anon"]) + swapped - int(counters["swapcached"])
 
 
 def _write(file: Path, amount: int) -> None:
