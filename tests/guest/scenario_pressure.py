@@ -78,11 +78,13 @@ def test_memory_pressure_evicts_the_greedy_workload(
 def test_pid_pressure_evicts_the_largest_low_priority_workload(
     capped_cgroup: Any, tmp_path: Path
 ) -> None:
-    """The high-priority workload causes the breach but must be spared."""
+    """A protected workload causes the breach, so that a candidate has to yield."""
     (capped_cgroup.pids / "pids.max").write_text(str(PIDS_MAX))
     hard = {"pid.available": str(PIDS_THRESHOLD)}
     pids = {"cgroup": f"/{capped_cgroup.name}"}
-    node = Node(directory=tmp_path, settings=settings(capped_cgroup, hard, pids=pids))
+    configuration = settings(capped_cgroup, hard, pids=pids)
+    configuration["workloads"]["critical"]["protect"] = True
+    node = Node(directory=tmp_path, settings=configuration)
     with node.run_single_process(), spawners(capped_cgroup, PIDS_TAKEN) as running:
         for name in ("few", "many"):
             release(running[name])
