@@ -4,7 +4,7 @@
 `rules` needs, so that `evictd rank` reaches the evictor's result from a single observation.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
 from functools import cached_property
 from itertools import takewhile
@@ -100,6 +100,8 @@ class Breach:
             self.amount = self.deficit = assumed
         self.reserve = min(self.amount, int(sample.capacity * RESERVE_FRACTION_MAX))
         self.began = threshold.first_observed or sample.moment
+        delay = onset.estimate_delay(state, self.signal, self.began)
+        self._pressure_seconds = delay + elapsed_seconds(self.began, sample.moment)
 
     @property
     def large_relief(self) -> float:
@@ -116,12 +118,11 @@ class Breach:
         return decision.shortfall if (decision.signal, decision.hard) == key else None
 
     def _search(self, key: str, pods: Iterable[Pod], *, with_outside: bool) -> tuple[Grower, ...]:
-        delay = onset.estimate_delay(self.state, self.signal, self.began)
         return find_growers(
             self.state.usage_history,
             key,
             pods,
-            breach_seconds=delay + elapsed_seconds(self.began, self.sample.moment),
+            breach_seconds=self._pressure_seconds,
             significant=self.reserve * CAUSE_FRACTION,
             with_outside=with_outside,
         )
@@ -154,7 +155,7 @@ class Breach:
         largest = max(active, key=lambda grower: (grower.is_steady, grower.weight), default=None)
         if largest is None or (largest.pod is not None and is_evictable(rules, largest.pod)):
             return growers
-        others = find((pod for pod in pods if is_evictable(rules, pod)), with_outside=False)
+        others = self.evictable_growers
         if rules.last_resort is not LastResort.NONE:
             unlisted = (pod for pod in pods if is_unlisted(rules, pod) and pod is not largest.pod)
             others += find(unlisted, with_outside=largest.pod is not None)
@@ -164,9 +165,10 @@ class Breach:
         faster = (item for item in others if item.per_second > rate)
         return (*growers, *(item for item in faster if item.is_steady and item not in growers))
 
-    def find_grown(self, uids: Collection[str]) -> tuple[Grower, ...]:
-        """Return the largest growth among these workloads, however much anything else has grown."""
-        pods = (pod for pod in self.context.active_pods if pod.uid in uids)
+    @cached_property
+    def evictable_growers(self) -> tuple[Grower, ...]:
+        """The evictable workloads with the largest growth, regardless of exempt consumers."""
+        pods = (pod for pod in self.context.active_pods if is_evictable(self.context.rules, pod))
         return self._find(pods, with_outside=False)
 
     @cached_property
@@ -275,7 +277,7 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
     if (stop := _find_settling_stop(breach)) is not None:
         reason = f"usage has stopped growing since {qualified_name(stop.pod)} was evicted"
         return _spare_all(shortfall, Rule.SETTLED, reason)
-    return _follow_ranking(breach, shortfall, breach.find_grown(eligible))
+    return _follow_ranking(breach, shortfall, list(filter(is_candidate, breach.evictable_growers)))
 
 
 def _evict_cause(shortfall: Shortfall, causes: Sequence[Grower]) -> Shortfall:
