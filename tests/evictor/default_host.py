@@ -129,7 +129,7 @@ class DefaultHost:
 
 
 class StallingHost(DefaultHost):
-    """A host with PSI and `swap` Mi, which takes whatever would leave less than `RESIDENT_FREE`.
+    """A host with PSI and `swap` Mi of swap, which it uses to keep `RESIDENT_FREE` Mi available.
 
     From `stall_start` on, all tasks stall `percent` of the time. `free` includes no swap.
     """

@@ -92,7 +92,7 @@ def find_growers(
     """Return the consumer with the largest growth under way, its rivals, and larger ended rises.
 
     They are sorted by weight, which is at least a tenth of the `significant` amount.
-    `breach_seconds` is how long the shortage has lasted.
+    `breach_seconds` is how long the pressure has lasted.
     """
     is_allocatable = gauge == ALLOCATABLE_MEMORY_AVAILABLE
     history = histories.get(MEMORY_AVAILABLE if is_allocatable else gauge)

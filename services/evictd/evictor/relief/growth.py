@@ -186,7 +186,7 @@ def measure_growth(
 ) -> Growth | None:
     """Return the consumer's growth, or None if it is within its earlier peak.
 
-    `breach_seconds` is how long the shortage has lasted. A rise that has ended is considered only
+    `breach_seconds` is how long the pressure has lasted. A rise that has ended is considered only
     if the consumer's other growth is less than `significant`.
     """
     peaks = Peaks(history, name)

@@ -1,7 +1,7 @@
-"""Find when the shortage behind a threshold began, which can be well before it is met.
+"""Find when memory pressure began, which can be well before a threshold is met.
 
 Swap absorbs a rise until its pages are needed again, and the average of stalls follows them slowly.
-A rise that ended in the meantime did not fit, although no threshold was met when it ended.
+A rise that ended in the meantime can still be the cause of the pressure.
 """
 
 from msgspec import structs
@@ -14,7 +14,7 @@ from evictd.evictor.state import EvictorState
 from evictd_schemas import Moment, Pressure
 
 SWAP_DELAY_SECONDS_MAX = 300.0
-"""A rise into swap has fitted if no threshold is met this long after it."""
+"""A rise into swap is no longer a cause if no threshold is met within this time."""
 STALL_DELAY_SECONDS = 30.0
 """The time that the kernel's 10 s average takes to reach 95% of the actual stalls."""
 
@@ -32,7 +32,7 @@ def track_low_memory(state: EvictorState, pressure: Pressure) -> EvictorState:
 
 
 def estimate_delay(state: EvictorState, signal: str, met: Moment) -> float:
-    """Return by how many seconds the shortage preceded a threshold that was first `met` then."""
+    """Return the seconds between the start of the pressure and the time a threshold was `met`."""
     delay = STALL_DELAY_SECONDS if signal in STALL_SIGNALS else 0.0
     if state.memory_low_since is None or gauge_of(signal) != MEMORY_AVAILABLE:
         return delay
