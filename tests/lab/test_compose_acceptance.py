@@ -1,78 +1,52 @@
 """End-to-end use of the shipped docker-compose.yml, without override files.
 
-The tests share one stack. It runs from a copy of the checkout that is private to a non-root user,
-with deploy/evictd.yaml edited as an operator would. The engine's capped cgroup is the test host.
+The tests share one stack. test_smoke.py has the README example and a leak with its restore.
 """
 
 from __future__ import annotations
 
 import json
-import os
 import re
 import shlex
-import shutil
-import subprocess
-from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
-from tests.lab.compose_stack import FULL, ROOT, TOPICS, WITH_PROXY, ComposeStack, build_stack
-from tests.lab.conftest import ENGINE_SCRIPT, until
-from tests.lab.node import REQUESTER, request
+from tests.lab.compose_checkout import (
+    CANDIDATE,
+    IDLE,
+    OWNER,
+    default_settings,
+    evicted_names,
+    host_observation,
+    leak_script,
+    run_cli,
+    run_on_host,
+    run_stack,
+    running_workloads,
+    start_idle_workloads,
+    start_workload,
+    subscribe,
+    wait_until_observed,
+    wait_until_running,
+    write_configuration,
+)
+from tests.lab.compose_stack import FULL, ROOT, TOPICS, WITH_PROXY, ComposeStack
+from tests.lab.conftest import until
+from tests.lab.node import request
 from tests.lab.test_eviction_order import engine_process, suspended
-from tests.lab.timeouts import TIMEOUT_FACTOR
 
 from evictd.infra.kernel_values import read_kernel_integer
 
 pytestmark = pytest.mark.timeout(300, func_only=True)
 
-OWNER = 1234
-IDLE = "trap 'exit 0' TERM; sleep 600 & wait"
-CANDIDATE = "--label=evictd.priority=low"
-SETTLING_TIME = timedelta(seconds=40)
-"""Keeps a leak apart from the growth at start-up, so that the normal usage is known."""
-CONNECT = "docker compose run --rm -T cli client-config -o script | sh"
-RESPONDERS = [
-    {
-        "name": "acme.io/drain",
-        "exec": ["sh", "-c", "echo drained > /proc/1/fd/1"],
-        "selector": {"matchLabels": {"drain": "yes"}},
-    },
-    {
-        "name": "acme.io/ask",
-        "topic": "plant/{name}/evict",
-        "selector": {"matchLabels": {"ask": "yes"}},
-    },
-]
-
-Events = Callable[[str], list[dict[str, Any]]]
-
 
 @pytest.fixture(scope="module")
 def stack(docker_engine: Any, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ComposeStack]:
-    checkout = tmp_path_factory.mktemp("checkout")
-    for directory in ("deploy", "examples"):
-        shutil.copytree(ROOT / directory, checkout / directory)
-    shutil.copy(ROOT / FULL[0], checkout)
-    built = build_stack(docker_engine)
-    variables = {
-        **built.variables,
-        "COMPOSE_PROJECT_NAME": built.project,
-        "XDG_CONFIG_HOME": str(tmp_path_factory.mktemp("clients")),
-    }
-    system = replace(built, checkout=checkout, variables=variables)
-    write_configuration(system)
-    for path in (checkout, *checkout.rglob("*")):
-        path.chmod(0o700 if path.is_dir() else 0o600)
-        os.chown(path, OWNER, OWNER)
-    with system.up():
-        run_on_host(system, CONNECT)
+    with run_stack(docker_engine, tmp_path_factory) as system:
         yield system
 
 
@@ -83,40 +57,15 @@ def remove_workloads(stack: ComposeStack) -> Iterator[None]:
         stack.engine.docker("rm", "--force", *ids, seconds=180)
 
 
-def write_configuration(stack: ComposeStack, **settings: Any) -> None:
-    document = yaml.safe_load((ROOT / "deploy/evictd.yaml").read_text()) | {
-        "mode": "act",
-        "lastResort": "none",
-        "evictionHard": {"memory.available": "50Mi"},
-        "sources": {"intervalSeconds": 2, "memory": {"cgroup": f"/{stack.engine.cgroup}"}},
-        "responders": RESPONDERS,
-        "hardRequesters": ["evictd.io/node-pressure", REQUESTER],
-        **settings,
-    }
-    document = {key: value for key, value in document.items() if value is not None}
-    (stack.checkout / "deploy/evictd.yaml").write_text(yaml.safe_dump(document))
-
-
 def hard_threshold(stack: ComposeStack, signal: str, quantity: str):
     return reconfigured(stack, evictionHard={signal: quantity})
 
 
-def default_thresholds(stack: ComposeStack, *, starter: bool = False):
-    """Use the default thresholds, sampling and restore timing."""
-    sources = {"memory": {"cgroup": f"/{stack.engine.cgroup}"}}
-    return reconfigured(stack, starter=starter, evictionHard=None, sources=sources)
-
-
 @contextmanager
-def reconfigured(stack: ComposeStack, *, starter: bool = False, **settings: Any) -> Iterator[None]:
-    """Restart the stack with the settings, and without them afterwards.
-
-    With `starter`, `evictd init` lists the workloads in the file first.
-    """
+def reconfigured(stack: ComposeStack, **settings: Any) -> Iterator[None]:
+    """Restart the stack with the settings, and without them afterwards."""
     try:
         write_configuration(stack, **settings)
-        if starter:
-            run_cli(stack, "init", "deploy/evictd.yaml", "--update")
         stack.compose("restart")
         stack.wait_until_healthy()
         yield
@@ -124,96 +73,6 @@ def reconfigured(stack: ComposeStack, *, starter: bool = False, **settings: Any)
         write_configuration(stack)
         stack.compose("restart")
         stack.wait_until_healthy()
-
-
-def run_on_host(stack: ComposeStack, script: str) -> str:
-    command = (str(ENGINE_SCRIPT), "inside", "sh", "-ec", script)
-    return stack.engine.run(*command, directory=stack.checkout, variables=stack.variables)
-
-
-def run_cli(stack: ComposeStack, *arguments: str) -> str:
-    return stack.compose("run", "--rm", "-T", "cli", *arguments)
-
-
-@contextmanager
-def subscribe(stack: ComposeStack, directory: Path) -> Iterator[Events]:
-    """Run mosquitto_sub on the host; yield a function that returns the events of one reason."""
-    received = directory / "received"
-    topics = ("-t", f"{TOPICS}/+/events/#", "-t", f"{TOPICS}/+/workers/#")
-
-    def events(reason: str) -> list[dict[str, Any]]:
-        lines = (line.partition(" ") for line in received.read_text().split("\n")[:-1])
-        found = (json.loads(body) for topic, _, body in lines if topic.endswith(f"/{reason}"))
-        return [event for event in found if datetime.fromisoformat(event["time"]) >= started]
-
-    started = datetime.now(UTC)  # restarted workers republish their latest events
-    with (
-        received.open("wb") as output,
-        subprocess.Popen(
-            [ENGINE_SCRIPT, "inside", "mosquitto_sub", "-v", *topics],
-            env={**stack.engine.environment, **stack.variables},
-            stdout=output,
-        ) as subscriber,
-    ):
-        try:
-            stack.until("the client has subscribed", lambda: "/workers/" in received.read_text())
-            yield events
-        finally:
-            subscriber.kill()
-
-
-def start_workload(stack: ComposeStack, name: str, *options: str, script: str = IDLE) -> None:
-    stack.engine.docker(
-        *("run", "--detach", "--network=none", "--label=test-workload", f"--name={name}"),
-        *(*options, stack.engine.image, "sh", "-c", script),
-    )
-
-
-def start_idle_workloads(stack: ComposeStack, count: int) -> set[str]:
-    idle = {f"idle-{number}" for number in range(count)}
-    with ThreadPoolExecutor(4) as pool:
-        list(pool.map(lambda n: start_workload(stack, n, "--label=evictd.priority=high"), idle))
-    return idle
-
-
-def running_workloads(stack: ComposeStack) -> set[str]:
-    listing = stack.engine.docker("ps", "--filter=label=test-workload", "--format={{.Names}}")
-    return set(listing.split())
-
-
-def wait_until_running(stack: ComposeStack, names: set[str]) -> None:
-    """Wait until only these workloads run. A hard eviction can end before the engine notices."""
-    stack.until("the engine lists only the survivors", lambda: running_workloads(stack) == names)
-
-
-def host_observation(stack: ComposeStack) -> dict[str, Any]:
-    node = stack.engine.docker("info", "--format={{.Name}}").strip()
-    return stack.retained(f"{TOPICS}/{node}/observation") or {"pods": []}
-
-
-def wait_until_observed(stack: ComposeStack, name: str) -> None:
-    stack.until(
-        f"{name} is observed",
-        lambda: any(pod["name"] == name for pod in host_observation(stack)["pods"]),
-    )
-
-
-def evicted_names(events: Events) -> list[str]:
-    return [event["data"]["pod"]["name"] for event in events("Evicted")]
-
-
-def test_three_publishes_from_the_host_give_three_evictions(
-    stack: ComposeStack, tmp_path: Path
-) -> None:
-    readme = (ROOT / "README.md").read_text()
-    assert CONNECT in readme
-    publish = re.findall(r"^mosquitto_pub .*examples/messages/.*$", readme, re.MULTILINE)[0]
-    with subscribe(stack, tmp_path) as events:
-        for count in (1, 2, 3):
-            run_on_host(stack, publish)
-            stack.until(f"eviction {count}", lambda n=count: len(events("Evicted")) >= n)
-        assert evicted_names(events) == ["web"] * 3
-        assert len({event["id"] for event in events("Evicted")}) == 3
 
 
 def test_request_drains_a_container_and_then_stops_it(stack: ComposeStack) -> None:
@@ -341,79 +200,14 @@ def test_local_file_is_reloaded_and_outlasts_a_typo(stack: ComposeStack, tmp_pat
         run_cli(stack, "reload")
 
 
-def leak_script(stack: ComposeStack) -> str:
-    """Return a command that takes all but 420Mi at once, then leaks 8Mi/s until 40Mi are left."""
-    available = host_observation(stack)["signals"]["memory.available"]["available"] >> 20
-    code = (
-        f"import time; held = [b'x' * ({available - 420} << 20)]; "
-        "[(held.append(b'x' * (2 << 20)), time.sleep(0.25)) for _ in range(190)]; time.sleep(120)"
-    )
-    return f'python3 -c "{code}"'
-
-
-def start_project(stack: ComposeStack, directory: Path) -> set[str]:
-    """Start 50 services, and return their containers' names.
-
-    The proxy depends on every application, and `server` on `ml`.
-    """
-    hold = """python3 -c "import time; held = b'x' * (16 << 20); time.sleep(600)" &"""
-    script = f"trap 'echo stopped; exit 0' TERM; echo started; {hold} wait"
-    common = {
-        "image": stack.engine.image,
-        "command": ["sh", "-c", IDLE],
-        "network_mode": "none",
-        "restart": "unless-stopped",
-        "labels": ["test-workload"],
-    }
-    services = {f"app{number}": common for number in range(47)}
-    services["ml"] = common | {
-        "command": ["sh", "-c", script],
-        "labels": ["test-workload", "drain=yes"],
-    }
-    services["server"] = common | {"depends_on": ["ml"]}
-    services["proxy"] = common | {"depends_on": list(services)}
-    file = directory / "home.yml"
-    file.write_text(yaml.safe_dump({"services": services}))
-    stack.engine.docker("compose", "-p", "home", "-f", str(file), "up", "-d", seconds=180)
-    return {f"home-{name}-1" for name in services}
-
-
-@pytest.mark.timeout(480, func_only=True)
-def test_leaking_dependency_is_named_drained_stopped_and_restored(
-    stack: ComposeStack, tmp_path: Path
-) -> None:
-    containers = start_project(stack, tmp_path)
-    with default_thresholds(stack, starter=True), subscribe(stack, tmp_path) as events:
-        wait_until_observed(stack, "ml")
-        pods = {pod["name"]: pod for pod in host_observation(stack)["pods"]}
-        assert pods["proxy"]["protected"]
-        assert len(pods["proxy"]["inferredDependencies"]) == 49
-        settled = datetime.fromisoformat(pods["ml"]["startTime"]) + SETTLING_TIME
-        stack.until("the start-up is over", lambda: datetime.now(UTC) > settled)
-        stack.engine.docker("exec", "--detach", "home-ml-1", "sh", "-c", leak_script(stack))
-        stack.until("the service is evicted", lambda: events("Evicted"), seconds=90)
-        stack.until("the service is restored", lambda: events("Restored"), seconds=120)
-
-        [requested], [evicted] = events("EvictionRequested"), events("Evicted")
-        assert evicted["data"]["cause"] == "home/ml"
-        for event in (requested, evicted):
-            assert event["subject"] == "home/ml"
-            assert "home/ml grew from " in event["data"]["message"]
-        [restored] = events("Restored")
-        start, end = (datetime.fromisoformat(event["time"]) for event in (evicted, restored))
-        assert (end - start).total_seconds() < 60 * TIMEOUT_FACTOR
-        assert running_workloads(stack) == containers
-        log = stack.engine.docker("logs", "home-ml-1").split()
-        assert log == ["started", "drained", "stopped", "started"]
-
-
 def test_unlabelled_leak_is_named_and_costs_at_most_one_eviction(
     stack: ComposeStack, tmp_path: Path
 ) -> None:
     service = f"""python3 -c "import time; held = b'x' * (8 << 20); time.sleep(600)" & {IDLE}"""
     for number in range(6):
         start_workload(stack, f"service-{number}", CANDIDATE, script=service)
-    with default_thresholds(stack), subscribe(stack, tmp_path) as events:
+    defaults = default_settings(stack.engine)
+    with reconfigured(stack, **defaults), subscribe(stack, tmp_path) as events:
         wait_until_observed(stack, "service-5")
         start_workload(stack, "unlabelled", script=leak_script(stack))
         stack.until(

@@ -8,19 +8,19 @@ from dataclasses import replace
 
 import pytest
 import yaml
+from tests.lab.compose_checkout import (
+    host_observation,
+    run_cli,
+    running_workloads,
+    start_workload,
+    wait_until_observed,
+)
 from tests.lab.compose_stack import FULL, ROOT, ComposeStack, build_stack
 from tests.lab.conftest import (  # noqa: F401  # for the fixture
     ENGINE_SCRIPT,
     PREPARATION_SECONDS,
     docker_engine,
     run_builder,
-)
-from tests.lab.test_compose_acceptance import (
-    host_observation,
-    run_cli,
-    running_workloads,
-    start_workload,
-    wait_until_observed,
 )
 
 pytestmark = pytest.mark.timeout(1800)
