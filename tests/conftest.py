@@ -6,6 +6,7 @@ import os
 import signal
 import sys
 import threading
+from collections import Counter
 from collections.abc import Generator, Iterator
 from pathlib import Path
 from typing import Any
@@ -49,6 +50,15 @@ providers._get_local_constants = lambda: providers._local_constants
 ORDER_SEED = 1
 """Shuffles the tests in the same way in every run, unless `--randomly-seed` is given."""
 
+LONG_MODULES = (
+    "lab/test_compose_acceptance.py",
+    "lab/test_compose.py",
+    "lab/test_fresh_clone.py",
+    "lab/test_smoke.py",
+    "lab/test_last_resort.py",
+)
+"""Start first, in this order, so that no parallel run ends with one worker in a long module."""
+
 REAL_IO_EVENTS = frozenset(
     {
         "socket.connect",
@@ -87,6 +97,16 @@ def pytest_configure(config: pytest.Config) -> None:
     """Seed pytest-randomly. An entry in `addopts` would fail wherever the plugin is disabled."""
     if config.getoption("randomly_seed", None) == "default":
         config.option.randomly_seed = ORDER_SEED
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """In a parallel run, start the long modules, then the rest by their number of tests."""
+    if not hasattr(config, "workerinput"):
+        return
+    ranks = {Path(__file__).parent / name: rank for rank, name in enumerate(LONG_MODULES)}
+    sizes = Counter(item.path for item in items)
+    items.sort(key=lambda item: (ranks.get(item.path, len(ranks)), -sizes[item.path]))
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -1,4 +1,5 @@
-# Runs the README's test command on the oldest and the newest supported Python.
+# Runs the stages of .ci/run that need no container engine, as parallel jobs. The README's test
+# command runs on the oldest and the newest supported Python.
 name: test
 
 on:
@@ -11,13 +12,32 @@ permissions:
   contents: read
 
 jobs:
+  lint:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v7
+        with:
+          python-version: "3.11"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/lint
+
   test:
+    name: ${{ matrix.command }} (Python ${{ matrix.python }})
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.14"]
+        include:
+          - {command: ./test, python: "3.11"}
+          - {command: ./test, python: "3.14"}
+          - {command: ./test integration, python: "3.11"}
     steps:
       - uses: actions/checkout@v7
         with:
@@ -31,4 +51,4 @@ jobs:
           sudo apt-get update
           sudo apt-get install --yes --no-install-recommends mosquitto mosquitto-clients
           sudo systemctl stop mosquitto
-      - run: ./test
+      - run: ${{ matrix.command }}

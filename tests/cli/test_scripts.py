@@ -133,8 +133,9 @@ def test_dev_packages_come_from_pyproject(sh: Script) -> None:
     assert "pytest>=8" in listed.stdout.splitlines()
 
 
-PARALLEL_OPTIONS = "-n 3 --dist loadfile"
-QUICK_TESTS = "tests/integration/test_readme.py tests/core/ tests/house/"
+PARALLEL_OPTIONS = "-n 3 --dist loadfile --no-loadscope-reorder"
+README_TEST = "tests/integration/test_readme.py"
+QUICK_TESTS = f"{README_TEST} tests/core/ tests/house/"
 
 
 @pytest.mark.parametrize(
@@ -142,6 +143,7 @@ QUICK_TESTS = "tests/integration/test_readme.py tests/core/ tests/house/"
     [
         ("", f"{PARALLEL_OPTIONS} -m not slow {QUICK_TESTS}"),
         ("-x -k ranking", f"{PARALLEL_OPTIONS} -m not slow -x -k ranking {QUICK_TESTS}"),
+        ("integration", f"{PARALLEL_OPTIONS} -m not slow --ignore {README_TEST} tests/integration"),
         ("-x tests/core/signals", "-x tests/core/signals"),
     ],
 )

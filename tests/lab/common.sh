@@ -1,4 +1,4 @@
-# Shell functions shared by engine.sh and podman.sh.
+# Shell functions shared by engine.sh, podman.sh and .ci/run.
 
 export DEBIAN_FRONTEND=noninteractive
 

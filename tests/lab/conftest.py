@@ -12,7 +12,6 @@ import fcntl
 import os
 import signal
 import subprocess
-from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -32,13 +31,10 @@ PREPARATION_SECONDS = 900  # packages and base file system from a slow mirror
 TEST_SECONDS = 180  # the default test timeout, applied without fixture time
 CGROUPS = Path("/sys/fs/cgroup")
 CAP_BYTES = 1 << 30  # fits a few workloads, yet fills quickly
-LONG_MODULES = ("test_compose_acceptance", "test_compose", "test_fresh_clone", "test_last_resort")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Start long modules first, and exclude engine setup from the timeout of its tests."""
-    sizes = Counter(item.path for item in items)
-    items.sort(key=lambda item: (item.path.stem not in LONG_MODULES, -sizes[item.path]))
+    """Exclude engine setup from the timeout of its tests."""
     for item in items:
         wants_engine = "docker_engine" in getattr(item, "fixturenames", ())
         if wants_engine and item.get_closest_marker("timeout") is None:
