@@ -117,7 +117,7 @@ def test_request_must_fit_into_the_parent_cgroup(deployment: Deployment) -> None
     assert admit(deployment, "--memory", "710Mi") == (1, "InsufficientMemory", "machine")
 
 
-@pytest.mark.parametrize("size", ["512m", "2GB", "-1Gi", "10%", "", "Mi", "1e99"])
+@pytest.mark.parametrize("size", ["512m", "512", "5.12e2", "2GB", "-1Gi", "10%", "", "Mi", "1e99"])
 def test_invalid_size_is_a_usage_error(deployment: Deployment, size: str) -> None:
     result = deployment.ends("admit", f"--memory={size}")
     assert result.returncode == 2
