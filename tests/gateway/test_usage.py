@@ -83,6 +83,21 @@ async def test_without_a_saved_history_only_observations_are_served(
     assert [set(filter(None, item["values"])) for item in usage["items"]] == [{300 * MIB}]
 
 
+async def test_workload_names_are_resolved(gateway: RunningGateway) -> None:
+    async def select(name: str) -> Any:
+        status, body = await gateway.call(f"{NODE_URL}/usage?workload={name}")
+        return [item["workload"] for item in body["items"]] if status == 200 else status
+
+    web, other = measured("web", 300), measured("other", 100)
+    gateway.bus.observe(web, measured("db", 400), other | {"namespace": "test", "name": "db"})
+    for name in ("web", "shop/web", "pod/web", "shop-web-1", web["uid"]):
+        assert await select(name) == ["shop/web"], name
+    assert await select("db") == await select("wbe") == 404
+    assert await select("shop/gone") == []
+    gateway.bus.observe(other)
+    assert await select("web") == ["shop/web"]
+
+
 async def test_response_is_bounded(gateway: RunningGateway) -> None:
     gateway.bus.observe(*(measured(f"app-{number}", number + 1) for number in range(700)))
     _, usage = await gateway.call(f"{NODE_URL}/usage?seconds={14 * DAY}")

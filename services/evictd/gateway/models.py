@@ -272,7 +272,7 @@ class UsageQuery(Input, frozen=True, kw_only=True):
         int, Meta(ge=1, le=USAGE_SECONDS_MAX, description="The period to cover.")
     ] = 3600
     workload: Annotated[
-        str, Meta(max_length=512, description="Only this `namespace/name`. Default: all.")
+        str, Meta(max_length=512, description="Only this workload. Default: all.")
     ] = ""
 
 

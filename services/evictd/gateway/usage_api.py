@@ -3,20 +3,28 @@
 import asyncio
 import math
 import time
+from collections.abc import Collection
 from pathlib import Path
 
 import structlog
 
+from evictd.client import Cache
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.evictor.relief import usage_history
 from evictd.evictor.relief.usage_history import OUTSIDE, UsageHistory
 from evictd.gateway.models import Usage, UsageQuery, WorkloadUsage
-from evictd.gateway.routing import NODE_PATH, Call, Route
+from evictd.gateway.routing import NODE_PATH, Call, Route, field_errors
 from evictd.gateway.usage_recorder import WORKLOADS_MAX
 from evictd.gateway.usage_steps import SteppedHistory, build_grid, list_end_times, read_peaks
 from evictd.infra.concurrency import in_thread
+from evictd.operations.name_lookup import (
+    find_one,
+    list_known_pods,
+    list_stopped_pods,
+    resolve_name,
+)
 from evictd.views.history import find_journal
 from evictd.views.ranking import OWN_COMPONENTS
 from evictd_schemas import topics
@@ -81,6 +89,23 @@ class UsageApi:
             return await _build_usage(call, saved)
 
 
+def _resolve_workload(cache: Cache, text: str, recorded: Collection[str]) -> str:
+    """Return the `namespace/name` that `text` selects. Raises `NotFoundError`.
+
+    A full name is never an error, since a past eviction's workload may have no history left.
+    """
+    if text in recorded:
+        return text
+    text = resolve_name(cache, text)
+    if "/" in text:
+        return text
+    pods = [pod for _, pod in (*list_stopped_pods(cache), *list_known_pods(cache))]
+    known = {qualified_name(pod): (pod.name, pod.uid) for pod in pods}
+    if not any(text in names for names in known.values()):
+        known = {name: (name.partition("/")[2], "") for name in sorted({*known, *recorded})}
+    return find_one("workload", text, known, lambda name: (name, *known[name]))
+
+
 async def _build_usage(call: Call, saved: UsageHistory) -> Usage:
     node, query = call.node, call.query
     recent, decision = call.state.usage.read(node), call.state.cache.get(topics.DECISION, node)
@@ -94,7 +119,8 @@ async def _build_usage(call: Call, saved: UsageHistory) -> Usage:
     own = {qualified_name(pod) for pod in pods if pod.managed_by in OWN_COMPONENTS}
     names = {*saved.series, *recent.series} - {OUTSIDE}
     if query.workload:
-        names &= {query.workload}
+        with field_errors("workload"):
+            names &= {_resolve_workload(call.state.cache.select(node), query.workload, names)}
     steps = min(STEPS_MAX, VALUES_MAX // max(1, min(len(names), WORKLOADS_MAX)))
     grid = build_grid(time.time(), query.seconds, steps)
     saved_start, recent_start = (
