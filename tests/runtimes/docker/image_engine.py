@@ -19,6 +19,8 @@ class ImageEngine(EngineDouble):
         self.image_listing: list[dict[str, Any]] = []
         self.in_use: set[str] = set()
         self.deleted: list[str] = []
+        self.has_legacy_usage = True
+        """Whether `system/df` responds as before API version 1.52."""
         self.replayed = anyio.Event()
         """Set once a subscriber has received all the past events it requested."""
         self._new_event = asyncio.Event()
@@ -85,6 +87,10 @@ class ImageEngine(EngineDouble):
         path = request.match_info["path"].partition("v1.41/")[2]
         if path == "images/json" and "dangling" in request.query.get("filters", ""):
             return web.json_response([item for item in self.image_listing if not item["RepoTags"]])
+        if path == "system/df" and not self.has_legacy_usage:
+            records = self._lookup(path, [])["BuildCache"]
+            items = {"Items": records} if request.query.get("verbose") == "1" else {}
+            return web.json_response({"BuildCacheUsage": {"TotalCount": len(records), **items}})
         if request.method != "DELETE":
             return await super()._handle(request)
         name = path.partition("/")[2]

@@ -247,7 +247,9 @@ async def test_default_steps_name_the_settings_that_release_more(store: ImageEng
     await docker.close()
 
 
-async def test_build_cache_age_is_configurable(store: ImageEngine) -> None:
+@pytest.mark.parametrize("has_legacy_usage", [True, False])
+async def test_build_cache_age_is_configurable(store: ImageEngine, has_legacy_usage: bool) -> None:
+    store.has_legacy_usage = has_legacy_usage
     docker = DockerRuntime(Engine(store.address), reclaims=ReclaimOptions(build_cache_seconds=0))
     outcome = await docker.preview_reclaim("buildCache", stopped=())
     assert (outcome.taken, outcome.kept) == (("old", "never", "fresh"), ())

@@ -190,10 +190,11 @@ class Engine:
         """List the build cache records that are not in use."""
 
         async def request() -> Any:
-            return await self._query_json("system/df", params={"type": "build-cache"})
+            params = {"type": "build-cache", "verbose": "1"}
+            return await self._query_json("system/df", params=params)
 
         usage = await self._fetch("build cache", CACHE_SECONDS, DiskUsage, request)
-        return tuple(record for record in usage.build_cache or () if not record.in_use)
+        return tuple(record for record in usage.cache_records if not record.in_use)
 
     async def remove_image(self, name: str) -> bool:
         """Remove an image reference. The image is deleted with its last reference.

@@ -292,10 +292,24 @@ class CacheRecord(Struct, frozen=True, kw_only=True, rename="pascal"):
     last_used_at: str | None = None
 
 
-class DiskUsage(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """The build cache section of the response to `GET /system/df`."""
+class CacheUsage(Struct, frozen=True, kw_only=True, rename="pascal"):
+    """The build cache's summary. The engine lists `items` only if `verbose` was requested."""
 
+    items: tuple[CacheRecord, ...] | None = None
+
+
+class DiskUsage(Struct, frozen=True, kw_only=True, rename="pascal"):
+    """The build cache section of the response to `GET /system/df`.
+
+    API version 1.52 introduced `build_cache_usage` to replace `build_cache`.
+    """
+
+    build_cache_usage: CacheUsage | None = None
     build_cache: tuple[CacheRecord, ...] | None = None
+
+    @property
+    def cache_records(self) -> tuple[CacheRecord, ...]:
+        return (self.build_cache_usage or CacheUsage()).items or self.build_cache or ()
 
 
 class EngineInfo(Struct, frozen=True, kw_only=True, rename="pascal"):
