@@ -6,6 +6,8 @@ as the collector sees them: in a container, give the path where the host's `/pro
 
 from evictd_schemas.section import Section
 
+DEFAULT_TAINT_KEY = "evictd.io/pressure"
+
 
 class MemorySource(Section, frozen=True, kw_only=True):
     """The scope of the node's memory signals. Default: the whole host.
@@ -88,6 +90,8 @@ class KubernetesSource(Section, frozen=True, kw_only=True):
     """Whether `exec` responders may run commands in pods through `pods/exec`. Default false."""
     taint: bool = False
     """Whether mode `act` gives the node a NoSchedule taint during pressure. Default false."""
+    taint_key: str = DEFAULT_TAINT_KEY
+    """The key of that taint. Default `evictd.io/pressure`."""
 
 
 class RuntimeSources(Section, frozen=True, kw_only=True):

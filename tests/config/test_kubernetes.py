@@ -64,6 +64,8 @@ def test_configured_settings_replace_the_defaults() -> None:
         ("kubernetes: {kubeletUrl: 'https://n1:99999'}", "expected https"),
         ("kubernetes: {kubeletCaFile: ca.crt}", "absolute path"),
         ("kubernetes: {kubeletCaFile: /ca, kubeletInsecureSkipTlsVerify: true}", "contradicts"),
+        ("kubernetes: {taintKey: 'acme.io/full:NoSchedule'}", "without a value or an effect"),
+        ("kubernetes: {taintKey: ''}", "expected a key"),
     ],
 )
 def test_invalid_settings_are_rejected(runtimes: str, message: str) -> None:

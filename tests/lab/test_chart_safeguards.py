@@ -133,3 +133,8 @@ def test_exec_needs_its_option(control_plane: ControlPlane) -> None:
     values = json.dumps({"config": {"responders": [SAVE]}})
     with pytest.raises(AssertionError, match=r"acme\.io/save uses exec; set allowExec=true"):
         control_plane.run("helm", "template", CHART, "-f-", stdin=values)
+
+
+def test_invalid_taint_key_is_refused(control_plane: ControlPlane) -> None:
+    with pytest.raises(AssertionError, match="taintKey: expected a key"):
+        control_plane.run("helm", "template", CHART, "--set=taintKey=acme.io/full:NoSchedule")

@@ -218,7 +218,9 @@ def test_request_passes_responders_and_a_budget(release: Release) -> None:
     budget = release.create_budget("web", 1)
     release.request("web", uid)
     eviction = release.wait_for_eviction("web")
-    assert DRAIN in release.kubectl("get", "evictions", "-l", f"{DRAIN}=responder")
+    assert DRAIN in release.kubectl("get", "evictions.evictd.io", "-l", f"{DRAIN}=responder")
+    explain = ("explain", "evictionrequests.spec", "--api-version=evictd.io/v1alpha1")
+    assert "requester" in release.kubectl(*explain)
     release.report(eviction, "heartbeatTime", message="draining")
     wait(
         "the controller has the heartbeat",
@@ -239,7 +241,11 @@ def test_request_passes_responders_and_a_budget(release: Release) -> None:
     wait("the pod terminates", lambda: release.is_terminating("web"))
     release.remove_pod("web")
     release.kubectl(
-        "wait", "--for=condition=TargetEvicted", "--timeout=120s", "evreq/web", eviction
+        "wait",
+        "--for=condition=TargetEvicted",
+        "--timeout=120s",
+        "evictionrequests.evictd.io/web",
+        eviction,
     )
     assert release.kubectl("get", "evreq/web", eviction).count("TargetEvicted") == 2
     wait("the last Event", lambda: "Evicted" in release.list_events(uid))

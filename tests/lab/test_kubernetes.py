@@ -16,8 +16,11 @@ from tests.lab.mock_kubelet import MockKubelet, run_mock_kubelet
 from tests.worker_processes import MosquittoSubscriber, WorkerProcesses, until
 
 from evictd.collector.kubelet_collector import sample_node
+from evictd.config.loader import load_text
 from evictd.core.effects import PodEvictionOutcome, StopResult
 from evictd.core.errors import PeerError
+from evictd.doctor.checks.kubernetes import NATIVE_API, check_kubernetes
+from evictd.doctor.probes.kubernetes import probe_kubernetes
 from evictd.infra.clock import SystemClock
 from evictd.runtimes.kubernetes import client, nodes
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
@@ -27,6 +30,7 @@ from evictd_schemas.sources import KubernetesSource
 pytestmark = pytest.mark.timeout(400, func_only=True)
 
 GIB = 1 << 30
+TAINT = {"key": "evictd.io/pressure", "effect": "NoSchedule"}
 DAEMON_SET = {
     "apiVersion": "apps/v1",
     "kind": "DaemonSet",
@@ -280,8 +284,70 @@ async def test_taint_update_keeps_a_concurrent_change(
     for present in (True, False):
         expected.append({"key": f"acme.io/{present}", "value": "1", "effect": "NoExecute"})
         pending.append(expected[-1])
-        assert await nodes.set_taint(runtime.client, namespace.name, present=present)
-        assert cluster.call("GET", path)["spec"]["taints"] == expected + [nodes.TAINT] * present
+        key = TAINT["key"] if present else None
+        assert await nodes.set_taint(runtime.client, namespace.name, key)
+        assert cluster.call("GET", path)["spec"]["taints"] == expected + [TAINT] * present
+
+
+async def test_taint_follows_its_key_and_leaves_other_taints(
+    namespace: Namespace, runtime: KubernetesRuntime
+) -> None:
+    cluster, path = namespace.cluster, f"/api/v1/nodes/{namespace.name}"
+    cluster.call("POST", "/api/v1/nodes", {"metadata": {"name": namespace.name}})
+    other = {"key": "dedicated", "value": "db", "effect": "NoSchedule"}
+    cluster.call("PATCH", path, {"spec": {"taints": [other, TAINT]}})
+    namespace.grant({"nodes": ["get", "patch"]})
+
+    async def set_taint(key: str | None) -> Any:
+        assert await nodes.set_taint(runtime.client, namespace.name, key)
+        assert not await nodes.set_taint(runtime.client, namespace.name, key)
+        return cluster.call("GET", path)["spec"]["taints"]
+
+    for key, replacement in (("acme.io/first", "dedicated"), ("second", None)):
+        assert await set_taint(key) == [other, TAINT | {"key": key, "value": "evictd.io"}]
+        assert await set_taint(replacement) == [other]
+
+
+async def test_doctor_reports_the_native_api(namespace: Namespace) -> None:
+    kubeconfig = str(namespace.create_account())
+    settings = {"runtimes": {"kubernetes": {"enabled": True, "kubeconfig": kubeconfig}}}
+    configuration = load_text(json.dumps({"sources": settings}), "test").configuration
+    cluster, group = namespace.cluster, "lifecycle.k8s.io"
+
+    async def find_notes() -> list[str]:
+        facts = await probe_kubernetes(configuration, namespace.name)
+        assert facts is not None
+        return [str(item) for item in check_kubernetes(facts) if NATIVE_API in str(item)]
+
+    def serve(kind: str) -> None:
+        """Stand in for the API, which this server predates, with a custom resource."""
+        plural, schema = f"{kind.lower()}s", {"openAPIV3Schema": {"type": "object"}}
+        version = {"name": "v1alpha1", "served": True, "storage": True, "schema": schema}
+        approval = {"api-approved.kubernetes.io": "unapproved"}
+        definition = {
+            "metadata": {"name": f"{plural}.{group}", "annotations": approval},
+            "spec": {
+                "group": group,
+                "scope": "Namespaced",
+                "names": {"kind": kind, "plural": plural},
+                "versions": [version],
+            },
+        }
+        cluster.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
+        until(
+            f"{plural} are served",
+            lambda: (
+                plural in str(cluster.request("GET", f"/apis/{group}/v1alpha1")[1])
+                and cluster.request("GET", f"/apis/{group}")[0] == 200
+            ),
+        )
+
+    assert await find_notes() == []
+    serve("Maintenance")
+    assert await find_notes() == []
+    serve("EvictionRequest")
+    (text,) = await find_notes()
+    assert "evictionrequests.evictd.io" in text
 
 
 async def test_lost_response_to_an_eviction_is_not_a_failure(

@@ -64,7 +64,7 @@ class Node:
         # Admission adds the not-ready taint, which no controller here removes.
         self.cluster.call("PATCH", f"/api/v1/nodes/{name}", {"spec": {"taints": None}})
 
-    def install(self, *, taint: bool = False, **config: Any) -> None:
+    def install(self, *, taint: bool = False, key: str | None = None, **config: Any) -> None:
         """Install and start evictd. Only its timings differ from the defaults."""
         timings = {
             "sources": {"intervalSeconds": 0.3},
@@ -76,6 +76,7 @@ class Node:
             {
                 "config": {"mode": "act", **timings, **config},
                 "taint": taint,
+                "taintKey": key,
                 "tolerations": [],
                 "nodeSelector": {"pool": self.release.name},
                 "kubelet": {
@@ -328,3 +329,17 @@ def test_taint_moves_a_leak_and_never_outlives_evictd(node: Node) -> None:
     assert TAINT["key"] not in release.kubectl("get", "nodes", "-ojson")
     assert "evictd" not in release.kubectl("get", "clusterroles,clusterrolebindings", "-oname")
     assert node.list_evicted() == ["leak"]
+
+
+def test_configured_taint_key_is_added_tolerated_and_removed(node: Node) -> None:
+    key = "status-taint.cluster-autoscaler.kubernetes.io/evictd"
+    node.cluster.call("PATCH", node.path, {"spec": {"taints": [TAINT]}})
+    node.usage_mib["steady"] = 7000
+    node.release.create_pod("steady", {"annotations": {"evictd.io/protect": "true"}})
+    node.install(taint=True, key=key)
+    assert {"key": key, "operator": "Exists"} in node.release.template["spec"]["tolerations"]
+    node.wait_for_taints(TAINT | {"key": key, "value": "evictd.io"})
+
+    node.release.kill()
+    node.run_helm_with_hook("upgrade", "evictd", CHART, "--reuse-values", "--set=taint=false")
+    assert node.read_taints() == []

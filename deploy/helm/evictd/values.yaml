@@ -12,6 +12,9 @@ config:
 # In mode `act`, taints a node during pressure, so that evicted pods are replaced elsewhere.
 # Grants `patch` on all nodes.
 taint: false
+# Where the Cluster Autoscaler's flags cannot be set, use
+# status-taint.cluster-autoscaler.kubernetes.io/evictd, which it does not expect on new nodes.
+taintKey: evictd.io/pressure
 
 # Lets `exec` responders run. Grants pods/exec, which permits any command in any pod of the cluster.
 allowExec: false

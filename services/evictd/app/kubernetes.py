@@ -62,7 +62,8 @@ def maintain_taint(
 ) -> AbstractAsyncContextManager[None]:
     """Taint the node during pressure if the settings allow it, or else remove a leftover taint."""
     (runtime,) = (item for item in runtimes if isinstance(item, KubernetesRuntime))
-    taint, sources = NodeTaint(runtime.client, runtime.node), live.current.sources
+    sources = live.current.sources
+    taint = NodeTaint(runtime.client, runtime.node, sources.runtimes.kubernetes.taint_key)
     if not sources.runtimes.kubernetes.taint:
         return taint.remove_leftover()
     return taint.follow_pressure(

@@ -12,7 +12,10 @@ from evictd_schemas.sources import KubernetesSource
 @click.option("--kubeconfig", metavar="FILE", help="Default: KUBECONFIG, else ~/.kube/config.")
 @click.option("--context", help="The kubeconfig context. Default: the current one.")
 def untaint_command(kubeconfig: str | None, context: str | None) -> None:
-    """Remove the taint evictd.io/pressure from all nodes of a Kubernetes cluster.
+    """Remove evictd's pressure taint from all nodes of a Kubernetes cluster.
+
+    That is the NoSchedule taint evictd.io/pressure, and one with any other taintKey, which has the
+    value evictd.io.
 
     A running evictd adds it again if its node is still under pressure.
     """
@@ -26,13 +29,13 @@ def untaint_command(kubeconfig: str | None, context: str | None) -> None:
             names = [node.metadata.name async for node in nodes.list_nodes(api) if node.is_tainted]
             for name in names:
                 try:
-                    await nodes.set_taint(api, name, present=False)
+                    await nodes.set_taint(api, name, None)
                     click.echo(f"node/{name} untainted")
                 except client.ApiError as error:
                     if not error.is_not_found:
                         failures.append(f"{name}: {error}")
             if not names:
-                click.echo(f"No node has the taint {nodes.TAINT_KEY}.")
+                click.echo("No node has evictd's taint.")
         finally:
             await api.close()
         return failures

@@ -8,6 +8,7 @@ from msgspec import structs
 
 from evictd.config.errors import Note
 from evictd.config.profiles import merge_settings
+from evictd.core.validation.fields import is_key_name, is_prefixed_key
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings, Signals
 from evictd_schemas.sources import RuntimeSources
 
@@ -84,4 +85,9 @@ def validate_kubernetes(runtimes: RuntimeSources) -> Iterator[Note]:
         yield (
             (*path, "kubeletCaFile"),
             "contradicts kubeletInsecureSkipTlsVerify; remove one of them",
+        )
+    if not (is_key_name(settings.taint_key) or is_prefixed_key(settings.taint_key)):
+        yield (
+            (*path, "taintKey"),
+            "expected a key such as acme.io/pressure, without a value or an effect",
         )

@@ -17,7 +17,7 @@ from evictd.infra.bus import Router
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.runtimes.kubernetes.client import ApiError, Client
-from evictd.runtimes.kubernetes.nodes import TAINT_KEY, read_node, set_taint
+from evictd.runtimes.kubernetes.nodes import read_node, set_taint
 from evictd_schemas import topics
 
 RESYNC_SECONDS = 10.0
@@ -62,8 +62,8 @@ class PressureCache(Cache):
 class NodeTaint:
     """The taint of one node. A failure to update it is logged once, and never raised."""
 
-    def __init__(self, client: Client, node: str) -> None:
-        self._client, self._node = client, node
+    def __init__(self, client: Client, node: str, key: str) -> None:
+        self._client, self._node, self._key = client, node, key
         self._error = ""
 
     @asynccontextmanager
@@ -126,8 +126,8 @@ class NodeTaint:
     async def _update(self, *, present: bool) -> bool:
         """Add or remove the taint. Return False if that failed."""
         try:
-            if await set_taint(self._client, self._node, present=present):
-                log.info(f"{'added' if present else 'removed'} the node's taint", key=TAINT_KEY)
+            if await set_taint(self._client, self._node, self._key if present else None):
+                log.info(f"{'added' if present else 'removed'} the node's taint", key=self._key)
         except ApiError as error:
             if str(error) != self._error:
                 remedy = "run `evictd doctor`" if present else "run `evictd untaint`"

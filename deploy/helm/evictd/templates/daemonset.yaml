@@ -17,7 +17,7 @@ spec:
       serviceAccountName: {{ .Release.Name | quote }}
       priorityClassName: {{ .Values.priorityClassName | quote }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ append (.Values.tolerations | default list) (dict "key" "evictd.io/pressure" "operator" "Exists") | toJson }}
+      tolerations: {{ concat (.Values.tolerations | default list) (include "evictd.tolerations" . | fromJsonArray) | toJson }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       enableServiceLinks: false # a Service named evictd would add EVICTD_* variables
       securityContext:

@@ -56,7 +56,9 @@ spec:
       nodeSelector: {{ toJson .Values.nodeSelector }}
       # Not .Values.tolerations, whose default would let the Job wait on an unreachable node.
       tolerations:
-        - {operator: Exists, key: evictd.io/pressure}
+        {{- range include "evictd.tolerations" . | fromJsonArray }}
+        - {{ toJson . }}
+        {{- end }}
         {{- range .Values.tolerations }}{{ if .key }}
         - {{ toJson . }}
         {{- end }}{{ end }}

@@ -18,11 +18,14 @@ from evictd_schemas import SignalReading
 PERMISSIONS = "kubernetes permissions"
 ACT_MODE_ACTIONS = ("get pods", "create pods/eviction", "patch nodes")
 THRESHOLDS = "kubelet thresholds"
+NATIVE_API = "native eviction API"
+NATIVE_GROUP = "lifecycle.k8s.io"
 
 
 class KubernetesFacts(Struct, frozen=True, kw_only=True):
     """evictd's `rules`, the actions that it is `denied`, and the kubelet's settings.
 
+    `has_native_api` is true if the cluster serves EvictionRequests in `NATIVE_GROUP`.
     `errors` holds the reason for each check that could not be made.
     """
 
@@ -30,6 +33,7 @@ class KubernetesFacts(Struct, frozen=True, kw_only=True):
     denied: tuple[str, ...] = ()
     kubelet_thresholds: tuple[Threshold, ...] = ()
     signals: dict[str, SignalReading] = {}
+    has_native_api: bool = False
     errors: dict[str, str] = {}
 
 
@@ -40,6 +44,14 @@ def check_kubernetes(facts: KubernetesFacts) -> Iterator[Finding]:
         yield from _check_permissions(facts)
     if THRESHOLDS not in facts.errors:
         yield from _check_thresholds(facts)
+    if facts.has_native_api:
+        yield note(
+            NATIVE_API,
+            f"the cluster serves EvictionRequests in {NATIVE_GROUP}, which evictd ignores",
+            means="kubectl's unqualified names select that API, and a responder that watches "
+            "only it delays evictd's evictions until it is interrupted",
+            remedy="use evictionrequests.evictd.io and evictions.evictd.io, in responders too",
+        )
 
 
 def _check_permissions(facts: KubernetesFacts) -> Iterator[Finding]:

@@ -9,7 +9,13 @@ from evictd.config import rules_of
 from evictd.config.loader import load_kubelet_thresholds
 from evictd.core.errors import EvictdError
 from evictd.core.signals.kubelet_summary import Summary, readings
-from evictd.doctor.checks.kubernetes import PERMISSIONS, THRESHOLDS, KubernetesFacts
+from evictd.doctor.checks.kubernetes import (
+    NATIVE_API,
+    NATIVE_GROUP,
+    PERMISSIONS,
+    THRESHOLDS,
+    KubernetesFacts,
+)
 from evictd.infra.concurrency import in_thread
 from evictd_schemas.configuration import Configuration
 
@@ -35,6 +41,22 @@ class _ReviewStatus(Struct):
 
 class _Review(Struct):
     status: _ReviewStatus
+
+
+class _Version(Struct):
+    version: str
+
+
+class _Group(Struct):
+    versions: tuple[_Version, ...] | None = None
+
+
+class _Resource(Struct):
+    name: str
+
+
+class _ResourceList(Struct):
+    resources: tuple[_Resource, ...] | None = None
 
 
 async def probe_kubernetes(configuration: Configuration, node: str) -> KubernetesFacts | None:
@@ -65,8 +87,30 @@ async def probe_kubernetes(configuration: Configuration, node: str) -> Kubernete
         facts = structs.replace(facts, kubelet_thresholds=kubelet.thresholds, signals=signals)
     except EvictdError as error:
         facts.errors[THRESHOLDS] = str(error)
+    try:
+        facts = structs.replace(facts, has_native_api=await _has_native_api(runtime.client))
+    except EvictdError as error:
+        facts.errors[NATIVE_API] = str(error)
     await runtime.close()
     return facts
+
+
+async def _has_native_api(client: "Client") -> bool:
+    """Look for native EvictionRequests in the discovery API, which every account may read."""
+    from evictd.runtimes.kubernetes.client import ApiError  # noqa: PLC0415 - an optional extra
+
+    path = f"/apis/{NATIVE_GROUP}"
+    try:
+        group = await client.request("get", NATIVE_GROUP, path, _Group)
+    except ApiError as error:
+        if error.status.code == 404:
+            return False
+        raise
+    for item in group.versions or ():
+        listed = await client.request("get", NATIVE_GROUP, f"{path}/{item.version}", _ResourceList)
+        if any(resource.name == "evictionrequests" for resource in listed.resources or ()):
+            return True
+    return False
 
 
 async def _is_allowed(client: "Client", action: str) -> bool:

@@ -1,4 +1,8 @@
-"""Read Node objects, and add or remove evictd's pressure taint."""
+"""Read Node objects, and add or remove evictd's pressure taint.
+
+A taint with a configured key has the value `OWNER`. Any process can therefore recognize and remove
+it without knowing the key, which may have changed since it was added.
+"""
 
 from collections.abc import AsyncIterator
 from typing import Any
@@ -7,9 +11,10 @@ from msgspec import Raw, Struct
 
 from evictd.runtimes.kubernetes.client import ApiError, Client, api_path
 from evictd.runtimes.kubernetes.informer import PAGE_SIZE, ObjectMetadata
+from evictd_schemas.sources import DEFAULT_TAINT_KEY
 
-TAINT_KEY = "evictd.io/pressure"
-TAINT = {"key": TAINT_KEY, "effect": "NoSchedule"}
+EFFECT = "NoSchedule"
+OWNER = "evictd.io"
 CONFLICTS_MAX = 10
 
 
@@ -34,7 +39,24 @@ class _NodeList(Struct, frozen=True):
 
 
 def _is_pressure_taint(taint: dict[str, Any]) -> bool:
-    return TAINT.items() <= taint.items()
+    is_own = taint.get("key") == DEFAULT_TAINT_KEY or taint.get("value") == OWNER
+    return is_own and taint.get("effect") == EFFECT
+
+
+def _plan_taints(node: Node, key: str | None) -> tuple[dict[str, Any], ...]:
+    """Return the node's taints with evictd's under `key` only, or without it if that is None.
+
+    A node cannot have two taints with one key and effect, so another writer's takes its place.
+    """
+    kept = tuple(
+        taint
+        for taint in node.spec.taints
+        if taint.get("key") == key or not _is_pressure_taint(taint)
+    )
+    if key is None or any((item.get("key"), item.get("effect")) == (key, EFFECT) for item in kept):
+        return kept
+    value = {} if key == DEFAULT_TAINT_KEY else {"value": OWNER}
+    return (*kept, {"key": key, **value, "effect": EFFECT})
 
 
 async def read_node(client: Client, name: str) -> Node:
@@ -54,18 +76,20 @@ async def list_nodes(client: Client) -> AsyncIterator[Node]:
         query["continue"] = page.metadata.next_page
 
 
-async def set_taint(client: Client, name: str, *, present: bool) -> bool:
-    """Add or remove the taint, and return whether that changed the Node. Raises `ApiError`.
+async def set_taint(client: Client, name: str, key: str | None) -> bool:
+    """Give the node the taint `key`, or with None remove evictd's. Raises `ApiError`.
 
-    A patch replaces the whole list of taints. It names the version that was read, so that the
-    server rejects it if another writer came between.
+    Returns whether the Node changed. A patch replaces the whole list of taints. It names the
+    version that was read, so that the server rejects it if another writer came between.
     """
     conflicts = 0
-    while (node := await read_node(client, name)).is_tainted != present:
-        others = [taint for taint in node.spec.taints if not _is_pressure_taint(taint)]
+    while True:
+        node = await read_node(client, name)
+        if (taints := _plan_taints(node, key)) == node.spec.taints:
+            return False
         patch = {
             "metadata": {"resourceVersion": node.metadata.resource_version},
-            "spec": {"taints": [*others, TAINT] if present else others},
+            "spec": {"taints": taints},
         }
         try:
             await client.request("patch", "nodes", api_path("nodes", name=name), Raw, body=patch)
@@ -75,4 +99,3 @@ async def set_taint(client: Client, name: str, *, present: bool) -> bool:
                 raise
         else:
             return True
-    return False
