@@ -1,10 +1,13 @@
-"""Garbage collector tuning for process startup and journal loading."""
+"""Garbage collector tuning for process startup, journal loading and long runs."""
 
+import asyncio
 import gc
+import weakref
 from collections.abc import Iterator
 
 import pytest
 
+from evictd.infra import gc_tuning
 from evictd.infra.gc_tuning import FREEZE_ROWS_MIN, GC_THRESHOLD, pause_gc, raise_gc_threshold
 
 
@@ -49,3 +52,21 @@ def test_objects_are_frozen_only_for_large_journals(rows: int, is_frozen: bool) 
 def test_gc_threshold_is_raised() -> None:
     raise_gc_threshold()
     assert gc.get_threshold()[0] == GC_THRESHOLD
+
+
+class Cycle:
+    def __init__(self) -> None:
+        self.itself = self
+
+
+@pytest.mark.looptime
+@pytest.mark.parametrize("generation", [1, 2])
+async def test_cycles_are_freed_below_the_threshold(generation: int) -> None:
+    gc.disable()
+    cycle = Cycle()
+    gc.collect(generation - 1)  # moves it to that generation
+    reference = weakref.ref(cycle)
+    del cycle
+    with gc_tuning.collect_periodically():
+        await asyncio.sleep(gc_tuning.COLLECTION_SECONDS[generation] + 1)
+    assert reference() is None

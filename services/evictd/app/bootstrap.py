@@ -23,6 +23,7 @@ from evictd.core.signals.filesystems import filesystem_paths
 from evictd.infra import logs
 from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import in_thread
+from evictd.infra.gc_tuning import collect_periodically
 from evictd.infra.lazy_imports import read_version
 from evictd.infra.process_protection import name_process, protect_process
 from evictd.infra.worker.context import WorkerContext
@@ -68,6 +69,7 @@ class Application:
         await in_thread(name_process)
         runtimes = self._create_runtimes()
         async with AsyncExitStack() as stack:
+            stack.enter_context(collect_periodically())
             if self.worker != Role.GATEWAY:
                 # No worker has fewer privileges than the evictor.
                 warns = Role.EVICTOR in self.roles or not logs.is_startup_quiet()

@@ -1,23 +1,52 @@
-"""Reduce the time spent in Python's cyclic garbage collector.
+"""Schedule Python's cyclic garbage collector.
 
 Worker states are immutable trees without cycles, so reference counting frees them. The garbage
 collector still rescans them while they are loaded: with 10,000 Evictions, that took four times as
-long as the rest of a restart.
+long as the rest of a restart. Its threshold is therefore high.
+
+Cancelled tasks do leave cycles, which hold their frames' variables. Those few objects would take
+hours to reach the threshold of the oldest generation, so collections also run on a timer.
 """
 
+import asyncio
 import gc
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 GC_THRESHOLD = 50_000
-"""Allocations between garbage collections (default 700). Delays freeing a few megabytes at most."""
+"""Allocations between garbage collections (default 700)."""
 FREEZE_ROWS_MIN = 1_000
 """Journals with fewer rows than this are not worth a `gc.freeze`."""
+COLLECTION_SECONDS = {1: 20.0, 2: 300.0}
+"""The shortest interval between collections of the young generations, and of all three."""
+CPU_SHARE_MAX = 0.0005
+"""Lengthens an interval if its collection, which blocks the event loop, is slow."""
 
 
 def raise_gc_threshold() -> None:
     """Make garbage collection less frequent. Call once per process, before starting the workers."""
     gc.set_threshold(GC_THRESHOLD)
+
+
+@contextmanager
+def collect_periodically() -> Iterator[None]:
+    """Collect garbage in background tasks during the block."""
+    tasks = [asyncio.create_task(_collect(*item)) for item in COLLECTION_SECONDS.items()]
+    try:
+        yield
+    finally:
+        for task in tasks:
+            task.cancel()
+
+
+async def _collect(generation: int, interval_seconds: float) -> None:
+    cpu_seconds = 0.0
+    while True:
+        await asyncio.sleep(max(interval_seconds, cpu_seconds / CPU_SHARE_MAX))
+        start = time.thread_time()
+        gc.collect(generation)
+        cpu_seconds = time.thread_time() - start
 
 
 @contextmanager
