@@ -20,13 +20,12 @@ from evictd.infra.bus.presence import (
     output_filters,
 )
 from evictd.infra.bus.retained_loss_detection import (
-    CLEARED_MAX,
     Revision,
     RevisionLedger,
     read_revision,
 )
-from evictd.infra.bus.retained_message_sync import Intake, Outbox
-from evictd.infra.bus.router import CLEARED_MAX as ROUTER_CLEARED_MAX
+from evictd.infra.bus.retained_message_sync import OVERWRITTEN_MAX, Intake, Outbox
+from evictd.infra.bus.tombstones import TOMBSTONES_MAX
 from evictd.infra.revision_counter import Epoch
 from evictd_schemas import WorkerStatus, topics
 from evictd_schemas.topics import ALL, Role
@@ -156,12 +155,12 @@ def test_unsubscribed_topics_do_not_indicate_data_loss() -> None:
 
 def test_number_of_remembered_cleared_topics_is_bounded() -> None:
     ledger, router = RevisionLedger(), Router()
-    for number in range(CLEARED_MAX + 10):
+    for number in range(TOMBSTONES_MAX + 10):
         topic = topics.EVICTION.at(NODE, namespace="shop", name=f"n{number}")
         ledger.confirm(topic, b"")
         router.publish(topic, b"", retain=True)
-    assert len(ledger._cleared) == CLEARED_MAX
-    assert len(router.own) == ROUTER_CLEARED_MAX
+    assert len(ledger._cleared) == TOMBSTONES_MAX
+    assert len(router.own) == TOMBSTONES_MAX
 
 
 def make_identity(worker: str = "evictor", machine: str = "aaaa") -> ProcessIdentity:
@@ -252,6 +251,15 @@ async def test_competing_writers_do_not_flood_the_broker() -> None:
         await asyncio.sleep(0.1)
         written += len(await drain(harness.outbox))
     assert 9 <= written <= 11
+
+
+async def test_number_of_remembered_repairs_is_bounded() -> None:
+    harness = IntakeHarness()
+    for number in range(OVERWRITTEN_MAX + 10):
+        topic = topics.EVICTION.at(NODE, namespace="shop", name=f"n{number}")
+        harness.router.publish(topic, b"{}", retain=True)
+        harness.take(topic, b"invalid")
+    assert len(harness.intake._republish_at) == OVERWRITTEN_MAX
 
 
 @pytest.mark.looptime

@@ -447,6 +447,7 @@ class Controller:
         self.publisher.retract(topic)
         for report in self._router.index.pop_reports(topic):
             self.publisher.retract(report)
+            self.revisions.retire(report)
 
     def _step(
         self, key: str, state: TargetState, update: ControllerInput, now: Now

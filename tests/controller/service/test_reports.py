@@ -357,3 +357,17 @@ async def test_withdrawal_during_a_stop_takes_effect_if_the_stop_is_refused(
     setback = {"cause": "DisruptionBudget", "attempts": 1, "nextTryTime": harness.time()}
     await harness.report(responder, pointOfNoReturn=is_irreversible, setback=setback)
     assert harness.states()[responder] == state
+
+
+async def test_revision_of_a_report_is_retired_with_its_eviction(
+    harness: ControllerHarness,
+) -> None:
+    await harness.begin()
+    await harness.observe(web_with_drain())
+    await harness.request()
+    await harness.report(DRAIN, message="begun", epoch=1, rev=1)
+    assert len(harness.worker.revisions._revisions) == 1
+    await harness.withdraw()
+    await harness.advance(120)
+    assert harness.eviction() is None
+    assert not harness.worker.revisions._revisions

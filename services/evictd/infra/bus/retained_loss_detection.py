@@ -6,14 +6,12 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from evictd.core.bounded import drop_oldest
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
+from evictd.infra.bus.tombstones import Tombstones
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.revision_counter import EPOCH_MAX
 from evictd_schemas import topics
 
-CLEARED_MAX = 10_000
-"""Number of cleared topics remembered to detect a broker restored from an old database."""
 REVISION_MAX = EPOCH_MAX
 """Larger `epoch` or `rev` values are invalid."""
 
@@ -64,7 +62,8 @@ class RevisionLedger:
 
     def __init__(self, known: Mapping[str, Revision] | None = None) -> None:
         self._confirmed: dict[str, Revision] = dict(known or {})
-        self._cleared: dict[str, None] = {}
+        self._cleared: Tombstones[Revision | None] = Tombstones()
+        """Reveals a broker restored from an old database. Values are from `_received`."""
         self._changes: dict[str, Revision | None] = {}
         self._received: dict[str, Revision | None] = {}
 
@@ -103,7 +102,7 @@ class RevisionLedger:
             self._clear(topic)
         else:
             self._confirmed[topic] = revision
-            self._cleared.pop(topic, None)
+            self._cleared.discard(topic)
 
     def take_changes(self) -> Mapping[str, Revision | None]:
         """Return, by topic, the message versions that the broker acknowledged since the last call.
@@ -120,7 +119,7 @@ class RevisionLedger:
         """
         if any(map(self._is_request_lost, owned)):
             return False
-        return self._cleared.keys().isdisjoint(self._received) and all(
+        return self._received.keys().isdisjoint(self._cleared) and all(
             self._has(topic, revision)
             for topic, revision in self._confirmed.items()
             if any(topics.matches(topic_filter, topic) for topic_filter in filters)
@@ -147,5 +146,7 @@ class RevisionLedger:
 
     def _clear(self, topic: str) -> None:
         self._confirmed.pop(topic, None)
-        self._cleared[topic] = None
-        drop_oldest(self._cleared, CLEARED_MAX)
+        # The broker does not echo this process's deletion of another client's message.
+        for expired, revision in self._cleared.add(topic, self._received.get(topic)).items():
+            if self._received.get(expired) is revision:
+                self._received.pop(expired, None)

@@ -14,6 +14,7 @@ from typing import Any
 import structlog
 
 from evictd.core import bridge_topics
+from evictd.core.bounded import store_recent
 from evictd.infra.bus.presence import Presence, StatusVerdict
 from evictd.infra.bus.receive_queue import CONGESTED_LENGTH
 from evictd.infra.bus.retained_loss_detection import Revision, RevisionLedger, read_revision
@@ -26,6 +27,8 @@ EVENTS_MAX = 10_000
 
 OVERWRITE_SECONDS = 1.0
 """Minimum time between repairs of an overwritten topic, so two writers cannot flood the broker."""
+OVERWRITTEN_MAX = 1_000
+"""Number of topics whose last repair is remembered."""
 
 ConflictHandler = Callable[[ParsedTopic[Any], Revision], bool]
 """Called when another client publishes a higher revision on a topic that this process owns.
@@ -346,7 +349,7 @@ class Intake:
         if last > loop.time():
             return  # already scheduled
         at = max(loop.time(), last + OVERWRITE_SECONDS)
-        self._republish_at[topic] = at
+        store_recent(self._republish_at, topic, at, OVERWRITTEN_MAX)
         loop.call_at(at, self._republish, topic)
 
     def _republish(self, topic: str) -> None:

@@ -11,6 +11,7 @@ from typing import Protocol
 
 from msgspec import Struct
 
+from evictd.infra.bus.tombstones import Tombstones
 from evictd.infra.limits import ByteBudget
 
 CACHE_BYTES_MAX = 16 << 20
@@ -18,8 +19,6 @@ CACHE_BYTES_MAX = 16 << 20
 
 A listener that attaches later still receives all of them, from the broker.
 """
-CLEARED_MAX = 10_000
-"""Number of cleared topics remembered so that stale retained messages cannot revive them."""
 
 
 class Delivery(Struct, frozen=True, kw_only=True):
@@ -129,7 +128,8 @@ class Router:
         """Retained topics that this process published or cleared. Broker snapshots never override
         them.
         """
-        self._cleared: dict[str, None] = {}
+        self._cleared: Tombstones[None] = Tombstones()
+        """The cleared topics in `own`, which stale retained messages must not revive."""
         self._cached = ByteBudget(CACHE_BYTES_MAX)
         self.uncached = ByteBudget(CACHE_BYTES_MAX)
         """Retained topics whose payloads did not fit in `retained`."""
@@ -192,14 +192,10 @@ class Router:
 
     def _claim(self, topic: str, *, cleared: bool) -> None:
         self.own.add(topic)
-        if not cleared:
-            self._cleared.pop(topic, None)
-            return
-        self._cleared[topic] = None
-        if len(self._cleared) > CLEARED_MAX:
-            oldest = next(iter(self._cleared))
-            del self._cleared[oldest]
-            self.own.discard(oldest)
+        if cleared:
+            self.own.difference_update(self._cleared.add(topic, None))
+        else:
+            self._cleared.discard(topic)
 
     def _cache(self, topic: str, payload: bytes) -> None:
         self._retain(topic, payload)

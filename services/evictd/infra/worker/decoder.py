@@ -20,6 +20,7 @@ from evictd.core.validation.decoding import PROBLEMS_MAX, Decoded
 from evictd.core.validation.hand_published_samples import check_time
 from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery
+from evictd.infra.bus.tombstones import Tombstones
 from evictd.infra.clock import Clock
 from evictd.infra.limits import TokenBucket
 from evictd.infra.worker.decode_cache import SHARED_DECODER
@@ -63,6 +64,10 @@ class RevisionTracker:
 
     def __init__(self) -> None:
         self._revisions: OrderedDict[str, tuple[int, int]] = OrderedDict()
+        self._cleared: Tombstones[tuple[int, int]] = Tombstones()
+
+    def __len__(self) -> int:
+        return len(self._revisions) + len(self._cleared)
 
     def is_newer(self, topic: str, message: Any) -> bool:
         """Return whether to accept a message on a topic that third parties may write.
@@ -72,8 +77,9 @@ class RevisionTracker:
         revision = UNNUMBERED if message is None else (message.epoch, message.rev)
         if revision == UNNUMBERED:
             self._revisions.pop(topic, None)
+            self._cleared.discard(topic)
             return True
-        if revision <= self._revisions.get(topic, UNNUMBERED):
+        if revision <= self._get(topic):
             return False
         self._remember(topic, revision)
         return True
@@ -88,12 +94,21 @@ class RevisionTracker:
         revision = (message.epoch, message.rev)
         if revision == UNNUMBERED:
             return False
-        if revision < self._revisions.get(topic, UNNUMBERED):
+        if revision < self._get(topic):
             return True
         self._remember(topic, revision)
         return False
 
+    def retire(self, topic: str) -> None:
+        """Record that a topic has been cleared, so that its revision is eventually forgotten."""
+        if (revision := self._revisions.pop(topic, None)) is not None:
+            self._cleared.add(topic, revision)
+
+    def _get(self, topic: str) -> tuple[int, int]:
+        return self._revisions.get(topic) or self._cleared.get(topic) or UNNUMBERED
+
     def _remember(self, topic: str, revision: tuple[int, int]) -> None:
+        self._cleared.discard(topic)
         store_recent(self._revisions, topic, revision, TOPICS_MAX)
 
 
@@ -147,6 +162,7 @@ class MessageDecoder:
         if parsed_topic is None:
             return None
         if not delivery.payload:
+            self._revisions.retire(delivery.topic)
             return DecodedMessage(parsed_topic=parsed_topic, message=None, listed=delivery.listed)
         decoded = self._decode(parsed_topic, delivery)
         if decoded.problems:
