@@ -15,7 +15,8 @@ from evictd.core.time import Now
 from evictd.evictor.inputs import CommandUpdate, EvictionUpdate
 from evictd.evictor.requests.grace import pressure_grace_seconds
 from evictd.evictor.requests.history import EVICTION_WINDOW_SECONDS, EvictionTime, WorkloadEvictions
-from evictd.evictor.requests.loops import record_eviction
+from evictd.evictor.requests.loops import NAMES_MAX, record_eviction
+from evictd.evictor.restore.state import PAST_NAMES_MAX
 from evictd_schemas import (
     Condition,
     Container,
@@ -83,6 +84,27 @@ def test_eviction_expires_exactly_at_end_of_window() -> None:
         "shop/db": [1.0],
         "shop/web": [1.0, EVICTION_WINDOW_SECONDS],
     }
+
+
+def test_history_keeps_the_most_recently_evicted_names() -> None:
+    rules, history = rules_of(HARD), {}
+    for number in range(NAMES_MAX + 1):
+        pod = structs.replace(WEB, name=f"job-{number}")
+        history, _ = record_eviction(rules, history, pod, START, at(0))
+    assert list(history) == [f"shop/job-{number}" for number in range(1, NAMES_MAX + 1)]
+
+
+def test_stop_counts_are_limited_only_for_workloads_that_are_no_longer_stopped() -> None:
+    harness = restore_harness()
+    harness.pod("web")
+    harness.observe_healthy()
+    harness.record_stop("web")
+    restores = harness.state.returns
+    workload, stops = restores.absent["shop/web"], restores.falls["shop/web"]
+    names = [f"shop/job-{number}" for number in range(2 * PAST_NAMES_MAX)]
+    for name in names:
+        restores = restores.with_stop(name, workload, stops).without(name)
+    assert list(restores.falls) == ["shop/web", *names[-PAST_NAMES_MAX - 1 :]]
 
 
 def test_restore_loop_event_reports_duration() -> None:

@@ -27,7 +27,7 @@ from evictd_schemas import Pod, PodReference, Stopped
 
 LOOP_EVICTIONS = 3
 """Number of evictions of one workload that counts as a loop; two may be a coincidence."""
-NAMES_MAX = 1_000
+NAMES_MAX = 200
 """Maximum number of workload names tracked. The least recently evicted is dropped first."""
 
 

@@ -22,6 +22,8 @@ NAMES_MAX = 1_000
 
 Beyond it the oldest are dropped, and have to be started manually if they are stopped.
 """
+PAST_NAMES_MAX = 200
+"""How many workloads keep their stop count after they have been restored or removed."""
 
 
 class StoppedWorkload(Struct, frozen=True, kw_only=True):
@@ -107,12 +109,12 @@ class RestoreState(Struct, frozen=True, kw_only=True):
     latest_boot_seconds: float = 0.0
 
     def with_stop(self, name: str, workload: StoppedWorkload, stops: RecentStops) -> "RestoreState":
-        """Return a copy with a newly stopped workload, keeping the newest `NAMES_MAX`."""
-        return structs.replace(
-            self,
-            absent=keep_newest({**_without(self.absent, name), name: workload}, NAMES_MAX),
-            falls=keep_newest({**_without(self.falls, name), name: stops}, NAMES_MAX),
-        )
+        """Return a copy with a newly stopped workload, dropping the oldest beyond the limits."""
+        absent = keep_newest({**_without(self.absent, name), name: workload}, NAMES_MAX)
+        falls = {**_without(self.falls, name), name: stops}
+        for past in [key for key in falls if key not in absent][:-PAST_NAMES_MAX]:
+            del falls[past]
+        return structs.replace(self, absent=absent, falls=falls)
 
     def changed(self, name: str, **changes: Any) -> "RestoreState":
         """Return a copy with the given fields of one stopped workload replaced."""

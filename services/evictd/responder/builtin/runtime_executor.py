@@ -21,6 +21,7 @@ from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResu
 from evictd.core.errors import EvictdError
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import pod_reference
+from evictd.infra.instance_map import InstanceMap
 from evictd.infra.scheduling import SharedRead, Throttle
 from evictd.infra.worker.context import WorkerContext
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads
@@ -40,8 +41,6 @@ OOM_CHECK_SECONDS = 1.0
 """How long the question whether the kernel killed a workload may delay a report."""
 CONCURRENT_QUERIES = 8
 """Queries about single workloads, per runtime and urgency."""
-RUNTIME_CACHE_MAX = 10_000
-"""Size at which the UID-to-runtime cache is cleared. A cache miss queries every runtime."""
 STOP_PRECEDENCE = {
     StopResult.GONE: 0,
     StopResult.TERMINATING: 0,
@@ -75,7 +74,8 @@ class RuntimeExecutor:
 
     def __init__(self, runtimes: Sequence[Runtime]) -> None:
         self._runtimes = tuple(runtimes)
-        self._runtime_by_uid: dict[str, Runtime] = {}
+        self._runtime_by_uid: InstanceMap[Runtime] = InstanceMap()
+        """A cache. For an instance that is missing, every runtime is queried."""
         self._problems: dict[str, str] = {}
         self._throttles = {id(runtime): Throttle(CONCURRENT_QUERIES) for runtime in runtimes}
         self._listings = {
@@ -86,13 +86,14 @@ class RuntimeExecutor:
     async def preload(self, pods: Sequence[Pod]) -> bool:
         """Let each runtime read its observed workloads ahead of a stop. Return False on failure."""
         succeeded = True
+        self._runtime_by_uid.set_running({pod.uid for pod in pods})
         for runtime in self._runtimes:
             # An engine is called `docker` until it has identified itself.
             names = ("docker", "podman") if runtime.name == "docker" else (runtime.name,)
             own = [pod_reference(pod) for pod in pods if pod.runtime in names]
             if isinstance(runtime, Preloader):
                 for pod in own:
-                    self._remember(pod.uid, runtime)
+                    self._runtime_by_uid.put(pod.uid, runtime)
                 try:
                     await runtime.preload(own)
                 except EvictdError:
@@ -118,7 +119,7 @@ class RuntimeExecutor:
         async def query(runtime: Runtime) -> None:
             listed = await self._find(runtime, pod)
             if listed is not None:
-                self._remember(pod.uid, runtime)
+                self._runtime_by_uid.put(pod.uid, runtime)
                 matches.append(listed)
                 tasks.cancel_scope.cancel()
 
@@ -135,7 +136,7 @@ class RuntimeExecutor:
         async def query(runtime: Runtime) -> None:
             listing = await self._list_runtime(runtime)
             for workload in listing.workloads:
-                self._remember(workload.pod.uid, runtime)
+                self._runtime_by_uid.put(workload.pod.uid, runtime)
             listings.append((runtime.name, listing))
 
         async with anyio.create_task_group() as tasks:
@@ -238,11 +239,6 @@ class RuntimeExecutor:
             log.warning("failed to list workloads", runtime=runtime.name, problem=problem)
         self._problems[runtime.name] = problem
         return Listing(complete=False, problems=(problem,)) if problem else listing
-
-    def _remember(self, uid: str, runtime: Runtime) -> None:
-        if len(self._runtime_by_uid) >= RUNTIME_CACHE_MAX:
-            self._runtime_by_uid.clear()
-        self._runtime_by_uid[uid] = runtime
 
 
 def is_reattach_key(key: str) -> bool:

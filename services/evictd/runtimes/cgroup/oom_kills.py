@@ -6,15 +6,14 @@ value when the workload was last seen alive.
 
 import re
 import signal
-from collections import OrderedDict
 from collections.abc import Iterable
+from collections.abc import Set as AbstractSet
 from pathlib import Path
 
-from evictd.core.bounded import drop_oldest
 from evictd.infra.files import try_parse_number
+from evictd.infra.instance_map import InstanceMap
 from evictd.runtimes.cgroup.mounts import list_subtree, try_read_text
 
-INSTANCES_MAX = 4_000
 OOM_KILL_LINE = re.compile(r"^oom_kill (\d{1,20})$", re.MULTILINE)
 FLAGS_FIELD, PENDING_SIGNALS_FIELD = 6, 28
 """Positions in `/proc/PID/stat`, counted from the field after the command name."""
@@ -26,10 +25,10 @@ class OomKillTracker:
 
     def __init__(self, proc: Path) -> None:
         self._proc = proc
-        self._survived: OrderedDict[str, tuple[Path | None, int]] = OrderedDict()
+        self._survived: InstanceMap[tuple[Path | None, int]] = InstanceMap()
 
     def __contains__(self, uid: str) -> bool:
-        return uid in self._survived
+        return self._survived.get(uid) is not None
 
     def observe(self, uid: str, memory_cgroup: Path | None, pids: Iterable[int]) -> None:
         """Record that the instance has these processes.
@@ -37,15 +36,18 @@ class OomKillTracker:
         A victim stays in its cgroup while its memory is freed, and has not survived that kill.
         """
         count = _count_kills(memory_cgroup)
-        _, survived = self._survived.pop(uid, (None, 0))
+        _, survived = self._survived.get(uid) or (None, 0)
         if count > survived and any(self._is_dying(pid) for pid in pids if pid):
             count -= 1
-        self._survived[uid] = memory_cgroup, count
-        drop_oldest(self._survived, INSTANCES_MAX)
+        self._survived.put(uid, (memory_cgroup, count))
+
+    def set_running(self, uids: AbstractSet[str]) -> None:
+        """Record which instances exist, so that the others are eventually forgotten."""
+        self._survived.set_running(uids)
 
     def has_new_kill(self, uid: str) -> bool:
         """Return whether there was an OOM kill since the instance was last seen alive."""
-        memory_cgroup, survived = self._survived.get(uid, (None, 0))
+        memory_cgroup, survived = self._survived.get(uid) or (None, 0)
         return _count_kills(memory_cgroup) > survived
 
     def _is_dying(self, pid: int) -> bool:

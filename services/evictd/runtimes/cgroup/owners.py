@@ -2,38 +2,33 @@
 
 import os
 import re
-from functools import lru_cache
 from pathlib import Path
 
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.cgroup.mounts import is_directory
 
-OWNER_PATTERNS: tuple[tuple[str, re.Pattern[str]], ...] = (
-    ("docker", re.compile(r"docker(-.*)?|buildkit.*|moby")),
-    ("podman", re.compile(r"podman.*|libpod.*|conmon.*")),
-    ("containerd", re.compile(r"containerd.*|cri-containerd.*|nerdctl.*|.*:cri-containerd:.*")),
-    ("kubelet", re.compile(r"kubepods.*|kubelet.*|crio.*|k3s.*|besteffort|burstable")),
-    ("machined", re.compile(r"machine(\.slice)?|lxc.*|libvirt.*|qemu.*|garden|ecs")),
-    ("systemd", re.compile(r"(system|user|init)(-.*)?\.(slice|scope)|user@.*|systemd.*")),
+OWNER_PATTERNS = (
+    ("docker", r"docker(-.*)?|buildkit.*|moby"),
+    ("podman", r"podman.*|libpod.*|conmon.*"),
+    ("containerd", r"containerd.*|cri-containerd.*|nerdctl.*|.*:cri-containerd:.*"),
+    ("kubelet", r"kubepods.*|kubelet.*|crio.*|k3s.*|besteffort|burstable"),
+    ("machined", r"machine(\.slice)?|lxc.*|libvirt.*|qemu.*|garden|ecs"),
+    ("systemd", r"(system|user|init)(-.*)?\.(slice|scope)|user@.*|systemd.*"),
 )
 """Container and service managers, each with a pattern for the names of its cgroups."""
 UNIT_SUFFIXES = (".service", ".scope", ".slice", ".mount", ".socket", ".swap")
 DEPTH_MAX = 4
 """Levels below a cgroup to search for a manager's cgroup. Engines do not nest deeper."""
-
-CACHED_PATHS_MAX = 4_000
-"""Two entries for each child cgroup that the cgroup runtime reads."""
+_OWNED_NAME = re.compile("|".join(f"(?P<{owner}>{names})" for owner, names in OWNER_PATTERNS))
 
 
-@lru_cache(maxsize=CACHED_PATHS_MAX)
 def find_owner(path: str, *, systemd_booted: bool) -> str | None:
     """Return the container or service manager that owns a cgroup path, or None."""
     for name in path.strip("/").split("/"):
         if systemd_booted and name.endswith(UNIT_SUFFIXES):
             return "systemd"
-        for owner, names in OWNER_PATTERNS:
-            if names.fullmatch(name):
-                return owner
+        if match := _OWNED_NAME.fullmatch(name):
+            return match.lastgroup
     return None
 
 

@@ -223,6 +223,7 @@ class CgroupRuntime:
 
     async def preload(self, pods: Collection[PodReference]) -> None:
         """Read the OOM kill counters of new instances."""
+        self._oom_kills.set_running({pod.uid for pod in pods})
         for pod in pods:
             if pod.uid not in self._oom_kills:
                 await self.find(pod)
@@ -366,8 +367,10 @@ class CgroupRuntime:
             except HostError as error:
                 unread.add(name)
                 problems.append(f"{self.namespace}/{name} cannot be read: {error}")
+        running = tuple(workload for workload in workloads if workload is not None)
+        self._oom_kills.set_running({workload.pod.uid for workload in running})
         return Listing(
-            workloads=tuple(workload for workload in workloads if workload is not None),
+            workloads=running,
             complete=not unread,
             problems=tuple(problems),
             unread=frozenset((self.namespace, name) for name in unread) or None,
