@@ -35,7 +35,7 @@ def build_parser(description: str | None) -> argparse.ArgumentParser:
     add("--memory", type=int, default=1024, metavar="MIB", help="host memory (default 1024)")
     add("--runtime", choices=("cgroup", "docker"), default="cgroup")
     add("--restart", choices=("no", "on-failure"), default="no", help="policy of the containers")
-    add("--workloads", type=int, default=50, help="idle workloads (default 50)")
+    add("--workloads", type=int, default=50, help="idle workloads (default %(default)s)")
     add("--busy", type=int, default=0, metavar="N", help="add N workloads that each use a core")
     add("--separate", action="store_true", help="one process per worker instead of `evictd up`")
     add("--dashboards", type=int, metavar="N", help="enable the gateway and open N dashboards")

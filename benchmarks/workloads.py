@@ -1,6 +1,7 @@
 """Start benchmark workloads under each runtime. They end with the sandbox or guest."""
 
 import os
+import signal
 import subprocess
 import sys
 import tempfile
@@ -32,10 +33,15 @@ class Launcher(ABC):
     def start(self, name: str, command: Sequence[str] = IDLE) -> None:
         """Start a workload in the background. By default it only sleeps."""
 
+    @abstractmethod
+    def remove(self, name: str) -> None:
+        """Kill a workload that `start` started, if it still runs, and free its name."""
+
 
 class CgroupLauncher(Launcher):
     def __init__(self, parent: str) -> None:
         self._parent = MEMORY_CGROUPS / parent
+        self._pids: dict[str, int] = {}
         self.settings = {"docker": {"enabled": False}, "cgroup": {"parent": f"/{parent}"}}
 
     def prefix(self, name: str) -> list[str]:
@@ -43,7 +49,13 @@ class CgroupLauncher(Launcher):
         return ["sh", "-ec", 'echo 0 >"$0/cgroup.procs"; exec "$@"', str(self._parent / name)]
 
     def start(self, name: str, command: Sequence[str] = IDLE) -> None:
-        os.posix_spawnp("sh", [*self.prefix(name), *command], os.environ)
+        self._pids[name] = os.posix_spawnp("sh", [*self.prefix(name), *command], os.environ)
+
+    def remove(self, name: str) -> None:
+        pid = self._pids.pop(name)
+        os.kill(pid, signal.SIGKILL)
+        os.waitpid(pid, 0)
+        (self._parent / name).rmdir()
 
 
 class DockerLauncher(Launcher):
@@ -59,7 +71,7 @@ class DockerLauncher(Launcher):
         )
         subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         until("dockerd listens", socket.exists)
-        docker = ("docker", f"--host=unix://{socket}")
+        self._docker = docker = ("docker", f"--host=unix://{socket}")
         subprocess.check_output([*docker, "import", "-", "empty"], input=EMPTY_TAR)
         paths = {"/usr", "/lib", "/lib64", "/etc/ld.so.cache", sys.base_prefix}
         volumes = (f"--volume={path}:{path}:ro" for path in paths if Path(path).exists())
@@ -71,6 +83,9 @@ class DockerLauncher(Launcher):
 
     def start(self, name: str, command: Sequence[str] = IDLE) -> None:
         subprocess.check_output([*self._run, f"--name={name}", "--detach", "empty", *command])
+
+    def remove(self, name: str) -> None:
+        subprocess.check_output([*self._docker, "rm", "--force", name])
 
 
 class SystemdLauncher(Launcher):
@@ -84,3 +99,7 @@ class SystemdLauncher(Launcher):
 
     def start(self, name: str, command: Sequence[str] = IDLE) -> None:
         subprocess.run(["systemd-run", "--quiet", f"--unit={name}", *command], check=True)
+
+    def remove(self, name: str) -> None:
+        subprocess.run(["systemctl", "kill", "--signal=KILL", name], check=False)
+        subprocess.run(["systemctl", "reset-failed", name], check=False)
