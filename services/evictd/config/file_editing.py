@@ -8,10 +8,13 @@ from typing import Any
 
 import yaml
 
+from evictd.config.parser import is_blank
+from evictd.config.yaml_loader import Loader
 from evictd.core.errors import InputError
 
 Settings = Mapping[tuple[str, ...], Any]
 """Values by key path, such as `("bridge", "password")`."""
+NULL_TAG = "tag:yaml.org,2002:null"
 
 
 def read_setting(text: str, path: Sequence[str]) -> Any:
@@ -42,25 +45,37 @@ def add_entries(text: str, section: str, lines: Sequence[str], comment: str = ""
     `comment` precedes the section if it is new. JSON and flow style get the values without their
     comments. Raises `InputError` like `replace_settings`.
     """
-    added, document = _load("\n".join(lines)), _load(text) or {}
-    expected = {**document, section: {**added, **(document.get(section) or {})}}
+    added, document = _load("\n".join(lines)), {} if is_blank(text) else _load(text)
+    # An entry without a value is ignored, so a new one replaces it.
+    existing = document.get(section) or {}
+    expected = {**document, section: {**existing, **added}}
     edited = _insert_lines(text, section, lines, comment)
     with suppress(InputError):
-        if _load(edited) == expected:
+        if existing.keys().isdisjoint(added) and _load(edited) == expected:
             return edited
     return replace_settings(text, {(section, key): value for key, value in added.items()})
 
 
 def _insert_lines(text: str, section: str, lines: Sequence[str], comment: str) -> str:
     newline = "\r\n" if "\r\n" in text else "\n"
+    if is_blank(text):
+        text = "".join(line for line in text.splitlines(keepends=True) if line.lstrip()[:1] == "#")
     text = text if text.endswith("\n") or not text else text + newline
-    root = yaml.compose(text, yaml.SafeLoader)
+    root = yaml.compose(text, Loader)
     entries = root.value if isinstance(root, yaml.MappingNode) else ()
     for key, value in entries:
         if key.value == section and isinstance(value, yaml.MappingNode) and value.value:
             column = value.value[0][0].start_mark.column
             position = text.index("\n", key.end_mark.index) + 1
             inserted = "".join(f"{' ' * column}{line}{newline}" for line in lines)
+            return text[:position] + inserted + text[position:]
+        if key.value == section and value.tag == NULL_TAG:
+            # Drop a written `null`, but keep the comment that follows it.
+            start, end = value.start_mark.index, value.end_mark.index
+            text = text[:start].rstrip(" ") + text[end:] if value.value else text
+            position = text.index("\n", key.end_mark.index) + 1
+            margin = " " * (key.start_mark.column + 2)
+            inserted = "".join(f"{margin}{line}{newline}" for line in lines)
             return text[:position] + inserted + text[position:]
         if key.value == section:
             return text
@@ -70,7 +85,7 @@ def _insert_lines(text: str, section: str, lines: Sequence[str], comment: str) -
 
 def _load(text: str) -> Any:
     try:
-        return yaml.safe_load(text)
+        return yaml.load(text, Loader)  # noqa: S506 - a SafeLoader
     except (yaml.YAMLError, ValueError, RecursionError) as error:
         # PyYAML's message quotes the line, which may hold the password.
         mark = getattr(error, "problem_mark", None)
@@ -87,7 +102,7 @@ def _merge(document: Any, path: Sequence[str], value: Any) -> Any:
 
 def _splice(text: str, path: Sequence[str], value: Any) -> str:
     """Replace the text of one value, or insert its key at the start of the closest mapping."""
-    node = yaml.compose(text, yaml.SafeLoader)
+    node = yaml.compose(text, Loader)
     if not isinstance(node, yaml.MappingNode):
         raise InputError("expected a mapping of settings")
     column = 0

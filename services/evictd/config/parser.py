@@ -24,6 +24,7 @@ from evictd.config.errors import (
     did_you_mean,
     path_text,
 )
+from evictd.config.yaml_loader import Loader
 from evictd.core.errors import Bug, InputError
 from evictd_schemas.configuration import Configuration, Signals
 
@@ -46,6 +47,10 @@ TAGGED = "starts with !, which YAML reads as a tag; put the value in quotes"
 ANCHOR_ONLY = "starts with & or !, which YAML reads as an anchor or a tag; put the value in quotes"
 QUOTED_NAME = re.compile(r"(alias|anchor|tag handle) '.*'")
 
+BLANK_LINE = re.compile(
+    r"(?:^|(?<=\r))\ufeff*(?:%YAML [0-9.]+|---|\.\.\.|~|null|Null|NULL)?[ \t]*(?:#[^\r\n]*)?(?=\r|$)",
+    re.MULTILINE,
+)
 
 INVALID_CHARACTERS = re.compile("[\0\ud800-\udfff]")
 """Characters that YAML escapes can produce but that paths, names and messages cannot contain."""
@@ -73,6 +78,11 @@ EXTENSION_PREFIX = "x-"
 """Keys with this prefix are ignored, as in Compose files. They usually hold YAML anchors."""
 SAFETY_KEYS = ("protect", "enable")
 """Ignoring an empty value for one of these would make the workload evictable."""
+IGNORED = "has no value and is ignored; set one (in quotes if it starts with #) or remove it"
+EMPTY_SECTION = "has no entries, so the default applies; add one or remove the key"
+EMPTY_SELECTOR = "has no entries, so it matches every workload; add a label or write {}"
+EMPTY_ENTRY = "has no value and is ignored; write {} to list it with the default settings"
+NUL_BYTES = "contains NUL bytes, which a power failure can leave in a file; restore its content"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -117,7 +127,7 @@ class Items:
 Node: TypeAlias = Scalar | Mapping | Items
 
 
-class PlainLoader(yaml.SafeLoader):
+class PlainLoader(Loader):
     """A YAML loader that does not infer the types of scalars."""
 
     yaml_implicit_resolvers: dict[str, list[tuple[str, re.Pattern[str]]]] = {}  # noqa: RUF012 - PyYAML's own class attribute
@@ -159,12 +169,21 @@ def parse_documents(text: str, source: str, *, single: bool = False) -> list[Nod
         raise _make_error(source, mark, _describe_yaml_error(error) + _paste_hint(text)) from None
     except yaml.reader.ReaderError as error:
         message = f"character {error.character!r} is not allowed in YAML"
-        raise _make_error(source, None, message) from None
+        raise _make_error(source, None, message if error.character else NUL_BYTES) from None
     except RecursionError:
         raise _make_error(source, None, TOO_DEEP) from None
     builder = _TreeBuilder(source)
     documents = [builder.node(root, 0) for root in roots if root is not None]
     return documents or [Mapping(place=SourceLocation(source=source, line=1, column=1), entries=())]
+
+
+def is_blank(text: str) -> bool:
+    """Return whether YAML text has nothing but white space, comments and null documents."""
+    return BLANK_LINE.sub("", text).strip() == ""
+
+
+def _is_null(node: Node) -> bool:
+    return isinstance(node, Scalar) and node.is_null
 
 
 def _describe_yaml_error(error: yaml.MarkedYAMLError) -> str:
@@ -290,7 +309,7 @@ class TreeReader:
         if isinstance(node, Scalar) and node.error is not None:
             return self.reject(node.place, path, node.error)
         if isinstance(node, Scalar) and node.is_null and expected is not kind:
-            return self._read_null(node, path)
+            return self._read_null(node, expected, path)
         match expected:
             case inspect.StructType():
                 return self._read_struct(node, expected, path)
@@ -306,7 +325,7 @@ class TreeReader:
         self.problems.append(ConfigProblem(place=location, path=path, text=text))
         return UNSET
 
-    def _read_null(self, node: Scalar, path: KeyPath) -> Any:
+    def _read_null(self, node: Scalar, kind: inspect.Type, path: KeyPath) -> Any:
         """Treat a null YAML value as an unset option, and warn if the value was just left blank.
 
         For `protect` and `enable`, a blank is an error and an explicit `null` causes a warning.
@@ -315,9 +334,12 @@ class TreeReader:
             text = "has no value; write true or false"
             if not node.text:
                 return self.reject(node.place, path, text)
+        elif path[-1] == "matchLabels":
+            text = EMPTY_SELECTOR
         elif not node.text:
+            is_section = isinstance(kind, inspect.StructType | inspect.DictType)
             text = (
-                "has no value and is ignored; set one (in quotes if it starts with #) or remove it"
+                EMPTY_SECTION if is_section or isinstance(kind, inspect.VarTupleType) else IGNORED
             )
         else:
             return None
@@ -334,6 +356,8 @@ class TreeReader:
                 continue
             if key.text not in fields:
                 self._reject_unknown_key(key, path, fields)
+            elif isinstance(value, Scalar) and value.is_null and _has_default(fields[key.text]):
+                self._read_null(value, fields[key.text].type, (*path, key.text))
             elif (read := self._read_entry(key, value, fields[key.text].type, path)) is not UNSET:
                 values[key.text] = read
         missing = [name for name, item in fields.items() if item.required and name not in values]
@@ -360,10 +384,14 @@ class TreeReader:
     def _read_dict(self, node: Node, value_type: inspect.Type, path: KeyPath) -> Any:
         if not isinstance(node, Mapping):
             return self._reject_shape(node, path, "a mapping")
-        read = {
-            key.text: self._read_entry(key, value, value_type, path)
-            for key, value in self._unique_entries(node, path)
-        }
+        read = {}
+        for key, value in self._unique_entries(node, path):
+            if _is_null(value) and isinstance(value_type, inspect.StructType):
+                # Listing a workload opts it in, which commenting out `protect` must not do.
+                problem = ConfigProblem(place=key.place, path=(*path, key.text), text=EMPTY_ENTRY)
+                self.warnings.append(problem)
+            else:
+                read[key.text] = self._read_entry(key, value, value_type, path)
         return {name: value for name, value in read.items() if value is not UNSET}
 
     def _read_list(self, node: Node, item_type: inspect.Type, path: KeyPath) -> Any:
@@ -385,6 +413,8 @@ class TreeReader:
         )
 
     def _reject_shape(self, node: Node, path: KeyPath, expected: str) -> Any:
+        if _is_null(node):
+            return self.reject(node.place, path, f"has no value; write {expected} or remove it")
         actual = {Scalar: "a single value", Mapping: "a mapping", Items: "a list"}[type(node)]
         is_threshold = len(path) > 1 and path[-2] in THRESHOLD_SECTIONS
         hint = "; use 0% to disable the threshold" if is_threshold else ""
@@ -411,6 +441,12 @@ class TreeReader:
             or f"unknown key{did_you_mean(key.text, fields)}"
         )
         self.reject(key.place, (*path, key.text), text)
+
+
+def _has_default(item: inspect.Field) -> bool:
+    """Return whether a field may be omitted although its type does not allow None."""
+    kind = item.type.type if isinstance(item.type, inspect.Metadata) else item.type
+    return not item.required and _unwrap_optional(kind) is kind
 
 
 def _unwrap_optional(kind: inspect.Type) -> inspect.Type:

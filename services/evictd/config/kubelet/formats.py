@@ -23,6 +23,7 @@ from evictd.config.parser import (
     Node,
     Scalar,
     check_size,
+    is_blank,
     parse_document,
     parse_documents,
     read_file,
@@ -62,7 +63,7 @@ def normalize_text(text: str, source: str, *, kubelet: bool = False) -> Normaliz
     if kubelet or is_user_data(text) or _is_flag_file(text):
         resolver = _Resolver()
         return resolver.normalize(resolver.parse(text, source), source)
-    documents = parse_documents(text, source)
+    documents = parse_documents("" if is_blank(text) else text, source)
     return _normalize_documents(documents, kubelet=False) or NormalizedTree(
         root=documents[0] if len(documents) == 1 else parse_document(text, source)
     )
