@@ -3310,7 +3310,8 @@ components:
         node''s hold file, and is null unless the process runs the responder and has
         read that file.
 
-        `configuration` is null if the process cannot reload it.'
+        `configuration` is null if the process cannot reload it, and `gateway` if
+        it runs none.'
       type: object
       properties:
         worker:
@@ -3365,6 +3366,11 @@ components:
           - $ref: '#/components/schemas/ConfigurationStatus'
           - type: 'null'
           default: null
+        gateway:
+          anyOf:
+          - $ref: '#/components/schemas/GatewayStatus'
+          - type: 'null'
+          default: null
       required:
       - worker
       - status
@@ -3406,6 +3412,22 @@ components:
           items:
             type: string
           default: []
+      required: []
+    GatewayStatus:
+      title: GatewayStatus
+      description: 'Whether a gateway serves HTTP, and why it cannot do that or send
+        notifications.
+
+
+        A gateway that is not serving and has no `error` is still starting.'
+      type: object
+      properties:
+        serving:
+          type: boolean
+          default: false
+        error:
+          type: string
+          default: ''
       required: []
     ReloadRequest:
       title: ReloadRequest

@@ -28,7 +28,7 @@ from evictd_schemas.decision import (
     WishAnswer,
 )
 from evictd_schemas.disk import Growth, Loss, ReclaimOutcome
-from evictd_schemas.events import Event, WorkerStatus
+from evictd_schemas.events import Event, GatewayStatus, WorkerStatus
 from evictd_schemas.eviction import (
     API_VERSION,
     Eviction,
@@ -168,6 +168,7 @@ __all__ = [
     "Wish",
     "WishAnswer",
     "WorkerStatus",
+    "GatewayStatus",
     "DiskDecline",
     "DiskGrowth",
     "OperatorCommand",

@@ -26,12 +26,22 @@ class Event(Struct, frozen=True, kw_only=True):
     specversion: str = "1.0"
 
 
+class GatewayStatus(Struct, frozen=True, kw_only=True, rename="camel"):
+    """Whether a gateway serves HTTP, and why it cannot do that or send notifications.
+
+    A gateway that is not serving and has no `error` is still starting.
+    """
+
+    serving: bool = False
+    error: str = ""
+
+
 class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     """The status of a worker process. Its MQTT last will sets `status` to `lost`.
 
     `epoch` and `connection` order the messages of one worker. `fileHolds` lists the holds in the
     node's hold file, and is null unless the process runs the responder and has read that file.
-    `configuration` is null if the process cannot reload it.
+    `configuration` is null if the process cannot reload it, and `gateway` if it runs none.
     """
 
     worker: str
@@ -46,3 +56,4 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     lag: dict[str, float] = {}
     file_holds: tuple[Wish, ...] | None = None
     configuration: ConfigurationStatus | None = None
+    gateway: GatewayStatus | None = None

@@ -63,7 +63,7 @@ def test_pressure_shows_condition_eviction_and_next_victim() -> None:
         f"evicting:    shop/web: {DRAIN} is active, deadline in 115s",
         "stopped:     none",
         "next:        shop/cache: uses least",
-        "workers:     all in one process, ready",
+        "workers:     all in one process",
     ]
 
 
@@ -113,7 +113,7 @@ def test_missing_lost_and_late_workers_are_listed() -> None:
     }
     bus.publish(topics.WORKER, behind, worker="controller")
     assert screen(bus)[-5:] == [
-        "workers:     collector, controller, evaluator, ready",
+        "workers:     collector, controller, evaluator",
         "late:        controller: journal write failed",
         "late:        evaluator: event loop lagged by 4.5 s",
         "late:        responder is lost",
@@ -176,7 +176,7 @@ def test_offline_status_uses_journal_heartbeats_and_sample(host_root: Path) -> N
         f"stopped:     shop/web for 20s, low memory.available; restarts {AUTOMATIC}",
         lines[-4],
         f"evicted:     shop/web on {NODE}, 20s ago: node maintenance",
-        "workers:     controller, alive",
+        "workers:     controller (alive)",
     ]
     assert lines[-1].startswith("late:        evictor has written no heartbeat for 1")
     assert lines[-4].startswith("next:        shop/cache (nothing is stopped in mode observe): ")
@@ -230,7 +230,7 @@ def test_unreadable_journal_does_not_hide_workers(text: bytes, host_root: Path) 
     reported = next((line for line in lines if line.startswith("journal: ")), "")
     assert bool(text) == (f"{path} cannot be read" in reported)
     assert lines[-2:] == [
-        "workers:     evictor, alive",
+        "workers:     evictor (alive)",
         f"late:        responder: {host_root}/run/responder.alive cannot be read",
     ]
 
@@ -322,7 +322,7 @@ def test_killed_worker_is_not_alive_despite_a_recent_heartbeat(
     liveness = Liveness(host_root / "run", {}, SystemClock())
     for _ in range(2):
         liveness._write(host_root / "run", ["evictor"])
-        assert "workers:     evictor, alive" in offline_screen(host_root / "none")
+        assert "workers:     evictor (alive)" in offline_screen(host_root / "none")
     liveness._locks["evictor"].close()  # as the kernel does for a killed process
     lines = offline_screen(host_root / "none")
     assert lines[-2].startswith("workers:     none running")

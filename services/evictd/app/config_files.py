@@ -2,7 +2,7 @@
 
 - `EVICTD_LOCAL_CONFIG` names an untracked file that replaces `EVICTD_CONFIG` once it exists.
 - `EVICTD_CONFIG_COPY` names a copy for the containers that may not read a private file.
-- The state directory holds the last valid file, for when the current one has an error.
+- The state directory holds the last valid file, for when the current one is unusable.
 
 All functions block.
 """
@@ -19,10 +19,11 @@ from msgspec import Struct, structs
 from evictd.app.credentials import state_directory_of
 from evictd.config import ConfigurationError, Loaded, load
 from evictd.config.loader import load_valid_sections
-from evictd.config.parser import read_file
+from evictd.config.parser import is_blank, read_file
 from evictd.core.errors import HostError, InputError
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.files import write_atomically
+from evictd_schemas.configuration import Configuration
 
 LAST_VALID_SUFFIX = ".last-valid-configuration.json"
 """Follows the worker's name, because several processes may share a state directory."""
@@ -44,6 +45,10 @@ class ConfigText(Struct, frozen=True, kw_only=True):
     def absolute_file(self) -> str:
         return str(Path(self.file).absolute())
 
+    @property
+    def is_blank(self) -> bool:
+        return is_blank(self.text)
+
     def parse(self, flags: Mapping[str, str | None], *, kubelet: bool = False) -> Loaded:
         """Validate the text with this process's environment. Raises `ConfigurationError`."""
         file = Path(self.file)
@@ -62,10 +67,23 @@ def list_alternatives(file: Path) -> tuple[Path, ...]:
     return (file,)
 
 
+def is_default(file: Path) -> bool:
+    """Return whether the environment names the file or its alternative."""
+    return _get_path("EVICTD_CONFIG") in [path.absolute() for path in list_alternatives(file)]
+
+
 def select_file(file: Path) -> Path:
     """Return the local file if it stands in for `file` and exists, or else the default one."""
     *preferred, default = list_alternatives(file)
     return next(filter(os.path.lexists, preferred), default)
+
+
+def find_absent_local_file(file: Path) -> Path | None:
+    """Return the local file that would stand in for `file`, if it is known not to exist."""
+    *preferred, _ = list_alternatives(file)
+    return next(
+        (path for path in preferred if not (os.path.lexists(path) or _is_hidden(path))), None
+    )
 
 
 def read_version(file: Path) -> str:
@@ -95,6 +113,12 @@ def read_config(file: Path) -> ConfigText:
     return _read(file, copy)
 
 
+def refuse_blank(config: ConfigText) -> None:
+    """Raise `InputError` for a blank file, which must not replace the running settings."""
+    if config.is_blank:
+        raise InputError(f"{config.file} is empty; to use the defaults, write {{}} in it")
+
+
 def read_config_again(file: Path, validated_version: str) -> ConfigText:
     """Read the file for a reload, preferring a copy of the version that the requester validated.
 
@@ -119,8 +143,7 @@ def _read(file: Path, source: Path) -> ConfigText:
 
 def _find_copy(file: Path) -> Path | None:
     copy = _get_path("EVICTD_CONFIG_COPY")
-    is_copied = _get_path("EVICTD_CONFIG") in [path.absolute() for path in list_alternatives(file)]
-    return copy if copy is not None and is_copied and os.access(copy, os.R_OK) else None
+    return copy if copy is not None and is_default(file) and os.access(copy, os.R_OK) else None
 
 
 def _is_hidden(file: Path) -> bool:
@@ -141,30 +164,48 @@ def update_copy(file: Path) -> None:
 
 
 def save_last_valid(directory: Path, worker: str, config: ConfigText) -> None:
-    """Keep a file that the workers run with. A full disk must not keep them from starting."""
+    """Keep a file that the workers run with, unless it is blank. A failure is only logged."""
+    if config.is_blank:
+        return
     path = directory / f"{worker}{LAST_VALID_SUFFIX}"
-    content = msgspec.json.encode(structs.replace(config, file=config.absolute_file))
-    with suppress(OSError):
-        if path.read_bytes() == content:
-            return
+    config, previous = structs.replace(config, file=config.absolute_file), _read_saved(path)
+    if previous == config:
+        return
     try:
-        write_atomically(path, content)
+        # The power failure that empties the file must not empty this copy too.
+        write_atomically(path, msgspec.json.encode(config), durable=True)
     except OSError as error:
         log.warning("failed to save the configuration", path=str(path), problem=error.strerror)
-        with suppress(OSError):
-            path.unlink()  # An older one could evict what this one protects.
+        if previous is None or (previous.file, previous.text) != (config.file, config.text):
+            with suppress(OSError):
+                path.unlink()  # An older one could evict what this one protects.
 
 
 def find_last_valid(invalid: ConfigText, error: ConfigurationError) -> ConfigText | None:
     """Return the content with which the workers last used a file that is now invalid, if any."""
-    with suppress(InputError, OSError, ValueError, *DECODE_ERRORS):
-        try:
-            located = load_valid_sections(invalid.text, error, os.environ, {})
-        except ConfigurationError:  # Only the environment can name the state directory.
-            located = load(None, variables=os.environ)
-        directory = state_directory_of(located.configuration)
-        newest = max(directory.glob(f"*{LAST_VALID_SUFFIX}"), key=os.path.getmtime)
-        saved = msgspec.json.decode(newest.read_bytes(), type=ConfigText)
-        if Path(saved.file) in map(Path.absolute, list_alternatives(Path(invalid.file))):
+    try:
+        located = load_valid_sections(invalid.text, error, os.environ, {}).configuration
+    except InputError:
+        located = None
+    return find_saved(Path(invalid.file), located)
+
+
+def find_saved(file: Path, configuration: Configuration | None = None) -> ConfigText | None:
+    """Return the content with which the workers last used a file or its alternative, if any.
+
+    Without `configuration`, only the environment can name the state directory.
+    """
+    with suppress(InputError, OSError, ValueError):
+        located = configuration or load(None, variables=os.environ).configuration
+        paths = state_directory_of(located).glob(f"*{LAST_VALID_SUFFIX}")
+        saved = _read_saved(max(paths, key=os.path.getmtime))
+        if saved and Path(saved.file) in map(Path.absolute, list_alternatives(file)):
             return saved
+    return None
+
+
+def _read_saved(path: Path) -> ConfigText | None:
+    with suppress(OSError, *DECODE_ERRORS):
+        saved = msgspec.json.decode(path.read_bytes(), type=ConfigText)
+        return None if saved.is_blank else saved  # Release 0.2 also saved blank files.
     return None

@@ -29,7 +29,7 @@ log = structlog.get_logger(__name__)
 class StartupConfig:
     """What a process started with: its file, if any, and the flags that override it.
 
-    `error` is set if the file was invalid, so that the process runs with other settings.
+    `error` is set if the file was unusable, so that the process runs with other settings.
     """
 
     text: ConfigText | None = None
@@ -92,8 +92,7 @@ class ConfigReloader:
         if not self.status.file:
             raise InputError("evictd was started without a file; restart it with --config FILE")
         text = config_files.read_config_again(Path(self.status.file), validated_version)
-        if not text.text.strip():
-            raise InputError(f"{text.file} is empty; to use the defaults, write {{}} in it")
+        config_files.refuse_blank(text)
         return text, text.parse(self._flags).configuration
 
 

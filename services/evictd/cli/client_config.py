@@ -17,7 +17,7 @@ from evictd.app.credentials import (
     client_options_directory,
     operator_address,
 )
-from evictd.cli.config_loading import load_config
+from evictd.cli.config_loading import load_client_config
 from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Choice
 from evictd.core.errors import HostError, InputError
@@ -94,7 +94,7 @@ def client_config_command(
     Under Compose the default is --print. To write the files on the host, run:
       docker compose run --rm -T cli client-config -o script | sh
     """
-    address = operator_address(load_config(file, broker=broker).configuration, login)
+    address = operator_address(load_client_config(file, broker), login)
     if login != OPERATOR and address.username == OPERATOR:
         address = replace(address, username=login, password=read_compose_password(login))
     published = find_published_address(address)

@@ -16,11 +16,12 @@ from evictd.app.host_discovery import (
     node_name_for_checks,
 )
 from evictd.app.host_sample import HostSample, sample_host
+from evictd.app.startup_requirements import find_startup_problems
 from evictd.cli.config_loading import find_active_file, load_config, print_warnings
 from evictd.cli.options import config_option
 from evictd.cli.output import output_option
 from evictd.cli.rank import print_opt_in_block
-from evictd.config import Loaded, rules_of
+from evictd.config import ConfigurationError, Loaded, rules_of
 from evictd.config.validation.settings import locate_problem
 from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
@@ -88,11 +89,14 @@ def check(
 
     Reports every error with its line, column and a suggested fix, warns about valid but suspicious
     settings, and shows each threshold's absolute value on this host. Also accepts a kubelet
-    configuration. Exits with code 3 if the file is invalid.
+    configuration. Exits with code 3 if the file is invalid or, without --node, if a worker could
+    not start with it on this host.
     """
     source = find_active_file(argument or file)
     config = load_config(source, kubelet=kubelet)
     configuration = config.configuration
+    if node is None:
+        _check_startup(config)
     name = node or node_name_for_checks(configuration)
     rules = rules_of(configuration, name, _classify_node(configuration, node))
     sample = sample_host(configuration, name, with_workloads=True) if node is None else None
@@ -121,6 +125,14 @@ def check(
     if sample is not None:
         print_opt_in_block(configuration, sample.observation)
         click.echo("\n".join(format_host_report(config, sample)))
+
+
+def _check_startup(config: Loaded) -> None:
+    """Raise `ConfigurationError` if a worker could not start on this host."""
+    problems = find_startup_problems(config)
+    if problems and not config.configuration.sources.runtimes.kubernetes.enabled:
+        raise ConfigurationError(problems)
+    print_warnings(problems)  # A cluster's configuration names files that exist only in its pods.
 
 
 @config_command.command("show")

@@ -14,6 +14,7 @@ from evictd.core.errors import HostError, InputError, NotFoundError, PeerError
 from evictd.core.redaction import redact
 from evictd.gateway.home_assistant.connection import remove_devices
 from evictd.gateway.notifications import apprise_process
+from evictd.infra import apprise_installation
 
 
 def _active_config_option(command: Command) -> Command:
@@ -32,8 +33,8 @@ def send_test_command(file: Path | None) -> None:
     configuration = load_active_config(file, None)
     if not configuration.notifications.urls:
         raise InputError("notifications.urls is empty; add a URL such as ntfys://HOST/TOPIC")
-    if not apprise_process.is_installed():
-        raise HostError(apprise_process.NOT_INSTALLED)
+    if not apprise_installation.is_installed():
+        raise HostError(apprise_installation.NOT_INSTALLED)
     title, has_failed = f"evictd on {local_node_name(configuration)}: test", False
     for index, url in enumerate(configuration.notifications.urls):
         problem = run_async(apprise_process.deliver(url, title, "Notifications work.", "info"))

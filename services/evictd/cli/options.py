@@ -1,5 +1,6 @@
 """Options shared by several commands."""
 
+import os
 from collections.abc import Callable
 from functools import wraps
 from pathlib import Path
@@ -17,7 +18,8 @@ def config_option(command: Command, default: str = "built-in settings") -> Comma
     return click.option(
         "--config",
         "file",
-        type=click.Path(dir_okay=False, readable=False, path_type=Path),  # It may have a copy.
+        type=click.Path(readable=False, path_type=Path),  # It may have a copy.
+        metavar="FILE",
         envvar="EVICTD_CONFIG",
         callback=_select_file,
         help=f"Configuration file. Default: {default}.",
@@ -26,7 +28,13 @@ def config_option(command: Command, default: str = "built-in settings") -> Comma
 
 def _select_file(context: click.Context, option: click.Parameter, file: Path | None) -> Path | None:
     is_default = context.get_parameter_source(option.name or "") is ParameterSource.ENVIRONMENT
-    return config_files.select_file(file) if file is not None and is_default else file
+    if file is None:
+        return None
+    if is_default:  # Docker mounts a directory in place of a missing file.
+        return config_files.select_file(file)
+    if os.path.isdir(file):  # noqa: PTH112 - never raises
+        raise click.BadParameter(f"File {str(file)!r} is a directory.")
+    return file
 
 
 def process_options(command: Command) -> Command:

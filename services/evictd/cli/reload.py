@@ -6,10 +6,10 @@ import click
 
 from evictd.app import config_files
 from evictd.app.host_discovery import local_node_name
+from evictd.app.startup_requirements import find_startup_problems
 from evictd.cli.config_loading import find_active_file, load_config_quietly, print_warnings
 from evictd.cli.connection import BusOptions, bus_options, run_async
 from evictd.cli.output import output_option, print_result
-from evictd.config import ConfigurationError
 from evictd.core.errors import InputError
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import CENTRAL_NODE
@@ -27,18 +27,19 @@ def reload_command(bus: BusOptions, output: str) -> None:
 
     The mode, thresholds, `workloads` and the other eviction settings take effect at once. Keys such
     as `broker`, `sources`, `reclaim`, `responders` and `gateway` need a restart. If the file is
-    invalid, the running configuration stays and the exit code is 3.
+    invalid, empty or missing, the running configuration stays and the exit code is 3.
     """
     version = ""
     if (file := find_active_file(bus.file)) is None:
         configuration = load_config_quietly(None, broker=bus.broker)
     else:
-        text = config_files.read_config(file)
         try:
+            text = config_files.read_config(file)
+            config_files.refuse_blank(text)
             loaded = text.parse({"broker": bus.broker})
-        except ConfigurationError as error:
+        except InputError as error:
             raise InputError(f"{error}\nthe running configuration is unchanged") from error
-        print_warnings(loaded.warnings)
+        print_warnings((*loaded.warnings, *find_startup_problems(loaded)))
         config_files.update_copy(file)
         configuration, version = loaded.configuration, text.version
     if configuration.node == CENTRAL_NODE:

@@ -8,7 +8,7 @@ import click
 
 from evictd.app.credentials import operator_address
 from evictd.app.host_discovery import engine_address, local_node_name
-from evictd.cli.config_loading import find_active_file, load_config
+from evictd.cli.config_loading import find_active_file, load_client_config
 from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Duration
 from evictd.config.validation.responders import exec_problem, webhook_problem
@@ -99,7 +99,7 @@ def respond_command(
         raise click.BadParameter(problem, param_hint="--webhook")
     if file is None and name is None and not command and url is None:
         file = find_active_file(None)
-    configuration = load_config(file, broker=broker).configuration
+    configuration = load_client_config(file, broker)
     entries, kubernetes = configuration.responders, configuration.sources.runtimes.kubernetes
     if in_container and (problem := exec_problem(configuration)) is not None:
         raise InputError(f"--exec {problem}")

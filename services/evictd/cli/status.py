@@ -4,21 +4,22 @@ import sys
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime
-from pathlib import Path
 from typing import Any
 
 import click
 from msgspec import structs
 
+from evictd.app.config_examination import AcceptedConfig, RejectedConfig, examine_config
 from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import local_node_name, node_name_for_checks
 from evictd.app.liveness_files import runtime_directory
 from evictd.app.node_settings_lookup import rules_on_bus
-from evictd.cli.config_loading import find_active_file, is_valid_config, load_running_config
+from evictd.cli.config_loading import find_active_file, select_running_config
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.offline_status import describe_stalled_workers, read_offline_status
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.ranking_input import describe_unknown_node
+from evictd.client import Cache
 from evictd.core.causes import describe_cause, describe_leak
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError, PeerError
@@ -29,11 +30,16 @@ from evictd.infra.concurrency import in_thread
 from evictd.views import workloads
 from evictd.views.formatting import STRUCTURED, Output, format_age, format_deadline, format_list
 from evictd.views.freed_resources import format_relief
+from evictd.views.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
 from evictd.views.history import find_controller_journal
 from evictd.views.holds import BY_HOLD_FILE, merge_descriptions
 from evictd.views.node_health import BridgeState, rule_out_clock_skew
 from evictd.views.responders import responder_warnings
-from evictd.views.running_configuration import describe_unapplied_changes, list_file_errors
+from evictd.views.running_configuration import (
+    describe_file_state,
+    describe_unapplied_changes,
+    list_file_errors,
+)
 from evictd.views.status import NodeStatus, OtherNode, RecentEviction, RunningEviction, build_status
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
@@ -141,10 +147,11 @@ def format_workers(status: NodeStatus) -> Iterator[str]:
 def _summarize_workers(status: NodeStatus) -> str:
     on_bus = status.source == "bus"
     if status.workers:
-        names = "all in one process" if status.workers == (ALL,) else ", ".join(status.workers)
+        is_single = status.workers == (ALL,)
+        names = "all in one process" if is_single else ", ".join(status.workers)
         if status.unreachable:
-            return f"{names}, as last reported"
-        return f"{names}, {'ready' if on_bus else 'alive'}"
+            return f"{names} (as last reported)"
+        return names if on_bus else f"{names} (alive)"
     if status.served_by:
         return f"managed by evictd on node {format_list(status.served_by)}"
     offline = f"none running on this host (no heartbeat in {runtime_directory()})"
@@ -177,11 +184,11 @@ def status_command(bus: BusOptions, output: str) -> None:
     code 5.
     """
     file = find_active_file(bus.file)
-    configuration = load_running_config(file, bus.broker)
-    invalid = None if is_valid_config(file, bus.broker) else file
+    examined = examine_config(file, {"broker": bus.broker})
+    configuration = select_running_config(file, examined, bus.broker)
     node = bus.node or local_node_name(configuration)
     try:
-        status = run_async(_fetch_status(bus, configuration, node, invalid))
+        status = run_async(_fetch_status(bus, configuration, node, examined))
     except PeerError as error:
         if configuration.node == CENTRAL_NODE:
             raise
@@ -190,6 +197,7 @@ def status_command(bus: BusOptions, output: str) -> None:
         offline = read_offline_status(
             configuration, local_node, find_controller_journal(configuration), utc_now()
         )
+        offline = structs.replace(offline, warnings=describe_file_state(examined))
         _print(_with_file_holds(offline, configuration), output)
         sys.exit(error.exit_code)
     if node == CENTRAL_NODE:
@@ -210,10 +218,14 @@ def _with_file_holds(status: NodeStatus, configuration: Configuration) -> NodeSt
 
 
 async def _fetch_status(
-    bus: BusOptions, configuration: Configuration, node: str, invalid: Path | None
+    bus: BusOptions,
+    configuration: Configuration,
+    node: str,
+    examined: AcceptedConfig | RejectedConfig,
 ) -> NodeStatus:
     seconds = CONNECT_SECONDS if bus.timeout is None else bus.timeout
-    all_nodes = replace(bus, node=None)  # Another node's workers may serve this node.
+    # Another node's workers may serve this node.
+    all_nodes = replace(bus, node=None, loaded=configuration)
     async with all_nodes.connect(seconds) as cache:
         known = {message.place.node for kind in NODE_TOPICS for message in cache.objects(kind)}
         if bus.node is not None and node not in known:
@@ -222,13 +234,26 @@ async def _fetch_status(
         status = build_status(cache, rules_on_bus(cache, configuration, node), node, utc_now())
         if bus.node is None or node == await in_thread(lambda: node_name_for_checks(configuration)):
             unapplied = await in_thread(
-                lambda: tuple(describe_unapplied_changes(cache, node, invalid))
+                lambda: tuple(describe_unapplied_changes(cache, node, examined))
             )
-            warnings = (*unapplied, *responder_warnings(cache, configuration, node))
+            gateway = await in_thread(lambda: _diagnose_gateway(cache, node, examined))
+            warnings = (*unapplied, *gateway, *responder_warnings(cache, configuration, node))
             status = _with_file_holds(structs.replace(status, warnings=warnings), configuration)
         else:
-            status = structs.replace(status, warnings=tuple(list_file_errors(cache, node)))
+            warnings = (*list_file_errors(cache, node), *_diagnose_gateway(cache, node, None))
+            status = structs.replace(status, warnings=warnings)
         return status if bus.node is None else structs.replace(status, others=())
+
+
+def _diagnose_gateway(
+    cache: Cache, node: str, examined: AcceptedConfig | RejectedConfig | None
+) -> tuple[str, ...]:
+    """Say what is wrong with the gateway. `examined` is None for another host's node. Blocks."""
+    workers = [entry.message for entry in cache.objects(topics.WORKER, node)]
+    local = examined.loaded.configuration if isinstance(examined, AcceptedConfig) else None
+    if problem := explain_gateway_failure(workers, local):
+        return (problem,)
+    return (ABSENT,) if local and local.gateway.enabled and is_gateway_absent(workers) else ()
 
 
 def _print(status: NodeStatus, output: str) -> None:

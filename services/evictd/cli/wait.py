@@ -1,27 +1,38 @@
 """`evictd wait`: wait until the workers protect this node, and say so in one line."""
 
+import math
 import sys
 from dataclasses import replace
-from pathlib import Path
+from functools import partial
 
 import anyio
 import click
 
-from evictd.app import config_files
+from evictd.app.config_examination import RejectedConfig, examine_config
+from evictd.app.config_files import ConfigText
 from evictd.app.host_discovery import local_node_name
-from evictd.cli.config_loading import find_active_file, load_config_quietly
+from evictd.cli.config_loading import find_active_file
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.output import print_notice
 from evictd.client import Cache
-from evictd.config import ConfigurationError, rules_of
+from evictd.config import rules_of
 from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import EvictdError
+from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.redaction import redact
+from evictd.infra.concurrency import in_thread
 from evictd.operations.reply_watcher import TimedOutError
 from evictd.views.formatting import format_list
+from evictd.views.gateway_health import (
+    SERVE_RETRY_SECONDS_MAX,
+    explain_gateway_failure,
+    is_gateway_working,
+    runs_gateway,
+)
 from evictd.views.node_health import REQUIRED_ROLES, explain_unreachable
+from evictd.views.running_configuration import list_file_errors
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.integrations import Gateway
@@ -30,6 +41,8 @@ from evictd_schemas.topics import ALL, Role
 WAIT_SECONDS = 180.0
 """Six interpreters start slowly on a small board."""
 POLL_SECONDS = 0.1
+GATEWAY_FAILURE_SECONDS = 2 * SERVE_RETRY_SECONDS_MAX
+"""Lets the gateway try again, in case the cause has just been corrected."""
 
 
 @click.command("wait")
@@ -38,43 +51,43 @@ POLL_SECONDS = 0.1
 def wait_command(bus: BusOptions, *, config_only: bool) -> None:
     """Wait until all workers run and have evaluated the node, then print its mode and dashboard.
 
-    Exits with code 3 if the configuration file is invalid, after saying whether the workers
-    continue with their last valid one, and with code 6 if they are not ready in time.
+    Exits with code 3 if the configuration file is unusable, after saying whether the workers
+    continue with their last valid one, and with code 6 if they are not ready in time or the gateway
+    cannot start.
     """
-    file = find_active_file(bus.file)
-    try:
-        configuration = load_config_quietly(file, broker=bus.broker)
-    except ConfigurationError as error:
-        if file is None:
-            raise
-        print_notice(redact(str(error)))
-        print_notice(_describe_fallback(bus, file, error))
-        sys.exit(error.exit_code)
-    if not config_only:
-        click.echo(f"evictd is ready {_wait(bus, configuration)}")
+    examined = examine_config(find_active_file(bus.file), {"broker": bus.broker})
+    if isinstance(examined, RejectedConfig):
+        print_notice(redact(str(examined.error)))
+        print_notice(_describe_fallback(bus, examined.last_valid))
+        sys.exit(examined.error.exit_code)
+    if config_only:
+        return
+    for warning in examined.file_warnings:
+        print_notice(f"warning: {warning}")
+    click.echo(f"evictd is ready {_wait(bus, examined.loaded.configuration, warns=True)}")
 
 
-def _describe_fallback(bus: BusOptions, file: Path, error: ConfigurationError) -> str:
-    last_valid = config_files.find_last_valid(config_files.read_config(file), error)
+def _describe_fallback(bus: BusOptions, last_valid: ConfigText | None) -> str:
     if last_valid is None:
         return "found no earlier valid configuration, so workers cannot start to protect this node"
     try:
-        state = _wait(bus, last_valid.parse({"broker": bus.broker}).configuration)
+        state = _wait(bus, last_valid.parse({"broker": bus.broker}).configuration, warns=False)
     except EvictdError as failure:
         return redact(str(failure))
     return f"evictd keeps running with the last valid configuration {state}"
 
 
-def _wait(bus: BusOptions, configuration: Configuration) -> str:
-    """Wait for the workers, and describe the node, mode and dashboard."""
+def _wait(bus: BusOptions, configuration: Configuration, *, warns: bool) -> str:
+    """Wait for the workers, and describe the node, mode and dashboard.
+
+    With `warns`, also say if the workers have rejected their file.
+    """
     node = bus.node or local_node_name(configuration)
-    mode = run_async(_wait_for_mode(replace(bus, loaded=configuration), node))
-    if mode == Mode.OBSERVE and rules_of(configuration, node).mode is not Mode.OBSERVE:
-        mode = f"{mode}, until a workload is opted in"
-    return f"on node {node} in mode {mode}{_describe(configuration.gateway)}"
+    return run_async(_describe_when_ready(replace(bus, loaded=configuration), node, warns=warns))
 
 
-async def _wait_for_mode(bus: BusOptions, node: str) -> str:
+async def _describe_when_ready(bus: BusOptions, node: str, *, warns: bool) -> str:
+    configuration = bus.configuration()
     seconds = WAIT_SECONDS if bus.timeout is None else bus.timeout
     deadline = anyio.current_time() + seconds
     async with bus.connect(seconds) as cache:
@@ -82,7 +95,40 @@ async def _wait_for_mode(bus: BusOptions, node: str) -> str:
             if anyio.current_time() >= deadline:
                 raise TimedOutError(f"node {node} is not protected: {problem}; see the logs")
             await anyio.sleep(POLL_SECONDS)
-        return cache.objects(topics.DECISION, node)[0].message.mode
+        mode: str = cache.objects(topics.DECISION, node)[0].message.mode
+        for error in list_file_errors(cache, node) if warns else ():
+            print_notice(f"warning: {sanitize_text(error)}; run `evictd reload`")
+        has_gateway = await _wait_for_gateway(cache, node, configuration, deadline)
+    if mode == Mode.OBSERVE and rules_of(configuration, node).mode is not Mode.OBSERVE:
+        mode = f"{mode}, until a workload is opted in"
+    return f"on node {node} in mode {mode}{_describe(configuration.gateway) if has_gateway else ''}"
+
+
+async def _wait_for_gateway(
+    cache: Cache, node: str, configuration: Configuration, deadline: float
+) -> bool:
+    """Return whether the node's gateway works, or False if it has none. Raises `TimedOutError`.
+
+    Separate workers need not include a gateway, except under Compose, which publishes its port.
+    """
+    failing_since = math.inf
+    while configuration.gateway.enabled:
+        workers = [entry.message for entry in cache.objects(topics.WORKER, node)]
+        if any(map(is_gateway_working, workers)):
+            return True
+        failure = await in_thread(partial(explain_gateway_failure, workers, configuration))
+        is_online = any(map(runs_gateway, workers))
+        if not (failure or is_online or configuration.gateway.published):
+            break
+        now = anyio.current_time()
+        # A container that is being restarted may need much longer than a retry.
+        is_restarting = configuration.gateway.published and not is_online
+        failing_since = min(failing_since, now) if failure and not is_restarting else math.inf
+        if now >= min(deadline, failing_since + GATEWAY_FAILURE_SECONDS):
+            reason = sanitize_text(failure) or "the gateway has not started; see the logs"
+            raise TimedOutError(f"the other workers run on node {node}, but {reason}")
+        await anyio.sleep(POLL_SECONDS)
+    return False
 
 
 def _explain_delay(cache: Cache, node: str) -> str:

@@ -48,7 +48,8 @@ ANCHOR_ONLY = "starts with & or !, which YAML reads as an anchor or a tag; put t
 QUOTED_NAME = re.compile(r"(alias|anchor|tag handle) '.*'")
 
 BLANK_LINE = re.compile(
-    r"(?:^|(?<=\r))\ufeff*(?:%YAML [0-9.]+|---|\.\.\.|~|null|Null|NULL)?[ \t]*(?:#[^\r\n]*)?(?=\r|$)",
+    r"(?:^|(?<=\r))\ufeff*(?:%YAML [0-9.]+|---|\.\.\.|~|null|Null|NULL)?"
+    r"[ \t]*(?:#[^\r\n]*)?(?=\r|$)",
     re.MULTILINE,
 )
 

@@ -18,10 +18,8 @@ from pathlib import Path
 
 from aiohttp import web
 
+from evictd.app.gateway_token import load_token
 from evictd.config.listen_address import parse_listen_address
-from evictd.config.overrides import SECRET_BYTES_MAX
-from evictd.config.validation.integrations import TOKEN, TOKEN_RULE
-from evictd.core.errors import InputError
 from evictd.core.hosts import is_loopback_host
 from evictd.gateway.routing import Access, ApiError
 from evictd.gateway.sessions import Sessions
@@ -103,15 +101,8 @@ class AccessPolicy:
 
 def load_policy(settings: Gateway, node: str, sessions_file: Path | None = None) -> AccessPolicy:
     """Build the policy. Blocking. Raises `InputError` if a required token is missing."""
-    token = settings.token if settings.token_file is None else _read_token(settings.token_file)
+    token = load_token(settings)
     address = parse_listen_address(settings.published or settings.listen)
-    if token is None and not address.ip.is_loopback:
-        raise InputError(
-            f"gateway: {address} is reachable from other hosts, which requires a token; "
-            "set gateway.token or gateway.tokenFile"
-        )
-    if token is None and settings.require_token:
-        raise InputError("gateway.requireToken: no token is set; set gateway.token or tokenFile")
     services = SERVICE_NAMES if settings.published else ()
     names = ("localhost", node, socket.gethostname(), *services, *settings.allowed_hosts)
     return AccessPolicy(
@@ -121,17 +112,6 @@ def load_policy(settings: Gateway, node: str, sessions_file: Path | None = None)
         host_names=frozenset(name.lower().removesuffix(".") for name in names),
         host_addresses=_read_routers() if settings.published else frozenset(),
     )
-
-
-def _read_token(name: str) -> str:
-    try:
-        with Path(name).expanduser().open(encoding="utf-8-sig") as file:
-            token = file.read(SECRET_BYTES_MAX).strip()
-    except (OSError, ValueError, RuntimeError) as error:
-        raise InputError(f"gateway.tokenFile: cannot read {name}: {error}") from error
-    if not TOKEN.fullmatch(token):
-        raise InputError(f"gateway.tokenFile: the token in {name} {TOKEN_RULE}")
-    return token
 
 
 def _read_routers() -> frozenset[str]:

@@ -16,8 +16,9 @@ import structlog
 from evictd.app.credentials import state_directory_of
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.config.listen_address import format_url, parse_listen_address
-from evictd.core.backoff import BackOff
+from evictd.core.backoff import CONNECTION_SECONDS_MAX, BackOff
 from evictd.core.errors import EvictdError, HostError
+from evictd.core.redaction import redact
 from evictd.gateway import demo, read_api, write_api
 from evictd.gateway.access import load_policy
 from evictd.gateway.commands import clear_finished
@@ -39,9 +40,12 @@ from evictd.infra.concurrency import in_thread
 from evictd.infra.files import write_atomically
 from evictd.infra.logs import is_startup_quiet
 from evictd.infra.worker.context import WorkerContext
+from evictd.views.gateway_health import SERVE_RETRY_SECONDS_MAX
+from evictd_schemas import GatewayStatus
 
 SAVE_SECONDS = 600.0
 """How often the local node's signals and reliefs are saved; rarely, to spare SD cards."""
+ERROR_LENGTH_MAX = 1000
 
 log = structlog.get_logger(__name__)
 
@@ -50,7 +54,8 @@ class Gateway:
     """The worker that serves the API, the dashboard and the integrations.
 
     A `standalone` gateway has its own process: it follows every node on the broker, serves requests
-    at full speed, and exits if it cannot listen.
+    at full speed, and exits if it cannot listen. In a container it keeps trying instead: restarts
+    would hide the reason and interrupt notifications.
     """
 
     def __init__(
@@ -69,6 +74,7 @@ class Gateway:
         self.state.subscribe(partial(clear_finished, self.state.cache))
         self.url: str | None = None
         """The dashboard's address, or None until the gateway is listening."""
+        self._status = GatewayStatus()
         self._saved_reliefs = b"[]"
         self._stream = Stream(self.state)
         self._routes: list[Route] = [
@@ -84,23 +90,39 @@ class Gateway:
             self._stream.run,
             self._save_periodically,
         ]
-        if configuration.notifications.urls:
-            self._tasks.append(Notifier(self.state).run)
+        self._notifier = Notifier(self.state) if configuration.notifications.urls else None
+        if self._notifier is not None:
+            self._tasks.append(self._notifier.run)
         if configuration.home_assistant.broker:
             self._tasks.append(Publisher(self.state).run)
 
+    def get_gateway_status(self) -> GatewayStatus:
+        if self._notifier is None or self._status.error:
+            return self._status
+        return GatewayStatus(serving=self._status.serving, error=self._notifier.problem)
+
     async def run(self) -> None:
         await self._load_history()
+        exits = self._standalone and not self.state.configuration.gateway.published
         async with anyio.create_task_group() as tasks:
             for task in self._tasks:
                 tasks.start_soon(supervise, task)
-            tasks.start_soon(self._serve if self._standalone else partial(supervise, self._serve))
+            tasks.start_soon(
+                self._serve if exits else partial(supervise, self._serve, SERVE_RETRY_SECONDS_MAX)
+            )
             async for _ in self._context.inbox:  # The inbox is closed at shutdown.
                 pass
             tasks.cancel_scope.cancel()
         await self._save_history()
 
     async def _serve(self) -> None:
+        try:
+            await self._listen()
+        except Exception as error:
+            self._status = GatewayStatus(error=redact(str(error) or repr(error))[:ERROR_LENGTH_MAX])
+            raise
+
+    async def _listen(self) -> None:
         settings = self.state.configuration.gateway
         policy = await in_thread(
             partial(load_policy, settings, self.state.local_node, self._directory / SESSIONS_FILE)
@@ -112,7 +134,7 @@ class Gateway:
         with open_listener(address) as listener:
             bound = address._replace(port=listener.getsockname()[1])
             shown = parse_listen_address(settings.published) if settings.published else bound
-            self.url = format_url(shown)
+            self.url, self._status = format_url(shown), GatewayStatus(serving=True)
             report = log.debug if is_startup_quiet() else log.info
             if shown.port:
                 report("the dashboard is ready", url=self.url)
@@ -145,9 +167,11 @@ class Gateway:
             log.warning("failed to save the dashboard's history", problem=str(error))
 
 
-async def supervise(task: Callable[[], Awaitable[None]]) -> None:
+async def supervise(
+    task: Callable[[], Awaitable[None]], pause_seconds_max: float = CONNECTION_SECONDS_MAX
+) -> None:
     """Run a task until it returns, restarting it after errors. Repeated ones are logged once."""
-    back_off, previous = BackOff(), None
+    back_off, previous = BackOff(maximum=pause_seconds_max), None
     while True:
         started_seconds = time.monotonic()
         try:

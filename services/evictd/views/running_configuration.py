@@ -5,9 +5,12 @@ from pathlib import Path
 
 from msgspec import structs
 
+from evictd.app.config_examination import AcceptedConfig, RejectedConfig
 from evictd.app.config_files import read_version, select_file
 from evictd.client import Cache
+from evictd.config import ConfigurationError
 from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.redaction import redact
 from evictd.infra.reload_requests import describe_file_error
 from evictd_schemas import ConfigurationStatus, WorkerStatus, topics
 
@@ -34,16 +37,24 @@ def omit_file_error(worker: WorkerStatus) -> WorkerStatus:
     return structs.replace(worker, message=(before + after.removeprefix("; ")).removesuffix("; "))
 
 
-def describe_unapplied_changes(cache: Cache, node: str, invalid: Path | None) -> Iterator[str]:
-    """Yield a warning for edits to the local node's file that are not in effect. Blocks.
+def describe_file_state(examined: AcceptedConfig | RejectedConfig) -> tuple[str, ...]:
+    """Return a warning if the local file is unusable or blank."""
+    if isinstance(examined, AcceptedConfig):
+        return examined.file_warnings
+    error, text = examined.error, examined.text
+    if text and isinstance(error, ConfigurationError) and any(item.path for item in error.problems):
+        return (f"{text.file} is invalid and not in effect; correct the errors first, then reload",)
+    return (f"the configuration file is not in effect: {redact(str(error)).splitlines()[0]}",)
 
-    `invalid` is that file, if the caller has already reported errors in it.
-    """
+
+def describe_unapplied_changes(
+    cache: Cache, node: str, examined: AcceptedConfig | RejectedConfig
+) -> Iterator[str]:
+    """Yield a warning for edits to the local node's file that are not in effect. Blocks."""
     statuses = _list_configurations(cache, node)
     versions = {(select_file(Path(status.file)), status.file_version) for status in statuses}
-    if invalid is not None:
-        yield f"{invalid} is invalid and not in effect; correct the errors first, then reload"
-    else:
+    yield from describe_file_state(examined)
+    if isinstance(examined, AcceptedConfig):
         yield from list_file_errors(cache, node)
         for file in sorted({file for file, old in versions if read_version(file) not in ("", old)}):
             yield f"{file} has changed since the workers read it; run `evictd reload`"

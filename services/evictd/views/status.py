@@ -22,6 +22,7 @@ from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.state import EvictorState
 from evictd.views import workloads
 from evictd.views.evictions import end_time, next_deadline, target_name
+from evictd.views.gateway_health import is_gateway_working
 from evictd.views.holds import describe_holds, list_all_holds
 from evictd.views.node_health import (
     REQUIRED_ROLES,
@@ -44,7 +45,7 @@ from evictd_schemas import (
     WorkerStatus,
     topics,
 )
-from evictd_schemas.topics import ALL
+from evictd_schemas.topics import ALL, Role
 
 LAG_WARNING_SECONDS = 1.0
 """Delays of the event loop, broker or a data source are reported above this duration."""
@@ -162,6 +163,9 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
     statuses = list_protecting_workers(cache, node)
     names = {status.worker for status in statuses}
     running = tuple(_list_running_evictions(cache, node))
+    ready = [status.worker for status in statuses if status.status == PresenceStatus.READY]
+    own_process = cache.get(topics.WORKER, node, worker=Role.GATEWAY)
+    gateway = [own_process.worker] if own_process and is_gateway_working(own_process) else []
     return NodeStatus(
         node=node,
         source="bus",
@@ -173,9 +177,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         down=tuple(_list_stopped(cache, node, now)),
         holds=tuple(describe_holds(cache, node, now)),
         next=find_next_victim(get_ranking(cache, rules, node, now), running),
-        workers=tuple(
-            status.worker for status in statuses if status.status == PresenceStatus.READY
-        ),
+        workers=tuple(sorted((*ready, *gateway))),
         served_by=() if statuses else tuple(list_serving_nodes(cache, node)),
         late=tuple(describe_worker_problems([*map(omit_file_error, statuses)])),
         missing=()

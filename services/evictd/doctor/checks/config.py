@@ -14,6 +14,8 @@ class ConfigFacts(Struct, frozen=True, kw_only=True):
 
     - `source`: its file; empty if only defaults and the environment apply.
     - `errors`: why it failed to load.
+    - `is_last_valid`: whether its last valid content stands in for it.
+    - `startup_problems`: what keeps a worker from starting with it on this host.
     - `warnings`: settings that are valid but probably unintended on this host.
     - `lines`: the number of active thresholds.
     - `failures`: the error of each source that could not be read.
@@ -21,6 +23,8 @@ class ConfigFacts(Struct, frozen=True, kw_only=True):
 
     source: str = ""
     errors: tuple[str, ...] = ()
+    is_last_valid: bool = False
+    startup_problems: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     mode: str = "observe"
     lines: int = 0
@@ -30,16 +34,22 @@ class ConfigFacts(Struct, frozen=True, kw_only=True):
 def check_config(facts: ConfigFacts) -> Iterator[Finding]:
     """Report configuration errors, warnings, the mode and unreadable sources."""
     name = facts.source or "defaults and environment"
+    used = "the last valid one" if facts.is_last_valid else "the defaults"
     for text in facts.errors[:SHOWN_MAX]:
         yield problem(
             "configuration",
             text,
-            means=(
-                "evictd cannot start with this configuration; the remaining checks use the defaults"
-            ),
+            means=f"evictd cannot start with this configuration; the remaining checks use {used}",
             remedy="fix the configuration; `evictd config check` lists all errors",
         )
-    if not facts.errors:
+    for text in facts.startup_problems:
+        yield problem(
+            "configuration",
+            text,
+            means="the worker that needs this setting cannot do its job",
+            remedy="correct the setting or what it names, then restart evictd",
+        )
+    if not (facts.errors or facts.startup_problems):
         noun = "threshold" if facts.lines == 1 else "thresholds"
         yield ok("configuration", f"{name}: valid; {facts.lines} {noun} active")
     for text in facts.warnings[:SHOWN_MAX]:

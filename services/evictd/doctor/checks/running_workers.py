@@ -7,6 +7,7 @@ from msgspec import Struct
 from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.doctor.checks.findings import Finding, note, ok, problem
+from evictd.views.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
 from evictd.views.node_health import REQUIRED_ROLES
 from evictd_schemas import Pod, WorkerStatus
 from evictd_schemas.topics import ALL, Role
@@ -25,6 +26,7 @@ class StackFacts(Struct, frozen=True, kw_only=True):
     node: str
     workers: tuple[WorkerStatus, ...] = ()
     is_served_remotely: bool = False
+    is_gateway_enabled: bool = False
     running_mode: str | None = None
     configured_mode: str | None = None
     responders: tuple[str, ...] = ()
@@ -79,6 +81,16 @@ def _check_workers(facts: StackFacts) -> Iterator[Finding]:
         )
     else:
         yield ok("workers", f"running on {facts.node}: {', '.join(names)}")
+    if failure := explain_gateway_failure(facts.workers):
+        yield problem(
+            "gateway",
+            failure,
+            means="the dashboard, metrics or notifications are unavailable; evictions continue",
+            remedy=LOGS_REMEDY,
+        )
+    elif facts.is_gateway_enabled and is_gateway_absent(facts.workers):
+        text, _, remedy = ABSENT.partition("; ")
+        yield note("gateway", text, remedy=remedy)
     for status in facts.running:
         if status.message:
             yield note("workers", f"{status.worker}: {status.message}")

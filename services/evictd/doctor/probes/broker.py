@@ -107,6 +107,7 @@ async def read_stack(
                 node=node,
                 workers=tuple(item.message for item in cache.objects(topics.WORKER, node)),
                 is_served_remotely=any(host != node for host in list_serving_nodes(cache, node)),
+                is_gateway_enabled=configuration.gateway.enabled,
                 running_mode=None if decision is None else find_configured_mode(decision),
                 configured_mode=configured_mode,
                 responders=tuple(entry.name for entry in configuration.responders),

@@ -5,9 +5,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from evictd.app.credentials import state_directory_of
-from evictd.app.host_discovery import last_config_path
+from evictd.app.config_examination import AcceptedConfig, examine_config, find_last_used_file
 from evictd.app.host_sample import HostSample, sample_host
+from evictd.app.startup_requirements import find_startup_problems
 from evictd.config import ConfigurationError, Loaded, load, rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.errors import InputError
@@ -30,11 +30,12 @@ MIB = 1 << 20
 
 @dataclass(frozen=True, kw_only=True)
 class ResolvedConfig:
-    """The loaded configuration, or the defaults together with the errors if loading failed."""
+    """The loaded configuration, or else its errors and the last valid content or the defaults."""
 
     loaded: Loaded
     source: str
     errors: tuple[str, ...] = ()
+    is_last_valid: bool = False
 
 
 def resolve_config(
@@ -44,20 +45,19 @@ def resolve_config(
 
     `init_process` is the container's process 1, which may be a worker started with `--config`.
     """
+    flags = {"broker": broker}
     try:
-        loaded = load(file, variables=os.environ, flags={"broker": broker})
-        active_file = None
-        if file is None:
-            active_file = last_config_path(
-                state_directory_of(loaded.configuration)
-            ) or _find_worker_config(init_process)
-        if active_file is not None:
-            loaded = load(active_file, variables=os.environ, flags={"broker": broker})
-        return ResolvedConfig(loaded=loaded, source=str(file or active_file or ""))
-    except ConfigurationError as error:
-        errors = tuple(str(error).splitlines())
+        file = file or find_last_used_file() or _find_worker_config(init_process)
+        examined = examine_config(file, flags)
+        source = str(file or "")
+        if isinstance(examined, AcceptedConfig):
+            return ResolvedConfig(loaded=examined.loaded, source=source)
+        if examined.last_valid is None:
+            raise examined.error
+        loaded, errors = examined.last_valid.parse(flags), tuple(str(examined.error).splitlines())
+        return ResolvedConfig(loaded=loaded, source=source, errors=errors, is_last_valid=True)
     except InputError as error:
-        errors = (str(error),)
+        errors = tuple(str(error).splitlines())
     return ResolvedConfig(loaded=_load_fallback(broker), source=str(file or ""), errors=errors)
 
 
@@ -97,6 +97,8 @@ def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
     facts = ConfigFacts(
         source=resolved.source,
         errors=resolved.errors,
+        is_last_valid=resolved.is_last_valid,
+        startup_problems=tuple(map(str, find_startup_problems(loaded))),
         warnings=tuple(map(str, warnings)),
         mode=rules.mode,
         lines=len(rows),

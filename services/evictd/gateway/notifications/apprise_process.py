@@ -8,19 +8,13 @@ on standard input.
 import json
 import logging
 import sys
-from importlib.util import find_spec
 
 import anyio
 
+from evictd.infra.apprise_installation import NOT_INSTALLED, is_installed
+
 TIMEOUT_SECONDS = 60.0
 REASON_LENGTH_MAX = 300
-NOT_INSTALLED = (
-    "Apprise is not installed; in the evictd checkout, run: pip install '.[notifications]'"
-)
-
-
-def is_installed() -> bool:
-    return find_spec("apprise") is not None
 
 
 def describe_target(index: int, url: str) -> str:

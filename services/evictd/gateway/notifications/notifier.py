@@ -19,6 +19,7 @@ from evictd.gateway.notifications.notices import (
 )
 from evictd.gateway.notifications.outbox import Outbox
 from evictd.gateway.state import GatewayState
+from evictd.infra import apprise_installation
 from evictd.infra.concurrency import in_thread
 from evictd_schemas import topics
 
@@ -40,11 +41,14 @@ class Notifier:
             Outbox(apprise_process.describe_target(index, url), partial(self._deliver, url))
             for index, url in enumerate(settings.urls)
         ]
+        self.problem = ""
+        """Why no notification can be sent, or empty."""
         state.subscribe(self._handle_change)
 
     async def run(self) -> None:
-        if not await in_thread(apprise_process.is_installed):
-            log.error("cannot send notifications", problem=apprise_process.NOT_INSTALLED)
+        if not await in_thread(apprise_installation.is_installed):
+            self.problem = f"cannot send notifications: {apprise_installation.NOT_INSTALLED}"
+            log.error("cannot send notifications", problem=apprise_installation.NOT_INSTALLED)
         async with anyio.create_task_group() as tasks:
             for outbox in self._outboxes:
                 tasks.start_soon(outbox.run)

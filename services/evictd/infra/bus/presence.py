@@ -16,7 +16,7 @@ from evictd.core.errors import EvictdError, InputError
 from evictd.core.protocol.constants import ONLINE_STATUSES, PresenceStatus
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.revision_counter import EPOCH_MAX, Epoch
-from evictd_schemas import ConfigurationStatus, OperatorCommand, WorkerStatus, topics
+from evictd_schemas import ConfigurationStatus, GatewayStatus, OperatorCommand, WorkerStatus, topics
 from evictd_schemas.topics import ALL, WORKER, Role
 
 ECHOES_MAX = 100
@@ -97,6 +97,7 @@ class Presence:
         self.file_holds: tuple[OperatorCommand, ...] | None = None
         """The holds in the hold file. The will omits them, since it cannot be updated."""
         self.configuration: ConfigurationStatus | None = None
+        self.gateway: GatewayStatus | None = None
         self._snapshot_count = 0
         self._echoes: deque[bytes] = deque(maxlen=ECHOES_MAX)
 
@@ -176,6 +177,7 @@ class Presence:
                 lag={**self.read_statistics(), "lists": self._snapshot_count},
                 file_holds=None if status == PresenceStatus.LOST else self.file_holds,
                 configuration=None if status == PresenceStatus.LOST else self.configuration,
+                gateway=None if status == PresenceStatus.LOST else self.gateway,
             )
         )
 

@@ -39,7 +39,7 @@ from evictd.infra.worker.decoder import MessageDecoder
 from evictd.infra.worker.health import Health, Liveness, SystemdNotifier, report_nothing
 from evictd.infra.worker.inbox import Inbox
 from evictd.infra.worker.node_ownership import NodeOwnership
-from evictd_schemas import topics
+from evictd_schemas import GatewayStatus, topics
 from evictd_schemas.topics import ALL, ParsedTopic, Role
 
 WORKER_SHUTDOWN_SECONDS = 2.0
@@ -84,6 +84,15 @@ class NoticeSource(Protocol):
     """A worker that publishes `MessageIgnored` events to explain why a message had no effect."""
 
     notices: Notices
+
+
+@runtime_checkable
+class GatewayReporter(Protocol):
+    """A gateway that says in the worker status whether it serves requests."""
+
+    def get_gateway_status(self) -> GatewayStatus:
+        """Return the current state without blocking."""
+        ...
 
 
 @runtime_checkable
@@ -292,6 +301,7 @@ class _Supervisor:
                 await self._wait_for_snapshot()
             await worker.run()
         except Exception as error:
+            self._presence.gateway = self._get_gateway_status()
             self._presence.message = f"{role} crashed: {error!r}"
             log.error("worker crashed", role=role.value, error=repr(error))  # noqa: TRY400 - the traceback is printed at exit
             raise _root_cause(error) from error
@@ -326,13 +336,27 @@ class _Supervisor:
     def _update_status(self) -> None:
         presence, reloader = self._presence, self._process.reloader
         message = self._health.problems()
-        status = message, self._health.list_file_holds(), reloader.status if reloader else None
-        if status == (presence.message, presence.file_holds, presence.configuration):
+        status = (
+            message,
+            self._health.list_file_holds(),
+            reloader.status if reloader else None,
+            self._get_gateway_status(),
+        )
+        if status == (
+            presence.message,
+            presence.file_holds,
+            presence.configuration,
+            presence.gateway,
+        ):
             return
-        presence.message, presence.file_holds, presence.configuration = status
+        presence.message, presence.file_holds, presence.configuration, presence.gateway = status
         self._notifier.notify(STATUS=message or "healthy")
         if self._link is not None:
             self._link.republish_status()
+
+    def _get_gateway_status(self) -> GatewayStatus | None:
+        gateway = self._workers.get(Role.GATEWAY)
+        return gateway.get_gateway_status() if isinstance(gateway, GatewayReporter) else None
 
     def _build_identity(self) -> ProcessIdentity:
         roles = tuple(spec.role for spec in self._specs)
