@@ -87,6 +87,19 @@ def test_configuration_example_is_valid(text: str, tmp_path: Path) -> None:
     load(file)
 
 
+@pytest.mark.parametrize("text", CONFIGURATIONS)
+def test_configuration_example_names_only_files_that_compose_mounts(text: str) -> None:
+    paths = re.findall(r"\b(?:\w+File|ca|certificate|key|kubeconfig): (/[^\s,}]+)", text)
+    assert [path for path in paths if not path.startswith("/etc/evictd/deploy/secrets/")] == []
+
+
+def test_secrets_stay_out_of_git_and_the_image() -> None:
+    assert "/deploy/secrets/" in (ROOT / ".gitignore").read_text().split()
+    rules = (ROOT / ".dockerignore").read_text().splitlines()
+    assert "*" in rules
+    assert not [rule for rule in rules if rule[:1] == "!" and "deploy/secrets".startswith(rule[1:])]
+
+
 def test_troubleshooting_quotes_messages_from_the_source() -> None:
     strings = "\n".join(
         node.value

@@ -1,0 +1,61 @@
+"""The shipped Compose file with a gateway that cannot start, and with a lost configuration."""
+
+from __future__ import annotations
+
+import re
+import shutil
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+from tests.lab.compose_checkout import run_cli, run_on_host
+from tests.lab.compose_stack import FULL, ROOT, ComposeStack, build_stack
+
+pytestmark = pytest.mark.timeout(600, func_only=True)
+
+LOCAL = "deploy/evictd.local.yaml"
+SETTINGS = "mode: dry-run\nlastResort: none\n"
+
+
+@pytest.fixture
+def stack(docker_engine: Any, tmp_path: Path) -> Iterator[ComposeStack]:
+    shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
+    shutil.copy(ROOT / FULL[0], tmp_path)
+    system = replace(build_stack(docker_engine), checkout=tmp_path)
+    try:
+        yield system
+    finally:
+        system.compose("down", "--volumes", "--timeout", "0")
+
+
+def test_up_fails_until_the_gateway_has_its_token_and_a_lost_file_changes_nothing(
+    stack: ComposeStack,
+) -> None:
+    section = (ROOT / "docs/gateway.md").read_text().partition("### Token file")[2]
+    commands, example = re.findall(r"```\w+\n(.*?)```", section, re.DOTALL)[:2]
+    (stack.checkout / LOCAL).write_text(SETTINGS + example)
+    up = (*stack.command, "up", "-d", "--no-build")
+
+    assert "startup-check" in stack.attempt(*up).stderr.splitlines()[-1]
+    failure = "the gateway does not work: gateway.tokenFile"
+    assert failure in stack.compose("logs", "startup-check")
+    assert failure in run_cli(stack, "status")
+    assert failure in stack.attempt(*stack.command, "run", "--rm", "-T", "cli", "doctor").stdout
+
+    run_on_host(stack, commands.replace("sudo ", ""))
+    assert stack.attempt(*up).returncode == 0
+    assert "evictor, gateway, responder\n" in run_cli(stack, "status")
+    assert stack.inspect("gateway")["RestartCount"] == 0
+
+    (stack.checkout / LOCAL).unlink()
+    stack.compose("restart", *stack.workers)
+    assert stack.attempt(*up).returncode != 0
+    log = stack.compose("logs", "config-check")
+    assert "is missing, but evictd last used it" in log
+    assert re.search("keeps running with the last valid configuration .* in mode dry-run", log)
+    saved = stack.compose(
+        "exec", "-T", "responder", "cat", "responder.last-valid-configuration.json"
+    )
+    assert "mode: dry-run" in saved
