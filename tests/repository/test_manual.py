@@ -84,7 +84,8 @@ CONFIGURATIONS = [
 def test_configuration_example_is_valid(text: str, tmp_path: Path) -> None:
     file = tmp_path / "evictd.yaml"
     file.write_text(text)
-    load(file)
+    warned = [warning.path for warning in load(file).warnings]
+    assert (("gateway", "token") in warned) == (" token: " in text)
 
 
 @pytest.mark.parametrize("text", CONFIGURATIONS)

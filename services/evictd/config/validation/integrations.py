@@ -15,6 +15,7 @@ APPRISE_URL = re.compile(r"[A-Za-z0-9]+://.*")
 """Only Apprise knows each service's syntax, and it is too large to import in every worker."""
 TOKEN = re.compile(r"[!-~]{8,512}")
 TOKEN_RULE = "must have 8 to 512 ASCII characters and no spaces; try `openssl rand -hex 24`"  # noqa: S105
+EXAMPLE_TOKEN = "replace-with-your-own-token"  # noqa: S105
 HOST_NAME = re.compile(r"[A-Za-z0-9_.-]{1,253}")
 
 
@@ -45,6 +46,15 @@ def validate_gateway(settings: Gateway) -> Iterator[Note]:
                 ("gateway", "allowedHosts", index),
                 f"{name!r} is not a DNS name; use one such as nas.lan, without a scheme or port",
             )
+
+
+def warn_about_gateway(settings: Gateway) -> Iterator[Note]:
+    """Yield the section's warnings."""
+    if settings.token == EXAMPLE_TOKEN:
+        yield (
+            ("gateway", "token"),
+            "is the manual's example; create one with `openssl rand -hex 24`",
+        )
 
 
 def validate_notifications(settings: Notifications) -> Iterator[Note]:

@@ -43,6 +43,7 @@ from evictd.config.validation.integrations import (
     validate_gateway,
     validate_home_assistant,
     validate_notifications,
+    warn_about_gateway,
 )
 from evictd.config.validation.quantities import describe_invalid_duration
 from evictd.config.validation.thresholds import describe_suspicious_threshold
@@ -169,6 +170,7 @@ def _collect_warnings(configuration: Configuration, *, kubelet: bool) -> Iterato
     if not configuration.sources.runtimes.kubernetes.enabled:  # the kubelet keeps its own
         yield from warn_about_disabled_defaults(configuration, kubelet=kubelet)
     yield from budgets.warn_about_budgets(configuration)
+    yield from warn_about_gateway(configuration.gateway)
     yield from workloads.warn_about_workloads(configuration)
     yield from reclaim.warn_about_reclaim(configuration)
     yield from warn_about_image_cleanup(configuration, kubelet=kubelet)
