@@ -70,6 +70,16 @@ async def test_container_stop_touches_only_its_target(
     assert await executor.look_up(target.reference, None) is None
 
 
+async def test_listing_creates_no_container_objects(
+    double: EngineDouble, docker: DockerRuntime
+) -> None:
+    """Each would be a reference cycle that holds the engine's response."""
+    double.add("1", "web")
+    with patch("aiodocker.containers.DockerContainer") as container_class:
+        assert len((await docker.list()).workloads) == 1
+    container_class.assert_not_called()
+
+
 async def test_only_changed_containers_are_inspected(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

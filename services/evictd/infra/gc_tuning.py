@@ -20,7 +20,7 @@ FREEZE_ROWS_MIN = 1_000
 """Journals with fewer rows than this are not worth a `gc.freeze`."""
 COLLECTION_SECONDS = {1: 20.0, 2: 300.0}
 """The shortest interval between collections of the young generations, and of all three."""
-CPU_SHARE_MAX = 0.0005
+CPU_SHARE_MAX = 0.002
 """Lengthens an interval if its collection, which blocks the event loop, is slow."""
 
 

@@ -9,6 +9,7 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, suppress
 from datetime import datetime
+from functools import partial
 from typing import Any, TypeVar
 
 import aiodocker
@@ -95,7 +96,7 @@ class Engine:
         """List all containers, including stopped ones."""
 
         async def request() -> list[Any]:
-            result = await self._get_client().containers.list(all=True)
+            result = await self._query_json("containers/json", params={"all": "1"})
             return [{key: item[key] for key in SUMMARY_KEYS if key in item} for item in result]
 
         return await self._fetch("containers", LIST_SECONDS, tuple[ContainerSummary, ...], request)
@@ -112,9 +113,9 @@ class Engine:
         )
 
     async def _inspect(self, container_id: str, seconds: float) -> ContainerDetails | None:
-        container = self._get_client().containers.container(container_id)
+        request = partial(self._query_json, f"containers/{container_id}/json")
         operation = f"container {container_id[:12]}"
-        return await self._fetch_optional(operation, seconds, ContainerDetails, container.show)
+        return await self._fetch_optional(operation, seconds, ContainerDetails, request)
 
     async def image(self, image_id: str) -> Image | None:
         """Inspect an image, or return None if it does not exist."""
@@ -225,11 +226,7 @@ class Engine:
 
     async def measure_layer(self, container_id: str) -> int | None:
         """Return the size of the writable layer in bytes, or None if the container is gone."""
-        container = self._get_client().containers.container(container_id)
-
-        async def request() -> Any:
-            return await container.show(size="1")
-
+        request = partial(self._query_json, f"containers/{container_id}/json", params={"size": "1"})
         operation = f"size of container {container_id[:12]}"
         result = await self._fetch_optional(operation, LIST_SECONDS, ContainerDetails, request)
         if result is None:
@@ -318,7 +315,11 @@ class Engine:
         return self._get_client()._query(path, method, **options)  # noqa: SLF001
 
     async def _query_json(self, path: str, method: str = "GET", **options: Any) -> Any:
-        """Like `_query`, with a JSON body and response."""
+        """Like `_query`, with a JSON body and response.
+
+        Listings and inspections use this too: aiodocker's container objects are reference cycles,
+        which would keep each response in memory until the next garbage collection.
+        """
         return await self._get_client()._query_json(path, method, **options)  # noqa: SLF001
 
     def _get_client(self) -> aiodocker.Docker:
