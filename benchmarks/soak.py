@@ -1,7 +1,7 @@
 """Check that memory levels off under constant churn and evictions.
 
 Run `python -m benchmarks.soak --minutes 30` as root from the repository root. Half of the replaced
-workloads keep their name and half get a new one. Evictions alternate between a request and a leak
+workloads keep their name and half get a new one. Evictions alternate between a request and a hog
 that breaches the hard threshold.
 """
 
@@ -29,14 +29,14 @@ from tests.worker_processes import (
     until,
 )
 
-from benchmarks.deployment import build_parser, prepare_host, run_evictd
+from benchmarks.deployment import THRESHOLD_MIB, build_parser, prepare_host, run_evictd
 from benchmarks.footprint import read_memory_mib
-from benchmarks.reaction.measurement import HOG, PYTHON
+from benchmarks.reaction.measurement import PYTHON, read_counter
 from benchmarks.workloads import Launcher
 
-LEAK_MIB_PER_SECOND = 200
-LEAK = 'exec "$@" >/dev/null <<END\n\nEND'
-"""Starts the hog without waiting for a line of input."""
+HOG = "import signal, sys; block = b'x' * (int(sys.argv[1]) << 20); signal.pause()"
+OVERSHOOT_MIB = 50
+"""How far the hog breaches the threshold. It leaves the host enough memory to continue."""
 RETAINED_WAIT_SECONDS = 1
 SAMPLES_MIN = 6
 """Each third of the run needs two samples for a slope."""
@@ -59,6 +59,7 @@ class NodeWatcher(MosquittoSubscriber):
 
     def __init__(self, evictd: WorkerProcesses) -> None:
         self.evicted: set[str] = set()
+        """The names of evicted workloads, which are not used again."""
         self._observation = b"{}"
         filters = ("-t", f"{evictd.root}/observation", "-t", f"{evictd.root}/events/+/Evicted")
         super().__init__([*evictd.subscribe_command, *filters], evictd.environment)
@@ -67,7 +68,7 @@ class NodeWatcher(MosquittoSubscriber):
         if message.topic.endswith("/observation"):
             self._observation = message.payload
         else:
-            self.evicted.add(message.content["data"]["pod"]["uid"])
+            self.evicted.add(message.content["data"]["pod"]["name"])
 
     def find_pod(self, name: str) -> dict[str, Any] | None:
         pods = json.loads(self._observation).get("pods", ())
@@ -87,7 +88,6 @@ class Load:
         self._launcher = launcher
         self._evictd = evictd
         self._watcher = watcher
-        self._memory_mib = options.memory
         self._running = [f"idle-{number}" for number in range(options.workloads)]
         """Oldest first, without those that are being replaced or evicted."""
         self._lock = Lock()
@@ -114,17 +114,19 @@ class Load:
             subtopic, content = request(pod)
             topic = f"{self._evictd.root}/{subtopic}"
             self._evictd.send(topic, content, retain=True)
-            until(f"{name} is evicted", lambda: pod["uid"] in self._watcher.evicted)
+            until(f"{name} is evicted", lambda: name in self._watcher.evicted)
             self._evictd.send(topic, b"", retain=True)
         self._launcher.remove(name)
         self._start(None)
 
     def _evict_by_pressure(self) -> None:
-        name, before = f"hog-{next(self._numbers)}", len(self._watcher.evicted)
-        hog = (PYTHON, "-Sc", HOG.read_text(), str(LEAK_MIB_PER_SECOND), str(self._memory_mib))
-        self._launcher.start(name, ("/usr/bin/sh", "-c", LEAK, "sh", *hog))
-        with suppress(AssertionError):  # The kernel was first, which the count of evictions shows.
-            until(f"{name} is evicted", lambda: len(self._watcher.evicted) > before, seconds=10)
+        name = f"hog-{next(self._numbers)}"
+        available_mib = read_counter("/proc/meminfo", "MemAvailable:") >> 10
+        if available_mib < THRESHOLD_MIB:
+            sys.exit("the idle host is below the threshold; raise --memory")
+        size_mib = available_mib - THRESHOLD_MIB + OVERSHOOT_MIB
+        self._launcher.start(name, (PYTHON, "-Sc", HOG, str(size_mib)))
+        until(f"{name} is evicted", lambda: name in self._watcher.evicted)
         self._launcher.remove(name)
 
     def _start(self, name: str | None) -> None:
