@@ -21,6 +21,7 @@ from evictd.core.effects import ControllerEffect
 from evictd.core.errors import HostError
 from evictd.core.signals.filesystems import filesystem_paths
 from evictd.infra import logs
+from evictd.infra.allocator import use_single_arena
 from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import in_thread
 from evictd.infra.gc_tuning import collect_periodically
@@ -210,10 +211,11 @@ def _create_collector(
 def build_application(
     configuration: Configuration, startup: StartupConfig, roles: Sequence[Role] = ROLES
 ) -> Application:
-    """Create the application for the local node and configure logging.
+    """Create the application for the local node and configure logging and the allocator.
 
     Raises `InputError` if the host has no stable node name.
     """
+    use_single_arena()
     live = LiveConfiguration(configuration, local_node_name(configuration))
     application = Application(live=live, roles=roles)
     logs.configure(worker=application.worker, node=application.node)

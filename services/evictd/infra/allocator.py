@@ -1,0 +1,18 @@
+"""Keep the C allocator from fragmenting memory in a process that runs for months."""
+
+import ctypes
+import os
+
+M_ARENA_MAX = -8
+"""The parameter's number in glibc's `malloc.h`."""
+
+
+def use_single_arena() -> None:
+    """Make all threads allocate from one heap, unless `MALLOC_ARENA_MAX` is set. Call before them.
+
+    glibc gives threads up to eight heaps per core, and each grows to its own peak as short-lived
+    threads take turns in it. Python's threads rarely allocate in parallel, so they gain nothing.
+    """
+    libc = ctypes.CDLL(None)
+    if hasattr(libc, "mallopt") and "MALLOC_ARENA_MAX" not in os.environ:
+        libc.mallopt(M_ARENA_MAX, 1)
