@@ -7,8 +7,9 @@ from types import SimpleNamespace
 import pytest
 
 from evictd.app import config_files
-from evictd.app.config_examination import examine_config, find_last_used_file
+from evictd.app.config_examination import examine_config
 from evictd.app.host_discovery import save_config_path
+from evictd.app.last_used_file import find_last_used_file
 from evictd.cli.config_loading import KEEP_LAST_VALID, load_running_config, load_startup_config
 from evictd.core.errors import InputError
 

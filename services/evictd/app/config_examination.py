@@ -11,8 +11,6 @@ from pathlib import Path
 
 from evictd.app import config_files
 from evictd.app.config_files import ConfigText
-from evictd.app.credentials import state_directory_of
-from evictd.app.host_discovery import CONFIG_PATH_FILE, last_config_path
 from evictd.config import ConfigProblem, ConfigurationError, Loaded, load
 from evictd.config.errors import SourceLocation
 from evictd.core.errors import InputError
@@ -88,18 +86,3 @@ def _detect_loss(text: ConfigText) -> RejectedConfig | None:
 
 def _locate(file: Path, text: str) -> ConfigProblem:
     return ConfigProblem(place=SourceLocation(source=str(file)), path=(), text=text)
-
-
-def find_last_used_file() -> Path | None:
-    """Return the file that evictd last started with on this host, or None.
-
-    A file that has become unreadable counts only if its last valid content can stand in for it.
-    """
-    directory = state_directory_of(load(None, variables=os.environ).configuration)
-    if (readable := last_config_path(directory)) is not None:
-        return readable
-    try:
-        file = Path((directory / CONFIG_PATH_FILE).read_text(errors="replace").rstrip("\n"))
-    except OSError:
-        return None
-    return file if config_files.find_saved(file) else None

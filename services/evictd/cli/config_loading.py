@@ -6,12 +6,8 @@ from pathlib import Path
 import click
 
 from evictd.app import config_files
-from evictd.app.config_examination import (
-    AcceptedConfig,
-    RejectedConfig,
-    examine_config,
-    find_last_used_file,
-)
+from evictd.app.config_examination import AcceptedConfig, RejectedConfig, examine_config
+from evictd.app.last_used_file import find_last_used_file
 from evictd.app.reloader import StartupConfig
 from evictd.config import ConfigProblem, ConfigurationError, Loaded, load
 from evictd.config.loader import load_valid_sections

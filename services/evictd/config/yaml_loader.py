@@ -11,11 +11,11 @@ class Loader(yaml.SafeLoader):
 
     def scan_to_next_token(self) -> None:
         while True:
-            super().scan_to_next_token()  # type: ignore[no-untyped-call]
+            super().scan_to_next_token()
             length = 0
-            while self.peek(length) in " \t":  # type: ignore[no-untyped-call]
+            while self.peek(length) in " \t":
                 length += 1
             is_indentation = self.allow_simple_key and not self.flow_level
-            if not length or (is_indentation and self.peek(length) not in LINE_END):  # type: ignore[no-untyped-call]
+            if not length or (is_indentation and self.peek(length) not in LINE_END):
                 return
-            self.forward(length)  # type: ignore[no-untyped-call]
+            self.forward(length)

@@ -5,8 +5,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from evictd.app.config_examination import AcceptedConfig, examine_config, find_last_used_file
+from evictd.app.config_examination import AcceptedConfig, examine_config
 from evictd.app.host_sample import HostSample, sample_host
+from evictd.app.last_used_file import find_last_used_file
 from evictd.app.startup_requirements import find_startup_problems
 from evictd.config import ConfigurationError, Loaded, load, rules_of
 from evictd.core.compiled_config import Rules
