@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from enum import Enum, auto
 from heapq import heappop, heappush
 from itertools import accumulate, pairwise
+from math import inf
 
 from msgspec import Struct, structs
 
@@ -120,43 +121,51 @@ class Peaks:
         elapsed = self.times[-1] - self.times[index]
         return Growth(before=before, usage=self.usage, seconds=elapsed, shape=shape)
 
-    def _steady_rises(self, parts: int, share: float) -> Iterator[Growth]:
-        """Yield the rises, shortest first, in which each of `parts` periods has its `share`.
+    def steady_growth(self, parts: int = 3, share: float = STEADY_SHARE) -> Growth | None:
+        """Return the largest steady growth that is still under way, if there is any.
+
+        A rise is steady if each of its `parts` periods accounts for at least `share` of it.
+        """
+        now, seconds_max = self.times[-1], inf
+        # Largest first, and shortest among equals, so that few need the costlier checks.
+        starts = sorted(self._find_starts(parts, share), key=lambda start: start[1] - self.usage)
+        for start, before in starts:
+            least = (self.usage - before) * share
+            if now - start > seconds_max or not self._rises_in_each_part(start, parts, least):
+                continue
+            growth = Growth(
+                before=before, usage=self.usage, seconds=now - start, shape=Shape.STEADY
+            )
+            *earlier, latest = self._measure_slices(growth)
+            if latest <= PAUSE_RATIO * max(earlier):
+                return growth
+            seconds_max = min(seconds_max, latest)
+        return None
+
+    def _find_starts(self, parts: int, share: float) -> Iterator[tuple[float, float]]:
+        """Yield each time at which a steady rise may have begun, latest first, with its peak.
 
         A rise between two samples may have been a jump, so the others must supply the other shares.
         """
-        now, at = self.times[-1], self.at
-        rises, jump, following = 0, 0.0, self.levels[-1]
+        last = self.levels[-1]
+        rises, jump, following = 0, 0.0, last
         for start, before in zip(self.times[-2::-1], self.levels[-2::-1], strict=True):
             if following > before:
                 rises, jump = rises + 1, max(jump, following - before)
             following = before
-            if rises < parts:
-                continue
             least = (self.usage - before) * share
-            if not 0 < least * (parts - 1) <= self.levels[-1] - before - jump:
-                continue
-            later = self.levels[-1]
-            for part in range(parts - 1, -1, -1):
-                earlier = at(start + (now - start) * part / parts)
-                if later - earlier < least:
-                    break
-                later = earlier
-            else:
-                yield Growth(
-                    before=before, usage=self.usage, seconds=now - start, shape=Shape.STEADY
-                )
+            if rises >= parts and 0 < least * (parts - 1) <= last - before - jump:
+                yield start, before
 
-    def steady_growth(self, parts: int = 3, share: float = STEADY_SHARE) -> Growth | None:
-        """Return the largest steady growth that is still under way, if there is any."""
-        rises = list(self._steady_rises(parts, share))
-        while rises:
-            growth = max(rises, key=lambda rise: rise.amount)
-            *earlier, latest = self._measure_slices(growth)
-            if latest <= PAUSE_RATIO * max(earlier):
-                return growth
-            rises = [rise for rise in rises if rise.seconds <= latest and rise is not growth]
-        return None
+    def _rises_in_each_part(self, start: float, parts: int, least: float) -> bool:
+        """Whether the peak rose by `least` in each of `parts` equal periods since `start`."""
+        now, later = self.times[-1], self.levels[-1]
+        for part in range(parts - 1, -1, -1):
+            earlier = self.at(start + (now - start) * part / parts)
+            if later - earlier < least:
+                return False
+            later = earlier
+        return True
 
     def _measure_slices(self, growth: Growth) -> list[float]:
         """Return the seconds that each tenth of a rise took, except the first, up to now."""
