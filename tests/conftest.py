@@ -1,6 +1,7 @@
 """Global test setup: import path, clean environment, and guards against blocking and real I/O."""
 
 import asyncio
+import gc
 import logging
 import os
 import signal
@@ -13,9 +14,10 @@ from typing import Any
 
 import pytest
 import structlog
-from blockbuster import blockbuster_ctx
+from blockbuster import BlockBuster
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
+from looptime._internal import plugin as looptime_plugin
 
 if (root := str(Path(__file__).parents[1])) not in sys.path:
     sys.path.insert(0, root)
@@ -46,6 +48,9 @@ settings.load_profile("evictd")
 # Hypothesis also draws constants from whichever modules happen to be imported, which varies with
 # the scheduling of the tests. It has no setting to turn that off.
 providers._get_local_constants = lambda: providers._local_constants
+
+# At the default threshold, garbage collection takes a third of the time of collecting the tests.
+gc.set_threshold(50_000)
 
 ORDER_SEED = 1
 """Shuffles the tests in the same way in every run, unless `--randomly-seed` is given."""
@@ -92,6 +97,24 @@ class RealIoGuard:
 GUARD = RealIoGuard()
 
 
+def _cache_looptime_fixture_check() -> None:
+    """Keep looptime from inspecting all of pytest-asyncio at every setup of every fixture."""
+    should_patch, answers = looptime_plugin._should_patch, {}
+
+    def should_patch_cached(
+        fixture: pytest.FixtureDef[Any], request: pytest.FixtureRequest
+    ) -> bool:
+        key = fixture.func.__module__, fixture.argname
+        if key not in answers:
+            answers[key] = should_patch(fixture, request)
+        return answers[key]
+
+    looptime_plugin._should_patch = should_patch_cached
+
+
+_cache_looptime_fixture_check()
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
     """Seed pytest-randomly. An entry in `addopts` would fail wherever the plugin is disabled."""
@@ -109,6 +132,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     items.sort(key=lambda item: (ranks.get(item.path, len(ranks)), -sizes[item.path]))
 
 
+def pytest_collection_finish() -> None:
+    """Exclude the imported modules and the collected tests from later garbage collections."""
+    gc.freeze()
+
+
 @pytest.fixture(scope="session", autouse=True)
 def session_loop() -> Iterator[None]:
     """Provide an event loop for synchronous tests, and close it to avoid a ResourceWarning."""
@@ -119,11 +147,18 @@ def session_loop() -> Iterator[None]:
     loop.close()
 
 
+@pytest.fixture(scope="session")
+def blocking_call_detector() -> BlockBuster:
+    """Build the detector once, since that takes longer than most tests."""
+    return BlockBuster()
+
+
 @pytest.fixture(autouse=True)
-def forbid_blocking_calls() -> Iterator[None]:
+def forbid_blocking_calls(blocking_call_detector: BlockBuster) -> Iterator[None]:
     """Fail the test if it makes a blocking call inside a running event loop."""
-    with blockbuster_ctx():
-        yield
+    blocking_call_detector.activate()
+    yield
+    blocking_call_detector.deactivate()
 
 
 @pytest.fixture(autouse=True)

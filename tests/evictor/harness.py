@@ -5,6 +5,7 @@ The test plays the controller and advances a simulated clock.
 
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
+from functools import lru_cache
 from typing import Any, TypeVar
 from uuid import NAMESPACE_OID, uuid5
 
@@ -55,8 +56,11 @@ CAPACITY = "16Gi"
 M = TypeVar("M")
 
 
+@lru_cache(maxsize=1024)
 def amount(text: str) -> int:
     """Parse a quantity such as `1Gi` into a number."""
+    if text.isdecimal():  # simulated hosts pass a new one for every workload and sample
+        return int(text)
     value = parse_quantity(text).value
     assert value is not None
     return value
@@ -95,6 +99,7 @@ def rules_of(
     )
 
 
+@lru_cache(maxsize=1024)
 def uid_of(name: str) -> str:
     """Derive a deterministic UID from a name."""
     return str(uuid5(NAMESPACE_OID, name))

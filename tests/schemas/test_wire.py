@@ -2,6 +2,7 @@
 
 import json
 import re
+from functools import cache
 from operator import attrgetter
 from pathlib import Path
 
@@ -31,6 +32,15 @@ INVALID = [
 ]
 
 
+@cache
+def build_validator(message: type) -> jsonschema.protocols.Validator:
+    """Return a validator for a message type, after checking that its schema is valid."""
+    schema = export.json_schema(message)
+    validator = jsonschema.validators.validator_for(schema)
+    validator.check_schema(schema)
+    return validator(schema)
+
+
 def payload(example: dict) -> bytes:
     """Return an example's payload bytes. Raw payloads are given as `text`."""
     return (
@@ -48,7 +58,7 @@ def test_example_survives_round_trip(example: dict) -> None:
 @pytest.mark.parametrize("example", VALID)
 def test_example_matches_json_schema(example: dict) -> None:
     kind = topics.parse(example["topic"]).kind
-    jsonschema.validate(example["payload"], export.json_schema(kind.message))
+    build_validator(kind.message).validate(example["payload"])
 
 
 @pytest.mark.parametrize("example", VALID)
@@ -56,7 +66,7 @@ def test_encoded_message_matches_json_schema(example: dict) -> None:
     kind = topics.parse(example["topic"]).kind
     message = msgspec.json.decode(payload(example), type=kind.message)
     written = json.loads(msgspec.json.encode(message))
-    jsonschema.validate(written, export.json_schema(kind.message))
+    build_validator(kind.message).validate(written)
 
 
 @pytest.mark.parametrize("example", INVALID)

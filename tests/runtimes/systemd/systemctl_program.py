@@ -10,9 +10,9 @@ It implements only the commands that evictd uses. Its files are:
 - `calls`: a log with one call per line.
 """
 
+import os
 import sys
 import threading
-import uuid
 from fnmatch import fnmatchcase
 from pathlib import Path
 
@@ -102,7 +102,7 @@ def start(options: list[str], names: list[str]) -> int:
 
 
 def activate(name: str) -> dict[str, str]:
-    invocation_id = uuid.uuid4().hex
+    invocation_id = os.urandom(16).hex()
     link = HERE / "run" / "systemd" / "units" / f"invocation:{name}"
     link.unlink(missing_ok=True)
     link.symlink_to(invocation_id)
@@ -149,7 +149,7 @@ def read(name: str) -> dict[str, str] | None:
 
 def write(name: str, unit: dict[str, str]) -> None:
     path = HERE / "units" / name
-    new = path.with_name(f"{uuid.uuid4().hex}.new")
+    new = path.with_name(f"{os.urandom(16).hex()}.new")
     new.write_text("".join(f"{word}={value}\n" for word, value in unit.items()))
     new.rename(path)
 

@@ -3,16 +3,6 @@
 This table is not generated, so `--update-golden` cannot hide a change in eviction decisions.
 """
 
-import re
-from pathlib import Path
-
-import pytest
-
-from evictd.evictor.decision import Action
-from evictd.simulation.loader import load_scenario
-from evictd.simulation.runner import run_scenario
-
-DIRECTORY = Path(__file__).parent / "scenarios"
 VICTIMS: dict[str, list[str]] = {
     "admission-under-pressure": [],
     "clock-jump": ["web"],
@@ -106,31 +96,3 @@ MUST_ACT_BY_SECONDS = {
     "swap-full-zram": 30.0,
 }
 """Deadlines for the first eviction request, since a thrashing host soon becomes unresponsive."""
-
-
-@pytest.mark.parametrize("name", VICTIMS)
-def test_scenario_evicts_exactly_the_expected_pods(name: str) -> None:
-    entries = run_scenario(load_scenario(DIRECTORY / f"{name}.yaml"))
-    evicted = [
-        item.pod
-        for entry in entries
-        if entry.decision is not None and entry.decision.action == Action.EVICT
-        for item in entry.asked
-    ]
-    assert evicted == VICTIMS[name]
-
-
-@pytest.mark.parametrize("name", MUST_ACT_BY_SECONDS)
-def test_thrashing_triggers_eviction_in_time(name: str) -> None:
-    entries = run_scenario(load_scenario(DIRECTORY / f"{name}.yaml"))
-    first = next(entry.seconds for entry in entries if entry.asked)
-    assert first <= MUST_ACT_BY_SECONDS[name]
-
-
-def test_every_scenario_is_in_the_table() -> None:
-    assert set(VICTIMS) == {file.stem for file in DIRECTORY.glob("*.yaml")}
-
-
-def test_messages_show_amounts_instead_of_expressions() -> None:
-    transcripts = {file.name: file.read_text() for file in DIRECTORY.glob("*.txt")}
-    assert [name for name, text in transcripts.items() if re.search(r"m(in|ax)\(", text)] == []
