@@ -61,6 +61,20 @@ LONG_MODULES = (
     "lab/test_fresh_clone.py",
     "lab/test_smoke.py",
     "lab/test_last_resort.py",
+    "integration/contract/test_forged_messages.py",
+    "integration/scenarios/test_crash_recovery.py",
+    "integration/test_responder_library.py",
+    "evictor/test_last_resort.py",
+    "evictor/test_restore_plans.py",
+    "simulation/test_properties.py",
+    "integration/test_readme.py",
+    "responder/test_step_properties.py",
+    "evictor/test_node_properties.py",
+    "evaluator/test_state_machine.py",
+    "controller/test_invariants.py",
+    "config/test_properties.py",
+    "evictor/test_properties.py",
+    "simulation/test_budgets.py",
 )
 """Start first, in this order, so that no parallel run ends with one worker in a long module."""
 
