@@ -1,8 +1,11 @@
 """The directories of files that each release wrote. Their keys and passwords protect nothing.
 
 `release-0.1.0` is from commit 2e57aeb. Commit dfc5592 was released with the same version number.
+`release-0.2.0` is from commit 20a3597.
 """
 
+import json
+from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -10,8 +13,14 @@ import pytest
 FIXTURES = Path(__file__).parents[1] / "fixtures"
 
 
+def read_recording_time(release: Path) -> datetime:
+    """Return when a release's recording began, which is shortly before it wrote its other files."""
+    header = (release / "recording.jsonl").read_text().partition("\n")[0]
+    return datetime.fromisoformat(json.loads(header)["time"])
+
+
 def for_releases_with(file: str) -> pytest.MarkDecorator:
     """Run a test with each `release` directory that has the file."""
-    directories = sorted(path.parent for path in FIXTURES.glob(f"release-*/{file}"))
+    directories = sorted(path for path in FIXTURES.glob("release-*") if (path / file).exists())
     assert directories, f"no release has {file}"
     return pytest.mark.parametrize("release", directories, ids=lambda path: path.name)

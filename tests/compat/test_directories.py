@@ -1,33 +1,27 @@
-"""The state directory and the fleet directory of release dfc5592 keep working."""
+"""The state directory and the fleet directory of each release keep working."""
 
 import json
 import shutil
 import sqlite3
 from contextlib import closing
-from datetime import datetime
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from tests.compat.conftest import FIXTURES
+from tests.compat.conftest import for_releases_with, read_recording_time
 
 from evictd.app.hold_file import read_holds
 from evictd.cli.commands import evictd
 from evictd.config import load_text
 from evictd.gateway.node_history import load_local_history
 
-RELEASE = FIXTURES / "release-dfc5592"
-WRITTEN = datetime.fromisoformat(
-    json.loads((RELEASE / "recording.jsonl").read_text().partition("\n")[0])["time"]
-)
-
 
 @pytest.fixture
-def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+def state(release: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """The state of a node that evicted `batch` under memory pressure and was then put on hold."""
-    directory = shutil.copytree(RELEASE / "state", tmp_path / "state")
+    directory = shutil.copytree(release / "state", tmp_path / "state")
     with closing(sqlite3.connect(directory / "controller.journal")) as database:
-        database.executescript((RELEASE / "controller.sql").read_text())
+        database.executescript((release / "controller.sql").read_text())
     monkeypatch.setenv("EVICTD_STATEFOLDER", str(directory))
     return directory
 
@@ -38,6 +32,7 @@ def run(*arguments: object) -> str:
     return result.stdout
 
 
+@for_releases_with("state")
 def test_pressure_log_is_reported(state: Path) -> None:
     (episode,) = json.loads(run("report", "--since", "inf", "-o", "json"))["episodes"]
     assert (episode["condition"], episode["interrupted"]) == ("MemoryPressure", False)
@@ -45,9 +40,10 @@ def test_pressure_log_is_reported(state: Path) -> None:
     assert evicted == [["pods/batch"]]
 
 
-def test_gateway_history_opens(state: Path) -> None:
+@for_releases_with("state")
+def test_gateway_history_opens(release: Path, state: Path) -> None:
     history = load_local_history("edge-7", state)
-    series = history.signals.read(WRITTEN.timestamp() + 600, 3600)
+    series = history.signals.read(read_recording_time(release).timestamp() + 600, 3600)
     assert min(filter(None, series.signals["memory.available"])) == 200 << 20
     assert [row.workload for row in history.list_evictions(10)] == ["pods/batch"]
     assert len(history.list_events(100)) == (state / "events.jsonl").read_text().count(
@@ -55,22 +51,26 @@ def test_gateway_history_opens(state: Path) -> None:
     )
 
 
-def test_hold_file_opens(state: Path) -> None:
-    (hold,) = read_holds(state / "hold", WRITTEN)
-    assert (hold.include_hard, (hold.until - WRITTEN).days) == (True, 20)
+@for_releases_with("state/hold")
+def test_hold_file_opens(release: Path, state: Path) -> None:
+    written = read_recording_time(release)
+    (hold,) = read_holds(state / "hold", written)
+    assert (hold.include_hard, (hold.until - written).days) == (True, 20)
 
 
-def test_fleet_keeps_its_logins_when_one_is_added(tmp_path: Path) -> None:
-    fleet = shutil.copytree(RELEASE / "fleet", tmp_path / "fleet")
+@for_releases_with("fleet")
+def test_fleet_keeps_its_logins_when_one_is_added(release: Path, tmp_path: Path) -> None:
+    fleet = shutil.copytree(release / "fleet", tmp_path / "fleet")
     run("fleet", "add-node", fleet, "edge-8")
     logins = json.loads(run("fleet", "list", fleet, "-o", "json"))["items"]
     assert [login["name"] for login in logins] == ["edge-7", "edge-8", "mover", "operator"]
     for name in ("broker/passwd", "broker/acl"):
-        released = (RELEASE / "fleet" / name).read_text().splitlines()
+        released = (release / "fleet" / name).read_text().splitlines()
         assert set(released) < set((fleet / name).read_text().splitlines())
 
 
 @pytest.mark.parametrize("name", ["operator.yaml", "logins/mover.yaml", "nodes/edge-7/evictd.yaml"])
-def test_fleet_configuration_loads(name: str) -> None:
-    configuration = load_text((RELEASE / "fleet" / name).read_text(), name).configuration
+@for_releases_with("fleet")
+def test_fleet_configuration_loads(release: Path, name: str) -> None:
+    configuration = load_text((release / "fleet" / name).read_text(), name).configuration
     assert (configuration.bridge.broker or configuration.broker) == "mqtts://hub.example.com:8883"
