@@ -1,4 +1,4 @@
-"""Upgrade a Compose installation of the previous release, as the changelog describes.
+"""Upgrade a Compose installation of the two latest releases, as the changelog describes.
 
 The checkout needs its Git history, and only committed changes are tested.
 """
@@ -25,16 +25,17 @@ from tests.lab.conftest import (  # noqa: F401  # for the fixture
 
 pytestmark = pytest.mark.timeout(1800)
 
-RELEASE = "dfc5592"
+RELEASES = {"20a3597": {"lastResort": "none"}, "dfc5592": {}}
+"""The settings that keep each release away from the test host's own processes."""
 RELEASED_IMAGE = "evictd:released"
 COMMENT = "# written by the operator"
 LEAK = "import time; held = b'x' * (250 << 20); time.sleep(600)"
 
 
-def install_release(current, checkout):
+def install_release(current, checkout, commit):
     """Check out the release, and give the engine its image."""
     subprocess.run(["git", "clone", "-q", ROOT, checkout], check=True)
-    subprocess.run(["git", "-C", checkout, "reset", "-q", "--hard", RELEASE], check=True)
+    subprocess.run(["git", "-C", checkout, "reset", "-q", "--hard", commit], check=True)
     variables, archive = {"EVICTD_IMAGE": RELEASED_IMAGE}, checkout.with_suffix(".tar")
     with run_builder() as builder:
         files = (*FULL, "tests/lab/engine/compose.build.yml")
@@ -46,34 +47,44 @@ def install_release(current, checkout):
     return replace(current, checkout=checkout, variables=current.variables | variables)
 
 
-def enable_evictions(stack):
+def enable_evictions(stack, **settings):
     run_cli(stack, "init", "deploy/evictd.yaml", "--force")
     file = stack.checkout / "deploy/evictd.yaml"
-    settings = yaml.safe_load(file.read_text()) | {
+    document = yaml.safe_load(file.read_text()) | {
         "mode": "act",
+        **settings,
         "evictionHard": {"memory.available": "50Mi"},
         "sources": {"intervalSeconds": 2, "memory": {"cgroup": f"/{stack.engine.cgroup}"}},
         "workloads": {"db": {"protect": True}, "batch": {"priority": -100}},
     }
-    file.write_text(f"{COMMENT}\n{yaml.safe_dump(settings)}")
+    file.write_text(f"{COMMENT}\n{yaml.safe_dump(document)}")
     stack.compose("restart")
     stack.wait_until_healthy()
 
 
-def test_upgrade_keeps_settings_and_records_and_survives_a_typo(docker_engine, tmp_path):  # noqa: F811
+@pytest.fixture(autouse=True)
+def remove_workloads(docker_engine):  # noqa: F811
+    yield
+    if ids := docker_engine.docker("ps", "-aq", "--filter=label=test-workload").split():
+        docker_engine.docker("rm", "--force", *ids)
+
+
+@pytest.mark.parametrize("commit", RELEASES)
+def test_upgrade_keeps_settings_and_records_and_survives_a_typo(docker_engine, tmp_path, commit):  # noqa: F811
     built = build_stack(docker_engine)
-    released = install_release(built, tmp_path / "checkout")
+    released = install_release(built, tmp_path / "checkout", commit)
     current = replace(built, checkout=released.checkout)
     tracked, local = (current.checkout / f"deploy/evictd{part}.yaml" for part in ("", ".local"))
     for name in ("db", "batch"):
         start_workload(released, name)
     with released.up():
-        enable_evictions(released)
+        enable_evictions(released, **RELEASES[commit])
         wait_until_observed(released, "batch")
         run_cli(released, "request", "batch", "--wait")
 
         subprocess.run(["git", "-C", current.checkout, "pull", "-q", "--ff-only"], check=True)
-        tracked.write_text(tracked.read_text() + "lastResort: none\n")
+        if "lastResort" not in RELEASES[commit]:
+            tracked.write_text(tracked.read_text() + "lastResort: none\n")
         current.compose("up", "-d", "--no-build")
         current.wait_until_healthy()
         assert "batch" in run_cli(current, "history")
