@@ -2,6 +2,7 @@
 
 import errno
 import os
+import shutil
 from types import SimpleNamespace
 
 import pytest
@@ -12,6 +13,7 @@ from evictd.app.host_discovery import save_config_path
 from evictd.app.last_used_file import find_last_used_file
 from evictd.cli.config_loading import KEEP_LAST_VALID, load_running_config, load_startup_config
 from evictd.core.errors import InputError
+from evictd.infra import files
 
 BLANKS = [b"", b" \n\t\n", b"# mode: act\n", b"---\n", b"\xef\xbb\xbf"]
 DAMAGED = [b"\0" * 512, b"mode: act\n\0\0", b"\xff\xfe", None]
@@ -93,14 +95,24 @@ def test_only_the_default_file_may_be_missing_without_saved_settings(host):
 
 @pytest.mark.parametrize("number", [errno.ENOSPC, errno.EROFS])
 def test_failed_save_keeps_the_same_settings_but_no_older_ones(host, monkeypatch, number):
-    def fail(*_, **__):
-        raise OSError(number, os.strerror(number))
+    write, runtime_directory = files.write_atomically, host.state / "run"
+
+    def fail_in_state_directory(path, *arguments, **options):
+        if path.parent == host.state:
+            raise OSError(number, os.strerror(number))
+        write(path, *arguments, **options)
+
+    def save_and_reboot():
+        save(host, host.local)
+        assert config_files.find_saved(host.local).text == host.local.read_text()
+        shutil.rmtree(runtime_directory)
 
     save(host, host.local)
-    monkeypatch.setattr(config_files, "write_atomically", fail)
+    monkeypatch.setenv("RUNTIME_DIRECTORY", str(runtime_directory))
+    monkeypatch.setattr(files, "write_atomically", fail_in_state_directory)
     os.utime(host.local, (1, 1))
-    save(host, host.local)
+    save_and_reboot()
     assert config_files.find_saved(host.local).text == "mode: act\n"
     host.local.write_text("mode: observe\n")
-    save(host, host.local)
+    save_and_reboot()
     assert config_files.find_saved(host.local) is None

@@ -1,5 +1,6 @@
 """The local configuration file, the copy of a private one, and the last valid content."""
 
+import errno
 import os
 from pathlib import Path
 from types import SimpleNamespace
@@ -67,6 +68,19 @@ def test_reload_prefers_the_copy_that_the_requester_validated(files):
     version = config_files.read_version(files.copy)
     assert config_files.read_config_again(files.default, version).text == "mode: observe\n"
     assert config_files.read_config_again(files.default, "1-1").text == "mode: act\n"
+
+
+def test_full_disk_blocks_only_the_reload_of_a_private_file(files, monkeypatch):
+    def refuse(*_):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr(config_files, "write_atomically", refuse)
+    assert config_files.update_copy(files.default).endswith("the disk is full")
+    version = config_files.read_version(files.default)
+    assert config_files.read_config_again(files.default, version).text == "mode: act\n"
+    files.private.add(files.local.parent)
+    with pytest.raises(InputError, match=r"the copy of .* is outdated"):
+        config_files.read_config_again(files.default, version)
 
 
 def test_pipe_is_not_read_twice(tmp_path):

@@ -20,7 +20,7 @@ from evictd.core.compiled_config import LastResort
 from evictd.core.effects import ControllerEffect
 from evictd.core.errors import HostError
 from evictd.core.signals.filesystems import filesystem_paths
-from evictd.infra import logs
+from evictd.infra import logs, storage
 from evictd.infra.allocator import use_single_arena
 from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import in_thread
@@ -228,13 +228,12 @@ def ensure_state_directory(configuration: Configuration) -> Path:
 
 
 def ensure_directory(directory: Path) -> Path:
-    """Create a directory with mode 0711 if it is missing. Raises `HostError`.
+    """Create a directory if it is missing. Raises `HostError`.
 
-    Other users may traverse it, because a Mosquitto started by root switches to its own user. The
-    files inside are accessible only to their owners.
+    If its disk is full or read-only, the first successful write creates it instead.
     """
     try:
-        directory.mkdir(mode=0o711, parents=True, exist_ok=True)
+        storage.make_directory(directory)
     except OSError as error:
         raise HostError(f"cannot create directory {directory}: {error.strerror}") from error
     return directory

@@ -21,6 +21,7 @@ from evictd.config import ConfigurationError, Loaded, load
 from evictd.config.loader import load_valid_sections
 from evictd.config.parser import is_blank, read_file
 from evictd.core.errors import HostError, InputError
+from evictd.infra import storage
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.files import write_atomically
 from evictd_schemas.configuration import Configuration
@@ -128,6 +129,11 @@ def read_config_again(file: Path, validated_version: str) -> ConfigText:
     copy = _find_copy(file)
     if copy is not None and validated_version and read_version(copy) == validated_version:
         return _read(file, copy)
+    if copy is not None and validated_version and any(map(_is_hidden, list_alternatives(file))):
+        raise InputError(
+            f"the copy of {file} is outdated, and its directory is private; make room on the "
+            "engine's disk, or make the file and its directory world-readable"
+        )
     with suppress(OSError):
         if file.exists() and not file.is_file():
             raise InputError(f"{file} is not a regular file, so it can be read only once")
@@ -151,16 +157,23 @@ def _is_hidden(file: Path) -> bool:
     return os.path.lexists(file.parent) and not os.access(file.parent, os.X_OK)
 
 
-def update_copy(file: Path) -> None:
-    """Replace the copy of a file, if it has one. Raises `HostError`."""
+def update_copy(file: Path) -> str:
+    """Replace the copy of a file, if it has one. Raises `HostError`.
+
+    Returns a warning if the disk refuses the copy, which only a private file needs.
+    """
     if (copy := _find_copy(file)) is None:
-        return
+        return ""
     try:
         modified = file.stat().st_mtime
         write_atomically(copy, file.read_bytes(), COPY_MODE)
         os.utime(copy, (modified, modified))
     except OSError as error:
-        raise HostError(f"cannot copy {file} to {copy}: {error.strerror}") from error
+        problem = f"cannot copy {file} to {copy}: {storage.explain_error(copy, error)}"
+        if not storage.is_disk_error(error):
+            raise HostError(problem) from error
+        return problem
+    return ""
 
 
 def save_last_valid(directory: Path, worker: str, config: ConfigText) -> None:
@@ -168,17 +181,16 @@ def save_last_valid(directory: Path, worker: str, config: ConfigText) -> None:
     if config.is_blank:
         return
     path = directory / f"{worker}{LAST_VALID_SUFFIX}"
-    config, previous = structs.replace(config, file=config.absolute_file), _read_saved(path)
-    if previous == config:
-        return
+    config = structs.replace(config, file=config.absolute_file)
     try:
         # The power failure that empties the file must not empty this copy too.
-        write_atomically(path, msgspec.json.encode(config), durable=True)
+        storage.save(path, msgspec.json.encode(config), durable=True)
     except OSError as error:
         log.warning("failed to save the configuration", path=str(path), problem=error.strerror)
-        if previous is None or (previous.file, previous.text) != (config.file, config.text):
-            with suppress(OSError):
-                path.unlink()  # An older one could evict what this one protects.
+    on_disk = _read_saved(path)
+    if on_disk is not None and (on_disk.file, on_disk.text) != (config.file, config.text):
+        with suppress(OSError):
+            path.unlink()  # After a reboot, it could evict what this one protects.
 
 
 def find_last_valid(invalid: ConfigText, error: ConfigurationError) -> ConfigText | None:
@@ -197,7 +209,7 @@ def find_saved(file: Path, configuration: Configuration | None = None) -> Config
     """
     with suppress(InputError, OSError, ValueError):
         located = configuration or load(None, variables=os.environ).configuration
-        paths = state_directory_of(located).glob(f"*{LAST_VALID_SUFFIX}")
+        paths = storage.locate_all(state_directory_of(located), f"*{LAST_VALID_SUFFIX}")
         saved = _read_saved(max(paths, key=os.path.getmtime))
         if saved and Path(saved.file) in map(Path.absolute, list_alternatives(file)):
             return saved

@@ -12,7 +12,7 @@ import msgspec
 
 from evictd.core.errors import HostError
 from evictd.core.holds import is_hold_active, parse_hold_file
-from evictd.infra import files
+from evictd.infra import files, storage
 from evictd.responder.builtin.hold_file import FILE_BYTES_MAX, HOLD_FILE_NAME
 from evictd_schemas import OperatorCommand
 from evictd_schemas.topics import Role
@@ -42,7 +42,8 @@ def read_holds(path: Path, now: datetime) -> tuple[OperatorCommand, ...]:
     except FileNotFoundError:
         return ()
     except OSError as error:
-        raise HostError(f"cannot read {path}: {error.strerror}; try again with sudo") from error
+        remedy = "; try again with sudo" if isinstance(error, PermissionError) else ""
+        raise HostError(f"cannot read {path}: {error.strerror}{remedy}") from error
     return tuple(hold for hold in parse_hold_file(text, modified) if is_hold_active(hold, now))
 
 
@@ -90,4 +91,4 @@ def _write(path: Path, holds: tuple[OperatorCommand, ...]) -> None:
             return
         files.write_atomically(path, msgspec.json.encode(holds), FILE_MODE, durable=True)
     except OSError as error:
-        raise HostError(f"cannot write {path}: {error.strerror}; try again with sudo") from error
+        raise HostError(storage.describe_failure(path, error)) from error

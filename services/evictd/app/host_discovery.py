@@ -12,7 +12,10 @@ from hashlib import blake2b
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from evictd.core.errors import HostError, InputError
+import structlog
+
+from evictd.core.errors import InputError
+from evictd.infra import storage
 from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes.cgroup import mounts
 from evictd_schemas.configuration import Configuration
@@ -31,6 +34,7 @@ USER_RUNTIME_ROOT = Path("/run/user")
 """Contains each user's runtime directory. Root can also use the engine sockets there."""
 
 CONFIG_PATH_FILE = "configuration-file"
+CONFIG_PATH_MODE = 0o644
 CONTAINER_ID = re.compile(r"[0-9a-f]{12}([0-9a-f]{52})?")
 """Matches a container's default host name, which changes whenever it is recreated."""
 SHARED_IDENTITY = Path("/run/node/machine-id")
@@ -38,6 +42,8 @@ SHARED_IDENTITY = Path("/run/node/machine-id")
 no persistent machine ID.
 """
 MACHINE_ID_PATHS = (Path("/etc/machine-id"), Path("/var/lib/dbus/machine-id"), SHARED_IDENTITY)
+
+log = structlog.get_logger(__name__)
 
 
 def address_from_environment(environment: Mapping[str, str]) -> str | None:
@@ -76,21 +82,25 @@ def _alternative_sockets(environment: Mapping[str, str]) -> Iterator[str]:
 
 
 def save_config_path(directory: Path, file: Path | None) -> None:
-    """Save the configuration file's path, or clear it if `file` is None. Raises `HostError`."""
+    """Save the configuration file's path, or clear it if `file` is None. A failure is logged."""
     record = directory / CONFIG_PATH_FILE
     try:
-        if file is None:
-            record.unlink(missing_ok=True)
-        else:
-            record.write_text(f"{file.absolute()}\n")
+        if file is not None:
+            storage.save(record, os.fsencode(file.absolute()) + b"\n", CONFIG_PATH_MODE)
+        elif storage.locate(record).exists():
+            storage.save(record, b"", CONFIG_PATH_MODE)
     except OSError as error:
-        raise HostError(f"cannot write {record}: {error.strerror}") from error
+        log.warning(
+            "failed to save the configuration file's path; commands may need --config",
+            problem=storage.describe_failure(record, error),
+        )
 
 
 def last_config_path(directory: Path) -> Path | None:
     """Return the configuration file of the last run; None if unknown, missing or unreadable."""
     try:
-        file = Path((directory / CONFIG_PATH_FILE).read_text(errors="replace").rstrip("\n"))
+        record = storage.locate(directory / CONFIG_PATH_FILE)
+        file = Path(record.read_text(errors="replace").rstrip("\n"))
         return file if file.is_file() and os.access(file, os.R_OK) else None
     except OSError:
         return None

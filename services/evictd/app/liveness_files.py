@@ -4,17 +4,9 @@ import fcntl
 import os
 from pathlib import Path
 
-SYSTEM_RUNTIME_DIRECTORY = Path("/run/evictd")
+from evictd.infra.runtime_directory import runtime_directory
 
-
-def runtime_directory() -> Path:
-    """Return `$RUNTIME_DIRECTORY` (set by systemd and the image), or this user's default."""
-    if configured := os.environ.get("RUNTIME_DIRECTORY"):
-        return Path(configured.split(":")[0])  # systemd passes a colon-separated list
-    if os.geteuid() == 0:
-        return SYSTEM_RUNTIME_DIRECTORY
-    user = os.environ.get("XDG_RUNTIME_DIR")
-    return Path(user) / "evictd" if user else Path.home() / ".local" / "state" / "evictd" / "run"
+__all__ = ["has_exited", "liveness_files", "runtime_directory"]
 
 
 def liveness_files(worker: str = "*") -> list[Path]:

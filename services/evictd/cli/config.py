@@ -19,14 +19,14 @@ from evictd.app.host_sample import HostSample, sample_host
 from evictd.app.startup_requirements import find_startup_problems
 from evictd.cli.config_loading import find_active_file, load_config, print_warnings
 from evictd.cli.options import config_option
-from evictd.cli.output import output_option
+from evictd.cli.output import output_option, print_notice
 from evictd.cli.rank import print_opt_in_block
 from evictd.config import ConfigurationError, Loaded, rules_of
 from evictd.config.validation.settings import locate_problem
 from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.errors import HostError
-from evictd.infra import files
+from evictd.infra import files, storage
 from evictd.infra.broker.acl import access_list, external_login_problem
 from evictd.views.config import host_warnings, list_settings, threshold_rows
 from evictd.views.formatting import EMPTY_CELL, STRUCTURED, Output, format_document, format_table
@@ -232,13 +232,16 @@ def node_name_command(file: Path | None, target: Path | None) -> None:
         return
     identity = target.with_name(SHARED_IDENTITY.name)
     try:
-        files.write_atomically(target, f"{name}\n".encode(), SHARED_FILE_MODE, durable=True)
+        storage.write_if_changed(target, f"{name}\n".encode(), SHARED_FILE_MODE, durable=True)
         if not identity.exists():
             files.write_atomically(
                 identity, f"{uuid4().hex}\n".encode(), SHARED_FILE_MODE, durable=True
             )
     except OSError as error:
-        raise HostError(f"{error.filename}: cannot be written: {error.strerror}") from error
+        problem = storage.describe_failure(target, error)
+        if not (storage.is_disk_error(error) and target.exists()):
+            raise HostError(problem) from error
+        print_notice(f"warning: keeping the previous node name: {problem}")
 
 
 @click.group("schema")

@@ -9,7 +9,7 @@ from evictd.app.host_discovery import local_node_name
 from evictd.app.startup_requirements import find_startup_problems
 from evictd.cli.config_loading import find_active_file, load_config_quietly, print_warnings
 from evictd.cli.connection import BusOptions, bus_options, run_async
-from evictd.cli.output import output_option, print_result
+from evictd.cli.output import output_option, print_notice, print_result
 from evictd.core.errors import InputError
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import CENTRAL_NODE
@@ -40,7 +40,8 @@ def reload_command(bus: BusOptions, output: str) -> None:
         except InputError as error:
             raise InputError(f"{error}\nthe running configuration is unchanged") from error
         print_warnings((*loaded.warnings, *find_startup_problems(loaded)))
-        config_files.update_copy(file)
+        if warning := config_files.update_copy(file):
+            print_notice(f"warning: {warning}")
         configuration, version = loaded.configuration, text.version
     if configuration.node == CENTRAL_NODE:
         raise InputError("a node's configuration is reloaded on that node, not through the fleet")

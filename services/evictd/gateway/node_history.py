@@ -20,6 +20,7 @@ from evictd.gateway.models import FinishedEviction, NodeEvent, ResponderResult
 from evictd.gateway.signal_history import SignalHistory
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.journal.store import read_history
+from evictd.infra.storage import locate
 from evictd.views import history
 from evictd.views.evictions import end_time
 from evictd_schemas import Event, Eviction, Relief, topics
@@ -142,9 +143,9 @@ def load_local_history(node: str, state_directory: Path) -> NodeHistory:
     """Read the gateway's and the controller's records, skipping unreadable files. Blocking."""
     loaded = NodeHistory(node, LOCAL_ITEMS_MAX)
     with _skip_if_unreadable("signal history"):
-        loaded.signals = SignalHistory.decode((state_directory / SIGNALS_FILE).read_bytes())
+        loaded.signals = SignalHistory.decode(locate(state_directory / SIGNALS_FILE).read_bytes())
     with _skip_if_unreadable("reliefs of past evictions"):
-        content = (state_directory / RELIEFS_FILE).read_bytes()
+        content = locate(state_directory / RELIEFS_FILE).read_bytes()
         loaded.add_reliefs(msgspec.json.decode(content, type=list[Relief]))
     journal = history.find_journal(state_directory, topics.Role.CONTROLLER)
     try:

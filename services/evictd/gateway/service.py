@@ -36,8 +36,8 @@ from evictd.gateway.static_files import load_static_routes
 from evictd.gateway.stream import Stream
 from evictd.gateway.usage_api import UsageApi
 from evictd.gateway.web_app import build_app
+from evictd.infra import storage
 from evictd.infra.concurrency import in_thread
-from evictd.infra.files import write_atomically
 from evictd.infra.logs import is_startup_quiet
 from evictd.infra.worker.context import WorkerContext
 from evictd.views.gateway_health import SERVE_RETRY_SECONDS_MAX
@@ -161,7 +161,7 @@ class Gateway:
             files[RELIEFS_FILE] = reliefs
         try:
             for name, content in files.items():
-                await in_thread(partial(write_atomically, self._directory / name, content))
+                await in_thread(partial(storage.save, self._directory / name, content))
             self._saved_reliefs = reliefs
         except (OSError, HostError) as error:
             log.warning("failed to save the dashboard's history", problem=str(error))

@@ -20,8 +20,8 @@ from aiohttp import web
 from evictd.core.bounded import drop_oldest
 from evictd.core.errors import HostError
 from evictd.gateway.routing import ApiError
+from evictd.infra import storage
 from evictd.infra.concurrency import DECODE_ERRORS, in_thread
-from evictd.infra.files import write_atomically
 
 SESSIONS_FILE = "gateway-sessions.json"
 SESSION_SECONDS = 30 * 86_400
@@ -76,14 +76,14 @@ class Sessions:
         async with self._saving:
             content = msgspec.json.encode(self._expiry_times)
             try:
-                await in_thread(partial(write_atomically, self._file, content))
+                await in_thread(partial(storage.save, self._file, content))
             except (OSError, HostError) as error:
                 log.warning("failed to save the dashboard's sessions", problem=str(error))
 
 
 def _read_expiry_times(file: Path) -> dict[str, float]:
     try:
-        return msgspec.json.decode(file.read_bytes(), type=dict[str, float])
+        return msgspec.json.decode(storage.locate(file).read_bytes(), type=dict[str, float])
     except FileNotFoundError:
         pass
     except (OSError, ValueError, *DECODE_ERRORS) as error:

@@ -18,6 +18,7 @@ from evictd.gateway.models import Usage, UsageQuery, WorkloadUsage
 from evictd.gateway.routing import NODE_PATH, Call, Route, field_errors
 from evictd.gateway.usage_recorder import WORKLOADS_MAX
 from evictd.gateway.usage_steps import SteppedHistory, build_grid, list_end_times, read_peaks
+from evictd.infra import storage
 from evictd.infra.concurrency import in_thread
 from evictd.operations.name_lookup import (
     find_one,
@@ -66,10 +67,11 @@ class _SavedHistory:
             log.warning("failed to read the evictor's usage history", problem=str(error))
 
     def _load_if_changed(self) -> None:
-        status = self._file.stat()
+        file = storage.locate(self._file)
+        status = file.stat()
         if (version := (status.st_ino, status.st_ctime_ns)) != self._version:
             self._version = version
-            histories = usage_history.decode(self._file.read_bytes())
+            histories = usage_history.decode(file.read_bytes())
             self._history = histories.get(MEMORY_AVAILABLE, UsageHistory())
 
 

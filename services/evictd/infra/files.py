@@ -29,6 +29,7 @@ STAT_FIELD_COUNT = 20
 """Number of fields in `/proc/PID/stat` from the state up to and including the start time."""
 
 QUARANTINE_MARKER = ".damaged-"
+TEMPORARY_SUFFIX = ".new"
 
 UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -134,16 +135,21 @@ def write_atomically(
     With `durable`, the new content also survives a power failure. That waits for the disk, so it
     must not be used on the way to a stop. `mode` applies regardless of the umask. Raises `OSError`.
     """
-    temporary = path.with_name(f"{path.name}.new")
+    temporary = path.with_name(f"{path.name}{TEMPORARY_SUFFIX}")
     temporary.unlink(missing_ok=True)
-    flags = os.O_CREAT | os.O_EXCL | os.O_WRONLY
-    with os.fdopen(os.open(temporary, flags, mode), "wb") as file:
-        os.fchmod(file.fileno(), mode)
-        file.write(content)
-        if durable:
-            file.flush()
-            os.fsync(file.fileno())
-    temporary.replace(path)
+    descriptor = os.open(temporary, os.O_CREAT | os.O_EXCL | os.O_WRONLY, mode)
+    try:
+        with os.fdopen(descriptor, "wb") as file:
+            os.fchmod(descriptor, mode)
+            file.write(content)
+            if durable:
+                file.flush()
+                os.fsync(descriptor)
+        temporary.replace(path)
+    except OSError:
+        with suppress(OSError):
+            temporary.unlink()  # It would occupy the last space on a full disk.
+        raise
     if durable:
         sync_directory(path.parent)
 

@@ -8,8 +8,8 @@ import anyio
 import structlog
 
 from evictd.core.errors import HostError
+from evictd.infra import storage
 from evictd.infra.concurrency import RunBlocking
-from evictd.infra.files import write_atomically
 
 T = TypeVar("T")
 
@@ -64,7 +64,7 @@ class SnapshotFile(Generic[T]):
             return None
 
     def _read(self) -> T:
-        with self._path.open("rb") as file:
+        with storage.locate(self._path).open("rb") as file:
             content = file.read(FILE_BYTES_MAX)
         self._size = len(content)
         return self._decode(content)
@@ -80,4 +80,4 @@ class SnapshotFile(Generic[T]):
     def _write(self, data: T) -> None:
         content = self._encode(data)
         self._size = len(content)
-        write_atomically(self._path, content)
+        storage.save(self._path, content)

@@ -13,7 +13,7 @@ import anyio
 import structlog
 
 from evictd.core.errors import HostError
-from evictd.infra import files
+from evictd.infra import storage
 from evictd.infra.concurrency import DECODE_ERRORS, RunBlocking
 from evictd.infra.files import quarantine
 
@@ -63,12 +63,13 @@ class StateFile:
     def _read(self, decode: Callable[[bytes], T | None]) -> T | None:
         if self._path is None:
             return None
+        path = storage.locate(self._path)
         try:
-            with self._path.open("rb") as file:
+            with path.open("rb") as file:
                 return decode(file.read(FILE_BYTES_MAX))
         except (ValueError, *DECODE_ERRORS) as error:
             with suppress(OSError):
-                quarantine(self._path, error)
+                quarantine(path, error)
             return None
         except OSError:
             return None
@@ -78,7 +79,7 @@ class StateFile:
         if self._path is None:
             return ""
         try:
-            files.write_atomically(self._path, encode())
+            storage.save(self._path, encode())
         except OSError as error:
             return error.strerror or str(error)
         return ""

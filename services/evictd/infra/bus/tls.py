@@ -1,7 +1,11 @@
 """Load the TLS settings of a broker connection, and explain why a connection failed. Blocking."""
 
+import os
 import socket
 import ssl
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 
@@ -71,9 +75,8 @@ def create_context(settings: Tls, section: str = "brokerTls") -> ssl.SSLContext:
         raise InputError(f"{section}.key is not a private key in PEM format")
     try:
         if is_pem(settings.certificate) or is_pem(settings.key):
-            with NamedTemporaryFile(buffering=0) as chain:  # The ssl module loads only files.
-                chain.write(certificate + b"\n" + key)
-                context.load_cert_chain(chain.name)
+            with _open_as_file(certificate + b"\n" + key) as chain:
+                context.load_cert_chain(chain)
         else:
             context.load_cert_chain(settings.certificate, settings.key)
     except OSError as error:
@@ -81,6 +84,19 @@ def create_context(settings: Tls, section: str = "brokerTls") -> ssl.SSLContext:
             f"{section}.key cannot be used with {section}.certificate: {error}"
         ) from error
     return context
+
+
+@contextmanager
+def _open_as_file(content: bytes) -> Iterator[str]:
+    """Yield a path with this content, for the ssl module. On Linux it needs no disk space."""
+    if sys.platform == "linux":
+        with os.fdopen(os.memfd_create("evictd-tls"), "wb", buffering=0) as memory:
+            memory.write(content)
+            yield f"/proc/self/fd/{memory.fileno()}"
+    else:
+        with NamedTemporaryFile(buffering=0) as file:
+            file.write(content)
+            yield file.name
 
 
 def _trust(certificates: bytes, setting: str) -> ssl.SSLContext:

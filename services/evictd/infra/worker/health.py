@@ -11,12 +11,15 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any, BinaryIO, Protocol, runtime_checkable
 
+from evictd.core.errors import HostError
+from evictd.infra import storage
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.clock import Clock
-from evictd.infra.concurrency import seconds_until_tick
+from evictd.infra.concurrency import in_thread, seconds_until_tick
 from evictd.infra.journal.sqlite import SqliteJournal
 from evictd.infra.reload_requests import Reloader, describe_file_error
 from evictd.infra.worker.inbox import Inbox
@@ -32,6 +35,7 @@ LAG_WINDOW_HEARTBEATS = 30
 """The reported event loop lag is the maximum over this many heartbeats."""
 WRITE_FAILURE = "cannot write liveness files"
 
+FLUSH_SECONDS = 10.0
 JOURNAL_LAG_WARNING_SECONDS = 1.0
 """Journal writes that are pending for longer than this are reported in the worker status."""
 WORKER_PROBLEMS_MAX = 5
@@ -150,6 +154,22 @@ class Liveness:
         self._locks[name] = lock
 
 
+class UnsavedFiles:
+    """Moves the files that the state directory's disk refused into place once it accepts them."""
+
+    def __init__(self, state_directory: Path) -> None:
+        self._state_directory = state_directory
+        self.problem = ""
+        """Names the files that are still waiting, and the reason; empty if there are none."""
+
+    async def run(self) -> None:
+        """Retry until cancelled."""
+        while True:
+            with suppress(HostError):  # No thread is available.
+                self.problem = await in_thread(partial(storage.flush, self._state_directory))
+            await asyncio.sleep(seconds_until_tick(FLUSH_SECONDS))
+
+
 class SystemdNotifier:
     """Sends sd_notify(3) messages without blocking. Does nothing if `NOTIFY_SOCKET` is unset."""
 
@@ -213,6 +233,7 @@ class Health:
     """Collects the problems and statistics of a process for its worker status message."""
 
     liveness: Liveness
+    unsaved_files: UnsavedFiles
     journals: Mapping[Role, SqliteJournal[Any, Any]]
     inboxes: Mapping[str, Inbox[Any]]
     workers: Mapping[Role, object]
@@ -223,10 +244,14 @@ class Health:
     def problems(self) -> str:
         """Describe all current problems in one line, which is empty if the process is healthy."""
         problems = [
-            f"the {role}'s journal is behind: {journal.problem or 'the disk is slow'}"
+            f"cannot store the {role}'s journal: {journal.problem}"
+            if journal.problem
+            else f"the {role}'s journal is behind: the disk is slow"
             for role, journal in self.journals.items()
-            if journal.behind_seconds > JOURNAL_LAG_WARNING_SECONDS
+            if journal.problem or journal.behind_seconds > JOURNAL_LAG_WARNING_SECONDS
         ]
+        if self.unsaved_files.problem:
+            problems.append(self.unsaved_files.problem)
         problems += [
             f"the {role}'s journal was damaged: {journal.damage}"
             for role, journal in self.journals.items()

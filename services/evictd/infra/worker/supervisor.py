@@ -36,7 +36,13 @@ from evictd.infra.reload_requests import Reloader, ReloadRequests
 from evictd.infra.revision_counter import Epoch, first_epoch
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.decoder import MessageDecoder
-from evictd.infra.worker.health import Health, Liveness, SystemdNotifier, report_nothing
+from evictd.infra.worker.health import (
+    Health,
+    Liveness,
+    SystemdNotifier,
+    UnsavedFiles,
+    report_nothing,
+)
 from evictd.infra.worker.inbox import Inbox
 from evictd.infra.worker.node_ownership import NodeOwnership
 from evictd_schemas import GatewayStatus, topics
@@ -230,6 +236,7 @@ class _Supervisor:
         self._workers = {spec.role: spec.build(self._build_context(spec)) for spec in specs}
         self._health = Health(
             liveness=self._liveness,
+            unsaved_files=UnsavedFiles(process.state_directory),
             journals=journals,
             inboxes=self._inboxes,
             workers=self._workers,
@@ -249,6 +256,7 @@ class _Supervisor:
             async with anyio.create_task_group() as background:
                 background.start_soon(self._await_stop, stopping)
                 background.start_soon(self._send_heartbeats)
+                background.start_soon(self._health.unsaved_files.run)
                 for spec in self._specs:
                     for recorder in self._process.extensions.build_recorders(self._process, spec):
                         self._router.attach(recorder)
