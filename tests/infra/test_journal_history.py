@@ -77,10 +77,10 @@ async def test_history_survives_row_coalescing_on_a_full_disk(
     full.set()
     write = journal_store.Store.write
 
-    def refuse(store: journal_store.Store, *values: Any) -> None:
+    def refuse(store: journal_store.Store, *values: Any, **options: Any) -> None:
         if full.is_set():
             raise sqlite3.OperationalError("database or disk is full")
-        write(store, *values)
+        write(store, *values, **options)
 
     monkeypatch.setattr(journal_store.Store, "write", refuse)
     async with open_journal(tmp_path) as journal:

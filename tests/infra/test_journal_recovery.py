@@ -58,7 +58,7 @@ def restart(path: Path) -> tuple[set[str], str]:
             keys = {row.key for row in await journal.rows()}
             await journal.records()
             await journal.commit([Row(key="new", state=3, effects=())])
-            await until(lambda: journal.behind_seconds == 0)
+            await until(lambda: journal.behind_seconds == 0 or journal.problem)
             return keys, journal.damage
 
     return asyncio.run(run())

@@ -2,9 +2,11 @@
 
 import asyncio
 import json
+import sqlite3
 import subprocess
 import sys
 import threading
+from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -16,7 +18,7 @@ from tests.waiting import until
 from evictd.core.effects import Emit, Publish, Stop, emit
 from evictd.core.errors import HostError
 from evictd.infra.bus.retained_loss_detection import Revision
-from evictd.infra.journal import sqlite
+from evictd.infra.journal import sqlite, store
 from evictd.infra.journal.interface import Row
 from evictd.infra.journal.sqlite import SqliteJournal
 from evictd_schemas import Eviction, PodReference, topics
@@ -128,6 +130,53 @@ async def test_writes_to_a_full_disk_are_retried_without_loss(
         await until(lambda: journal.behind_seconds == 0)
         assert journal.problem == ""
         assert len(await journal.rows()) == 51
+
+
+async def test_keys_that_never_reach_a_full_disk_do_not_accumulate(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name in ("RETRY_SECONDS", "DELIVERED_SECONDS", "MAINTENANCE_SECONDS"):
+        monkeypatch.setattr(sqlite, name, 0.01)
+    async with open_journal(tmp_path) as journal:
+        await journal.commit([make_row(1)])
+        await until(lambda: journal.behind_seconds == 0)
+        await execute(journal, "PRAGMA query_only = ON")
+        await journal.commit([Row(key=key, state=None, effects=()) for key in "abc"])
+        journal.note({"topic": None})
+        await until(lambda: journal._pending.rows == {"a": None} and not journal._pending.revisions)
+        await execute(journal, "PRAGMA query_only = OFF")
+        await until(lambda: journal.behind_seconds == 0)
+        assert await journal.rows() == []
+
+
+def test_log_stays_bounded_without_a_pause_and_shrinks_after_one(tmp_path: Path) -> None:
+    log, row = tmp_path / "journal-wal", bytes(100_000)
+    with closing(store.Store(tmp_path / "journal")) as journal:
+        journal.open()
+        sizes = []
+        for number in range(150):
+            journal.write([(f"key-{number % 3}", row + bytes([number]) * number, b"[]")], {}, None)
+            sizes.append(log.stat().st_size)
+        assert store.LOG_BYTES_MAX < max(sizes) < store.LOG_BYTES_MAX + 3 * len(row)
+        journal.checkpoint()
+        journal.restart_log()
+        assert log.stat().st_size <= store.LOG_BYTES_IDLE
+
+
+def test_stalled_reader_cannot_make_the_log_grow(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(store, "BUSY_SECONDS", 0.01)
+    with closing(store.Store(tmp_path / "journal")) as journal:
+        journal.open()
+        with closing(sqlite3.connect(journal.path, isolation_level=None)) as reader:
+            reader.execute("BEGIN")
+            reader.execute("SELECT * FROM rows").fetchall()
+            journal.write([("large", bytes(store.LOG_BYTES_MAX), b"[]")], {}, None)
+            with pytest.raises(HostError, match="another program keeps a transaction open"):
+                journal.write([], {}, 7)
+        journal.write([], {}, 7)
+        assert journal.epoch() == 7
 
 
 async def test_rows_with_missing_or_unknown_fields_are_read(tmp_path: Path) -> None:

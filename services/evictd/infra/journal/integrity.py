@@ -1,17 +1,22 @@
 """Detect structural damage in a journal's SQLite file and recover its intact rows. Blocking."""
 
 import sqlite3
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 from evictd.infra.revision_counter import EPOCH_MAX
+from evictd.infra.storage import is_disk_error
 
 SQLITE_ERRORS = (sqlite3.Error, UnicodeDecodeError)
 """Errors from SQLite. `UnicodeDecodeError` occurs when an error message quotes damaged bytes."""
 DAMAGE_CODES = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_ERROR})
 """Statements are fixed, so the generic error code means that the stored schema is wrong."""
+DISK_CODES = frozenset(
+    {sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_READONLY}
+)
+"""What SQLite reports on a disk that is full, read-only or out of inodes."""
 PAYLOAD = bytes | str
 COLUMNS: Mapping[str, Mapping[str, Any]] = {
     "rows": {"key": str, "state": PAYLOAD | None, "effects": PAYLOAD, "number": int},
@@ -29,6 +34,11 @@ def is_damage(error: Exception) -> bool:
     return code & 0xFF in DAMAGE_CODES
 
 
+def is_disk_failure(error: Exception) -> bool:
+    """Whether the condition of the disk caused the error, so that a later attempt may succeed."""
+    return is_disk_error(error) or getattr(error, "sqlite_errorcode", 0) & 0xFF in DISK_CODES
+
+
 def check_integrity(connection: sqlite3.Connection) -> None:
     """Raise one of `SQLITE_ERRORS` if pages, indexes or column types are damaged."""
     (result,) = connection.execute("PRAGMA integrity_check(1)").fetchone()
@@ -43,13 +53,28 @@ def check_integrity(connection: sqlite3.Connection) -> None:
 
 
 def connect_read_only(path: Path, timeout: float = 0) -> sqlite3.Connection:
-    """Open a journal that may be in use, truncated or on a read-only mount.
+    """Open a journal that may be in use, truncated, or on a full or read-only disk.
 
     A cleanly closed journal has no write-ahead log. It is opened as immutable, because SQLite
     would otherwise create log files owned by the reader.
     """
-    immutable = "" if Path(f"{path}-wal").exists() else "&immutable=1"
-    uri = f"{path.absolute().as_uri()}?mode=ro{immutable}"
+    if not Path(f"{path}-wal").exists():
+        return _connect_read_only(path, timeout, "&immutable=1")
+    connection = _connect_read_only(path, timeout)
+    try:
+        connection.execute("PRAGMA user_version").fetchall()
+    except SQLITE_ERRORS as error:
+        if is_disk_failure(error):
+            # The log's index cannot be created, so no writer is using one. In exclusive mode SQLite
+            # builds it in memory. A read-only file cannot be locked for that mode.
+            connection.close()
+            connection = _connect_read_only(path, timeout, "&vfs=unix-none")
+            connection.execute("PRAGMA locking_mode = EXCLUSIVE").fetchall()
+    return connection
+
+
+def _connect_read_only(path: Path, timeout: float, options: str = "") -> sqlite3.Connection:
+    uri = f"{path.absolute().as_uri()}?mode=ro{options}"
     connection = sqlite3.connect(uri, timeout=timeout, uri=True)
     # Without this, SQLite rejects any file that is shorter than its header says.
     connection.execute("PRAGMA writable_schema = ON")
@@ -86,12 +111,14 @@ def scan(
             return
 
 
-def copy_intact_rows(damaged: Path, target: sqlite3.Connection) -> None:
+def copy_intact_rows(
+    path: Path, target: sqlite3.Connection, tables: Iterable[str] = COLUMNS
+) -> None:
     """Copy every row that can still be read into a new journal."""
-    with closing(connect_read_only(damaged)) as source, target:
+    with closing(connect_read_only(path)) as source, target:
         target.execute("BEGIN IMMEDIATE")
-        for table, columns in COLUMNS.items():
-            insert = f"INSERT INTO {table} VALUES ({', '.join('?' * len(columns))})"  # noqa: S608 - constants
+        for table in tables:
+            insert = f"INSERT INTO {table} VALUES ({', '.join('?' * len(COLUMNS[table]))})"  # noqa: S608 - constants
             target.executemany(insert, scan(source, table, lambda _problem: None))
 
 

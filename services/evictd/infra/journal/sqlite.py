@@ -6,7 +6,7 @@ coalesced by key, and the write lag is reported in the worker status.
 
 import asyncio
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -17,12 +17,11 @@ from typing import Any, Generic, Self, TypeVar
 import msgspec
 import structlog
 
-from evictd.core.bounded import drop_oldest
+from evictd.core.bounded import drop_oldest, keep_newest
 from evictd.core.effects import Emit, OwnedMessage, SaveToHistory, without_revision
 from evictd.infra.bus.retained_loss_detection import Revision
 from evictd.infra.concurrency import cancel_and_wait
 from evictd.infra.gc_tuning import pause_gc
-from evictd.infra.journal.integrity import SQLITE_ERRORS
 from evictd.infra.journal.interface import (
     ROW_DECODE_ERRORS,
     Codec,
@@ -30,7 +29,7 @@ from evictd.infra.journal.interface import (
     read_message,
     split_records,
 )
-from evictd.infra.journal.store import HISTORY_MAX, HistoryEntry, Store
+from evictd.infra.journal.store import HISTORY_MAX, WRITE_ERRORS, HistoryEntry, Store
 from evictd_schemas import Eviction
 
 S = TypeVar("S")
@@ -54,9 +53,9 @@ log = structlog.get_logger(__name__)
 
 @dataclass(kw_only=True)
 class _Batch(Generic[S, E]):
-    """The journal changes to write in one transaction."""
+    """The journal changes to write in one transaction. A value of None deletes its entry."""
 
-    rows: dict[str, Row[S, E]] = field(default_factory=dict)
+    rows: dict[str, Row[S, E] | None] = field(default_factory=dict)
     revisions: dict[str, Revision | None] = field(default_factory=dict)
     records: dict[str, bytes | None] = field(default_factory=dict)
     history: dict[str, HistoryEntry] = field(default_factory=dict)
@@ -72,9 +71,15 @@ class _Batch(Generic[S, E]):
             rows=self.rows | newer.rows,
             revisions=self.revisions | newer.revisions,
             records=self.records | newer.records,
-            history=self.history | newer.history,
+            history=keep_newest(self.history | newer.history, HISTORY_MAX),
             epoch=self.epoch if newer.epoch is None else newer.epoch,
         )
+
+    def drop_needless_deletions(self, stored: Set[str]) -> None:
+        """Drop the deletions of keys that never reached the disk, which would accumulate."""
+        for changes in (self.rows, self.revisions, self.records):
+            for key in [key for key, new in changes.items() if new is None and key not in stored]:
+                del changes[key]
 
 
 class SqliteJournal(Generic[S, E]):
@@ -224,11 +229,18 @@ class SqliteJournal(Generic[S, E]):
             started = time.monotonic()
             try:
                 await self._in_thread(partial(self._write_batch, batch))
-            except SQLITE_ERRORS as error:
+            except WRITE_ERRORS as error:
                 self._pending = batch.merge(self._pending)
-                self._report_failure(str(error))
+                self._report_failure(
+                    await self._in_thread(partial(self._store.explain_failure, error))
+                )
+                with suppress(*WRITE_ERRORS):
+                    stored = await self._in_thread(self._store.list_keys)
+                    self._pending.drop_needless_deletions(stored)
                 await asyncio.sleep(RETRY_SECONDS)
             else:
+                if self.problem:
+                    log.info("the journal is being written again", path=str(self._store.path))
                 self.problem = ""
                 self._behind_since = started
                 self._needs_checkpoint = True
@@ -236,19 +248,19 @@ class SqliteJournal(Generic[S, E]):
 
     def _write_batch(self, batch: _Batch[S, E]) -> None:
         """Encode a batch and write it to SQLite. Blocking."""
+        rows = [row for row in batch.rows.values() if row is not None]
         self._store.write(
-            [(key, *self._codec.write(row.state, row.effects)) for key, row in batch.rows.items()],
+            [(row.key, *self._codec.write(row.state, row.effects)) for row in rows],
             batch.revisions,
             batch.epoch,
             batch.history.values(),
             batch.records,
+            deleted=[key for key, row in batch.rows.items() if row is None],
         )
 
     def _report_failure(self, reason: str) -> None:
         if reason != self.problem:
-            log.error(
-                "journal write failed; retrying", reason=reason, waiting=len(self._pending.rows)
-            )
+            log.error("journal write failed; retrying", path=str(self._store.path), reason=reason)
         self.problem = reason
 
     def _extract_history(self, row: Row[S, E]) -> Row[S, E]:
@@ -286,7 +298,7 @@ class SqliteJournal(Generic[S, E]):
         """Periodically prune and checkpoint the journal. Disk errors surface at the next commit."""
         while True:
             await asyncio.sleep(MAINTENANCE_SECONDS)
-            if self.damage:
+            if self.damage or self._needs_checkpoint:  # A write may have set the file aside.
                 self.damage = await self._in_thread(self._store.describe_damage)
             now = time.monotonic()
             finished = [key for key, at in self._finished.items() if now - at > DELIVERED_SECONDS]
@@ -295,15 +307,16 @@ class SqliteJournal(Generic[S, E]):
                 for key, events in self._events.items()
                 if now - events[-1][0] < DELIVERED_SECONDS
             }
-            if not finished and not self._needs_checkpoint and not self.problem:
-                continue
-            self._needs_checkpoint = False
-            with suppress(*SQLITE_ERRORS):
-                await self._in_thread(lambda: self._store.forget(finished))  # noqa: B023 - awaited in this iteration
-                await self._in_thread(self._store.checkpoint, self._checkpoint_thread)
+            if finished:
                 for key in finished:
-                    self._finished.pop(key, None)
-                await self._in_thread(self._store.restart_log)
+                    del self._finished[key]
+                    self._pending.rows[key] = None
+                await self._wait_for_write()
+            if self._needs_checkpoint or self.problem:
+                self._needs_checkpoint = False
+                with suppress(*WRITE_ERRORS):
+                    await self._in_thread(self._store.checkpoint, self._checkpoint_thread)
+                    await self._in_thread(self._store.restart_log)
 
     async def _in_thread(
         self, function: Callable[[], T], threads: ThreadPoolExecutor | None = None

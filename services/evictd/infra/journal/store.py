@@ -2,7 +2,8 @@
 
 `Store` is the worker's read-write connection, used by one thread at a time. With WAL mode and
 `synchronous = NORMAL`, a killed process loses no commit, and a power failure loses only the most
-recent ones.
+recent ones. If the disk is full or read-only at startup, the worker reads a copy in memory, and
+each write first tries to open the file.
 
 The `read_*` functions serve the CLI. They open the file read-only, whether or not the worker is
 running, and skip damaged rows after passing a description to `report`.
@@ -10,9 +11,10 @@ running, and skip damaged rows after passing a description to `report`.
 
 import os
 import sqlite3
+import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
@@ -22,6 +24,7 @@ import structlog
 from msgspec import Struct
 
 from evictd.core.errors import HostError
+from evictd.infra import storage
 from evictd.infra.bus.retained_loss_detection import Revision
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.files import find_quarantined, quarantine, quarantine_path
@@ -32,6 +35,7 @@ from evictd.infra.journal.integrity import (
     connect_read_only,
     copy_intact_rows,
     is_damage,
+    is_disk_failure,
     scan,
 )
 from evictd_schemas import Event, Eviction
@@ -42,6 +46,10 @@ HEADER_BYTES = 100
 """Size of the SQLite header. SQLite may silently treat a shorter file as a new database."""
 BUSY_SECONDS = 5.0
 """How long to wait for a database lock, for example while the previous process exits."""
+LOG_BYTES_MAX = 4 << 20
+"""No transaction begins while the write-ahead log is larger than this."""
+LOG_BYTES_IDLE = 256 << 10
+"""What the write-ahead log keeps of its space after a checkpoint, for commits on a full disk."""
 HISTORY_MAX = 2_000
 """Number of finished Evictions kept (a few kilobytes each). The oldest are deleted first."""
 HISTORY_BYTES_MAX = 16 << 20
@@ -49,11 +57,12 @@ HISTORY_BYTES_MAX = 16 << 20
 HISTORY_SECONDS = 90 * 86_400.0
 """Maximum age of a finished Eviction in the history."""
 RECOVERY_HINT = (
-    "The file was not modified. Free disk space, use the evictd version that wrote it, or "
-    "repair it. As a last resort, move it away; evictd then recovers its state from the "
+    "The file was not modified. Check its permissions, use the evictd version that wrote it, "
+    "or repair it. As a last resort, move it away; evictd then recovers its state from the "
     "broker"
 )
 """Advice appended to errors about an unusable journal."""
+LOG_SUFFIXES = ("-wal", "-shm")
 TABLES = """
 CREATE TABLE IF NOT EXISTS rows (
     key TEXT PRIMARY KEY, state BLOB, effects BLOB NOT NULL, number INTEGER NOT NULL
@@ -73,6 +82,9 @@ CREATE INDEX IF NOT EXISTS history_by_age ON history (seconds);
 
 EncodedRow = tuple[str, bytes | None, bytes]
 """A journal row's key, JSON state and JSON effects."""
+
+WRITE_ERRORS = (OSError, HostError, *SQLITE_ERRORS)
+"""What a write raises if it fails."""
 
 S = TypeVar("S")
 Report = Callable[[str], None]
@@ -96,8 +108,12 @@ class Store:
         self.path = path
         self._connection: sqlite3.Connection | None = None
         self._number = 0
-        self._in_memory = False
+        self._is_copy = False
+        """Whether the connection is to a copy in memory, because the file cannot be written."""
+        self._damaged: Path | None = None
+        """The quarantined file whose intact rows are not yet in a new one."""
         self._recovery_problem = ""
+        self._checkpointing = threading.Lock()
 
     def open(self) -> None:
         """Open the file. If it is damaged, set it aside and continue with its intact rows.
@@ -105,51 +121,81 @@ class Store:
         Raises `HostError` if the file is inaccessible or has a newer format.
         """
         try:
-            self.path.parent.mkdir(parents=True, exist_ok=True)
-            if self._is_truncated():
-                self._rebuild("the file has no header")
-            else:
-                self._open_file()
-        except OSError as error:
+            try:
+                self._connection = self._open_or_rebuild()
+            except (OSError, *SQLITE_ERRORS) as error:
+                if not (is_disk_failure(error) or self._recovery_problem):
+                    raise
+                self._connection, self._is_copy = self._copy_to_memory(), True
+        except (OSError, *SQLITE_ERRORS) as error:
             raise self._unusable_error(error) from error
-        except SQLITE_ERRORS as error:
-            if not is_damage(error):
-                raise self._unusable_error(error) from error
-            self._rebuild(str(error))
+
+    def _open_or_rebuild(self) -> sqlite3.Connection:
+        self.path.parent.mkdir(mode=storage.DIRECTORY_MODE, parents=True, exist_ok=True)
+        reason = "the file has no header"
+        if not self._is_truncated():
+            try:
+                return self._open_file()
+            except SQLITE_ERRORS as error:
+                if not is_damage(error):
+                    raise
+                reason = str(error)
+        self._recovery_problem = "its intact rows are kept in memory until it can be replaced"
+        self._damaged = quarantine(self.path, reason, sidecars=LOG_SUFFIXES)
+        return self._open_file()
 
     def _is_truncated(self) -> bool:
         return self.path.is_file() and self.path.stat().st_size < HEADER_BYTES
 
-    def _open_file(self) -> None:
+    def _open_file(self) -> sqlite3.Connection:
+        is_new = not self.path.exists()
         os.close(os.open(self.path, os.O_CREAT | os.O_RDWR, 0o600))
         try:
-            self._connection = self._connect()
-            self._initialize(self._connection)
+            with ExitStack() as on_failure:
+                connection = on_failure.enter_context(closing(self._connect()))
+                self._initialize(connection)
+                on_failure.pop_all()
         except BaseException:
-            self.close()
-            if self._is_truncated():  # the next start would mistake it for a truncated journal
-                self.path.unlink()
+            if is_new:  # The next attempt would mistake it for a damaged journal.
+                for suffix in ("", *LOG_SUFFIXES):
+                    Path(f"{self.path}{suffix}").unlink(missing_ok=True)
             raise
+        return connection
 
-    def _rebuild(self, reason: str) -> None:
-        """Replace a corrupt database file with a new one that holds its readable rows.
+    def _copy_to_memory(self) -> sqlite3.Connection:
+        """Copy what a worker reads at startup. It does not need the history."""
+        connection = sqlite3.connect(":memory:", isolation_level=None, check_same_thread=False)
+        connection.executescript(TABLES)
+        if (source := self._damaged or self.path).exists():
+            try:
+                with closing(connect_read_only(source)) as file:
+                    check_format(self.path, file.execute("PRAGMA user_version").fetchone()[0])
+                copy_intact_rows(source, connection, COLUMNS.keys() - {"history"})
+            except BaseException as error:
+                if not isinstance(error, SQLITE_ERRORS) or not is_damage(error):
+                    connection.close()
+                    raise
+        return connection
 
-        Falls back to an in-memory database, because the disk may be full as well.
-        """
-        damaged = self.path
-        try:
-            damaged = quarantine(self.path, reason, sidecars=("-wal", "-shm"))
-            self._open_file()
-            copy_intact_rows(damaged, self._require_connection())
-        except (OSError, *SQLITE_ERRORS) as error:
+    def _get_writer(self) -> sqlite3.Connection:
+        """Return the connection to the file, with a log that has room for a transaction."""
+        if self._is_copy:
+            connection = self._open_or_rebuild()
             self.close()
-            self._recovery_failed(f"state is kept in memory until the next restart: {error}")
-            self._in_memory = True
-            self._connection = self._connect()
-            self._connection.executescript(TABLES)
-            with suppress(*SQLITE_ERRORS):
-                copy_intact_rows(damaged, self._connection)
-        self._initialize(self._require_connection())
+            self._connection, self._is_copy = connection, False
+        connection = self._require_connection()
+        if Path(f"{self.path}-wal").stat().st_size > LOG_BYTES_MAX:
+            # Constant commits keep the periodic checkpoint from ever catching up.
+            with self._checkpointing:
+                is_blocked, *_ = connection.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()
+            if is_blocked:
+                raise HostError(f"another program keeps a transaction open on {self.path}")
+        return connection
+
+    def explain_failure(self, error: Exception) -> str:
+        """Return why a write failed. SQLite reports most conditions as an I/O error."""
+        reason = storage.describe_disk(self.path) if is_disk_failure(error) else ""
+        return reason or storage.explain_error(self.path, error)
 
     def set_aside(self, table: str, reasons: Mapping[str, str]) -> None:
         """Keep a copy of the journal, then delete the undecodable rows named by `reasons`.
@@ -160,16 +206,19 @@ class Store:
         first = "{}: {}".format(*next(iter(reasons.items())))
         delete = f"DELETE FROM {table} WHERE {next(iter(COLUMNS[table]))} = ?"  # noqa: S608 - constants
         try:
+            connection = self._get_writer()
             copy.touch(mode=0o600)
             with closing(sqlite3.connect(copy)) as target:
-                self._require_connection().backup(target)
-            with self._require_connection() as connection:
+                connection.backup(target)
+            with connection:
                 connection.execute("BEGIN IMMEDIATE")
                 connection.executemany(delete, [(key,) for key in reasons])
-        except (OSError, sqlite3.Error) as error:
+        except WRITE_ERRORS as error:
             with suppress(OSError):
                 copy.unlink()
-            self._recovery_failed(f"damaged rows were skipped ({first}) but not set aside: {error}")
+            problem = f"damaged rows were skipped ({first}) but not set aside: {error}"
+            log.error("failed to repair damaged journal", path=str(self.path), problem=problem)  # noqa: TRY400 - not a bug
+            self._recovery_problem = problem
             return
         log.error(
             "damaged journal rows set aside", kept_as=str(copy), count=len(reasons), first=first
@@ -180,10 +229,6 @@ class Store:
         copies = find_quarantined(self.path.parent, self.path.name)
         kept = f"it is kept as {copies[-1]} (see `evictd doctor`)" if copies else ""
         return self._recovery_problem or kept
-
-    def _recovery_failed(self, problem: str) -> None:
-        self._recovery_problem = problem
-        log.error("failed to repair damaged journal", path=str(self.path), problem=problem)
 
     def history(self) -> list[tuple[str, bytes]]:
         """Return the UID and JSON of each finished Eviction."""
@@ -214,12 +259,18 @@ class Store:
         epoch: int | None,
         history: Iterable[HistoryEntry] = (),
         records: Mapping[str, bytes | None] | None = None,
+        *,
+        deleted: Iterable[str] = (),
     ) -> None:
-        """Write all changes in one transaction. On `sqlite3.Error`, nothing is written."""
-        connection = self._require_connection()
+        """Write all changes in one transaction. On one of `WRITE_ERRORS`, nothing is written.
+
+        `deleted` has the keys of the rows to delete.
+        """
+        connection = self._get_writer()
         self._number += 1
         with connection:
             connection.execute("BEGIN IMMEDIATE")
+            connection.executemany("DELETE FROM rows WHERE key = ?", [(key,) for key in deleted])
             connection.executemany(
                 "INSERT OR REPLACE INTO rows (key, state, effects, number) VALUES (?, ?, ?, ?)",
                 [(*row, self._number) for row in rows],
@@ -243,12 +294,10 @@ class Store:
             for topic, message in (records or {}).items():
                 _write_record(connection, topic, message)
 
-    def forget(self, keys: Iterable[str]) -> None:
-        """Delete the rows with these keys if they are finished (`state` is NULL)."""
-        with self._require_connection() as connection:
-            connection.executemany(
-                "DELETE FROM rows WHERE key = ? AND state IS NULL", [(key,) for key in keys]
-            )
+    def list_keys(self) -> set[str]:
+        """Return the keys of all rows, and the topics of all revisions and records."""
+        keys = "SELECT key FROM rows UNION SELECT topic FROM marks UNION SELECT topic FROM records"
+        return {key for (key,) in self._fetch_all(keys)}
 
     def restart_log(self) -> None:
         """Make the first write after a checkpoint, which is the only one that waits for fsync."""
@@ -256,11 +305,9 @@ class Store:
 
     def checkpoint(self) -> None:
         """Checkpoint the write-ahead log on a separate connection, so that commits do not wait."""
-        connection = self._connect()
-        try:
-            connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
-        finally:
-            connection.close()
+        if not self._is_copy:
+            with self._checkpointing, closing(self._connect()) as connection:
+                connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
 
     def close(self) -> None:
         """Close the connection. SQLite checkpoints the write-ahead log if it was the last one."""
@@ -270,15 +317,13 @@ class Store:
 
     def _connect(self) -> sqlite3.Connection:
         connection = sqlite3.connect(
-            ":memory:" if self._in_memory else self.path,
-            timeout=BUSY_SECONDS,
-            isolation_level=None,
-            check_same_thread=False,
+            self.path, timeout=BUSY_SECONDS, isolation_level=None, check_same_thread=False
         )
         try:
             connection.execute("PRAGMA journal_mode = WAL").fetchall()
             connection.execute("PRAGMA synchronous = NORMAL")
             connection.execute("PRAGMA wal_autocheckpoint = 0").fetchall()
+            connection.execute(f"PRAGMA journal_size_limit = {LOG_BYTES_IDLE}").fetchall()
         except BaseException:
             connection.close()
             raise
@@ -291,7 +336,17 @@ class Store:
         connection.executescript(TABLES)
         if version != FORMAT:  # Avoid a write, so that the journal opens on a full disk.
             connection.execute(f"PRAGMA user_version = {FORMAT}")
+        if self._damaged is not None:
+            self._salvage(self._damaged, connection)
         self._number = connection.execute("SELECT max(number) FROM rows").fetchone()[0] or 0
+
+    def _salvage(self, damaged: Path, connection: sqlite3.Connection) -> None:
+        try:
+            copy_intact_rows(damaged, connection)
+        except SQLITE_ERRORS as error:
+            if damaged.exists() and not is_damage(error):
+                raise
+        self._damaged, self._recovery_problem = None, ""
 
     def _fetch_all(self, statement: str) -> list[Any]:
         try:
