@@ -13,7 +13,7 @@ from tests.corruption import BAD_TOKENS, single_corruptions
 from evictd.core.errors import EvictdError, HostError, InputError
 from evictd.infra import files
 from evictd.infra.broker import mosquitto, owned_address
-from evictd.infra.broker.mosquitto import BrokerDirectory
+from evictd.infra.broker.directory import BrokerDirectory
 from evictd.infra.files import (
     COUNTER_MAX,
     PROCESS_ID_MAX,

@@ -22,7 +22,7 @@ from evictd.core.errors import HostError, InputError, PeerError
 from evictd.core.topic_templates import TopicPair
 from evictd.infra.broker import OwnedBroker, access_list, mosquitto, owned_address
 from evictd.infra.broker.acl import USERS, TopicResponder
-from evictd.infra.broker.mosquitto import BrokerDirectory
+from evictd.infra.broker.directory import BrokerDirectory
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.client import REFUSALS_MAX, connect
 from evictd_schemas import topics

@@ -7,14 +7,14 @@ import signal
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 from aiomqtt import Client, ProtocolVersion
 from tests.waiting import until
 
-from evictd.core.errors import HostError
 from evictd.infra import files
-from evictd.infra.broker import OwnedBroker
+from evictd.infra.broker import OwnedBroker, mosquitto, owned_address
 
 
 @pytest.fixture
@@ -34,30 +34,63 @@ async def accepts_connections(broker: OwnedBroker) -> bool:
         return True
 
 
-async def test_broker_restarts_on_full_disk(
-    directory: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """evictd must start under disk pressure, so the broker reuses its existing files."""
+@pytest.fixture
+def full_disks(directory: Path, monkeypatch: pytest.MonkeyPatch) -> set[Path]:
+    """The directories below which writes fail. The runtime directory is `run`, beside the state."""
+    full: set[Path] = set()
+    write = files.write_atomically
 
-    def raise_enospc(*_: object, **_options: object) -> None:
-        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+    def write_unless_full(path: Path, *arguments: Any, **options: Any) -> None:
+        if full.intersection(path.parents):
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+        write(path, *arguments, **options)
 
+    monkeypatch.setenv("RUNTIME_DIRECTORY", str(directory.with_name("run")))
+    monkeypatch.setattr(files, "write_atomically", write_unless_full)
+    return full
+
+
+async def test_broker_restarts_without_writing(directory: Path, full_disks: set[Path]) -> None:
     async with OwnedBroker(directory) as first:
         port = first.port
-    monkeypatch.setattr(files, "write_atomically", raise_enospc)
+    full_disks.add(directory.parent)
     async with OwnedBroker(directory) as second:
         assert second.port == port
         assert await accepts_connections(second)
-    await asyncio.to_thread((directory / "broker" / "passwd").chmod, 0o644)
-    with pytest.raises(HostError, match="cannot write the broker directory"):
-        async with OwnedBroker(directory):
-            pass
+
+
+async def test_first_start_on_a_full_disk_uses_the_runtime_directory(
+    directory: Path, full_disks: set[Path], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(mosquitto, "DISK_RETRY_SECONDS", 0.05)
+    full_disks.add(directory)
+    async with OwnedBroker(directory) as first:
+        address = first.address("operator")
+        assert await accepts_connections(first)
+        assert await asyncio.to_thread(owned_address, directory, "operator") == address
+    async with OwnedBroker(directory) as second:
+        assert second.address("operator") == address
+        full_disks.clear()
+        await until(lambda: asyncio.to_thread((directory / "broker/mosquitto.conf").exists))
+    assert await asyncio.to_thread((directory / "broker/mosquitto.db").exists)
+
+
+async def test_broker_starts_once_any_disk_has_room(directory: Path, full_disks: set[Path]) -> None:
+    """The workers must start meanwhile, since they can make that room."""
+    full_disks.add(directory.parent)
+    async with OwnedBroker(directory) as broker:
+        assert broker.pid == 0
+        full_disks.clear()
+        await until(lambda: asyncio.to_thread((directory / "broker-record.json").exists))
+        assert await accepts_connections(broker)
+        saved = await asyncio.to_thread(owned_address, directory, "operator")
+        assert saved == broker.address("operator")
 
 
 @pytest.mark.parametrize(
     ("target", "error"),
     [
-        ("files.write_atomically", OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))),
+        ("evictd.infra.files.write_atomically", OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))),
         ("asyncio.create_subprocess_exec", BlockingIOError(errno.EAGAIN, "out of PIDs")),
         ("asyncio.create_subprocess_exec", RuntimeError("can't start new thread")),
     ],
@@ -67,6 +100,7 @@ async def test_failed_restart_is_retried(
     directory: Path, monkeypatch: pytest.MonkeyPatch, target: str, error: Exception
 ) -> None:
     """The broker is needed most when resources are exhausted, so evictd keeps restarting it."""
+    monkeypatch.setenv("RUNTIME_DIRECTORY", str(directory.with_name("run")))
     async with OwnedBroker(directory) as broker:
         port, pid = broker.port, broker.pid
         failed: list[Exception] = []
@@ -76,7 +110,7 @@ async def test_failed_restart_is_retried(
             raise error
 
         with monkeypatch.context() as patch:
-            patch.setattr(f"evictd.infra.broker.mosquitto.{target}", fail)
+            patch.setattr(target, fail)
             os.kill(pid, signal.SIGKILL)
             await until(lambda: failed)
         if broker.pid != pid:

@@ -29,7 +29,7 @@ from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.fleet.certificates import create_certificates, renew_certificates
 from evictd.fleet.logins import Login, LoginRole
 from evictd.infra.broker.acl import OPERATOR, new_password, password_line
-from evictd.infra.broker.mosquitto import BrokerDirectory
+from evictd.infra.broker.directory import BrokerDirectory
 from evictd.infra.bus.address import Address, parse_address
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.files import sync_directory, write_atomically

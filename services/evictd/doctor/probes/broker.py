@@ -18,7 +18,7 @@ from evictd.doctor.probes.broker_features import probe_features
 from evictd.doctor.probes.processes import BROKERS, Process, read_regular_file
 from evictd.evictor.mode import find_configured_mode
 from evictd.infra.broker import apparmor
-from evictd.infra.broker.mosquitto import BrokerDirectory
+from evictd.infra.broker.directory import BrokerDirectory
 from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import in_thread
 from evictd.views.responders import responder_warnings

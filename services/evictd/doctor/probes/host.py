@@ -26,7 +26,7 @@ from evictd.doctor.checks.host import (
     Sysctls,
 )
 from evictd.doctor.probes.processes import read_apparmor_profile
-from evictd.infra.broker.mosquitto import BrokerDirectory
+from evictd.infra.broker.directory import BrokerDirectory
 from evictd.infra.files import find_quarantined, modification_time, split_lines, try_parse_number
 from evictd.infra.journal import store
 from evictd.responder.builtin.policy.state import StopState
