@@ -44,10 +44,13 @@ class Broker(Router):
     def __init__(self) -> None:
         super().__init__()
         self.events: list[str] = []
+        self.warnings: list[str] = []
         self.attach(self)
 
     def deliver(self, delivery: Delivery) -> None:
         self.events.append(delivery.topic.rpartition("/")[2])
+        if warning := msgspec.json.decode(delivery.payload)["data"].get("warning"):
+            self.warnings.append(warning)
 
     def listed(self, listing: RetainedSnapshot) -> None:
         """Ignore the end of the snapshot."""
@@ -135,30 +138,35 @@ async def test_damaged_file_is_reported_until_its_copy_is_deleted(
 
 
 async def test_failed_write_is_reported_and_retried(path: Path) -> None:
-    path = path.parent / "missing" / path.name
+    path = path.parent / "obstacle" / path.name
+    await inline(path.parent.touch)
     async with serving(broker := Broker(), path) as worker:
         broker.put(TOPIC, SOFT)
         assert await broker.does_breach_evict()
         assert "WishAnswered" in broker.events
-        assert "cannot write" in worker.problems()[0]
-        await inline(path.parent.mkdir)
+        [warning] = broker.warnings
+        assert warning.startswith("the hold is not stored and may not survive a restart: cannot")
+        assert "cannot write" in worker.problems()[-1]
+        await inline(path.parent.unlink)
         await asyncio.sleep(2)
         assert not worker.problems()
         assert NAME in await inline(path.read_text)
+        broker.put(TOPIC, HARD)
+        await asyncio.sleep(2)
+        assert broker.warnings == [warning]
 
 
 async def test_hung_write_delays_only_the_reply(path: Path) -> None:
-    runners = [inline, hang]
+    runner = inline
 
-    async def hang_after_the_read(function: Callable[[], Any]) -> Any:
-        return await runners.pop(0)(function)
-
-    async with serving(broker := Broker(), path, hang_after_the_read) as worker:
+    async with serving(broker := Broker(), path, lambda function: runner(function)) as worker:  # noqa: PLW0108 - late binding
+        runner = hang
         broker.put(TOPIC, SOFT)
         assert await broker.does_breach_evict()
         assert "WishAnswered" not in broker.events
         await asyncio.sleep(10)
         assert "WishAnswered" in broker.events
+        assert broker.warnings[0].endswith("is slow")
         assert "is slow" in worker.problems()[0]
 
 
@@ -181,6 +189,8 @@ async def test_holds_beyond_the_limit_apply_and_are_reported(
         assert not await broker.does_breach_evict()
         assert "further ones are not stored" in worker.problems()[0]
         assert "hold-2" not in await inline(path.read_text)
+        [warning] = broker.warnings
+        assert warning.endswith("edge already has 1 holds")
 
 
 async def test_interrupted_snapshot_is_not_taken_for_the_next_one(path: Path) -> None:

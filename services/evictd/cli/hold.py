@@ -156,7 +156,7 @@ async def _try_add_to_file(path: Path, hold: OperatorCommand) -> None:
     try:
         await in_thread(lambda: hold_file.add_hold(path, hold, utc_now()))
     except HostError as error:
-        print_notice(f"warning: the hold is stored only on the broker: {error}")
+        print_notice(f"warning: the hold is not in the hold file: {error}")
 
 
 async def _publish_hold(

@@ -187,6 +187,9 @@ def print_reply(command: AddressedCommand, reply: Reply, output: str, prefix: st
         "target": command.message.target,
         "done": reply.done,
         "message": reply.text,
+        **({"warning": reply.warning} if reply.warning else {}),
     }
     print_result(output, document, prefix + reply.text)
+    if reply.warning:
+        print_notice(f"warning: {reply.warning}")
     return 0 if reply.done else 1

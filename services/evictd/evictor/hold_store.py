@@ -1,7 +1,8 @@
 """The file in which the evictor stores the holds that it has accepted.
 
 It is not a journal, because a journal may lose its last commits in a power failure, and one that
-cannot be opened ends the process. No failure of this file keeps the evictor from working.
+cannot be opened ends the process. No failure of this file keeps the evictor from working. Its
+space is reserved in advance, because operators set holds while a disk is full.
 """
 
 import asyncio
@@ -15,16 +16,17 @@ import msgspec
 import structlog
 
 from evictd.core.errors import HostError
-from evictd.infra import files
+from evictd.infra import files, reserved_file, storage
 from evictd.infra.concurrency import DECODE_ERRORS, RunBlocking
-from evictd_schemas import AcceptedHolds, topics
+from evictd_schemas import AcceptedHolds, OperatorCommand, topics
 
 FILE_NAME = "accepted-holds.json"
 FILE_BYTES_MAX = 64 << 20
 RETRY_SECONDS = 1.0
 SLOW_SECONDS = 5.0
 """A read or write that takes longer is reported."""
-DAMAGE_CHECK_SECONDS = 5.0
+UPKEEP_SECONDS = 5.0
+"""Interval for retrying to reserve space, and for checking whether a damaged file was deleted."""
 
 log = structlog.get_logger(__name__)
 
@@ -41,12 +43,14 @@ class HoldStore:
         self._path = path
         self._run_blocking = run_blocking
         self._pending: dict[str, AcceptedHolds] | None = None
+        self._stored: Mapping[str, AcceptedHolds] = {}
+        self._is_reserved = False
         self._changed = asyncio.Event()
         self._written = asyncio.Event()
         self._written.set()
         self._busy_since: float | None = None
         self._read_problem = ""
-        self._write_problem = ""
+        self._write_failure = ""
         self._damaged: list[Path] = []
 
     @property
@@ -56,7 +60,9 @@ class HoldStore:
 
     def describe_problems(self) -> list[str]:
         """Describe what endangers the stored holds, for the worker's status."""
-        problems = [self._read_problem, self._write_problem]
+        problems = [self._read_problem]
+        if self._write_failure:
+            problems.append(f"holds may not survive a restart: {self._write_failure}")
         if self._busy_since is not None and anyio.current_time() - self._busy_since > SLOW_SECONDS:
             problems.append(f"holds may not survive a restart: the disk of {self._path} is slow")
         if self._damaged:
@@ -66,13 +72,21 @@ class HoldStore:
             )
         return [problem for problem in problems if problem]
 
+    def explain_unstored(self, node: str, name: str, hold: OperatorCommand | None) -> str:
+        """Return why a hold is not on the disk, or an empty string if it is or need not be."""
+        stored = self._stored.get(node, AcceptedHolds()).holds
+        if self._path is None or (name in stored and stored[name] == hold):
+            return ""
+        return self._write_failure or f"the disk of {self._path} is slow"
+
     async def load(self) -> dict[str, AcceptedHolds]:
         """Return the stored holds by node, or none if the file is unusable."""
         if self._path is None:
             return {}
         self._busy_since = anyio.current_time()
         try:
-            return await self._run_blocking(partial(self._read, self._path))
+            self._stored = await self._run_blocking(partial(self._read, self._path))
+            return dict(self._stored)
         except (OSError, HostError) as error:
             self._read_problem = f"cannot read the stored holds: {error}"
             log.error("failed to read the stored holds", problem=str(error))  # noqa: TRY400 - not a bug
@@ -97,8 +111,12 @@ class HoldStore:
         while self._path is not None:
             if self._pending is not None:
                 await self._write(self._path, self._pending)
-            idle_seconds = DAMAGE_CHECK_SECONDS if self._damaged else None
-            with anyio.move_on_after(RETRY_SECONDS if self._write_problem else idle_seconds):
+            if not self._is_reserved:
+                with suppress(OSError, HostError):
+                    await self._run_blocking(partial(reserved_file.reserve, self._path, b"{}"))
+                    self._is_reserved = True
+            idle_seconds = UPKEEP_SECONDS if self._damaged or not self._is_reserved else None
+            with anyio.move_on_after(RETRY_SECONDS if self._write_failure else idle_seconds):
                 await self._changed.wait()
             self._changed.clear()
             if self._damaged:
@@ -106,19 +124,19 @@ class HoldStore:
                     await self._run_blocking(partial(self._find_damaged, self._path))
 
     async def _write(self, path: Path, holds: dict[str, AcceptedHolds]) -> None:
-        content, problem = msgspec.json.encode(holds), ""
         self._busy_since = anyio.current_time()
         try:
-            await self._run_blocking(partial(files.write_atomically, path, content, durable=True))
-        except (OSError, HostError) as error:
-            problem = f"holds may not survive a restart: cannot write {path}: {error}"
-            if problem != self._write_problem:
-                log.error("failed to store holds; retrying", path=str(path), problem=str(error))  # noqa: TRY400 - not a bug
-        else:
-            self._read_problem = ""
-        self._busy_since, self._write_problem = None, problem
+            reason = await self._run_blocking(partial(_write_file, path, holds))
+        except HostError as error:
+            reason = str(error)
+        failure = reason and f"cannot write {path}: {reason}"
+        if not failure:
+            self._stored, self._read_problem = holds, ""
+        elif failure != self._write_failure:
+            log.error("failed to store holds; retrying", path=str(path), problem=reason)
+        self._busy_since, self._write_failure = None, failure
         if self._pending is holds:
-            self._pending = holds if problem else None
+            self._pending = holds if failure else None
             self._written.set()
 
     def _read(self, path: Path) -> dict[str, AcceptedHolds]:
@@ -134,6 +152,16 @@ class HoldStore:
 
     def _find_damaged(self, path: Path) -> None:
         self._damaged = files.find_quarantined(path.parent, path.name)
+
+
+def _write_file(path: Path, holds: dict[str, AcceptedHolds]) -> str:
+    """Write the file, and return why that failed; empty on success."""
+    try:
+        path.parent.mkdir(mode=storage.DIRECTORY_MODE, parents=True, exist_ok=True)
+        reserved_file.write(path, msgspec.json.encode(holds))
+    except OSError as error:
+        return storage.explain_error(path, error)
+    return ""
 
 
 def read_file(path: Path) -> dict[str, AcceptedHolds]:

@@ -65,6 +65,14 @@ class HoldKeeper:
             if len(accepted.holds) >= HOLDS_MAX
         ]
 
+    def describe_unstored(self, node: str, name: str) -> str:
+        """Warn that a hold in force is not on the disk. Return an empty string if it is."""
+        holds = self._get_accepted(node).holds
+        reason = self._store.explain_unstored(node, name, holds.get(name))
+        if reason and name not in holds and len(holds) >= HOLDS_MAX:
+            reason = f"{node} already has {HOLDS_MAX} holds"
+        return reason and f"the hold is not stored and may not survive a restart: {reason}"
+
     async def load(self) -> None:
         """Put the stored holds in force, without waiting for the broker."""
         self._accepted = await self._store.load()

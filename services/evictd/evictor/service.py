@@ -40,6 +40,7 @@ from evictd.evictor.inputs import (
     StoppedUpdate,
 )
 from evictd.evictor.message_validation import validate_message
+from evictd.evictor.operator_commands import CommandState
 from evictd.evictor.relief import usage_history
 from evictd.evictor.requests.outages import WorkerOutages
 from evictd.evictor.state import EvictorState
@@ -303,18 +304,31 @@ class Evictor:
 
     async def _perform(self, tasks: TaskGroup, node: str, effect: BusEffect) -> None:
         """Perform an effect. Only the reply to a command waits until the holds are on disk."""
-        if (
-            self._hold_store.is_writing
-            and isinstance(effect, Emit)
+        if not (
+            isinstance(effect, Emit)
             and effect.event.data.get("reason") == EventReason.COMMAND_ANSWERED
         ):
-            tasks.start_soon(self._emit_when_stored, effect)
-        else:
             await self.publisher.perform(node, effect)
+        elif self._hold_store.is_writing:
+            tasks.start_soon(self._reply_when_stored, node, effect)
+        else:
+            self._reply(node, effect)
 
-    async def _emit_when_stored(self, effect: Emit) -> None:
+    async def _reply_when_stored(self, node: str, effect: Emit) -> None:
         await self._hold_store.wait_until_written(HOLDS_WAIT_SECONDS)
-        self.publisher.emit(effect.topic, effect.event)
+        self._reply(node, effect)
+
+    def _reply(self, node: str, effect: Emit) -> None:
+        """Publish the reply to a command, with a warning if its hold is not stored."""
+        event = effect.event
+        answer = event.data["wish"]
+        if answer["state"] == CommandState.IN_FORCE and (
+            warning := self._holds.describe_unstored(node, answer["wish"])
+        ):
+            message = f"{event.data['message']} ({warning})"
+            data = {**event.data, "message": message, "warning": warning}
+            event = structs.replace(event, data=data)
+        self.publisher.emit(effect.topic, event)
 
     def problems(self) -> Sequence[str]:
         """Describe why holds might be lost."""

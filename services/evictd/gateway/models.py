@@ -341,12 +341,16 @@ class NewRestore(Input, frozen=True, kw_only=True):
 
 
 class CommandResult(Output, frozen=True, kw_only=True):
-    """The node's reply to a hold or restore. Unless `done`, the command is still pending."""
+    """The node's reply to a hold or restore. Unless `done`, the command is still pending.
+
+    `warning` is set if a hold is in force but not stored.
+    """
 
     node: str
     target: str | None
     done: bool
     message: str
+    warning: str = ""
 
 
 class Removed(Output, frozen=True, kw_only=True):

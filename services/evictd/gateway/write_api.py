@@ -161,6 +161,7 @@ async def _send(call: Call, command: AddressedCommand) -> CommandResult:
         target=command.message.target,
         done=reply is not None,
         message=progress[-1] if reply is None else reply.text,
+        warning="" if reply is None else reply.warning,
     )
 
 

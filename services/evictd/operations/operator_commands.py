@@ -13,6 +13,7 @@ import msgspec
 
 from evictd.client import Cache, CacheEntry, Change
 from evictd.core.formatting import qualified_name
+from evictd.core.holds import CommandVerb
 from evictd.evictor.operator_commands import FINAL_COMMAND_STATES, CommandState
 from evictd.operations.name_lookup import (
     find_one,
@@ -33,6 +34,9 @@ ANSWERED_REASON = "WishAnswered"
 RESTORED_REASON = "Restored"
 REPLY_TIMEOUT_SECONDS = 5.0
 """An evictor replies immediately, so after this long assume that none serves the node."""
+STORAGE_TIMEOUT_SECONDS = 2.0
+"""How long after a Decision lists a hold to wait for the event that says whether it is stored."""
+UNCONFIRMED_STORAGE = "the node has not confirmed that the hold is stored; see `evictd status`"
 HOLD_SECONDS_MAX = 30 * 86_400.0
 """The longest allowed hold. Use `mode: observe` to disable evictions for longer."""
 RESTORE_EXPIRY_SECONDS = 7 * 86_400.0
@@ -71,11 +75,15 @@ class AddressedCommand:
 
 @dataclass(frozen=True, kw_only=True)
 class Reply:
-    """A reply to an operator command. `final` marks the last reply and `done` marks success."""
+    """A reply to an operator command. `final` marks the last reply and `done` marks success.
+
+    `warning` is set if a hold is in force but not stored.
+    """
 
     text: str
     final: bool = False
     done: bool = False
+    warning: str = ""
 
 
 def build_command_name(verb: str, target: str | None) -> str:
@@ -120,18 +128,24 @@ class ReplyWatcher(ChangeWatcher):
 
     async def next_reply(self, seconds: float) -> Reply | None:
         """Return the next reply, or None if none arrives within `seconds`."""
-        deadline = asyncio.get_running_loop().time() + seconds
-        while (remaining := deadline - asyncio.get_running_loop().time()) > 0:
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + seconds
+        unconfirmed = None
+        while (remaining := deadline - loop.time()) > 0:
             change = await self.next_change(remaining)
             if change is None:
-                return None
+                break
             self._restored = _extract_restore_message(change, self._command) or self._restored
             reply = _parse_reply(change, self._command)
-            if reply is not None:
-                return (
-                    replace(reply, text=self._restored) if reply.done and self._restored else reply
-                )
-        return None
+            if reply is None:
+                continue
+            is_hold = self._command.message.verb == CommandVerb.HOLD
+            if is_hold and reply.done and change.place.kind is topics.DECISION:
+                unconfirmed = replace(reply, warning=UNCONFIRMED_STORAGE)
+                deadline = min(deadline, loop.time() + STORAGE_TIMEOUT_SECONDS)
+                continue
+            return replace(reply, text=self._restored) if reply.done and self._restored else reply
+        return unconfirmed
 
 
 async def send_command(
@@ -180,7 +194,9 @@ def _parse_reply(change: Change, command: AddressedCommand) -> Reply | None:
         answer = msgspec.convert(data.get("wish"), OperatorCommandStatus)
     except msgspec.ValidationError:  # Event data is untrusted.
         return None
-    return _to_reply(answer) if _is_answer_to(answer, command) else None
+    if not _is_answer_to(answer, command):
+        return None
+    return replace(_to_reply(answer), warning=str(data.get("warning", "")))
 
 
 def _to_reply(answer: OperatorCommandStatus) -> Reply:

@@ -51,8 +51,9 @@ export async function runCommand(title, send, remedy = () => null) {
   reload();
 }
 
-function describePending({ done, message }) {
-  return done ? null : () => h("p", { class: "notice warning" }, `Still pending: ${message}`);
+function describePending({ done, message, warning }) {
+  if (done && !warning) return null;
+  return () => h("p", { class: "notice warning" }, done ? `In force, but ${warning}` : `Still pending: ${message}`);
 }
 
 export function askToHold(name) {
