@@ -19,6 +19,8 @@ from tests.guest.units import systemctl, unit_property
 UNITS = Path("/run/systemd/system")
 SETTINGS = Path("/etc/evictd/evictd.yaml")
 SHIPPED = Path(__file__).parents[2] / "deploy" / "evictd.service"
+STATE = Path("/var/lib/evictd")
+DISK_DIRECTORIES = (STATE, Path("/var/tmp"))  # noqa: S108 - only a mount point
 THRESHOLD_MIB = 400
 CONFIGURATION = f"""\
 mode: act
@@ -57,6 +59,11 @@ def wait_for(condition: Callable[[], object], message: str) -> None:
             f"{message}; {available_mib()} MiB free\n{log.stdout}"
         )
         subprocess.run(pause, check=True)
+
+
+def status() -> str:
+    command = ["evictd", "status", "--timeout", "30"]
+    return subprocess.run(command, capture_output=True, text=True, check=False).stdout
 
 
 def start_memory_hog(amount_mib: int) -> subprocess.Popen[bytes]:
@@ -112,6 +119,38 @@ def test_lowest_priority_unit_is_evicted_and_restored(installed_units: None) -> 
     assert re.search(r"VmLck:\s+[1-9]", status)
 
 
+@pytest.fixture
+def failed_disk(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Put the unit's directories on file systems with the mount options in the parameter."""
+    for directory in DISK_DIRECTORIES:
+        directory.mkdir(exist_ok=True)
+        options = f"mode=0700,{request.param}"
+        subprocess.run(["mount", "-t", "tmpfs", "-o", options, "failed", directory], check=True)
+    yield
+    subprocess.run(["umount", "--lazy", *DISK_DIRECTORIES], check=True)
+
+
+@pytest.mark.parametrize("failed_disk", ["nr_inodes=1", "ro"], indirect=True)
+def test_unit_starts_and_protects_on_a_failed_disk(
+    failed_disk: None, installed_units: None
+) -> None:
+    systemctl("start", "evictd")
+    wait_for(lambda: "cannot store" in status(), "the disk was not reported")
+    others = start_memory_hog(available_mib() - THRESHOLD_MIB + 40)
+    try:
+        wait_for(
+            lambda: unit_property("scenario-cheap") in ("inactive", "failed"),
+            "the unit was not stopped",
+        )
+    finally:
+        others.kill()
+        others.wait()
+    subprocess.run(["mount", "-o", "remount,rw,nr_inodes=100", STATE], check=True)
+    wait_for((STATE / "broker-logins.json").exists, "the logins were not stored")
+    wait_for(lambda: "mode act" in (text := status()) and "cannot store" not in text, "not stored")
+    assert unit_property("evictd", "NRestarts") == "0"
+
+
 def test_score_of_a_leaking_host_process_is_raised_and_restored(installed_units: None) -> None:
     """The process belongs to another user, and the unit's sandbox must allow both writes."""
     threshold_mib = available_mib() // 4  # scores stay raised below twice the threshold
@@ -125,10 +164,6 @@ def test_score_of_a_leaking_host_process_is_raised_and_restored(installed_units:
 
 
 def test_systemctl_reload_applies_a_valid_file_only(installed_units: None) -> None:
-    def status() -> str:
-        command = ["evictd", "status", "--timeout", "30"]
-        return subprocess.run(command, capture_output=True, text=True, check=False).stdout
-
     systemctl("start", "evictd")
     wait_for(lambda: "mode act" in status(), "evictd did not start")
     pid = unit_property("evictd", "MainPID")
