@@ -25,6 +25,7 @@ x-service: &service
 x-evictd: &evictd
   <<: *service
   image: ${EVICTD_IMAGE:-evictd:local}
+  pull_policy: ${EVICTD_PULL_POLICY:-never} # node-name builds the image
   tmpfs: ["/tmp", "/run/evictd:mode=1777"]
 
 # Access to the engine socket is equivalent to root on the host. User 0 owns the socket on every
@@ -113,7 +114,7 @@ services:
       # The operator's option files, for `docker compose exec bus mosquitto_sub ...`.
       XDG_CONFIG_HOME: /mosquitto/auth/operator
       # Increase when deploy/mosquitto changes, so that an upgrade restarts the broker.
-      CONFIG_REVISION: "4"
+      CONFIG_REVISION: "5"
     tmpfs: ["/tmp"]
     volumes:
       - ./deploy/mosquitto:/mosquitto/config:ro,z

@@ -29,6 +29,7 @@ x-service: &service
 x-evictd: &evictd
   <<: *service
   image: ${EVICTD_IMAGE:-evictd:local}
+  pull_policy: ${EVICTD_PULL_POLICY:-never} # node-name builds the image
   tmpfs: ["/tmp", "/run/evictd:mode=1777"]
 
 x-worker: &worker
@@ -129,7 +130,7 @@ services:
       # The operator's option files, for `docker compose exec bus mosquitto_sub ...`.
       XDG_CONFIG_HOME: /mosquitto/auth/operator
       # Increase when deploy/mosquitto changes, so that an upgrade restarts the broker.
-      CONFIG_REVISION: "4"
+      CONFIG_REVISION: "5"
     tmpfs: ["/tmp"]
     volumes:
       - ./deploy/mosquitto:/mosquitto/config:ro,z

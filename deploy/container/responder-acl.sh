@@ -17,13 +17,23 @@ awk '
   $1 == "user" { user = $0 }
   NR == FNR { is_default[user, $0] = 1; next }
   $1 == "topic" && !is_default[user, $0] { print user; print }
-' /tmp/default /tmp/configured >/logins/acl.new
-mv /logins/acl.new /logins/acl
+' /tmp/default /tmp/configured >/tmp/acl
 
-# Replaced only when complete, because `docker compose restart` runs bus-init at the same time.
 mkdir -p /tmp/bridge
 if grep -q bridge "$CONFIG"; then # saves starting Python once more
   evictd fleet bridge-config /tmp/bridge --mounted-at /mosquitto/auth --config "$CONFIG"
 fi
-rm -rf /logins/bridge
-mv /tmp/bridge /logins/bridge
+
+# Each is replaced only when complete, because `docker compose restart` runs bus-init at the same
+# time. On a full or read-only disk, the broker starts with the previous one.
+for name in acl bridge; do
+  diff -r "/tmp/$name" "/logins/$name" >/dev/null 2>&1 && continue
+  rm -rf "/logins/$name.new" 2>/dev/null || true
+  if cp -Rp "/tmp/$name" "/logins/$name.new"; then
+    [ ! -d "/logins/$name" ] || rm -rf "/logins/$name"
+    mv "/logins/$name.new" "/logins/$name"
+  else
+    rm -rf "/logins/$name.new" 2>/dev/null || true
+    echo "bus-acl: cannot update /logins/$name; the next start will try again" >&2
+  fi
+done

@@ -10,6 +10,7 @@
 #   /logins/ROLE                           the password of one worker, readable by that worker's group
 #
 # The access list is deploy/mosquitto/acl followed by the rules from bus-acl, rebuilt on each start.
+# A file that a full or read-only disk refuses keeps its previous content, so that the stack starts.
 set -eu
 umask 077
 
@@ -38,11 +39,23 @@ groups() {
 random() { od -A n -N 24 -t x1 /dev/urandom | tr -d ' \n'; }
 
 # Writes stdin to a temporary file and renames it, so readers never see a partial file.
+replace_file() { # FILE MODE OWNER
+  staged=$(mktemp)
+  cat >"$staged"
+  if cmp -s "$staged" "$1" && [ "$(stat -c '0%a %u:%g' "$1")" = "$2 $3" ]; then
+    rm "$staged"
+  elif cat "$staged" >"$1.new" && chmod "$2" "$1.new" && chown "$3" "$1.new" && mv "$1.new" "$1"; then
+    rm "$staged"
+  else
+    rm -f "$staged" "$1.new" 2>/dev/null
+    echo "bus-init: cannot update $1; the next start will try again" >&2
+    return 1
+  fi
+}
+
+# Fails only if there is no earlier file to continue with.
 write_file() { # FILE MODE OWNER
-  cat >"$1.new"
-  chmod "$2" "$1.new"
-  chown "$3" "$1.new"
-  mv "$1.new" "$1"
+  replace_file "$@" || [ -s "$1" ]
 }
 
 login() { # FILE MODE GROUP: prints the password, generating it if missing
@@ -52,8 +65,7 @@ login() { # FILE MODE GROUP: prints the password, generating it if missing
 
 # Writes default command-line options for mosquitto_pub and mosquitto_sub.
 options() { # USER PASSWORD
-  mkdir -p "$AUTH/$1"
-  chmod 0755 "$AUTH/$1"
+  [ -d "$AUTH/$1" ] || mkdir -m 0755 "$AUTH/$1"
   for client in mosquitto_pub mosquitto_sub; do
     printf -- '-h 127.0.0.1\n-p 1883\n-V 5\n-u %s\n-P %s\n' "$1" "$2" | write_file "$AUTH/$1/$client" 0400 "$BROKER"
   done
@@ -63,10 +75,7 @@ options() { # USER PASSWORD
 # The marker also keeps the engine from resetting the owner, as it does while a volume is empty.
 prepare_volume() { # DIRECTORY MODE OWNER
   [ -d "$1" ] && [ ! -e "$1/.prepared" ] || return 0
-  chown 0:0 "$1"
-  chmod "$2" "$1"
-  chown "$3" "$1"
-  touch "$1/.prepared" || true # a full disk must not keep the stack from starting
+  { chown 0:0 "$1" && chmod "$2" "$1" && chown "$3" "$1" && touch "$1/.prepared"; } || true
 }
 
 prepare_volume "$AUTH" 0755 0:0
@@ -78,9 +87,8 @@ done
 
 # For workers that cannot read a private file. It comes first, because `docker compose restart` does
 # not wait for this script. The modification time lets the workers detect an outdated copy.
-if [ -f "$CONFIG" ]; then
-  write_file "$LOGINS/evictd.yaml" 0444 0:0 <"$CONFIG"
-  touch -r "$CONFIG" "$LOGINS/evictd.yaml"
+if [ -f "$CONFIG" ] && replace_file "$LOGINS/evictd.yaml" 0444 0:0 <"$CONFIG"; then
+  touch -r "$CONFIG" "$LOGINS/evictd.yaml" 2>/dev/null || true
 fi
 
 passwords=$(mktemp)
@@ -90,18 +98,18 @@ for user in operator health viewer workload; do
   options "$user" "$password"
 done
 groups | while read -r user group; do
-  mosquitto_passwd -b "$passwords" "$user" "$(login "$LOGINS/$user" 0440 "$group")"
+  password=$(login "$LOGINS/$user" 0440 "$group")
+  mosquitto_passwd -b "$passwords" "$user" "$password"
 done
 write_file "$AUTH/passwd" 0400 "$BROKER" <"$passwords"
-touch "$LOGINS/acl"
-rules=$(cat /mosquitto/config/acl && echo && cat "$LOGINS/acl")
+rules=$(cat /mosquitto/config/acl && echo && { [ ! -e "$LOGINS/acl" ] || cat "$LOGINS/acl"; })
 printf '%s\n' "$rules" | write_file "$AUTH/acl" 0400 "$BROKER"
 rm -f "$passwords"
 
 # The bridge's settings and certificates, from bus-acl.
-[ -f "$LOGINS/bridge/bridge.conf" ] || rm -f "$AUTH"/bridge*
+[ -f "$LOGINS/bridge/bridge.conf" ] || rm -f "$AUTH"/bridge* || true
 for file in "$LOGINS"/bridge/*; do
-  [ ! -f "$file" ] || write_file "$AUTH/${file##*/}" 0400 "$BROKER" <"$file"
+  [ ! -f "$file" ] || replace_file "$AUTH/${file##*/}" 0400 "$BROKER" <"$file" || true
 done
 
 # Copies for a broker that cannot read a checkout made with a restrictive umask.
@@ -109,7 +117,8 @@ write_file "$AUTH/bus-start.sh" 0400 "$BROKER" </mosquitto/config/bus-start.sh
 write_file "$AUTH/mosquitto.conf" 0400 "$BROKER" </mosquitto/config/mosquitto.conf
 
 # The workers that use the engine change user with EVICTD_ENGINE_USER and with the socket proxy.
-# A running worker may delete a file meanwhile, which must not fail the start.
+# A running worker may delete a file meanwhile, and the disk may be read-only. A worker reports a
+# file that it cannot use.
 for file in /state/*/*; do
-  [ ! -e "$file" ] || chown -hR "$STATE_OWNER" "$file" || [ ! -e "$file" ]
+  chown -hR "$STATE_OWNER" "$file" 2>/dev/null || true
 done

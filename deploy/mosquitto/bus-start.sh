@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs the broker. If it fails because its database is damaged, sets the file aside so that the
-# container's restart succeeds. The workers republish their state when they reconnect.
+# container's restart succeeds, or runs without it if the disk refuses that.
+# The workers republish their state when they reconnect.
 set -u
 
 DATABASE=/mosquitto/data/mosquitto.db
@@ -24,6 +25,12 @@ done
 # The exit status does not identify the cause, so start once more and read the error.
 if [ "$status" -eq 1 ] && timeout 5 mosquitto -c "$config" 2>&1 | grep -qiE "$DATABASE_ERROR"; then
   damaged=$DATABASE.damaged-$(date -u +%Y%m%dT%H%M%SZ)
-  mv "$DATABASE" "$damaged" && echo "bus: moved the damaged database to $damaged"
+  if mv "$DATABASE" "$damaged"; then
+    echo "bus: moved the damaged database to $damaged"
+  else
+    echo "bus: the database is damaged and cannot be moved; running without it"
+    (umask 077 && sed 's/^persistence true/persistence false/' "$config" >/tmp/no-database.conf)
+    exec mosquitto -c /tmp/no-database.conf
+  fi
 fi
 exit "$status"

@@ -19,6 +19,7 @@ import pytest
 from tests.lab.compose_stack import (
     COMPOSE,
     FULL,
+    IMAGE,
     ONE_SHOT,
     ROOT,
     SMALL,
@@ -93,6 +94,26 @@ def test_stack_starts_healthy_without_restarts(
         logs = running.compose("logs")
         assert not re.search(r'New client|"connected"|dashboard is ready|lower oom_score', logs)
         assert logs.count("cannot lock memory") <= 1
+
+
+@pytest.mark.parametrize("files", [FULL, SMALL], ids=" with ".join)
+@pytest.mark.parametrize("tool", COMPOSE.values(), ids=COMPOSE)
+def test_first_up_builds_the_image_without_errors(
+    system: ComposeStack, tool: tuple[str, ...], files: tuple[str, ...], tmp_path: Path
+) -> None:
+    """The engine has no network, so the build only derives an image from the finished one."""
+    shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
+    shutil.copy(ROOT / files[0], tmp_path)
+    (tmp_path / "Dockerfile").write_text(f"FROM {IMAGE}\nLABEL built=here\n")
+    variables = {**system.variables, "EVICTD_IMAGE": "evictd:first"}
+    stack = replace(system, tool=tool, files=files, checkout=tmp_path, variables=variables)
+    try:
+        first = stack.attempt(*stack.command, "up", "-d")
+        assert first.returncode == 0, first.stderr
+        assert not re.search("error|pulling", first.stdout + first.stderr, re.IGNORECASE)
+    finally:
+        stack.compose("down", "--volumes", "--timeout", "20")
+        stack.attempt("docker", "rmi", "evictd:first")
 
 
 def assert_only_the_host_can_read(running: ComposeStack) -> None:
