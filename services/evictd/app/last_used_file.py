@@ -7,6 +7,7 @@ from evictd.app import config_files
 from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import CONFIG_PATH_FILE, last_config_path
 from evictd.config import load
+from evictd.infra import storage
 
 
 def find_last_used_file() -> Path | None:
@@ -18,7 +19,8 @@ def find_last_used_file() -> Path | None:
     if (readable := last_config_path(directory)) is not None:
         return readable
     try:
-        file = Path((directory / CONFIG_PATH_FILE).read_text(errors="replace").rstrip("\n"))
+        record = storage.locate(directory / CONFIG_PATH_FILE)
+        file = Path(record.read_text(errors="replace").rstrip("\n"))
     except OSError:
         return None
     return file if config_files.find_saved(file) else None
