@@ -114,9 +114,9 @@ def test_missing_lost_and_late_workers_are_listed() -> None:
     bus.publish(topics.WORKER, behind, worker="controller")
     assert screen(bus)[-5:] == [
         "workers:     collector, controller, evaluator",
-        "late:        controller: journal write failed",
-        "late:        evaluator: event loop lagged by 4.5 s",
-        "late:        responder is lost",
+        "problem:     controller: journal write failed",
+        "problem:     evaluator: event loop lagged by 4.5 s",
+        "problem:     responder is lost",
         "missing:     evictor",
     ]
 
@@ -178,7 +178,7 @@ def test_offline_status_uses_journal_heartbeats_and_sample(host_root: Path) -> N
         f"evicted:     shop/web on {NODE}, 20s ago: node maintenance",
         "workers:     controller (alive)",
     ]
-    assert lines[-1].startswith("late:        evictor has written no heartbeat for 1")
+    assert lines[-1].startswith("problem:     evictor has written no heartbeat for 1")
     assert lines[-4].startswith("next:        shop/cache (nothing is stopped in mode observe): ")
 
 
@@ -215,8 +215,8 @@ def test_offline_possibly_running_workload_is_not_listed_as_stopped(host_root: P
 def test_offline_failing_sources_are_listed_as_late(host_root: Path) -> None:
     host_sample = sample(failures={"systemd": "refused"}, silent=("docker does not answer",))
     assert offline_screen(host_root / "none", host_sample)[-2:] == [
-        "late:        systemd: refused",
-        "late:        docker does not answer",
+        "problem:     systemd: refused",
+        "problem:     docker does not answer",
     ]
 
 
@@ -231,7 +231,7 @@ def test_unreadable_journal_does_not_hide_workers(text: bytes, host_root: Path) 
     assert bool(text) == (f"{path} cannot be read" in reported)
     assert lines[-2:] == [
         "workers:     evictor (alive)",
-        f"late:        responder: {host_root}/run/responder.alive cannot be read",
+        f"problem:     responder: {host_root}/run/responder.alive cannot be read",
     ]
 
 
@@ -326,7 +326,7 @@ def test_killed_worker_is_not_alive_despite_a_recent_heartbeat(
     liveness._locks["evictor"].close()  # as the kernel does for a killed process
     lines = offline_screen(host_root / "none")
     assert lines[-2].startswith("workers:     none running")
-    assert lines[-1] == "late:        evictor has exited without shutting down"
+    assert lines[-1] == "problem:     evictor has exited without shutting down"
     assert offline_run("health").exit_code == HostError.exit_code
 
 

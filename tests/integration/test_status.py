@@ -29,7 +29,7 @@ def test_unresponsive_engine_is_reported(tmp_path: Path) -> None:
             output = deployment.call("status").stdout
             status = json.loads(deployment.call("status", "-o", "json").stdout)
             observation = deployment.subscriber.latest(f"{deployment.root}/observation")
-    assert [line for line in output.splitlines() if line.startswith("late:        all: docker")]
+    assert [line for line in output.splitlines() if line.startswith("problem:     all: docker")]
     assert any(text.startswith("all: docker") for text in status["late"])
     assert status["source"] == "bus"
     assert "memory.available" in observation["signals"]

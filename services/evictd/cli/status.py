@@ -136,10 +136,10 @@ def _format_recent_eviction(entry: RecentEviction, now: datetime) -> str:
 
 
 def format_workers(status: NodeStatus) -> Iterator[str]:
-    """Yield the status lines for running, delayed and missing workers."""
+    """Yield the status lines for running and missing workers, and their problems."""
     yield f"workers:     {_summarize_workers(status)}"
     for text in status.late:
-        yield f"late:        {text}"
+        yield f"problem:     {text}"
     if status.missing:
         yield f"missing:     {format_list(status.missing)}"
 
