@@ -378,6 +378,7 @@ services:
       <<: *environment
       EVICTD_BROKERUSER: operator
       EVICTD_BROKERPASSWORD_FILE: /auth/operator.password
+      EVICTD_GATEWAY: *gateway-address
       EVICTD_PORT: ${EVICTD_PORT:-18830}
       EVICTD_SOURCES: *sources
       EVICTD_WORKER_STATE: /state

@@ -5,13 +5,18 @@
 set -eu
 
 CONFIG=/etc/evictd/deploy/evictd.local.yaml
-[ -e "$CONFIG" ] || CONFIG=/etc/evictd/evictd.yaml
+if [ ! -e "$CONFIG" ]; then
+  # The workers keep the settings of a local file that has vanished, so its rules stay too.
+  [ ! -e /logins/evictd.yaml.is-local ] || exit 0
+  CONFIG=/etc/evictd/evictd.yaml
+fi
 
 # Other services report problems in the file; they must not keep the broker from starting.
 evictd access-list --config "$CONFIG" >/tmp/configured 2>/tmp/problems || {
   [ $? -eq 3 ] || cat /tmp/problems >&2
   exit 0
 }
+! grep -q ': is empty, so' /tmp/problems || exit 0 # the same goes for a file that was emptied
 evictd access-list >/tmp/default
 awk '
   $1 == "user" { user = $0 }

@@ -16,8 +16,9 @@ umask 077
 
 AUTH=/mosquitto/auth
 LOGINS=/logins
-CONFIG=/etc/evictd/deploy/evictd.local.yaml
-[ -e "$CONFIG" ] || CONFIG=/etc/evictd/evictd.yaml
+LOCAL_CONFIG=/etc/evictd/deploy/evictd.local.yaml
+DEFAULT_CONFIG=/etc/evictd/evictd.yaml
+COPY=$LOGINS/evictd.yaml
 BROKER=1883:1883 # user and group of Mosquitto in its image
 WORKER=10001:0   # and of evictd in its image
 
@@ -87,8 +88,14 @@ done
 
 # For workers that cannot read a private file. It comes first, because `docker compose restart` does
 # not wait for this script. The modification time lets the workers detect an outdated copy.
-if [ -f "$CONFIG" ] && replace_file "$LOGINS/evictd.yaml" 0444 0:0 <"$CONFIG"; then
-  touch -r "$CONFIG" "$LOGINS/evictd.yaml" 2>/dev/null || true
+copy_config() { # FILE
+  [ -f "$1" ] && replace_file "$COPY" 0444 0:0 <"$1" && touch -r "$1" "$COPY" 2>/dev/null
+}
+# If the local file has vanished, its copy stays until `evictd reload` selects the default file.
+if [ -e "$LOCAL_CONFIG" ]; then
+  { copy_config "$LOCAL_CONFIG" && touch "$COPY.is-local"; } || true
+elif [ ! -e "$COPY.is-local" ]; then
+  copy_config "$DEFAULT_CONFIG" || true
 fi
 
 passwords=$(mktemp)

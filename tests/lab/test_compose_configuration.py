@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 from collections.abc import Iterator
@@ -10,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.compose_checkout import run_cli, run_on_host
+from tests.lab.compose_checkout import OWNER, run_cli, run_on_host
 from tests.lab.compose_stack import FULL, ROOT, ComposeStack, build_stack
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
@@ -59,3 +60,27 @@ def test_up_fails_until_the_gateway_has_its_token_and_a_lost_file_changes_nothin
         "exec", "-T", "responder", "cat", "responder.last-valid-configuration.json"
     )
     assert "mode: dry-run" in saved
+
+
+def test_private_checkout_keeps_the_settings_of_a_lost_file_until_a_reload(
+    stack: ComposeStack,
+) -> None:
+    """Most workers cannot even see that the file is gone, and rely on its copy."""
+
+    def read_copy() -> str:
+        return stack.compose("exec", "-T", "evictor", "cat", "/logins/evictd.yaml")
+
+    (stack.checkout / LOCAL).write_text(SETTINGS)
+    (stack.checkout / "deploy").chmod(0o700)
+    os.chown(stack.checkout / "deploy", OWNER, OWNER)
+    stack.compose("up", "-d", "--no-build")
+    (stack.checkout / LOCAL).unlink()
+    stack.compose("stop")
+    stack.attempt(*stack.command, "up", "-d", "--no-build")
+    assert read_copy() == SETTINGS
+    stack.until("the mode is kept", lambda: "mode dry-run" in run_cli(stack, "status"))
+
+    run_cli(stack, "reload")
+    stack.compose("up", "-d", "--no-build")
+    assert read_copy() == (ROOT / "deploy/evictd.yaml").read_text()
+    assert "mode observe" in run_cli(stack, "status")

@@ -28,6 +28,8 @@ from evictd_schemas.configuration import Configuration
 
 LAST_VALID_SUFFIX = ".last-valid-configuration.json"
 """Follows the worker's name, because several processes may share a state directory."""
+LOCAL_MARKER_SUFFIX = ".is-local"
+"""Marks a copy of the local file, which the Compose init services keep if that file vanishes."""
 COPY_MODE = 0o444
 """The workers run as different users. The volume is private to evictd's containers."""
 COMPOSE_RELOAD = "docker compose run --rm cli reload"
@@ -168,6 +170,11 @@ def update_copy(file: Path) -> str:
         modified = file.stat().st_mtime
         write_atomically(copy, file.read_bytes(), COPY_MODE)
         os.utime(copy, (modified, modified))
+        marker = copy.with_name(f"{copy.name}{LOCAL_MARKER_SUFFIX}")
+        if file.absolute() == _get_path("EVICTD_LOCAL_CONFIG"):
+            marker.touch()
+        else:
+            marker.unlink(missing_ok=True)
     except OSError as error:
         problem = f"cannot copy {file} to {copy}: {storage.explain_error(copy, error)}"
         if not storage.is_disk_error(error):
