@@ -124,7 +124,7 @@ def test_unwritable_node_name_file_is_reported(
     monkeypatch.setenv("EVICTD_NODE", "edge-7")
     result = run("node-name", "--write", tmp_path / "absent" / "name")
     assert isinstance(result.exception, HostError)
-    assert "cannot be written" in str(result.exception)
+    assert f"cannot write {tmp_path}/absent/name" in str(result.exception)
 
 
 @pytest.mark.parametrize("words", [("request", "shop/web"), ("withdraw", "--ended")])

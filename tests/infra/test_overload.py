@@ -99,7 +99,7 @@ async def test_stalled_disk_delays_only_the_first_commit(
         timeouts.append(timeout)
         return wait(tasks, timeout=timeout)
 
-    monkeypatch.setattr(Store, "write", lambda *_: resumed.wait(30))
+    monkeypatch.setattr(Store, "write", lambda *_, **__: resumed.wait(30))
     monkeypatch.setattr(asyncio, "wait", record_wait)
     async with SqliteJournal[int, WakeAt](tmp_path / "journal", int, WakeAt) as journal:
         for number in range(10):

@@ -40,7 +40,9 @@ class SmallDisk:
     def break_with(self, fault: str) -> None:
         """Apply one of `FAULTS`. Repeat it to take what has been freed since."""
         if fault == "read-only":
+            # As after a disk error: the file system is read-only, but its mounts are not.
             self._remount("ro")
+            self._remount("bind,rw")
             return
         filler = self.files / "filler"
         filler.mkdir(exist_ok=True)

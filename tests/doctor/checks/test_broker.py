@@ -9,7 +9,7 @@ from evictd.doctor.checks import broker
 from evictd.doctor.checks.broker import BrokerFacts
 from evictd.doctor.checks.findings import Finding, Severity
 from evictd.doctor.probes.broker_connection import BrokerProbe
-from evictd.infra.broker.mosquitto import CONFIGURATION
+from evictd.infra.broker.directory import CONFIGURATION
 
 ROOT = Path(__file__).parents[3]
 FIXTURES = ROOT / "tests" / "fixtures" / "mosquitto"
@@ -190,7 +190,9 @@ def test_known_mosquitto_mistakes_are_detected(
 @pytest.mark.parametrize(
     "text",
     [
-        CONFIGURATION.format(port=1883, folder="/var/lib/evictd/broker"),
+        CONFIGURATION.format(
+            port=1883, directory="/broker", database_directory="/broker", persistence="true"
+        ),
         (ROOT / "deploy" / "mosquitto" / "mosquitto.conf").read_text(),
     ],
 )
