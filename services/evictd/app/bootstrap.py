@@ -13,7 +13,6 @@ from evictd.app.credentials import state_directory_of
 from evictd.app.extensions import NodeExtensions
 from evictd.app.host_discovery import boot_id, engine_address, host_identity, local_node_name
 from evictd.app.live_configuration import LiveConfiguration
-from evictd.app.liveness_files import runtime_directory
 from evictd.app.reloader import ConfigReloader, StartupConfig
 from evictd.config import served_patterns
 from evictd.core.compiled_config import LastResort
@@ -27,6 +26,7 @@ from evictd.infra.concurrency import in_thread
 from evictd.infra.gc_tuning import collect_periodically
 from evictd.infra.lazy_imports import read_version
 from evictd.infra.process_protection import name_process, protect_process
+from evictd.infra.runtime_directory import runtime_directory
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.health import report_nothing
 from evictd.infra.worker.supervisor import Process, Worker, WorkerSpec, run_workers

@@ -6,8 +6,6 @@ from pathlib import Path
 
 from evictd.infra.runtime_directory import runtime_directory
 
-__all__ = ["has_exited", "liveness_files", "runtime_directory"]
-
 
 def liveness_files(worker: str = "*") -> list[Path]:
     """List the liveness files of one worker or all workers; empty if permission is denied."""

@@ -8,8 +8,9 @@ from pathlib import Path
 
 import click
 
-from evictd.app.liveness_files import has_exited, liveness_files, runtime_directory
+from evictd.app.liveness_files import has_exited, liveness_files
 from evictd.core.errors import HostError
+from evictd.infra.runtime_directory import runtime_directory
 
 HEARTBEAT_TIMEOUT_SECONDS = 30.0
 """Workers write a heartbeat every few seconds; memory pressure can slow that tenfold."""

@@ -13,7 +13,7 @@ from msgspec import structs
 
 from evictd.app.credentials import state_directory_of
 from evictd.app.host_sample import HostSample, sample_host
-from evictd.app.liveness_files import has_exited, liveness_files, runtime_directory
+from evictd.app.liveness_files import has_exited, liveness_files
 from evictd.app.stored_holds import read_stored_holds
 from evictd.cli.health import is_alive, read_heartbeat
 from evictd.cli.ranking_input import build_snapshot
@@ -24,6 +24,7 @@ from evictd.core.protocol.constants import RequestConditionType
 from evictd.core.workload_policy import is_auto_restorable
 from evictd.evictor.operator_commands import describe_hold
 from evictd.evictor.selection.explanation import explain_ranking
+from evictd.infra.runtime_directory import runtime_directory
 from evictd.views import history, workloads
 from evictd.views.evictions import end_time, target_name
 from evictd.views.status import (

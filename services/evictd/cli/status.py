@@ -12,7 +12,6 @@ from msgspec import structs
 from evictd.app.config_examination import AcceptedConfig, RejectedConfig, examine_config
 from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import local_node_name, node_name_for_checks
-from evictd.app.liveness_files import runtime_directory
 from evictd.app.node_settings_lookup import rules_on_bus
 from evictd.cli.config_loading import find_active_file, select_running_config
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
@@ -27,6 +26,7 @@ from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import CENTRAL_NODE, ConditionStatus
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.infra.concurrency import in_thread
+from evictd.infra.runtime_directory import runtime_directory
 from evictd.views import workloads
 from evictd.views.formatting import STRUCTURED, Output, format_age, format_deadline, format_list
 from evictd.views.freed_resources import format_relief
