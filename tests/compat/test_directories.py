@@ -1,5 +1,6 @@
 """The state directory and the fleet directory of each release keep working."""
 
+import asyncio
 import json
 import shutil
 import sqlite3
@@ -13,7 +14,7 @@ from tests.compat.conftest import for_releases_with, read_recording_time
 from evictd.app.hold_file import read_holds
 from evictd.cli.commands import evictd
 from evictd.config import load_text
-from evictd.gateway.node_history import load_local_history
+from evictd.gateway.node_history import load_local_history, load_snapshots
 
 
 @pytest.fixture
@@ -43,6 +44,7 @@ def test_pressure_log_is_reported(state: Path) -> None:
 @for_releases_with("state")
 def test_gateway_history_opens(release: Path, state: Path) -> None:
     history = load_local_history("edge-7", state)
+    asyncio.run(load_snapshots(history, state))
     series = history.signals.read(read_recording_time(release).timestamp() + 600, 3600)
     assert min(filter(None, series.signals["memory.available"])) == 200 << 20
     assert [row.workload for row in history.list_evictions(10)] == ["pods/batch"]

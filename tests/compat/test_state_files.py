@@ -17,7 +17,7 @@ from evictd.app.stored_holds import read_stored_holds
 from evictd.config import ConfigurationError, load_text
 from evictd.evictor.relief import usage_history
 from evictd.gateway import sessions
-from evictd.gateway.node_history import load_local_history
+from evictd.gateway.node_history import load_local_history, load_snapshots
 from evictd.infra.broker.mosquitto import BrokerDirectory
 from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
@@ -72,7 +72,7 @@ async def test_raised_oom_score_is_restored_at_startup(state, monkeypatch):
 
 
 @for_releases_with("state/gateway-sessions.json")
-def test_browser_stays_signed_in(release, state, monkeypatch):
+async def test_browser_stays_signed_in(release, state, monkeypatch):
     browser = json.loads((release / "browser-session.json").read_text())
     monkeypatch.setattr(sessions.time, "time", read_recording_time(release).timestamp)
     headers = {
@@ -82,6 +82,7 @@ def test_browser_stays_signed_in(release, state, monkeypatch):
     }
     request = make_mocked_request("POST", "/api/v1/session", headers, loop=Mock())
     opened = sessions.Sessions(browser["token"], state / sessions.SESSIONS_FILE)
+    await opened.load()
     assert opened.is_signed_in(request)
     opened.check_csrf_token(request)
 
@@ -97,7 +98,9 @@ def test_broker_keeps_its_passwords_and_port(release, state):
 def test_gateway_shows_what_an_eviction_freed(release, state):
     with closing(sqlite3.connect(state / "controller.journal")) as database:
         database.executescript((release / "controller.sql").read_text())
-    (eviction,) = load_local_history("edge-7", state).list_evictions(10)
+    history = load_local_history("edge-7", state)
+    asyncio.run(load_snapshots(history, state))
+    (eviction,) = history.list_evictions(10)
     assert (eviction.relief.state, eviction.relief.actual) == ("Effective", 724 * MIB)
 
 

@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 from tests.evictor.test_service import context_of, observation, pressure
+from tests.infra.failing_disk import fail_reads
 
 from evictd.evictor import holds
 from evictd.evictor.service import Evictor
@@ -135,6 +136,23 @@ async def test_damaged_file_is_reported_until_its_copy_is_deleted(
         await inline(copy.unlink)
         await asyncio.sleep(10)
         assert not worker.problems()
+
+
+async def test_unreadable_file_is_kept_when_a_hold_replaces_it(
+    path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    content = msgspec.json.encode({"edge": build_list(2, HARD)})
+    await inline(lambda: path.write_bytes(content))
+    fail_reads(monkeypatch, path, 1)
+    async with serving(broker := Broker(), path) as worker:
+        assert "cannot read the stored holds" in worker.problems()[0]
+        broker.put(TOPIC, SOFT)
+        await asyncio.sleep(2)
+        (copy,) = await inline(lambda: list(path.parent.glob("*.damaged-*")))
+        assert await inline(copy.read_bytes) == content
+        assert str(copy) in worker.problems()[0]
+        assert "WishAnswered" in broker.events
+        assert not broker.warnings
 
 
 async def test_failed_write_is_reported_and_retried(path: Path) -> None:

@@ -33,6 +33,7 @@ class RunningGateway:
     worker: Gateway
     bus: FakeBus
     http: ClientSession
+    stop: Callable[[], Awaitable[None]]
 
     async def call(self, path: str, method: str = "GET", **options: Any) -> tuple[int, Any]:
         """Send a request once the gateway has processed everything published so far."""
@@ -66,12 +67,16 @@ async def start_gateway(tmp_path: Path) -> AsyncIterator[StartGateway]:
         worker = Gateway(context, LiveConfiguration(configuration, NODE), standalone=False)
         bus.observe(pod("web"), memory_available=(900 * MIB, 4096 * MIB))
         bus.publish_pressure("False")
-        stack.push_async_callback(asyncio.wait_for, asyncio.create_task(worker.run()), 20)
-        stack.callback(context.inbox.close)
+        task = asyncio.create_task(worker.run())
+
+        async def stop() -> None:
+            context.inbox.close()
+            await asyncio.wait_for(task, 20)
+
+        stack.push_async_callback(stop)
         await until(lambda: worker.url and NODE in worker.state.nodes)
-        return RunningGateway(
-            worker, bus, await stack.enter_async_context(ClientSession(worker.url))
-        )
+        http = await stack.enter_async_context(ClientSession(worker.url))
+        return RunningGateway(worker, bus, http, stop)
 
     async with AsyncExitStack() as stack:
         yield start

@@ -8,12 +8,15 @@ import msgspec
 import pytest
 from structlog.testing import capture_logs
 from tests.gateway.conftest import BEARER, NODE_URL, TOKEN, RunningGateway, StartGateway
+from tests.infra.failing_disk import fail_reads
 from tests.views.bus import EVICTED, EVICTION, MIB, NODE, WEB, ago, pod
 from tests.waiting import until
 
 from evictd.core.signals.names import SIGNALS
-from evictd.gateway.node_history import SIGNALS_FILE
+from evictd.gateway.node_history import RELIEFS_FILE, SIGNALS_FILE
+from evictd.gateway.sessions import SESSIONS_FILE
 from evictd.infra.concurrency import in_thread
+from evictd.infra.files import find_quarantined
 from evictd_schemas import topics
 
 
@@ -143,6 +146,28 @@ async def test_failing_listener_does_not_stop_updates(gateway: RunningGateway) -
     with capture_logs() as logs:
         assert (await gateway.call("/api/v1/nodes"))[1]["items"][0]["health"] == "Pressure"
     assert logs[0]["event"] == "a gateway listener failed"
+
+
+@pytest.mark.parametrize("name", [SIGNALS_FILE, RELIEFS_FILE, SESSIONS_FILE])
+async def test_damaged_file_is_kept(start_gateway: StartGateway, tmp_path: Path, name: str) -> None:
+    await in_thread(lambda: (tmp_path / name).write_text("damaged"))
+    await (await start_gateway()).stop()
+    copies = await in_thread(lambda: [copy.read_text() for copy in find_quarantined(tmp_path)])
+    assert copies == ["damaged"]
+
+
+async def test_failed_read_does_not_replace_the_signal_history(
+    start_gateway: StartGateway, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    first = await start_gateway()
+    first.bus.observe(pod("web"), memory_available=(300 * MIB, 4096 * MIB))
+    await first.call(NODE_URL)
+    await first.stop()
+    with monkeypatch.context() as patch:
+        fail_reads(patch, tmp_path / SIGNALS_FILE, 1)
+        await (await start_gateway()).stop()
+    _, series = await (await start_gateway()).call(f"{NODE_URL}/signals")
+    assert 300 * MIB in series["signals"]["memory.available"]
 
 
 async def test_damaged_history_files_are_ignored(

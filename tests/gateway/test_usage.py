@@ -136,7 +136,7 @@ async def test_relief_outlives_the_decision_and_the_gateway(start_gateway: Start
     gateway.bus.decide(reliefs=[relief | {"observed": {"time": ago(1)}}])
     gateway.bus.decide()
     await gateway.call(NODE_URL)
-    await gateway.worker._save_history()
+    await gateway.stop()
 
     restarted = await start_gateway()
     restarted.bus.evict(conditions=EVICTED)

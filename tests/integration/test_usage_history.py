@@ -77,6 +77,6 @@ def test_damaged_history_is_reported_and_does_not_prevent_an_eviction(tmp_path):
         node.workload.set_usage(300)
         wait_for_usage(node.deployment, 300)
         restart(node.deployment, lambda path: path.write_bytes(path.read_bytes()[:40]))
-        until("it is reported", lambda: "unreadable file" in node.deployment.log("up"))
+        until("it is reported", lambda: "file set aside" in node.deployment.log("up"))
         node.workload.set_usage(950)
         until("the workload is stopped", lambda: not node.workload.is_running)

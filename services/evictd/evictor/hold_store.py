@@ -13,11 +13,11 @@ from pathlib import Path
 
 import anyio
 import msgspec
-import structlog
 
 from evictd.core.errors import HostError
-from evictd.infra import files, reserved_file, storage
-from evictd.infra.concurrency import DECODE_ERRORS, RunBlocking
+from evictd.infra import files, reserved_file
+from evictd.infra.concurrency import RunBlocking
+from evictd.infra.state_file import StateFile, read_limited
 from evictd_schemas import AcceptedHolds, OperatorCommand, topics
 
 FILE_NAME = "accepted-holds.json"
@@ -27,8 +27,6 @@ SLOW_SECONDS = 5.0
 """A read or write that takes longer is reported."""
 UPKEEP_SECONDS = 5.0
 """Interval for retrying to reserve space, and for checking whether a damaged file was deleted."""
-
-log = structlog.get_logger(__name__)
 
 
 def build_topic(node: str, name: str) -> str:
@@ -42,6 +40,7 @@ class HoldStore:
     def __init__(self, path: Path | None, run_blocking: RunBlocking) -> None:
         self._path = path
         self._run_blocking = run_blocking
+        self._file = StateFile(path, run_blocking, bytes_max=FILE_BYTES_MAX, durable=True)
         self._pending: dict[str, AcceptedHolds] | None = None
         self._stored: Mapping[str, AcceptedHolds] = {}
         self._is_reserved = False
@@ -49,8 +48,6 @@ class HoldStore:
         self._written = asyncio.Event()
         self._written.set()
         self._busy_since: float | None = None
-        self._read_problem = ""
-        self._write_failure = ""
         self._damaged: list[Path] = []
 
     @property
@@ -58,9 +55,15 @@ class HoldStore:
         """Whether the latest change has neither reached the disk nor failed to."""
         return not self._written.is_set()
 
+    @property
+    def _write_failure(self) -> str:
+        return self._file.write_problem and f"cannot write {self._path}: {self._file.write_problem}"
+
     def describe_problems(self) -> list[str]:
         """Describe what endangers the stored holds, for the worker's status."""
-        problems = [self._read_problem]
+        problems = []
+        if self._file.read_problem:
+            problems.append(f"cannot read the stored holds {self._path}: {self._file.read_problem}")
         if self._write_failure:
             problems.append(f"holds may not survive a restart: {self._write_failure}")
         if self._busy_since is not None and anyio.current_time() - self._busy_since > SLOW_SECONDS:
@@ -70,7 +73,7 @@ class HoldStore:
                 f"the stored holds were damaged; check them with `evictd status`, "
                 f"then delete {self._damaged[-1]}"
             )
-        return [problem for problem in problems if problem]
+        return problems
 
     def explain_unstored(self, node: str, name: str, hold: OperatorCommand | None) -> str:
         """Return why a hold is not on the disk, or an empty string if it is or need not be."""
@@ -81,18 +84,11 @@ class HoldStore:
 
     async def load(self) -> dict[str, AcceptedHolds]:
         """Return the stored holds by node, or none if the file is unusable."""
-        if self._path is None:
-            return {}
         self._busy_since = anyio.current_time()
-        try:
-            self._stored = await self._run_blocking(partial(self._read, self._path))
-            return dict(self._stored)
-        except (OSError, HostError) as error:
-            self._read_problem = f"cannot read the stored holds: {error}"
-            log.error("failed to read the stored holds", problem=str(error))  # noqa: TRY400 - not a bug
-            return {}
-        finally:
-            self._busy_since = None
+        self._stored = await self._file.read(_decode) or {}
+        await self._find_damaged()
+        self._busy_since = None
+        return dict(self._stored)
 
     def save(self, holds: Mapping[str, AcceptedHolds]) -> None:
         """Queue a write, replacing any that has not begun."""
@@ -110,7 +106,7 @@ class HoldStore:
         """Write changes, retrying after a failure, until cancelled."""
         while self._path is not None:
             if self._pending is not None:
-                await self._write(self._path, self._pending)
+                await self._write(self._pending)
             if not self._is_reserved:
                 with suppress(OSError, HostError):
                     await self._run_blocking(partial(reserved_file.reserve, self._path, b"{}"))
@@ -120,54 +116,35 @@ class HoldStore:
                 await self._changed.wait()
             self._changed.clear()
             if self._damaged:
-                with suppress(HostError):
-                    await self._run_blocking(partial(self._find_damaged, self._path))
+                await self._find_damaged()
 
-    async def _write(self, path: Path, holds: dict[str, AcceptedHolds]) -> None:
-        self._busy_since = anyio.current_time()
-        try:
-            reason = await self._run_blocking(partial(_write_file, path, holds))
-        except HostError as error:
-            reason = str(error)
-        failure = reason and f"cannot write {path}: {reason}"
-        if not failure:
-            self._stored, self._read_problem = holds, ""
-        elif failure != self._write_failure:
-            log.error("failed to store holds; retrying", path=str(path), problem=reason)
-        self._busy_since, self._write_failure = None, failure
+    async def _write(self, holds: dict[str, AcceptedHolds]) -> None:
+        self._busy_since, was_unreadable = anyio.current_time(), self._file.is_unreadable
+        await self._file.write(partial(msgspec.json.encode, holds))
+        self._busy_since = None
+        if not self._write_failure:
+            self._stored = holds
         if self._pending is holds:
-            self._pending = holds if failure else None
+            self._pending = holds if self._write_failure else None
             self._written.set()
+        if was_unreadable:
+            await self._find_damaged()
 
-    def _read(self, path: Path) -> dict[str, AcceptedHolds]:
-        try:
-            return read_file(path)
-        except FileNotFoundError:
-            return {}
-        except (ValueError, *DECODE_ERRORS) as error:
-            files.quarantine(path, error)
-            return {}
-        finally:
-            self._find_damaged(path)
-
-    def _find_damaged(self, path: Path) -> None:
-        self._damaged = files.find_quarantined(path.parent, path.name)
-
-
-def _write_file(path: Path, holds: dict[str, AcceptedHolds]) -> str:
-    """Write the file, and return why that failed; empty on success."""
-    try:
-        path.parent.mkdir(mode=storage.DIRECTORY_MODE, parents=True, exist_ok=True)
-        reserved_file.write(path, msgspec.json.encode(holds))
-    except OSError as error:
-        return storage.explain_error(path, error)
-    return ""
+    async def _find_damaged(self) -> None:
+        if self._path is not None:
+            find = partial(files.find_quarantined, self._path.parent, self._path.name)
+            with suppress(HostError):
+                self._damaged = await self._run_blocking(find)
 
 
 def read_file(path: Path) -> dict[str, AcceptedHolds]:
+    """Read the file from another process, which must not quarantine it. Blocks."""
+    return _decode(read_limited(path, FILE_BYTES_MAX))
+
+
+def _decode(content: bytes) -> dict[str, AcceptedHolds]:
     """Decode the file, and raise `ValueError` if a name in it makes no valid topic."""
-    with path.open("rb") as file:
-        stored = msgspec.json.decode(file.read(FILE_BYTES_MAX), type=dict[str, AcceptedHolds])
+    stored = msgspec.json.decode(content, type=dict[str, AcceptedHolds])
     for node, accepted in stored.items():
         topics.HOLDS.at(node)
         for name in accepted.holds:

@@ -1,7 +1,7 @@
 """Remember what the broker does not retain: past signals, evictions, reliefs and events."""
 
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
@@ -18,9 +18,9 @@ from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import RequestConditionType
 from evictd.gateway.models import FinishedEviction, NodeEvent, ResponderResult
 from evictd.gateway.signal_history import SignalHistory
-from evictd.infra.concurrency import DECODE_ERRORS
+from evictd.infra.concurrency import in_thread
 from evictd.infra.journal.store import read_history
-from evictd.infra.storage import locate
+from evictd.infra.snapshot_file import SnapshotFile
 from evictd.views import history
 from evictd.views.evictions import end_time
 from evictd_schemas import Event, Eviction, Relief, topics
@@ -34,6 +34,8 @@ REASON_CHARACTERS_MAX = 1_000
 MESSAGE_CHARACTERS_MAX = 300
 SIGNALS_FILE = "gateway-signals.msgpack"
 RELIEFS_FILE = "gateway-reliefs.json"
+SAVE_SECONDS = 600.0
+"""How often the local node's signals and reliefs are saved; rarely, to spare SD cards."""
 
 log = structlog.get_logger(__name__)
 
@@ -87,8 +89,12 @@ class NodeHistory:
         for relief in reliefs:
             self._store(self._reliefs, relief.pod.uid, relief)
 
-    def encode_reliefs(self) -> bytes:
-        return msgspec.json.encode(list(self._reliefs.values()))
+    def encode_reliefs(self) -> bytes | None:
+        """Return None while there are none, which needs no file."""
+        return msgspec.json.encode(list(self._reliefs.values())) if self._reliefs else None
+
+    def restore_signals(self, signals: SignalHistory) -> None:
+        self.signals = signals
 
     def add_event(self, topic: str, event: Event) -> bool:
         """Record an event, and return False if it repeats a recent one."""
@@ -129,24 +135,24 @@ def _list_responders(eviction: Eviction) -> Iterator[ResponderResult]:
             )
 
 
-@contextmanager
-def _skip_if_unreadable(subject: str) -> Iterator[None]:
-    try:
-        yield
-    except FileNotFoundError:
-        pass
-    except (OSError, ValueError, *DECODE_ERRORS) as error:
-        log.warning(f"failed to read the {subject}", problem=str(error))
+async def load_snapshots(
+    local: NodeHistory, state_directory: Path
+) -> list[Callable[[], Awaitable[None]]]:
+    """Add the saved signals and reliefs to `local`. Return the tasks that keep saving them."""
+    decode = partial(msgspec.json.decode, type=list[Relief])
+    signals = SnapshotFile(state_directory / SIGNALS_FILE, bytes, SignalHistory.decode, in_thread)
+    reliefs = SnapshotFile(state_directory / RELIEFS_FILE, bytes, decode, in_thread)
+    await signals.load(local.restore_signals)
+    await reliefs.load(local.add_reliefs)
+    return [
+        partial(signals.keep, local.restore_signals, lambda: local.signals.encode(), SAVE_SECONDS),  # noqa: PLW0108 - a late read replaces `signals`
+        partial(reliefs.keep, local.add_reliefs, local.encode_reliefs, SAVE_SECONDS),
+    ]
 
 
 def load_local_history(node: str, state_directory: Path) -> NodeHistory:
-    """Read the gateway's and the controller's records, skipping unreadable files. Blocking."""
+    """Read the controller's events and evictions, skipping unreadable files. Blocking."""
     loaded = NodeHistory(node, LOCAL_ITEMS_MAX)
-    with _skip_if_unreadable("signal history"):
-        loaded.signals = SignalHistory.decode(locate(state_directory / SIGNALS_FILE).read_bytes())
-    with _skip_if_unreadable("reliefs of past evictions"):
-        content = locate(state_directory / RELIEFS_FILE).read_bytes()
-        loaded.add_reliefs(msgspec.json.decode(content, type=list[Relief]))
     journal = history.find_journal(state_directory, topics.Role.CONTROLLER)
     try:
         for entry in event_log.read_records(

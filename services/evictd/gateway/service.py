@@ -17,14 +17,14 @@ from evictd.app.credentials import state_directory_of
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core.backoff import CONNECTION_SECONDS_MAX, BackOff
-from evictd.core.errors import EvictdError, HostError
+from evictd.core.errors import EvictdError
 from evictd.core.redaction import redact
 from evictd.gateway import demo, read_api, write_api
 from evictd.gateway.access import load_policy
 from evictd.gateway.commands import clear_finished
 from evictd.gateway.home_assistant.publisher import Publisher
 from evictd.gateway.metrics.endpoint import Metrics
-from evictd.gateway.node_history import RELIEFS_FILE, SIGNALS_FILE, load_local_history
+from evictd.gateway.node_history import load_local_history, load_snapshots
 from evictd.gateway.notifications.notifier import Notifier
 from evictd.gateway.openapi import build_openapi_route
 from evictd.gateway.routing import Route
@@ -36,15 +36,12 @@ from evictd.gateway.static_files import load_static_routes
 from evictd.gateway.stream import Stream
 from evictd.gateway.usage_api import UsageApi
 from evictd.gateway.web_app import build_app
-from evictd.infra import storage
 from evictd.infra.concurrency import in_thread
 from evictd.infra.logs import is_startup_quiet
 from evictd.infra.worker.context import WorkerContext
 from evictd.views.gateway_health import SERVE_RETRY_SECONDS_MAX
 from evictd_schemas import GatewayStatus
 
-SAVE_SECONDS = 600.0
-"""How often the local node's signals and reliefs are saved; rarely, to spare SD cards."""
 ERROR_LENGTH_MAX = 1000
 
 log = structlog.get_logger(__name__)
@@ -75,7 +72,6 @@ class Gateway:
         self.url: str | None = None
         """The dashboard's address, or None until the gateway is listening."""
         self._status = GatewayStatus()
-        self._saved_reliefs = b"[]"
         self._stream = Stream(self.state)
         self._routes: list[Route] = [
             *read_api.ROUTES,
@@ -85,11 +81,7 @@ class Gateway:
             self._stream.route,
             Metrics(self.state).route,
         ]
-        self._tasks: list[Callable[[], Awaitable[None]]] = [
-            self.state.cache.run,
-            self._stream.run,
-            self._save_periodically,
-        ]
+        self._tasks: list[Callable[[], Awaitable[None]]] = [self.state.cache.run, self._stream.run]
         self._notifier = Notifier(self.state) if configuration.notifications.urls else None
         if self._notifier is not None:
             self._tasks.append(self._notifier.run)
@@ -113,7 +105,6 @@ class Gateway:
             async for _ in self._context.inbox:  # The inbox is closed at shutdown.
                 pass
             tasks.cancel_scope.cancel()
-        await self._save_history()
 
     async def _serve(self) -> None:
         try:
@@ -127,6 +118,7 @@ class Gateway:
         policy = await in_thread(
             partial(load_policy, settings, self.state.local_node, self._directory / SESSIONS_FILE)
         )
+        await policy.sessions.load()
         api = [*self._routes, *SessionApi(policy).routes]
         routes = [*api, build_openapi_route(api), *await in_thread(load_static_routes)]
         app = build_app(routes, self.state, policy, throttled=not self._standalone)
@@ -147,24 +139,11 @@ class Gateway:
         try:
             self.state.local_history = await in_thread(load)
         except Exception:
-            log.exception("failed to load the dashboard's history")
-
-    async def _save_periodically(self) -> None:
-        while True:
-            await asyncio.sleep(SAVE_SECONDS)
-            await self._save_history()
-
-    async def _save_history(self) -> None:
-        history = self.state.local_history
-        files = {SIGNALS_FILE: history.signals.encode()}
-        if (reliefs := history.encode_reliefs()) != self._saved_reliefs:
-            files[RELIEFS_FILE] = reliefs
+            log.exception("failed to load the eviction history")
         try:
-            for name, content in files.items():
-                await in_thread(partial(storage.save, self._directory / name, content))
-            self._saved_reliefs = reliefs
-        except (OSError, HostError) as error:
-            log.warning("failed to save the dashboard's history", problem=str(error))
+            self._tasks += await load_snapshots(self.state.local_history, self._directory)
+        except Exception:
+            log.exception("failed to load the dashboard's history")
 
 
 async def supervise(

@@ -5,7 +5,6 @@ the cookie alone only allows reads. A write also needs the CSRF token, which is 
 login. IDs are stored as digests keyed with the token, so a new token ends every session.
 """
 
-import asyncio
 import hmac
 import secrets
 import time
@@ -14,32 +13,34 @@ from http import HTTPStatus
 from pathlib import Path
 
 import msgspec
-import structlog
 from aiohttp import web
 
 from evictd.core.bounded import drop_oldest
-from evictd.core.errors import HostError
 from evictd.gateway.routing import ApiError
-from evictd.infra import storage
-from evictd.infra.concurrency import DECODE_ERRORS, in_thread
+from evictd.infra.concurrency import in_thread
+from evictd.infra.state_file import StateFile
 
 SESSIONS_FILE = "gateway-sessions.json"
 SESSION_SECONDS = 30 * 86_400
 SESSIONS_MAX = 100
 """Beyond this, a login ends the oldest session."""
 CSRF_HEADER = "X-CSRF-Token"
-
-log = structlog.get_logger(__name__)
+FILE_SECONDS = 5.0
+"""The longest that a slow disk may delay a login or the start of the server."""
 
 
 class Sessions:
-    """The open sessions. Construction reads `file` and blocks; None keeps them in memory only."""
+    """The open sessions. A `file` of None keeps them in memory only."""
 
     def __init__(self, token: str | None, file: Path | None) -> None:
         self._key = secrets.token_bytes() if token is None else token.encode()
-        self._file = file
-        self._saving = asyncio.Lock()
-        self._expiry_times = {} if file is None else _read_expiry_times(file)
+        self._file = StateFile(file, in_thread)
+        self._expiry_times: dict[str, float] = {}
+
+    async def load(self) -> None:
+        """Read the sessions of an earlier process."""
+        decode = partial(msgspec.json.decode, type=dict[str, float])
+        self._expiry_times = await self._file.read(decode, FILE_SECONDS) or {}
 
     def is_signed_in(self, request: web.Request) -> bool:
         return self._expiry_times.get(self._sign("id", _get_id(request)), 0) > time.time()
@@ -71,24 +72,8 @@ class Sessions:
         return hmac.digest(self._key, message, "sha256").hex()
 
     async def _save(self) -> None:
-        if self._file is None:
-            return
-        async with self._saving:
-            content = msgspec.json.encode(self._expiry_times)
-            try:
-                await in_thread(partial(storage.save, self._file, content))
-            except (OSError, HostError) as error:
-                log.warning("failed to save the dashboard's sessions", problem=str(error))
-
-
-def _read_expiry_times(file: Path) -> dict[str, float]:
-    try:
-        return msgspec.json.decode(storage.locate(file).read_bytes(), type=dict[str, float])
-    except FileNotFoundError:
-        pass
-    except (OSError, ValueError, *DECODE_ERRORS) as error:
-        log.warning("failed to read the dashboard's sessions", problem=str(error))
-    return {}
+        content = msgspec.json.encode(self._expiry_times)
+        await self._file.write(lambda: content, FILE_SECONDS)
 
 
 def _get_cookie_name(request: web.Request) -> str:

@@ -5,79 +5,72 @@ from pathlib import Path
 from typing import Generic, TypeVar
 
 import anyio
-import structlog
 
-from evictd.core.errors import HostError
-from evictd.infra import storage
 from evictd.infra.concurrency import RunBlocking
+from evictd.infra.state_file import StateFile
 
-T = TypeVar("T")
+Saved = TypeVar("Saved")
+Loaded = TypeVar("Loaded")
 
 WRITE_BYTES_PER_SECOND = 30e6 / 86_400
 """30 MB a day, which an SD card tolerates."""
 INTERVAL_SECONDS_MIN = 300.0
 FINAL_SAVE_SECONDS = 2.0
+READ_RETRY_SECONDS = 10.0
+UNREADABLE_SECONDS = 600.0
+"""A file that stays unreadable for this long is given up, so that new data can be saved."""
 FILE_BYTES_MAX = 32 << 20
 
-log = structlog.get_logger(__name__)
 
+class SnapshotFile(Generic[Saved, Loaded]):
+    """A file with data that is useful but not essential.
 
-class SnapshotFile(Generic[T]):
-    """A file with data that is useful but not essential, so that failures are only logged.
-
-    All reading, writing and encoding happens off the event loop, so the data must be immutable.
-    `decode` raises `ValueError` for damaged content.
+    `encode` runs off the event loop, so its argument must be immutable.
     """
 
     def __init__(
         self,
         path: Path,
-        encode: Callable[[T], bytes],
-        decode: Callable[[bytes], T],
+        encode: Callable[[Saved], bytes],
+        decode: Callable[[bytes], Loaded],
         run_blocking: RunBlocking,
     ) -> None:
-        self._path = path
+        self._file = StateFile(path, run_blocking, bytes_max=FILE_BYTES_MAX)
         self._encode = encode
         self._decode = decode
-        self._run_blocking = run_blocking
-        self._size = 0
+        self._is_loaded = False
 
-    async def keep(self, restore: Callable[[T], None], current: Callable[[], T | None]) -> None:
-        """Pass any saved data to `restore`, then save `current` periodically and when cancelled."""
-        if (saved := await self._load()) is not None:
-            restore(saved)
+    async def load(self, restore: Callable[[Loaded], None]) -> bool:
+        """Pass any saved data to `restore`, once. Return False if the read failed."""
+        if not self._is_loaded:
+            if (saved := await self._file.read(self._decode)) is not None:
+                restore(saved)
+            self._is_loaded = not self._file.read_problem
+        return self._is_loaded
+
+    async def keep(
+        self,
+        restore: Callable[[Loaded], None],
+        current: Callable[[], Saved | None],
+        interval_seconds: float = INTERVAL_SECONDS_MIN,
+    ) -> None:
+        """Load the file, then save `current`, unless it is None, periodically and when cancelled.
+
+        Nothing is saved while a failed read is retried, because that would replace the saved data.
+        """
+        deadline = anyio.current_time() + UNREADABLE_SECONDS
+        while not await self.load(restore):
+            if self._file.is_unreadable and anyio.current_time() >= deadline:
+                break
+            await anyio.sleep(READ_RETRY_SECONDS)
         try:
             while True:
-                await anyio.sleep(max(INTERVAL_SECONDS_MIN, self._size / WRITE_BYTES_PER_SECOND))
+                await anyio.sleep(max(interval_seconds, self._file.size / WRITE_BYTES_PER_SECOND))
                 await self._save(current())
         finally:
             with anyio.move_on_after(FINAL_SAVE_SECONDS, shield=True):
                 await self._save(current())
 
-    async def _load(self) -> T | None:
-        try:
-            return await self._run_blocking(self._read)
-        except FileNotFoundError:
-            return None
-        except (OSError, HostError, ValueError) as error:
-            log.warning("ignoring an unreadable file", path=str(self._path), problem=str(error))
-            return None
-
-    def _read(self) -> T:
-        with storage.locate(self._path).open("rb") as file:
-            content = file.read(FILE_BYTES_MAX)
-        self._size = len(content)
-        return self._decode(content)
-
-    async def _save(self, data: T | None) -> None:
-        if data is None:
-            return
-        try:
-            await self._run_blocking(lambda: self._write(data))
-        except (OSError, HostError) as error:
-            log.warning("failed to save a file", path=str(self._path), problem=str(error))
-
-    def _write(self, data: T) -> None:
-        content = self._encode(data)
-        self._size = len(content)
-        storage.save(self._path, content)
+    async def _save(self, data: Saved | None) -> None:
+        if data is not None:
+            await self._file.write(lambda: self._encode(data))

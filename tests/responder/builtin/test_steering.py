@@ -11,6 +11,7 @@ from evictd.core.compiled_config import LastResort, Mode, Rules
 from evictd.core.pods import pod_reference
 from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
+from evictd.infra.state_file import StateFile
 from evictd.responder.builtin import steering
 from evictd.responder.builtin.hold_file import HoldFile
 from evictd.runtimes.oom_scores import RaisedScore
@@ -28,14 +29,14 @@ def forbid_blocking_calls():
 
 @pytest.mark.looptime
 async def test_slow_write_finishes_after_the_raise(tmp_path, monkeypatch):
-    file, was_recorded = tmp_path / steering.FILE_NAME, []
+    file, was_planned, was_recorded = tmp_path / steering.FILE_NAME, [], []
 
     async def run_blocking(function):
-        is_write = getattr(function, "__qualname__", "").startswith("StateFile._write")
+        is_write = bool(was_planned) and getattr(function, "__module__", "") == StateFile.__module__
         await asyncio.sleep(THREAD_DELAY_SECONDS if is_write else 0)
         return await inline(function)
 
-    monkeypatch.setattr(steering, "plan_scores", lambda *_: [RAISED])
+    monkeypatch.setattr(steering, "plan_scores", lambda *_: was_planned.append(True) or [RAISED])
     monkeypatch.setattr(steering, "raise_scores", lambda *_: was_recorded.append(file.exists()))
     monkeypatch.setattr(steering, "restore_scores", lambda *_: 0)
     clock, rules = LoopClock(), Rules(node="edge", mode=Mode.ACT, last_resort=LastResort.STEER)

@@ -10,6 +10,7 @@ from structlog.testing import capture_logs
 
 from evictd.infra.concurrency import in_thread
 from evictd.infra.kernel_values import BOOT_ID
+from evictd.infra.state_file import FILE_BYTES_MAX
 from evictd.runtimes.docker.image_usage import read_directory_stamp
 from evictd.runtimes.docker.image_usage_file import (
     DirectoryStamp,
@@ -18,7 +19,6 @@ from evictd.runtimes.docker.image_usage_file import (
     UsageSnapshot,
 )
 from evictd.runtimes.docker.image_uses import IMAGES_MAX, ImageUses
-from evictd.runtimes.state_file import FILE_BYTES_MAX
 
 SNAPSHOT = UsageSnapshot(
     unused_seconds={"sha256:old": 500.0, "sha256:new": 0.0},
@@ -142,7 +142,7 @@ def test_write_failure_keeps_old_file_and_is_logged_once(
     with capture_logs() as logs:
         for _ in range(2):
             asyncio.run(store.save(UsageSnapshot(unused_seconds={})))
-    assert [entry["event"] for entry in logs] == ["failed to save image usage"]
+    assert [entry["event"] for entry in logs] == ["failed to save a state file"]
     assert host.load() == SNAPSHOT
 
 

@@ -14,11 +14,11 @@ from evictd.core.effects import StopResult
 from evictd.core.errors import HostError
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
+from evictd.infra.state_file import StateFile
 from evictd.responder.builtin.disk_reclaim import Disks
 from evictd.responder.builtin.hold_file import HoldFile
 from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine
 from evictd.runtimes.settings import DeadContainers, LongLogs, ReclaimOptions, UnusedImages
-from evictd.runtimes.state_file import StateFile
 
 T = TypeVar("T")
 NO_THREAD = "no thread can be started"
@@ -107,7 +107,7 @@ async def test_image_tracking_continues_without_state_file(
 
 
 async def test_state_hold_and_disk_reads_return_none(tmp_path: Path) -> None:
-    file = StateFile(tmp_path / "kept", fail_to_start_thread, "failed to save")
+    file = StateFile(tmp_path / "kept", fail_to_start_thread)
     assert await file.read(bytes.decode, 1.0) is None
     await file.write(lambda: b"kept", 1.0)
     assert await file.read(bytes.decode, 1.0) is None

@@ -22,12 +22,12 @@ from evictd.core.host_processes import is_host_process, process_pods
 from evictd.core.pods import is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.infra.kernel_values import read_boot_id
+from evictd.infra.state_file import StateFile
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.hold_file import HoldFile
 from evictd.runtimes.oom_scores import RaisedScore, plan_scores, raise_scores, restore_scores
 from evictd.runtimes.processes import OWN_PROC
-from evictd.runtimes.state_file import StateFile
 from evictd_schemas import Cause, Decision, Observation, Pod, PodReference
 from evictd_schemas.topics import Role
 
@@ -63,7 +63,7 @@ class Steering:
         self._publisher = publisher
         self._hold_file = hold_file
         self._is_enabled = path is not None
-        self._file = StateFile(path, context.run_blocking, "failed to record raised OOM scores")
+        self._file = StateFile(path, context.run_blocking)
         self._proc = proc
         self._boot_id = ""
         self._raised: list[RaisedScore] = []

@@ -14,8 +14,8 @@ from msgspec import Raw, Struct
 
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.kernel_values import read_boot_id
+from evictd.infra.state_file import StateFile
 from evictd.runtimes.docker.image_uses import boot_seconds
-from evictd.runtimes.state_file import StateFile
 
 FILE_NAME = "image-uses"
 """Name of the image usage file in the state directory. It grows to a few MB."""
@@ -84,7 +84,7 @@ class ImageUsageStore:
         run_blocking: RunBlocking,
         seconds: Callable[[], float] = boot_seconds,
     ) -> None:
-        self._file = StateFile(path, run_blocking, "failed to save image usage")
+        self._file = StateFile(path, run_blocking)
         self._proc = proc
         self._clock = seconds
 

@@ -13,7 +13,7 @@ from msgspec import Struct
 from evictd.core.bounded import keep_newest
 from evictd.core.effects import StartOutcome, StartResult
 from evictd.infra.concurrency import RunBlocking
-from evictd.runtimes.state_file import StateFile
+from evictd.infra.state_file import StateFile
 from evictd.runtimes.systemd.systemctl_client import Manager
 from evictd.runtimes.systemd.units import StopSet
 
@@ -42,7 +42,7 @@ class DependentsStore:
     """Persists which units stopped together. A None path disables persistence."""
 
     def __init__(self, path: Path | None, run_blocking: RunBlocking) -> None:
-        self._file = StateFile(path, run_blocking, "failed to save the dependents of stopped units")
+        self._file = StateFile(path, run_blocking)
 
     async def load(self) -> dict[str, StopRecord]:
         """Load, for each evicted systemd unit, the units that stopped with it.
