@@ -1,5 +1,5 @@
 """Keep a container host alive when memory, disk, inodes or PIDs run low."""
 
-from evictd import deprecated_imports
+from evictd._deprecated import imports as _deprecated_imports
 
-deprecated_imports.install()
+_deprecated_imports.install()

@@ -49,6 +49,15 @@ def test_moved_name_warns_at_the_caller_and_is_the_same_object():
     assert caught[0].filename == __file__
 
 
+@pytest.mark.parametrize(
+    ("module", "name"),
+    [("runtimes", "Keeper"), ("runtimes.deprecated", "Keeper"), ("deprecated_members", "LOOPBACK")],
+)
+def test_unused_name_still_imports_and_its_warning_names_no_private_module(module, name):
+    with pytest.warns(DeprecationWarning, match="no longer uses it"):
+        assert getattr(import_module(f"evictd.{module}"), name)
+
+
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 @pytest.mark.parametrize(
     ("package", "name"),

@@ -1,6 +1,6 @@
 """The capability protocols of release 0.1.0 whose methods have since been renamed.
 
-evictd does not use them. Its runtimes still satisfy them, through `evictd.deprecated_members`.
+evictd does not use them. Its runtimes still satisfy them, through `members.RENAMED`.
 """
 
 from collections.abc import Collection

@@ -2,7 +2,7 @@
 
 An import hook gives each module in `ALIASES` a `__getattr__`, and creates the module if it no
 longer exists. A name's new module is imported on first use, with a `DeprecationWarning`.
-The hook also applies `deprecated_members` to the modules that it names.
+The hook also applies `members.RENAMED` to the modules that it names.
 """
 
 import sys
@@ -13,7 +13,7 @@ from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 
-from evictd.deprecated_members import RENAMED, install_old_names
+from evictd._deprecated.members import RENAMED, install_old_names
 
 ALIASES: dict[str, dict[str, str]] = {
     "cli.checkup.broker": {
@@ -26,7 +26,7 @@ ALIASES: dict[str, dict[str, str]] = {
     "cli.checkup.broker_file": {
         "BrokerFile": "evictd.doctor.checks.broker:MosquittoConfig",
         "CHECK": "evictd.doctor.checks.broker:CONFIG_CHECK",
-        "LOOPBACK": "evictd.deprecated_members:LOOPBACK",
+        "LOOPBACK": "evictd._deprecated.members:LOOPBACK",
         "Listener": "evictd.doctor.checks.broker:Listener",
         "MQTT_PORT": "evictd.doctor.checks.broker:MQTT_PORT",
         "PACKET_BYTES_NEEDED": "evictd.doctor.checks.broker:PACKET_BYTES_NEEDED",
@@ -251,6 +251,7 @@ ALIASES: dict[str, dict[str, str]] = {
         "Profile": "evictd.core.compiled_config:Profile",
         "Rules": "evictd.core.compiled_config:Rules",
     },
+    "deprecated_members": {"LOOPBACK": "evictd._deprecated.members:LOOPBACK"},
     "evaluator": {"Evaluator": "evictd.evaluator.service:Evaluator"},
     "evictor": {"Evictor": "evictd.evictor.service:Evictor"},
     "responder.author": {
@@ -262,16 +263,21 @@ ALIASES: dict[str, dict[str, str]] = {
     "runtimes": {
         "Bereft": "evictd.runtimes.interface:DetachedWorkloads",
         "GoOn": "evictd.runtimes.interface:ShouldContinue",
-        "Keeper": "evictd.runtimes.deprecated:Keeper",
-        "Lender": "evictd.runtimes.deprecated:Lender",
+        "Keeper": "evictd._deprecated.runtime_protocols:Keeper",
+        "Lender": "evictd._deprecated.runtime_protocols:Lender",
         "Meter": "evictd.runtimes.interface:UsageReporter",
-        "Reclaimer": "evictd.runtimes.deprecated:Reclaimer",
+        "Reclaimer": "evictd._deprecated.runtime_protocols:Reclaimer",
         "Whereabouts": "evictd.runtimes.interface:WorkloadPaths",
         "life_uid": "evictd.runtimes.interface:instance_uid",
     },
     "runtimes.cgroup": {
         "Places": "evictd.runtimes.cgroup.runtime:CgroupPaths",
         "CgroupRuntime": "evictd.runtimes.cgroup.runtime:CgroupRuntime",
+    },
+    "runtimes.deprecated": {
+        "Keeper": "evictd._deprecated.runtime_protocols:Keeper",
+        "Lender": "evictd._deprecated.runtime_protocols:Lender",
+        "Reclaimer": "evictd._deprecated.runtime_protocols:Reclaimer",
     },
     "runtimes.docker": {"Places": "evictd.runtimes.docker.paths:DockerPaths"},
     "runtimes.docker.figures": {"Figures": "evictd.runtimes.docker.models:ContainerStats"},
@@ -398,6 +404,8 @@ def _resolve(module: str, name: str) -> object:
     if name in aliases:
         new_module, new_name = aliases[name].split(":")
         message = f"{module}.{name} has moved to {new_module}.{new_name}"
+        if new_module.startswith("evictd._deprecated."):
+            message = f"{module}.{name} is deprecated, and evictd no longer uses it"
         warnings.warn(message, DeprecationWarning, stacklevel=2)
         return getattr(import_module(new_module), new_name)
     if f"{module}.{name}" in _MODULES:
