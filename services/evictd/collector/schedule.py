@@ -122,7 +122,7 @@ class PsiTrigger(Protocol):
         ...
 
     async def arm(self, path: Path, wake: Callable[[], None]) -> None:
-        """Register a trigger on the PSI file `place`. Stays unarmed if the kernel refuses."""
+        """Register a trigger on the PSI file `path`. Stays unarmed if the kernel refuses."""
         ...
 
     def disarm(self) -> None:

@@ -69,8 +69,8 @@ class SampleRequest(Struct, frozen=True, kw_only=True):
 class Collector:
     """The worker that measures this host's and its workloads' resource usage and publishes it.
 
-    `outside` supplies the message bus, clock and input queue. `stalls` replaces the kernel's PSI
-    trigger. The attributes `sight` and `decoder` are the sampler and the message decoder.
+    `context` supplies the message bus, clock and input queue. `stalls` replaces the kernel's PSI
+    trigger.
     """
 
     role = Role.COLLECTOR

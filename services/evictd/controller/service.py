@@ -172,7 +172,7 @@ class TargetQueue:
 class Controller:
     """The worker that turns EvictionRequests into Evictions and activates their responders.
 
-    `outside` provides the bus, clock, journal and configuration. Pass the host's `boot_id` if the
+    `context` provides the bus, clock, journal and configuration. Pass the host's `boot_id` if the
     clock measures time since that boot.
     """
 

@@ -39,8 +39,7 @@ from evictd_schemas.topics import ParsedTopic, Role
 class Evaluator:
     """The worker that validates observations and publishes node pressure.
 
-    `outside` is the worker context, whose inbox is keyed by node name. `decoder` decodes and
-    validates incoming messages.
+    The inbox of `context` is keyed by node name. `decoder` decodes and validates incoming messages.
     """
 
     def __init__(self, context: WorkerContext[EvaluatorState, EvaluatorInput, BusEffect]) -> None:

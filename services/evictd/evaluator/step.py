@@ -36,7 +36,7 @@ from evictd_schemas import Layout, Moment, Observation, OrderStatus, Pressure, t
 def evaluate(
     rules: Rules, state: EvaluatorState, update: EvaluatorInput, now: Now
 ) -> tuple[EvaluatorState, BusEffects]:
-    """Apply the input `given` to a node's state `watch`, and return the new state and effects.
+    """Apply `update` to a node's `state`, and return the new state and effects.
 
     A new observation produces a Pressure message with threshold statuses, node conditions and the
     delay until the next sample.

@@ -1,8 +1,9 @@
 """Persist the evictor's state in its Decision, and recover it after a restart.
 
-Only holds are stored on disk. Each retained Decision lists the stopped and skipped workloads, stop
-and eviction counts, disk victims and operator command statuses. On startup the evictor reads it
-back with its retained requests. Anything decided since startup takes precedence.
+Only holds and the usage history are stored on disk. Each retained Decision lists the stopped and
+skipped workloads, stop and eviction counts, disk victims and operator command statuses. On startup
+the evictor reads it back with its retained requests. Anything decided since startup takes
+precedence.
 """
 
 from msgspec import structs

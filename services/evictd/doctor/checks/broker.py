@@ -302,7 +302,7 @@ def parse_mosquitto_config(text: str) -> MosquittoConfig:
 
 
 def check_mosquitto_config(text: str, path: str) -> Iterator[Finding]:
-    """Check the text of a mosquitto.conf for known mistakes. `place` is its path, for display."""
+    """Check the text of a mosquitto.conf for known mistakes. `path` is only displayed."""
     file = parse_mosquitto_config(text)
     findings = [*_check_listeners(file), *_check_queues(file), *_check_autosave(file)]
     yield from findings or [ok(CONFIG_CHECK, f"{path}: no problems found")]

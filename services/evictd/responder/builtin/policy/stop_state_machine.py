@@ -101,7 +101,7 @@ def _transfer_progress(state: StopState, eviction: Eviction, now: Now) -> StopSt
 def respond(rules: Rules, state: StopState, update: ResponderInput | Tick, now: Now) -> Step:
     """Decide the next actions in evicting a workload: look it up, stop it, restart it or report.
 
-    `duty` is the progress so far, and `given` is an Eviction update, a runtime's result or a timer.
+    `state` is the progress so far, and `update` a changed Eviction, a runtime's result or a timer.
     Return the new state and the actions for the caller to perform.
     """
     if state.is_rejoining:
