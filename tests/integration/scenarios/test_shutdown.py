@@ -41,10 +41,10 @@ def test_a_newer_process_of_a_role_replaces_the_older_one(
         assert "a newer process with the same role serves this node" in separate.log(older)
         assert "Traceback" not in separate.log(older)
         separate.await_subscribed()
-        status = separate.status(newer)
-        assert (status["status"], status["connection"]) == ("ready", 1), (
-            "the new process was disconnected"
-        )
+        separate.await_ready(newer, after_epoch=epoch)
+        # The old process can reconnect once before the new one has announced itself. It then sees
+        # the new one's will, and exits.
+        assert separate.status(newer)["connection"] <= 2
         assert separate.processes[newer].poll() is None
 
 
