@@ -395,6 +395,7 @@ services:
       - evictor-state:/state/evictor:ro
       - controller-state:/state/controller:ro
       - responder-state:/state/responder:ro
+      - gateway-state:/state/gateway:ro
       - /proc:/host/proc:ro
       - /sys/fs/cgroup:/host/cgroup:ro
       - *nodefs
