@@ -11,12 +11,15 @@ from uuid import UUID
 
 import click
 
+from evictd.config import load_text, rules_of
+from evictd.core import usage_history
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
-from evictd.evictor.relief import usage_history
-from evictd.evictor.relief.causes import find_growers
-from evictd.evictor.relief.samples import UsageSample
-from evictd.evictor.relief.tracking import record_samples
-from evictd.evictor.relief.usage_history import DAY_SECONDS, UsageHistories
+from evictd.core.usage_history import DAY_SECONDS, OUTSIDE, UsageHistories
+from evictd.evictor.attribution.causes import find_causes
+from evictd.evictor.attribution.growth import Measurement
+from evictd.evictor.attribution.samples import UsageSample
+from evictd.evictor.attribution.tracking import record_samples
+from evictd.evictor.attribution.usage import list_consumers
 from evictd.infra.snapshot_file import INTERVAL_SECONDS_MIN, WRITE_BYTES_PER_SECOND
 from evictd_schemas import Moment, Observation, Pod
 
@@ -28,8 +31,8 @@ SECONDS = 14 * DAY_SECONDS
 NOISE = 0.2
 JOB_FRACTION = 0.1
 REDEPLOYED_FRACTION = 0.02
-LEAST_GROWTH = 10 * MIB
-"""The least growth that matters on a host with 8Gi."""
+RESERVE = 410 * MIB
+"""The default on a host with 8Gi."""
 REPEATS = 5
 
 
@@ -106,18 +109,19 @@ def measure(workloads: Workloads) -> list[str]:
         f"{len(content) * DAY_SECONDS / interval / 1e6:.0f} MB, every {interval / 60:.0f} min",
     ]
 
-    def time_search() -> str:
-        pods = workloads.pods
-        return measure_cpu(
-            partial(find_growers, histories, MEMORY_AVAILABLE, pods, 0, LEAST_GROWTH)
-        )
+    rules = rules_of(load_text("candidates: all", "benchmark").configuration, "large")
 
-    without_leak = time_search()
+    def search() -> None:
+        measurement = Measurement(history=histories[MEMORY_AVAILABLE])
+        consumers = list_consumers(rules, measurement, workloads.pods)
+        find_causes(consumers, (), measurement.growth_of(OUTSIDE), RESERVE)
+
+    without_leak = measure_cpu(search)
     for index in range(1, 21):
         sample = workloads.sample(SECONDS + 10 * index, leak=100 * MIB * index)
         previous, histories = histories, record_samples(histories, *sample)
     recording = measure_cpu(partial(record_samples, previous, *sample))
-    return [*cells, recording, time_search(), without_leak]
+    return [*cells, recording, measure_cpu(search), without_leak]
 
 
 @click.command()

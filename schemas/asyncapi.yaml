@@ -1563,13 +1563,13 @@ components:
         latest 100 of each.\n- `losses`: how fast each file system is filling, if
         that affects the decision.\n- `shortfall`, `reliefs`: what memory or PID evictions
         must free, and what recent ones freed.\n- `leaks`: the workloads that are
-        expected to exhaust the host or their limit within a day.\n- `steered`: the
-        causes whose OOM score is raised. Empty unless `mode` is set to `act`.\n-
-        `restorePlans`: the evicted workloads that need not wait for the transition
-        period.\n- `reclaims`: what was or would be reclaimed for each signal under
-        pressure.\n- `relieved`: for each disk signal, the latest workload stopped
-        during the current threshold\n  breach.\n- `candidates`: the node's setting
-        of that name, for clients without its configuration."
+        on course to exhaust the host or their limit.\n- `steered`: the causes whose
+        OOM score is raised. Empty unless `mode` is set to `act`.\n- `restorePlans`:
+        the evicted workloads that need not wait for the transition period.\n- `reclaims`:
+        what was or would be reclaimed for each signal under pressure.\n- `relieved`:
+        for each disk signal, the latest workload stopped during the current threshold\n
+        \ breach.\n- `candidates`: the node's setting of that name, for clients without
+        its configuration."
       type: object
       properties:
         node:
@@ -2170,11 +2170,12 @@ components:
         rule that selects the victim.\n\n- `rule`: `Cause`, `HeldCause`, `ExemptCause`,
         `Settled`, `Full` or `Covering`.\n- `cause`: the growth behind the pressure,
         if any is known.\n- `deficit`: the distance to the threshold; an estimate
-        for a stall threshold.\n- `growthPerSecond`: the steady growth of all causes.
+        for a stall threshold.\n- `growthPerSecond`: the growth rate of all causes.
         `exemptGrowthPerSecond` is the part\n  that no eviction can stop.\n- `evictable`:
         what all measured candidates together would free.\n- `growing`: the UIDs of
-        the candidates whose growth causes the pressure, in eviction order.\n- `restriction`:
-        why the rule spares other candidates that free less than `minimumRelief`.\n-
+        the candidates whose growth causes the pressure, in eviction order. If\n  there
+        are none, up to 20 that are above their median usage, which lead their priority.\n-
+        `restriction`: why the rule spares other candidates that free less than `minimumRelief`.\n-
         `priorityLimit`: if set, it also spares candidates of this priority or higher.\n-
         `skipsUnmeasured`: candidates without statistics are not worth trying.\n-
         `consumer`: the main consumer that cannot be evicted, and what the operator
@@ -2226,8 +2227,8 @@ components:
       - evictable
     Cause:
       title: Cause
-      description: 'Growth that explains pressure: from an earlier peak (`before`)
-        to `usage` in `seconds`.
+      description: 'Growth that explains pressure: from the baseline (`before`) to
+        `usage` in `seconds`.
 
 
         `pod` names a workload, or a host process as `host/NAME-PID`. It is None if
@@ -2309,7 +2310,7 @@ components:
       - observed
     SuspectedLeak:
       title: SuspectedLeak
-      description: 'A workload that has grown steadily from `before` to `usage` in
+      description: 'A workload that has kept growing, from `before` to `usage` in
         `seconds`.
 
 

@@ -1,5 +1,6 @@
 """Restart the simulated evaluator and evictor, keeping only what the broker and the disk hold."""
 
+from evictd.core import usage_history
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Publish, Retract, Tick
 from evictd.core.time import Now
@@ -11,7 +12,6 @@ from evictd.evictor.inputs import (
     SavedUsage,
     StoppedUpdate,
 )
-from evictd.evictor.relief import usage_history
 from evictd.evictor.state import EvictorState
 from evictd.infra.snapshot_file import INTERVAL_SECONDS_MIN
 from evictd.simulation.pipeline import DecisionPipeline, EffectHandler, round_trip

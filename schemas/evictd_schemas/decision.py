@@ -121,7 +121,7 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
       eviction times, skipped workloads and operator commands; the latest 100 of each.
     - `losses`: how fast each file system is filling, if that affects the decision.
     - `shortfall`, `reliefs`: what memory or PID evictions must free, and what recent ones freed.
-    - `leaks`: the workloads that are expected to exhaust the host or their limit within a day.
+    - `leaks`: the workloads that are on course to exhaust the host or their limit.
     - `steered`: the causes whose OOM score is raised. Empty unless `mode` is set to `act`.
     - `restore_plans`: the evicted workloads that need not wait for the transition period.
     - `reclaims`: what was or would be reclaimed for each signal under pressure.

@@ -6,7 +6,7 @@ from evictd_schemas.common import Moment, PodReference, Timestamp
 
 
 class Cause(Struct, frozen=True, kw_only=True, rename="camel"):
-    """Growth that explains pressure: from an earlier peak (`before`) to `usage` in `seconds`.
+    """Growth that explains pressure: from the baseline (`before`) to `usage` in `seconds`.
 
     `pod` names a workload, or a host process as `host/NAME-PID`. It is None if the growth is
     outside all workloads, and no single process explains it.
@@ -19,7 +19,7 @@ class Cause(Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class SuspectedLeak(Struct, frozen=True, kw_only=True, rename="camel"):
-    """A workload that has grown steadily from `before` to `usage` in `seconds`.
+    """A workload that has kept growing, from `before` to `usage` in `seconds`.
 
     At that rate, `signal` meets its hard threshold at `expected_time`. If `limit` is set, the
     workload reaches that limit of its own first, and the time refers to it.
@@ -40,10 +40,11 @@ class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults
     - `rule`: `Cause`, `HeldCause`, `ExemptCause`, `Settled`, `Full` or `Covering`.
     - `cause`: the growth behind the pressure, if any is known.
     - `deficit`: the distance to the threshold; an estimate for a stall threshold.
-    - `growth_per_second`: the steady growth of all causes. `exempt_growth_per_second` is the part
+    - `growth_per_second`: the growth rate of all causes. `exempt_growth_per_second` is the part
       that no eviction can stop.
     - `evictable`: what all measured candidates together would free.
-    - `growing`: the UIDs of the candidates whose growth causes the pressure, in eviction order.
+    - `growing`: the UIDs of the candidates whose growth causes the pressure, in eviction order. If
+      there are none, up to 20 that are above their median usage, which lead their priority.
     - `restriction`: why the rule spares other candidates that free less than `minimum_relief`.
     - `priority_limit`: if set, it also spares candidates of this priority or higher.
     - `skips_unmeasured`: candidates without statistics are not worth trying.

@@ -15,7 +15,7 @@ from tests.compat.conftest import for_releases_with, read_recording_time
 from evictd.app.config_files import ConfigText, find_last_valid
 from evictd.app.stored_holds import read_stored_holds
 from evictd.config import ConfigurationError, load_text
-from evictd.evictor.relief import usage_history
+from evictd.core import usage_history
 from evictd.gateway import sessions
 from evictd.gateway.node_history import load_local_history, load_snapshots
 from evictd.infra.broker.mosquitto import BrokerDirectory

@@ -7,14 +7,14 @@ from evictd.core.compiled_config import Mode
 
 
 def leaking_host(dependent):
-    curves = {"db": flat(6000), "server": flat(100), "ml": leak(84, 10, 0, 1)}
+    curves = {"db": flat(6000), "server": flat(100), "ml": leak(84, 10, 20, 1)}
     return DefaultHost(HARD + 695, curves, {"server": dependent})
 
 
 def test_explicit_dependent_and_its_dependency_both_name_the_cause():
     host = leaking_host({"depends_on": ("shop/ml",)})
-    host.run(80, step=1)
-    assert host.run(80, step=1) == ["server", "ml"]
+    host.run(100, step=1)
+    assert host.run(100, step=1) == ["server", "ml"]
     first, second = (request.spec.reason for request in host.requests)
     growth = "shop/ml grew from 84Mi to 784Mi in 70 s"
     assert f"Cause: {growth}; shop/server stops first because it depends on it." in first.message
@@ -25,7 +25,7 @@ def test_explicit_dependent_and_its_dependency_both_name_the_cause():
 def test_observe_mode_publishes_once_what_it_would_have_evicted():
     host = leaking_host({})
     host.harness.rules = structs.replace(host.harness.rules, mode=Mode.OBSERVE)
-    host.curves["ml"] = ramp(84, 900, 0, 90)
+    host.curves["ml"] = ramp(84, 900, 20, 90)
     host.fields["server"] = {"priority": -1}
     assert host.run(400, step=1) == []
     (event,) = (data for _, data in host.events if data["reason"] == "WouldEvict")

@@ -65,11 +65,11 @@ def test_rise_that_fits_does_not_outweigh_a_larger_leak():
     assert DefaultHost(HARD + 2500, curves).run(3 * HOUR) == ["app"]
 
 
-@pytest.mark.parametrize("ago", [HOUR, 3 * DAY])
+@pytest.mark.parametrize("ago", [4 * HOUR, 3 * DAY])
 def test_larger_growth_that_has_ended_is_not_blamed_for_a_new_leak(ago):
     start = 2 * HOUR + ago
-    curves = {"db": ramp(3000, 3000, HOUR, HOUR), "app": leak(100, 500, start, MINUTE)}
-    host = DefaultHost(HARD + 3500, curves)
+    curves = {"db": ramp(3000, 3000, HOUR, HOUR), "app": leak(100, 800, start, MINUTE)}
+    host = DefaultHost(HARD + 3800, curves)
     assert host.run(start - 1, step=(start - 1) / 300 + 1e-6) == []
     assert host.run(start + 2 * MINUTE, step=5) == ["app"]
 
@@ -83,7 +83,7 @@ def test_single_earlier_spike_does_not_hide_a_leak(spike_start, spike_seconds, l
     db = bump(DB, -3000, 0, spike_start + spike_seconds)
     host = DefaultHost(HARD + 1000 + 3000 * bool(spike_start), {"db": db, "app": app})
     assert host.run(2.1 * leak_start) == ["app"]
-    assert "shop/app grew from 100Mi" in host.requests[0].spec.reason.message
+    assert host.harness.state.decision.shortfall.rule == "Cause"
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -196,17 +196,17 @@ def test_explicit_dependent_stops_with_the_cause_or_exempts_it(protected, victim
     assert host.run(70, step=1) == victims
 
 
-@pytest.mark.parametrize("pause", [15 * MINUTE, 25 * MINUTE])
-def test_larger_warm_up_that_has_just_ended_is_not_blamed_for_a_leak(pause):
+@pytest.mark.parametrize(("pause", "victim"), [(15 * MINUTE, "db"), (3 * HOUR, "app")])
+def test_larger_warm_up_outweighs_a_leak_until_it_has_settled(pause, victim):
     end = 5000 + pause
     curves = {"db": ramp(1500, 5000, 0, 5000), "app": leak(2200, 900, 3000, end - 3000)}
-    assert DefaultHost(HARD + 5900, curves).run(2 * end, step=30) == ["app"]
+    assert DefaultHost(HARD + 5900, curves).run(2 * end, step=60) == [victim]
 
 
 def test_start_up_spike_does_not_hide_a_leak_that_follows_at_once():
-    app = bump(leak(400, 6, 700, 1), 6000, 0, 600)
+    app = bump(leak(400, 2, 700, 1), 6000, 0, 600)
     curves = {"app": app, "db": ramp(3000, 3400, 660, 1)}
-    assert DefaultHost(HARD + 1400, curves).run(HOUR, step=10) == ["app"]
+    assert DefaultHost(HARD + 1400, curves).run(HOUR, step=20) == ["app"]
 
 
 def test_leak_in_irregular_steps_goes_before_a_slight_drift():

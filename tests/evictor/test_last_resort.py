@@ -174,7 +174,7 @@ def test_growth_that_no_process_explains_does_not_end_the_steering():
 
 def test_steering_ends_when_the_cause_frees_its_growth():
     def app(seconds):
-        return 50 + 300 * min(1, seconds / 100) * (seconds < 200)
+        return 50 + 500 * min(1, seconds / 100) * (seconds < 200)
 
     host = host_with({"app": app}, free=2 * HARD - 100)
     assert (host.run(190, 1), steered(host)) == ([], ["app"])

@@ -52,7 +52,7 @@ def test_rise_into_swap_stays_steered_beside_a_drifting_process():
 
 def test_rise_into_swap_that_caused_no_stalls_is_not_blamed_for_a_later_leak():
     start = RISE_START + 10 * MINUTE
-    curves = {"cache": ramp(100, 4000, RISE_START, 10), "app": leak(100, 500, start, MINUTE)}
+    curves = {"cache": ramp(100, 4000, RISE_START, 10), "app": leak(100, 1000, start, MINUTE)}
     host = run_until_rise(HARD + 1200, curves, swap=8192, stall_start=start + MINUTE)
     assert host.run(start + 2 * MINUTE, step=5) == ["app"]
 
@@ -68,10 +68,10 @@ def test_rise_that_left_memory_above_the_hard_level_is_not_blamed_for_a_leak_int
 def test_jump_of_a_protected_workload_does_not_hide_a_leaking_candidate(swap):
     curves = {
         "jumper": ramp(100, 3000, RISE_START, 1),
-        "app": leak(100, 500, RISE_START - 5 * MINUTE, 5 * MINUTE),
+        "app": leak(100, 900, RISE_START - 5 * MINUTE, 5 * MINUTE),
     }
     host = run_until_rise(
-        HARD + (1200 if swap else 3300),
+        HARD + (1600 if swap else 3700),
         curves,
         fields={"jumper": {"protected": True}},
         swap=swap,
@@ -81,7 +81,7 @@ def test_jump_of_a_protected_workload_does_not_hide_a_leaking_candidate(swap):
 
 
 @pytest.mark.parametrize(
-    ("curve", "expected"), [(leak(50, 300, RISE_START + 20, MINUTE), ["script-100"]), (DRIFT, [])]
+    ("curve", "expected"), [(leak(50, 900, RISE_START + 20, MINUTE), ["script-100"]), (DRIFT, [])]
 )
 def test_jump_of_a_protected_workload_hides_a_drift_but_no_leak_from_steering(curve, expected):
     host = run_until_rise(

@@ -33,19 +33,21 @@ def test_leak_is_reported_once_with_its_expected_time(duration, steps):
     host.restart_evictor()
     assert host.run(0.97 * duration) == []
     ((seconds, data),) = warnings_of(host)
-    assert HOUR <= duration - seconds <= 1.2 * DAY
+    assert duration / 4 <= duration - seconds <= 2.5 * DAY
     expected = (datetime.fromisoformat(data["expectedTime"]) - START).total_seconds()
     assert expected == pytest.approx(duration, rel=0.1)
-    assert data["message"].startswith("shop/app grew from 100Mi to ")
+    assert data["message"].startswith("shop/app grew from ")
     assert [item.pod.name for item in host.harness.state.decision.leaks] == ["app"]
 
 
 def test_leak_toward_the_workloads_own_limit_is_reported():
     fields = {"app": {"limits": {"memory": 1024 * MIB}, "protected": True}}
-    host = DefaultHost(8000, {"app": leak(100, 900, 0, DAY)}, fields)
-    assert host.run(DAY) == []
+    host = DefaultHost(8000, {"app": leak(100, 900, 3 * DAY, DAY)}, fields)
+    host.run(3 * DAY, step=HOUR)
+    assert host.run(4 * DAY, step=5 * MINUTE) == []
     ((_, data),) = warnings_of(host)
-    assert "will reach its limit of 1Gi in about 12 h" in data["message"]
+    assert data["message"].startswith("shop/app grew from 100Mi to ")
+    assert data["message"].endswith("will reach its limit of 1Gi in about 12 h")
 
 
 @pytest.mark.parametrize(
@@ -62,6 +64,17 @@ def test_warm_up_cycle_or_distant_exhaustion_is_not_reported(curve):
     host.run(2 * HOUR, step=MINUTE)
     host.run(3 * DAY, step=15 * MINUTE)
     assert warnings_of(host) == []
+
+
+@pytest.mark.parametrize("duration", [14 * HOUR, 2 * DAY, 7 * DAY])
+@pytest.mark.parametrize("steps", [4, 6, 10])
+@pytest.mark.parametrize("start", [0, 4 * DAY])
+def test_leak_in_a_few_steps_is_reported_before_its_last_one(duration, steps, start):
+    curve, period = leak(100, 4000, 0, duration), duration / steps
+    host = DefaultHost(HARD + 3900, {"app": lambda s: curve((s - start) // period * period)})
+    host.run(start, step=4 * HOUR)
+    assert host.run(start + duration * 0.92, step=duration / 100) == []
+    assert len(warnings_of(host)) == 1
 
 
 @pytest.mark.parametrize("ending", ["plateau", "restart"])

@@ -87,18 +87,18 @@ def test_exempt_leak_is_named_and_costs_no_small_workload(signal, rate, leaker, 
     ],
 )
 def test_at_most_two_lower_priorities_yield_to_an_exempt_leak(leaker, fields, priority, victims):
-    host = Host(1500).add("a b c d", 2000, priority=priority, labelled=True)
+    host = Host(1600).add("a b c d", 2000, priority=priority, labelled=True)
     host.add("vault", 100, **fields)
     host.harness.rules = structs.replace(host.harness.rules, candidates=Candidates.LABELLED)
-    assert host.run(14 + 20 * len(victims), leaker, 100) == [*victims]
+    assert host.run(70 + 100 * len(victims), leaker, 20) == [*victims]
     assert ("already been evicted" if victims else "only a lower priority") in host.reports[-1]
 
 
 def test_limit_of_two_survives_a_restart():
-    host = Host(1500).add("a b c d", 2000, priority=-10)
-    assert host.run(35, rate=100) == ["a", "b"]
+    host = Host(1600).add("a b c d", 2000, priority=-10)
+    assert host.run(175, rate=20) == ["a", "b"]
     host.harness.restart()
-    assert host.run(19, rate=100) == ["a", "b"]
+    assert host.run(95, rate=20) == ["a", "b"]
 
 
 def test_growth_outside_the_measured_workloads_may_be_that_of_an_unmeasured_one():
@@ -160,8 +160,8 @@ def test_growing_candidate_is_preferred_to_a_larger_one_of_equal_priority() -> N
 
 
 def test_priority_decides_between_candidates_of_similar_size() -> None:
-    host = Host(1300).add("a b", 1000, priority=-10).add("web", 2000)
-    assert host.run(35, rate=50) == ["a", "b"]
+    host = Host(1600).add("a b", 1000, priority=-10).add("web", 2000)
+    assert host.run(170, rate=10) == ["a", "b"]
 
 
 def test_recently_started_workloads_are_not_blamed_for_an_exempt_leak() -> None:
@@ -207,8 +207,8 @@ def test_unmeasured_workloads_are_evicted_while_that_helps(usage: int, victims: 
 
 
 def test_rank_and_explain_agree_with_the_evictor() -> None:
-    host = Host(1400).add("a", 900, priority=-1).add("b c d e f", 30)
-    host.run(70, rate=20)
+    host = Host(1500).add("a", 900, priority=-1).add("b c d e f", 30)
+    host.run(145, rate=10)
     harness = host.harness
     harness.state = structs.replace(harness.state, decision=round_trip(harness.state.decision))
     harness.restart()
@@ -230,7 +230,18 @@ def test_rank_and_explain_agree_with_the_evictor() -> None:
 @pytest.mark.parametrize(("size", "victim"), [(1000, "report"), (700, "batch")])
 def test_workload_yields_to_exempt_growth_only_if_it_leaves_a_reserve(size, victim):
     host = Host(1500).add("report", size, priority=-20).add("batch", 1500, priority=-10)
-    assert host.run(5, rate=100) == [victim]
+    assert host.run(50, rate=10) == [victim]
+
+
+@pytest.mark.parametrize(
+    ("leaker", "rate", "victims"),
+    [(OUTSIDE, 10, ["batch"]), (OUTSIDE, 30, []), ("db", 10, ["batch"]), ("db", 30, ["batch"])],
+)
+def test_workload_yields_only_if_that_buys_a_minute_or_the_cause_is_protected(
+    leaker, rate, victims
+):
+    host = Host(1600).add("batch", 1000, priority=-10).add("db", 100, protected=True)
+    assert host.run(900 // rate, leaker, rate) == victims
 
 
 def test_single_jump_of_an_exempt_consumer_leaves_the_choice_to_the_ranking():

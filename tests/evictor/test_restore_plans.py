@@ -162,7 +162,7 @@ def test_new_workload_that_is_too_large_is_not_restored_early():
     assert host.downtime("huge") == 300
 
 
-@pytest.mark.parametrize(("samples", "downtime"), [(1, 300), (2, 30)])
+@pytest.mark.parametrize(("samples", "downtime"), [(1, 300), (6, 30)])
 def test_first_sample_of_a_starting_cause_is_not_its_normal_usage(samples, downtime):
     host = Host()
     host.fields["huge"], host.instances["huge"] = {"start_time": host.harness.now.utc}, 1

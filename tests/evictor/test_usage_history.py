@@ -9,17 +9,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.evictor.harness import NODE, START
 
-from evictd.evictor.relief import usage_history
-from evictd.evictor.relief.growth import Shape, estimate_growth_limit, measure_growth
-from evictd.evictor.relief.samples import UsageSample
-from evictd.evictor.relief.tracking import record_samples
-from evictd.evictor.relief.usage_history import DAY_SECONDS, INTERVALS_MAX, STOPPED_MAX
+from evictd.core import usage_history
+from evictd.core.usage_history import DAY_SECONDS, INTERVALS_MAX, STOPPED_MAX
+from evictd.evictor.attribution.growth import Measurement
+from evictd.evictor.attribution.samples import UsageSample
+from evictd.evictor.attribution.tracking import record_samples
 from evictd_schemas import Moment, Observation, Pod
 
 MEMORY = "memory.available"
 
 
-def record(histories, seconds, usage, boot_id=None):
+def record(histories, seconds, usage, boot_id=None, *, is_complete=True):
     """Add a sample. `usage` is by UID, whose part before any `#` is the workload's name."""
     time = START + timedelta(seconds=seconds)
     pods = tuple(Pod(namespace="shop", name=uid.partition("#")[0], uid=uid) for uid in usage)
@@ -27,10 +27,12 @@ def record(histories, seconds, usage, boot_id=None):
         moment=Moment(time=time, boot_id=boot_id),
         capacity=1 << 40,
         free=0,
-        used=1 << 40,
+        used=1 << 20,
         usage=usage,
     )
-    observation = Observation(node=NODE, time=time, signals={}, pods=pods)
+    observation = Observation(
+        node=NODE, time=time, signals={}, pods=pods, pods_complete=is_complete
+    )
     return record_samples(histories, {MEMORY: sample}, observation)
 
 
@@ -55,7 +57,9 @@ def test_short_jobs_do_not_accumulate_or_displace_a_stopped_service():
         jobs = {f"job-{index}-{number}": 5 for number in range(3)}
         histories = record(histories, index * 10, {**jobs, **({"web": 100} if index < 50 else {})})
     series = histories[MEMORY].series
-    assert len(series) == STOPPED_MAX + 4
+    first_jobs, running = 3, 3
+    assert series.keys() > {"", "shop/web"}
+    assert len(series) == STOPPED_MAX + first_jobs + running + 2
     assert max(series["shop/web"].usage) == 100
 
 
@@ -77,9 +81,11 @@ def test_any_sequence_of_samples_can_be_measured_and_stored(samples):
         seconds += elapsed
         histories = record(histories, seconds, usage)
         for name in histories[MEMORY].series:
-            growth = measure_growth(histories[MEMORY], name, significant=2**40)
-            assert growth is None or growth.per_second >= 0
-            assert growth is None or growth.amount <= estimate_growth_limit(histories[MEMORY], name)
+            measurement = Measurement(history=histories[MEMORY], shortage_seconds=elapsed % 7)
+            assert measurement.timeline_of(name).usual >= 0
+            if growth := measurement.growth_of(name):
+                assert min(growth.per_second, growth.seconds, growth.largest_step) > 0
+                assert -1e-6 <= growth.unsettled / growth.amount <= 1
     assert usage_history.decode(usage_history.encode(histories)) == histories
 
 
@@ -102,9 +108,31 @@ def test_newer_format_is_refused():
         usage_history.decode(content)
 
 
-def test_growth_is_steady_when_each_sample_comes_twice_as_soon_as_the_last():
+@pytest.mark.parametrize("times", [(0, 20, 36, 44, 48, 50), (0, 20, 22, 26, 34, 50), range(51)])
+def test_even_growth_is_a_quarter_settled_however_it_is_sampled(times):
     histories = {}
-    for seconds in (0, 10, 20, 36, 44, 48, 50):
+    for seconds in times:
         histories = record(histories, seconds, {"web": 100 * max(20, seconds)})
-    growth = measure_growth(histories[MEMORY], "shop/web")
-    assert (growth.shape, growth.before) == (Shape.STEADY, 2000)
+    growth = Measurement(history=histories[MEMORY]).growth_of("shop/web")
+    assert (growth.amount, growth.unsettled, growth.seconds) == pytest.approx((3000, 2250, 30))
+
+
+def record_services(count):
+    usage = {f"service-{index}": 100 for index in range(count)}
+    return record(record({}, 0, usage), 10, usage)
+
+
+def test_incomplete_list_ends_no_instance_and_changes_no_peak():
+    histories = record_services(150)
+    before = histories[MEMORY].series
+    after = record(histories, 20, {}, is_complete=False)[MEMORY].series
+    assert {name: (item.uid, max(item.usage)) for name, item in after.items()} == {
+        name: (item.uid, max(item.usage)) for name, item in before.items()
+    }
+
+
+def test_empty_list_after_a_reboot_keeps_every_history_for_some_hours():
+    histories = record(record_services(150), DAY_SECONDS, {"job": 1}, boot_id="two")
+    assert len(histories[MEMORY].series) == 152
+    histories = record(histories, DAY_SECONDS + 4 * 3600, {}, boot_id="two")
+    assert len(histories[MEMORY].series) == STOPPED_MAX + 2

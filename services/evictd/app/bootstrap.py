@@ -150,8 +150,8 @@ class Application:
 
             yield WorkerSpec(role=Role.EVALUATOR, build=Evaluator)
         if Role.EVICTOR in self.roles:
+            from evictd.core import usage_history
             from evictd.evictor import hold_store
-            from evictd.evictor.relief import usage_history
             from evictd.evictor.service import Evictor
 
             directory = state_directory_of(self.configuration)

@@ -1,11 +1,12 @@
 """Put the cause of memory or PID pressure into words, for requests, events and commands."""
 
 from datetime import datetime
+from enum import StrEnum
 
 from evictd.core.formatting import qualified_name
-from evictd.core.signals.names import PID_AVAILABLE
+from evictd.core.signals.names import PID_AVAILABLE, STALL_SIGNALS
 from evictd.core.signals.quantities import format_rounded
-from evictd_schemas import Cause, Reason, SuspectedLeak
+from evictd_schemas import Cause, Reason, Shortfall, SuspectedLeak
 
 CAUSE_ANNOTATION = "cause"
 """In a request's reason: the `namespace/name` of the workload whose growth caused the pressure."""
@@ -13,6 +14,23 @@ GROWTH_ANNOTATION = "cause_growth"
 """In a request's reason: the cause's growth in words, also if the cause is not a workload."""
 OUTSIDE_NAME = "usage outside all workloads"
 _UNITS = ((86_400, "days"), (3_600, "h"), (60, "min"))
+
+
+class Rule(StrEnum):
+    """The rules that select a victim, as published in a Shortfall."""
+
+    CAUSE = "Cause"
+    """The cause is a candidate, and is evicted."""
+    HELD = "HeldCause"
+    """The cause is held, so the eviction waits for a hard threshold."""
+    EXEMPT = "ExemptCause"
+    """The cause cannot be evicted. Only less important workloads yield to it."""
+    SETTLED = "Settled"
+    """The cause has been evicted, and usage has stopped growing. Nothing else is evicted."""
+    FULL = "Full"
+    """There is no cause, so priority and the excess over the usual usage decide."""
+    COVERING = "Covering"
+    """The ranking decides among the pods that can cover the shortfall."""
 
 
 def cause_annotations(reason: Reason | None) -> dict[str, str]:
@@ -38,6 +56,15 @@ def describe_leak(leak: SuspectedLeak, now: datetime) -> str:
     seconds = (leak.expected_time - now).total_seconds()
     when = f"in about {format_period(seconds)}" if seconds >= 60 else "at any time"
     return f"{describe_cause(leak.signal, leak)}, and at that rate will {end} {when}"
+
+
+def describe_shortfall(signal: str, shortfall: Shortfall) -> str:
+    """Describe how much memory or how many PIDs the node lacks, and what evictable pods use."""
+    about = "about " if signal in STALL_SIGNALS else ""
+    text = f"the deficit is {about}{format_amount(signal, shortfall.deficit)}"
+    if shortfall.growth_per_second >= 1:
+        text += f" and grows by {format_amount(signal, shortfall.growth_per_second)}/s"
+    return f"{text}, candidates hold {format_amount(signal, shortfall.evictable)}"
 
 
 def format_period(seconds: float) -> str:

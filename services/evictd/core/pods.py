@@ -7,6 +7,7 @@ statistics counts as zero.
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 from evictd.core.signals.filesystems import DiskPart
+from evictd.core.signals.names import PID_AVAILABLE
 from evictd_schemas import (
     Container,
     FileSystemStatistics,
@@ -29,6 +30,7 @@ DEFAULT_GRACE_SECONDS = 30
 """The Kubernetes default for a pod that sets no termination grace period."""
 SOURCE_ANNOTATION = "kubernetes.io/config.source"
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
+COMPOSE_SERVICE_LABEL = "com.docker.compose.service"
 KUBERNETES_RUNTIME = "kubernetes"
 """The `Pod.runtime` of a real Kubernetes pod."""
 FINAL_PHASES = frozenset({"Succeeded", "Failed"})
@@ -227,6 +229,18 @@ def reclaimable_bytes(statistics: PodStatistics) -> int:
     if memory is None or memory.rss_bytes is None:
         return memory_bytes(statistics)
     return memory.rss_bytes + (memory.shmem_bytes or 0) + (memory.swap_bytes or 0)
+
+
+def usage_of(pod: Pod, gauge: str) -> int | None:
+    """Return the memory or PIDs that stopping the pod would free, or None if it is unmeasured."""
+    if pod.stats is None:
+        return None
+    if gauge == PID_AVAILABLE:
+        return process_count(pod.stats) or None
+    memory = pod.stats.memory
+    if memory is None or (memory.rss_bytes is None and memory.working_set_bytes is None):
+        return None
+    return reclaimable_bytes(pod.stats)
 
 
 def restore_memory_bytes(statistics: PodStatistics | None) -> int | None:

@@ -6,7 +6,7 @@ from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import SIGNALS
 from evictd.core.signals.thresholds import Readings, ThresholdComparator
 from evictd.core.time import in_utc, observation_moment
-from evictd.evaluator.leak_detection import LowWaterMark, update_low_water_marks
+from evictd.evaluator.decline import LowWaterMark, update_low_water_marks
 from evictd.evaluator.stalls import (
     MEMORY_STALL_SIGNALS,
     StallSample,

@@ -6,17 +6,17 @@ thresholds and applied soft grace periods. The controller and the responders car
 EvictionRequests published here.
 """
 
-from collections.abc import Sequence
-from itertools import filterfalse, takewhile
+from collections.abc import Callable, Sequence
+from functools import cache, partial
+from itertools import filterfalse
 
-from msgspec import structs, to_builtins
+from msgspec import structs
 
-from evictd.core.causes import CAUSE_ANNOTATION, GROWTH_ANNOTATION, describe_cause
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import BusEffect, WakeAt
 from evictd.core.formatting import describe_breach, qualified_name
 from evictd.core.observations import active_conditions
-from evictd.core.pods import is_critical, pod_reference, priority
+from evictd.core.pods import pod_reference, priority
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.workload_policy import ACTION_ANNOTATION, EvictionAction
 from evictd.evictor import decision as decision_message
@@ -31,7 +31,6 @@ from evictd.evictor.inputs import (
     sort_by_urgency,
 )
 from evictd.evictor.relief import timing, verification
-from evictd.evictor.relief.shortfall import Rule, describe_shortfall
 from evictd.evictor.requests import loops
 from evictd.evictor.requests.builder import (
     build_limit_request,
@@ -41,11 +40,11 @@ from evictd.evictor.requests.builder import (
 )
 from evictd.evictor.requests.failures import clear_failures, find_failure
 from evictd.evictor.requests.progress import wait_reason
-from evictd.evictor.selection.candidates import Verdict, eligible_uids, is_evictable, next_victim
+from evictd.evictor.selection.candidates import Verdict, is_evictable, next_victim
+from evictd.evictor.selection.policies.common import NoVictim, Selection
 from evictd.evictor.selection.storage_limits import LimitViolation, find_violations
-from evictd.evictor.selection.victim import Selection, select_victim
+from evictd.evictor.selection.victim import explain_no_victim, select_victim
 from evictd.evictor.state import (
-    OWNER_ANNOTATION,
     EvictorState,
     PendingReclaim,
     Step,
@@ -53,14 +52,15 @@ from evictd.evictor.state import (
 )
 from evictd_schemas import Pod, RankedPod, ThresholdStatus
 
-PROTECTED_NAMES_MAX = 3
-"""Maximum number of skipped protected pods named in a Decision's reason."""
+Select = Callable[[ThresholdStatus], Selection]
 
 
 def synchronize(context: PassContext, state: EvictorState) -> Step:
     """Run one eviction pass: enforce storage limits, or else reclaim or evict one victim."""
     rules, update, now = context.rules, context.update, context.now
-    context = _defer_forecasts(context, state)  # A forecast acts only if its victim needs the time.
+    select = cache(partial(select_victim, context, state))
+    # A forecast acts only if its victim needs the time.
+    context = _defer_forecasts(context, state, select)
     threshold = acting_threshold(context.fresh)
 
     # 1. Evict all pods that exceed their own storage limits. In observe mode they never go away,
@@ -71,31 +71,31 @@ def synchronize(context: PassContext, state: EvictorState) -> Step:
 
     # 2. Stop unless a threshold is due on statistics that no earlier pass has used.
     if threshold is None:
-        return _report_idle(context, state)
+        return _report_idle(context, state, select)
 
     # 3. Pick the most urgent threshold that is not waiting for an eviction to take effect.
     if context.rankable:
-        threshold, reason = _pick_threshold(context, state)
+        threshold, reason = _pick_threshold(context, state, select)
         if reason is not None:
-            return _wait(context, state, threshold, reason)
+            return _wait(context, state, threshold, reason, select(threshold))
 
     # 4. Report the breach.
     state, breach_events = events.threshold_met(rules, state, update, threshold, now)
 
     if (reason := _find_postponement(context, state, threshold)) is not None:
         # 5. Wait if pods cannot be ranked, or if act mode has only just begun.
-        state, effects = _wait(context, state, threshold, reason)
+        choice = select(threshold) if context.rankable else Selection()
+        state, effects = _wait(context, state, threshold, reason, choice)
     elif steps := _available_reclaim_steps(context, state, threshold):
         # 6. Reclaim disk space first. `disk.recheck` runs step 7 if that is not enough.
-        state, effects = _start_reclaim(context, state, threshold, steps)
+        state, effects = _start_reclaim(context, state, threshold, steps, select(threshold))
     else:
-        # 7. Select one victim, by rank or as the cause, and request its eviction.
-        choice = select_victim(context, state, threshold)
-        state, effects = evict(context, state, threshold, choice)
+        # 7. Select one victim with the resource's policy, and request its eviction.
+        state, effects = evict(context, state, threshold, select(threshold))
     return state, (*breach_events, *effects)
 
 
-def _defer_forecasts(context: PassContext, state: EvictorState) -> PassContext:
+def _defer_forecasts(context: PassContext, state: EvictorState, select: Select) -> PassContext:
     """Leave out the due forecast thresholds whose victim does not need to be evicted yet."""
     is_urgent = any(
         item.lead_seconds is None and resource_of(item.signal) is Resource.MEMORY
@@ -107,8 +107,7 @@ def _defer_forecasts(context: PassContext, state: EvictorState) -> PassContext:
             return threshold.lead_seconds is not None
         if not context.rankable or wait_reason(context, state, threshold) is not None:
             return False
-        choice = select_victim(context, state, threshold)
-        return timing.is_premature(context.rules, state, threshold, choice)
+        return timing.is_premature(context.rules, state, threshold, select(threshold))
 
     fresh = tuple(filterfalse(is_deferred, context.fresh))
     return context if fresh == context.fresh else structs.replace(context, fresh=fresh)
@@ -163,7 +162,7 @@ def _violation_row(violation: LimitViolation) -> RankedPod:
 
 
 def _pick_threshold(
-    context: PassContext, state: EvictorState
+    context: PassContext, state: EvictorState, select: Select
 ) -> tuple[ThresholdStatus, str | None]:
     """Choose the most urgent breached threshold to act on; return it and any reason to wait.
 
@@ -187,32 +186,30 @@ def _pick_threshold(
         return waits[0]
     if len(unblocked) == 1 or not context.rules.profile.goes_on_to_next_shortage:
         return unblocked[0], None
-    return next(
-        (item for item in unblocked if _can_be_relieved(context, state, item)), unblocked[0]
-    ), None
+    relievable = (item for item in unblocked if _can_be_relieved(context, state, item, select))
+    return next(relievable, unblocked[0]), None
 
 
-def _can_be_relieved(context: PassContext, state: EvictorState, threshold: ThresholdStatus) -> bool:
+def _can_be_relieved(
+    context: PassContext, state: EvictorState, threshold: ThresholdStatus, select: Select
+) -> bool:
     """Return whether a disk cleanup or an eviction could act on this breached threshold now."""
     if state.warned.get(threshold.signal, 0.0) > context.now.boot_seconds:
         return False
-    return (
-        bool(_available_reclaim_steps(context, state, threshold))
-        or next_victim(rank_for_threshold(context, state, threshold)) is not None
-    )
+    return bool(_available_reclaim_steps(context, state, threshold) or select(threshold).unit)
 
 
-def _report_idle(context: PassContext, state: EvictorState) -> Step:
+def _report_idle(context: PassContext, state: EvictorState, select: Select) -> Step:
     """Publish a Decision message that explains why nothing needs to be evicted right now."""
     pressure = context.update.pressure
     busy = active_conditions(pressure) or any(not request.withdrawn for request in state.own)
     choice = Selection()
     met = acting_threshold(sort_by_urgency(item for item in pressure.thresholds if item.met))
     if met is not None and context.rankable:
-        choice = select_victim(context, state, met)
+        choice = select(met)
     reason = decision_message.describe_idle_reason(pressure)
     if met is not None and met.lead_seconds is not None:
-        cause = _describe_cause(met, choice) or "usage is growing"
+        cause = choice.cause or "usage is growing"
         reason = f"{describe_breach(met)}: {cause}; waiting, since the growth may still fit"
     state, publish = decision_message.publish_decision(
         context.rules,
@@ -229,36 +226,19 @@ def _report_idle(context: PassContext, state: EvictorState) -> Step:
     return state, (publish,)
 
 
-def rank_for_threshold(
-    context: PassContext, state: EvictorState, threshold: ThresholdStatus
-) -> tuple[RankedPod, ...]:
-    """Rank all active pods for a threshold, with their current eligibility verdicts."""
-    return select_victim(context, state, threshold).ranking
-
-
 def evict(
     context: PassContext, state: EvictorState, threshold: ThresholdStatus, choice: Selection
 ) -> Step:
     """Request the eviction of the selected victim, or report why there is none."""
-    ranking, row = choice.ranking, next_victim(choice.ranking)
-    if row is None:
-        awaits_scan = choice.shortfall is None and bool(eligible_uids(ranking))
-        if awaits_scan and disk_selection.is_scan_pending(context, state, threshold):
-            reason = f"{describe_breach(threshold)}: waiting for a disk usage scan"
-            return _publish_decision(
-                context, state, threshold, Action.WAIT, reason=reason, choice=choice
-            )
-        view = context.update.observation
-        checks_relief = context.rules.profile.checks_relief or context.rules.skips_unhelpful
-        if checks_relief and view.pods == () and not view.pods_complete:
-            reason = f"{describe_breach(threshold)}: waiting for the list of workloads"
-            return _wait(context, state, threshold, reason)
-        return _report_nothing_left(context, state, threshold, choice)
+    if (row := next_victim(choice.ranking)) is None:
+        result = explain_no_victim(context, state, threshold, choice)
+        if result.is_waiting:
+            reason = f"{describe_breach(threshold)}: {result.why}"
+            return _wait(context, state, threshold, reason, choice)
+        return _report_nothing_left(context, state, threshold, choice, result)
     pod = choice.unit[0]
-    skipped = _describe_skipped_pods(context, threshold, ranking)
-    reason = f"{describe_breach(threshold)}: {qualified_name(pod)} {row.why}{skipped}"
-    if cause := _describe_cause(threshold, choice):
-        reason = f"{reason}; {cause}"
+    clauses = (f"{qualified_name(pod)} {row.why}", choice.skipped, choice.cause)
+    reason = f"{describe_breach(threshold)}: {'; '.join(filter(None, clauses))}"
     state = structs.replace(state, exhausted=_without_signal(state.exhausted, threshold.signal))
     if context.rules.mode is Mode.OBSERVE:
         reason = f"{reason}; mode is observe"
@@ -268,7 +248,7 @@ def evict(
             threshold,
             choice.unit,
             running=(*context.active_pods, *context.host_processes),
-            cause=cause,
+            cause=choice.cause,
             now=context.now,
         )
         state, effects = _publish_decision(
@@ -278,14 +258,13 @@ def evict(
     request = _build_request(context, state, choice, threshold)
     existing = state.request(request.topic)
     if existing is not None and _is_covered(existing, request):
-        return _wait(
-            context, state, threshold, f"eviction of {qualified_name(pod)} is already requested"
-        )
+        reason = f"eviction of {qualified_name(pod)} is already requested"
+        return _wait(context, state, threshold, reason, choice)
     request = structs.replace(request, tightened=existing is not None and not existing.hard)
     failed = clear_failures(state.failed, choice.unit)
     state = structs.replace(state.with_request(request), failed=failed)
     state = verification.track_requests(state, choice.shortfall.rule if choice.shortfall else "")
-    if disk_selection.stops_only_writer(context.rules, threshold.signal):
+    if choice.is_writer:
         state = structs.replace(state, relieved={**state.relieved, threshold.signal: request.pod})
     state, effects = _publish_decision(
         context, state, threshold, Action.EVICT, reason=reason, choice=choice
@@ -309,7 +288,11 @@ def _find_postponement(
 
 
 def _start_reclaim(
-    context: PassContext, state: EvictorState, threshold: ThresholdStatus, steps: tuple[str, ...]
+    context: PassContext,
+    state: EvictorState,
+    threshold: ThresholdStatus,
+    steps: tuple[str, ...],
+    choice: Selection,
 ) -> Step:
     """Ask the responder to clean up disk space, and postpone eviction until the result is known.
 
@@ -334,7 +317,7 @@ def _start_reclaim(
         threshold,
         Action.RECLAIM,
         reason=f"{describe_breach(threshold)}: {summary}",
-        choice=select_victim(context, state, threshold),
+        choice=choice,
         order=order.uid,
     )
     order_effects = (reclaim.publish_order(context.rules, order), WakeAt(boot_seconds=deadline))
@@ -362,9 +345,12 @@ def _available_reclaim_steps(
 
 
 def _wait(
-    context: PassContext, state: EvictorState, threshold: ThresholdStatus, reason: str
+    context: PassContext,
+    state: EvictorState,
+    threshold: ThresholdStatus,
+    reason: str,
+    choice: Selection,
 ) -> Step:
-    choice = select_victim(context, state, threshold) if context.rankable else Selection()
     return _publish_decision(context, state, threshold, Action.WAIT, reason=reason, choice=choice)
 
 
@@ -396,7 +382,11 @@ def _publish_decision(
 
 
 def _report_nothing_left(
-    context: PassContext, state: EvictorState, threshold: ThresholdStatus, choice: Selection
+    context: PassContext,
+    state: EvictorState,
+    threshold: ThresholdStatus,
+    choice: Selection,
+    result: NoVictim,
 ) -> Step:
     """Report that no pod can be evicted, or that no eviction would help.
 
@@ -404,28 +394,12 @@ def _report_nothing_left(
     processes are measured, or disk growth is confirmed.
     """
     already_reported = threshold.signal in state.exhausted
-    why = disk_selection.explain_no_victim(context, state, threshold, choice.ranking)
-    details = disk_selection.disk_event_details(context, state, threshold.signal)
-    is_cause_known = disk_selection.is_disk_filling(context, state, threshold.signal)
-    if (shortfall := choice.shortfall) is not None:
-        reasons = (row.unhelpful for row in choice.ranking if row.unhelpful)
-        if (
-            reason := shortfall.restriction
-            if shortfall.rule == Rule.COVERING
-            else next(reasons, "")
-        ):
-            why = f"{reason} ({describe_shortfall(threshold.signal, shortfall)})"
-        if shortfall.rule not in (Rule.HELD, Rule.SETTLED):
-            why = f"{why}; {shortfall.consumer}"
-        processes = context.update.observation.processes
-        details = {"shortfall": to_builtins(shortfall), "processes": to_builtins(processes)}
-        is_cause_known = bool(processes)
-    if is_cause_known and (key := f"{threshold.signal}/cause") not in state.announced:
+    if result.is_cause_known and (key := f"{threshold.signal}/cause") not in state.announced:
         state = structs.replace(state, announced={**state.announced, key: ""})
         already_reported = False
     exhausted = {**state.exhausted, threshold.signal: context.now.boot_seconds}
     state = structs.replace(state, exhausted=exhausted)
-    reason = f"{describe_breach(threshold)}, and {why}"
+    reason = f"{describe_breach(threshold)}, and {result.why}"
     state, effects = _publish_decision(
         context, state, threshold, Action.WAIT, reason=reason, choice=choice
     )
@@ -436,45 +410,11 @@ def _report_nothing_left(
         context.update,
         threshold,
         choice.ranking,
-        why=why,
-        details=details,
+        why=result.why,
+        details=result.details,
         now=context.now,
     )
     return state, (event, *effects)
-
-
-def _describe_cause(threshold: ThresholdStatus, choice: Selection) -> str:
-    """Describe the growth behind the pressure, and how the victim relates to it; empty if none."""
-    shortfall = choice.shortfall
-    if shortfall is None or shortfall.cause is None:
-        return ""
-    growth = describe_cause(threshold.signal, shortfall.cause)
-    if shortfall.rule == Rule.EXEMPT:
-        return f"{growth}; {shortfall.consumer}"
-    uids, source = [pod.uid for pod in choice.unit], shortfall.cause.pod
-    if source is None or source.uid not in uids[1:]:
-        return growth
-    first = choice.unit[0]
-    is_peer = first.group and first.group == choice.unit[uids.index(source.uid)].group
-    relation = "is in its group" if is_peer else "depends on it"
-    return f"{growth}; {qualified_name(first)} stops first because it {relation}"
-
-
-def _describe_skipped_pods(
-    context: PassContext, threshold: ThresholdStatus, ranking: Sequence[RankedPod]
-) -> str:
-    """Name the protected pods ranked ahead of the victim, which operators expect to see evicted."""
-    if disk_selection.stops_only_writer(context.rules, threshold.signal):
-        return ""
-    protected = {pod.uid for pod in context.active_pods if pod.protected or is_critical(pod)}
-    before = takewhile(lambda row: row.verdict != Verdict.VICTIM, ranking)
-    names = [qualified_name(row.pod) for row in before if row.pod.uid in protected]
-    if not names:
-        return ""
-    more = (
-        f" and {len(names) - PROTECTED_NAMES_MAX} more" if len(names) > PROTECTED_NAMES_MAX else ""
-    )
-    return f"; protected workloads skipped: {', '.join(names[:PROTECTED_NAMES_MAX])}{more}"
 
 
 def _build_request(
@@ -488,27 +428,12 @@ def _build_request(
     resource = resource_of(threshold.signal)
     assert resource is not None  # noqa: S101 - an acting threshold has a resource
     reason = pressure_reason(threshold.signal, resource, context.fresh, pod)
-    if choice.shortfall is not None and (cause := choice.shortfall.cause) is not None:
-        annotations = {
-            **reason.annotations,
-            GROWTH_ANNOTATION: describe_cause(threshold.signal, cause),
-        }
-        if cause.pod is not None:
-            annotations[CAUSE_ANNOTATION] = qualified_name(cause.pod)
-        message = f"{reason.message}Cause: {_describe_cause(threshold, choice)}. "
-        reason = structs.replace(reason, message=message, annotations=annotations)
-    growth = disk_selection.victim_growth(
-        context.rules, context.layout, state, threshold.signal, pod
-    )
-    if growth is not None:
-        writes = disk_selection.describe_disk_victim(threshold.signal, pod, growth)
-        reason = structs.replace(reason, message=f"{reason.message}{writes} ")
+    annotations = {**reason.annotations, **choice.annotations}
     if loops.has_exhausted_restarts(state.history, pod, context.now):
-        annotations = {**reason.annotations, ACTION_ANNOTATION: EvictionAction.STOP}
-        reason = structs.replace(reason, annotations=annotations)
-    if context.rules.skips_unhelpful and pod.owner:
-        annotations = {**reason.annotations, OWNER_ANNOTATION: pod.owner}
-        reason = structs.replace(reason, annotations=annotations)
+        annotations[ACTION_ANNOTATION] = EvictionAction.STOP
+    reason = structs.replace(
+        reason, message=reason.message + choice.message, annotations=annotations
+    )
     following = tuple(pod_reference(member) for member in members)
     return build_pressure_request(
         context.rules,

@@ -16,7 +16,7 @@ from evictd.core.observations import sequence_of
 from evictd.core.pods import is_active
 from evictd.core.signals.names import resource_of, urgency
 from evictd.core.time import Now
-from evictd.evictor.relief.usage_history import UsageHistories
+from evictd.core.usage_history import UsageHistories
 from evictd_schemas import (
     Decision,
     Eviction,

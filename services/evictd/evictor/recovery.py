@@ -13,6 +13,7 @@ from evictd.core.effects import BusEffect, Publish, WakeAt
 from evictd.core.formatting import qualified_name
 from evictd.core.time import Now, add_seconds, past_boot_seconds
 from evictd.evictor import operator_commands
+from evictd.evictor.attribution.causes import build_cause
 from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.disk import reclaim
 from evictd.evictor.disk import selection as disk_selection
@@ -110,7 +111,11 @@ def _with_persistent_state(state: EvictorState, decision: Decision, now: Now) ->
         evictions=export_evictions(state.history, now)[-ROWS_MAX:],
         passed_over=export_failures(state.failed, now)[-ROWS_MAX:],
         relieved=state.relieved,
-        steered=tuple(grower.to_cause() for grower in state.steering.steered if state.told_to_act),
+        steered=tuple(
+            build_cause(cause.pod, cause.growth)
+            for cause in state.steering.steered
+            if state.told_to_act
+        ),
         wishes=tuple(
             state.answers[topic]
             for topic in list(state.wishes)[-ROWS_MAX:]

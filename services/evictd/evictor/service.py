@@ -15,6 +15,7 @@ import anyio
 from anyio.abc import TaskGroup
 from msgspec import structs
 
+from evictd.core import usage_history
 from evictd.core.effects import BusEffect, BusEffects, Emit, Tick
 from evictd.core.observations import merge_observation, observation_problems, sequence_of
 from evictd.core.pods import is_active
@@ -41,7 +42,6 @@ from evictd.evictor.inputs import (
 )
 from evictd.evictor.message_validation import validate_message
 from evictd.evictor.operator_commands import CommandState
-from evictd.evictor.relief import usage_history
 from evictd.evictor.requests.outages import WorkerOutages
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
@@ -202,7 +202,7 @@ class Evictor:
     """The worker that decides what to reclaim, evict and restore on each served node.
 
     Its inbox is keyed by node. It also validates Pressure, Stopped, OrderStatus and commands.
-    `outside` supplies the bus, clock, inbox and configuration. Holds are stored in `holds_path`,
+    `context` supplies the bus, clock, inbox and configuration. Holds are stored in `holds_path`,
     and the local node's usage history in `usage_path`.
     """
 

@@ -17,11 +17,12 @@ from evictd.core.holds import find_hold
 from evictd.core.protocol.constants import Intent, RequestType
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import Now
+from evictd.core.usage_history import UsageHistories
+from evictd.evictor.attribution.causes import Consumer
+from evictd.evictor.attribution.growth import Measurement
+from evictd.evictor.attribution.samples import UsageSample
 from evictd.evictor.disk.growth import GrowthTracker
 from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.relief.causes import SteeringState
-from evictd.evictor.relief.samples import UsageSample
-from evictd.evictor.relief.usage_history import UsageHistories
 from evictd.evictor.requests.failures import Failure, Victim
 from evictd.evictor.requests.history import EvictionHistory
 from evictd.evictor.restore.state import RestoreState
@@ -166,6 +167,20 @@ class Instant(Struct, frozen=True, kw_only=True):
     boot_seconds: float
 
 
+class SteeringState(Struct, frozen=True, kw_only=True):
+    """The causes found while memory has been near a threshold.
+
+    - `steered`: the latest causes that `lastResort` may touch.
+    - `near_boot_seconds`: when memory was last near a threshold.
+    - `checked_free`: the most memory that has been free since the causes were last looked for.
+    """
+
+    steered: tuple[Consumer, ...] = ()
+    near_boot_seconds: float = -math.inf
+    checked_boot_seconds: float = -math.inf
+    checked_free: int = 0
+
+
 class EvictorState(Struct, frozen=True, kw_only=True):
     """Everything that the evictor remembers about one node.
 
@@ -198,6 +213,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     - `clear_since`: since when no threshold has been met.
     - `warned`: when to start acting on a breach that predates `act` mode.
     - `usage`, `usage_history`: the latest memory or PID sample, and those of the last 15 days.
+    - `growth`: the growth in that history, which is measured on demand.
     - `relieved`: the latest workload stopped for the current disk breach.
     - `fruitless`: reclaim steps that freed nothing, and when.
     - `reclaimed`: the last reclaim result during the current pressure.
@@ -207,7 +223,6 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     - `writing`, `losses`: disk usage samples and the growth computed from them (host profile).
     - `leaks`: the suspected leaks, which are next updated at `leak_check_boot_seconds`.
     - `steering`: the causes that `lastResort` follows while memory is near a threshold.
-    - `memory_low_since`: since when memory has been below the amount of a hard threshold.
     - `returns`: stopped workloads and restore progress.
     - `wishes`, `answers`: operator commands and their statuses, by topic.
     """
@@ -239,10 +254,10 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     history: EvictionHistory = {}
     usage_history: UsageHistories = {}
     usage: dict[str, UsageSample] = {}
+    growth: dict[str, Measurement] = {}
     leaks: tuple[SuspectedLeak, ...] = ()
     leak_check_boot_seconds: float = 0.0
     steering: SteeringState = SteeringState()
-    memory_low_since: Moment | None = None
     responders: dict[str, Registration] = {}
     reliefs: tuple[Relief, ...] = ()
     warned: dict[str, float] = {}

@@ -16,6 +16,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now
 from evictd.evictor import eviction_pass, operator_commands, recovery
 from evictd.evictor import mode as mode_fallback
+from evictd.evictor.attribution import usage
 from evictd.evictor.disk import recheck, reclaim
 from evictd.evictor.inputs import (
     CommandUpdate,
@@ -33,7 +34,7 @@ from evictd.evictor.inputs import (
     is_superseded,
     observation_times,
 )
-from evictd.evictor.relief import last_resort, leaks, onset, verification
+from evictd.evictor.relief import last_resort, leaks, verification
 from evictd.evictor.requests import evicted_instances, progress
 from evictd.evictor.requests.progress import reconcile_requests
 from evictd.evictor.restore import orders as restore_orders
@@ -72,8 +73,7 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     state = structs.replace(state, handled=handled, layout=layout, told_to_act=configured_to_act)
     state, request_effects = reconcile_requests(rules, state, update, layout, now)
     previous_memory = state.usage.get(MEMORY_AVAILABLE)
-    state = verification.observe(rules, state, update.observation)
-    state = onset.track_low_memory(state, update.pressure)
+    state = verification.update_reliefs(state, usage.observe(rules, state, update))
     state, warnings = leaks.check_for_leaks(rules, state, update, now)
     state, group_effects = groups.evict_followers(rules, state, update, now)
     state = verification.track_requests(state)
@@ -155,7 +155,7 @@ def _resolve_layout(state: EvictorState, update: PressureUpdate) -> Layout | Non
 
 
 def decide(rules: Rules, state: EvictorState, update: EvictorInput | Tick, now: Now) -> Step:
-    """Apply one input (`given`) to a node's state (`plan`); return the new state and effects.
+    """Apply one input to a node's state, and return the new state and effects.
 
     Each eviction pass selects at most one victim for node pressure.
     """
@@ -201,7 +201,7 @@ def _dispatch(  # noqa: C901 - one case for each type of input
 def _store(state: EvictorState, update: RegistrationUpdate | SavedUsage) -> EvictorState:
     """Keep an input that only informs later passes."""
     if isinstance(update, SavedUsage):
-        return structs.replace(state, usage_history=update.histories)
+        return structs.replace(state, usage_history=update.histories, growth={})
     responders = {name: item for name, item in state.responders.items() if name != update.name}
     if update.registration is not None and update.name != DEFAULT_RESPONDER:
         responders[update.name] = update.registration

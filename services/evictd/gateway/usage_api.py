@@ -9,11 +9,11 @@ from pathlib import Path
 import structlog
 
 from evictd.client import Cache
+from evictd.core import usage_history
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.evictor.relief import usage_history
-from evictd.evictor.relief.usage_history import OUTSIDE, UsageHistory
+from evictd.core.usage_history import OUTSIDE, UsageHistory
 from evictd.gateway.models import Usage, UsageQuery, WorkloadUsage
 from evictd.gateway.routing import NODE_PATH, Call, Route, field_errors
 from evictd.gateway.usage_recorder import WORKLOADS_MAX

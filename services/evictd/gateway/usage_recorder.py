@@ -1,6 +1,6 @@
 """Record each workload's memory from the observations that the gateway receives.
 
-The records have the evictor's measure and format (see `evictor/relief/usage_history.py`), so they
+The records have the evictor's measure and format (see `core/usage_history.py`), so they
 continue its saved history. They take about 1.5 KiB per workload, which is too much for every node
 of a fleet: besides the local node, only the most recently viewed nodes are recorded.
 """
@@ -14,11 +14,10 @@ from msgspec import structs
 
 from evictd.core.bounded import drop_oldest
 from evictd.core.formatting import qualified_name
-from evictd.core.pods import is_active
+from evictd.core.pods import is_active, usage_of
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.evictor.relief.samples import usage_of
-from evictd.evictor.relief.tracking import USAGE_MAX
-from evictd.evictor.relief.usage_history import (
+from evictd.core.usage_history import (
+    USAGE_MAX,
     Series,
     UsageHistory,
     append,
@@ -64,8 +63,10 @@ class _NodeRecord:
         for name in peaks:
             usage = earlier[name].usage if name in earlier else array("f")
             series[name] = Series(uid=name, usage=usage, since_seconds=0)
-        history = structs.replace(self._history, series=drop_stopped(series))
-        self._history = append(history, moment, find_next_time(history, moment), peaks)
+        history = structs.replace(self._history, series=series)
+        self._history = drop_stopped(
+            append(history, moment, find_next_time(history, moment), peaks)
+        )
         self._peaks, self._latest = {}, None
         return self._history
 

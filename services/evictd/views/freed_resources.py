@@ -5,9 +5,8 @@ Used by `evictd status`, `evictd rank` and `evictd explain`.
 
 from collections.abc import Iterator, Sequence
 
-from evictd.core.causes import describe_cause
+from evictd.core.causes import Rule, describe_cause, describe_shortfall
 from evictd.core.formatting import sanitize_text
-from evictd.evictor.relief.shortfall import describe_shortfall
 from evictd.evictor.relief.verification import describe_relief
 from evictd_schemas import Relief, Shortfall
 
@@ -27,7 +26,7 @@ def format_relief(
         if shortfall.cause is not None:
             yield f"cause:       {sanitize_text(describe_cause(signal, shortfall.cause))}"
         is_unsolved = shortfall.restriction or shortfall.evictable < shortfall.deficit
-        if not shortfall.growing and (is_unsolved or shortfall.exempt_growth_per_second):
+        if shortfall.rule != Rule.CAUSE and (is_unsolved or shortfall.exempt_growth_per_second):
             yield f"consumer:    {sanitize_text(shortfall.consumer)}"
     for relief in reliefs[-RELIEFS_SHOWN:]:
         yield f"relief:      {sanitize_text(describe_relief(relief))}"

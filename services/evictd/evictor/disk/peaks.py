@@ -1,8 +1,7 @@
 """Tell a workload that keeps filling a disk from one that returns to an earlier peak.
 
-This applies the growth measure of `relief.growth` to disk usage, with a different rule for which
-peaks count. Age does not matter, because a writer that passes its peak can still be stopped in
-time. A peak counts as long as it fits into the free space.
+A peak counts as long as it fits into the free space. Its age does not matter, because a writer that
+passes its peak can still be stopped in time.
 """
 
 from array import array
@@ -12,8 +11,8 @@ from itertools import accumulate
 from msgspec import Struct
 
 from evictd.core.time import has_rebooted
-from evictd.evictor.relief.growth import Peaks
-from evictd.evictor.relief.usage_history import Series, UsageHistory, append, find_next_time
+from evictd.core.usage_history import Series, UsageHistory, append, find_next_time
+from evictd.evictor.disk.steadiness import find_steady_start
 from evictd_schemas import Moment
 
 FITTING_SHARE = 0.9
@@ -103,10 +102,7 @@ def _measure_sustained(
     while (top - levels[kept[-1]]) * STEADY_RATIO < per_second * (now - times[kept[-1]]):
         kept.pop()
     kept.reverse()
-    rise = array("d", (levels[index] - levels[kept[0]] for index in kept))
-    period = UsageHistory(
-        times=tuple(times[index] for index in kept),
-        series={"": Series(uid=None, usage=rise, since_seconds=0)},
-    )
-    growth = Peaks(period, "").steady_growth(parts)
-    return round(growth.amount) if growth and growth.seconds >= SUSTAINED_SECONDS else 0
+    times, levels = [times[index] for index in kept], [levels[index] for index in kept]
+    start = find_steady_start(times, levels, parts)
+    is_sustained = start is not None and now - times[start] >= SUSTAINED_SECONDS
+    return round(top - levels[start or 0]) if is_sustained else 0

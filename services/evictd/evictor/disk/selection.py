@@ -2,12 +2,11 @@
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 
-from msgspec import structs, to_builtins
+from msgspec import structs
 
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import EventDetails
 from evictd.core.formatting import qualified_name
-from evictd.core.reclaim_descriptions import describe_kept, list_releasable
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.signals.quantities import format_with_unit
@@ -29,7 +28,6 @@ from evictd_schemas import (
     Layout,
     Pod,
     RankedPod,
-    StepOutcome,
     ThresholdStatus,
 )
 
@@ -95,45 +93,22 @@ def is_scan_pending(context: PassContext, state: EvictorState, threshold: Thresh
 
 def is_disk_filling(context: PassContext, state: EvictorState, signal: str) -> bool:
     """Return whether workloads, evictable or not, are confirmed to be filling the signal's disk."""
-    if not stops_only_writer(context.rules, signal):
-        return False
     lost = find_loss(context.layout, state, signal)
     return lost is not None and forecast(significant_writers(lost)) is DiskForecast.FILLING
 
 
-def explain_no_victim(
-    context: PassContext,
-    state: EvictorState,
-    threshold: ThresholdStatus,
-    ranking: Sequence[RankedPod],
-) -> str:
-    """Explain why no pod in the ranking was selected, and what else could free disk space."""
-    why = _explain_ranking(context, state, threshold.signal, ranking)
-    kept = describe_kept(_find_reclaim_steps(context, state, threshold.signal))
-    return f"{why}; {kept}" if kept else why
-
-
-def _find_reclaim_steps(
-    context: PassContext, state: EvictorState, signal: str
-) -> Sequence[StepOutcome]:
-    """Return the results of the last reclaim on the signal's file system."""
-    outcomes = map(state.reclaimed.get, (signal, *signals_on_same_disk(context.layout, signal)))
-    return next((outcome.steps for outcome in outcomes if outcome is not None), ())
-
-
-def _explain_ranking(
+def explain_no_writer(
     context: PassContext, state: EvictorState, signal: str, ranking: Sequence[RankedPod]
 ) -> str:
-    if not ranking:
-        return "there is no pod to evict"
+    """Explain why no pod is stopped for its writes; empty if there is no writer or candidate."""
     lost = find_loss(context.layout, state, signal)
     has_writer = lost is not None and lost.lost > 0 and bool(lost.growing)
-    if not stops_only_writer(context.rules, signal) or not (has_writer or eligible_uids(ranking)):
-        return "no workload is eligible for eviction"
+    if not (has_writer or eligible_uids(ranking)):
+        return ""
     unmeasured = _describe_unmeasured(context, ranking)
     if lost is None or lost.lost <= 0:
         return f"no workload is known to be filling the disk; stopping frees no space{unmeasured}"
-    return _explain_no_writer(lost, signal, ranking) + unmeasured
+    return _explain_writers(lost, signal, ranking) + unmeasured
 
 
 def _describe_unmeasured(context: PassContext, ranking: Sequence[RankedPod]) -> str:
@@ -215,11 +190,7 @@ def _describe_share(signal: str, growth: DiskGrowth) -> str:
 
 def disk_event_details(context: PassContext, state: EvictorState, signal: str) -> EventDetails:
     """Return event data on a full disk: the growing pods and the unattributed usage."""
-    lost = (
-        find_loss(context.layout, state, signal)
-        if stops_only_writer(context.rules, signal)
-        else None
-    )
+    lost = find_loss(context.layout, state, signal)
     reading = context.newest.observation.signals.get(signal)
     details: EventDetails = {}
     if lost is not None:
@@ -241,12 +212,10 @@ def disk_event_details(context: PassContext, state: EvictorState, signal: str) -
         attributed = disk_growth.total_usage(state.writing, context.layout, signal)
         used = (reading.capacity or 0) - reading.available
         details |= {"used": used, "unattributed": max(0, used - attributed)}
-    if kept := list_releasable(_find_reclaim_steps(context, state, signal)):
-        details |= {"kept": to_builtins(kept)}
     return details
 
 
-def _explain_no_writer(lost: DiskDecline, signal: str, ranking: Sequence[RankedPod]) -> str:
+def _explain_writers(lost: DiskDecline, signal: str, ranking: Sequence[RankedPod]) -> str:
     """Explain why the disk writers are not stopped, or that no pod accounts for the growth."""
     writers = significant_writers(lost) or lost.growing
     outlook = forecast(writers)

@@ -1,1 +1,1 @@
-"""Find the cause of memory and PID pressure, and whether an eviction would relieve it."""
+"""Act on the cause of memory and PID pressure: choose, time, verify, steer and warn."""

@@ -8,7 +8,7 @@ from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.host_processes import is_host_process
 from evictd.core.pods import is_critical
 from evictd.core.signals.names import PID_AVAILABLE
-from evictd.evictor.relief.samples import UsageSample
+from evictd.evictor.attribution.samples import UsageSample
 from evictd.evictor.selection.candidates import find_last_resort
 from evictd_schemas import HostProcess, Pod
 

@@ -10,13 +10,13 @@ from evictd.core.compiled_config import LastResort
 from evictd.core.host_processes import is_host_process
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.time import elapsed_seconds
+from evictd.evictor.attribution.causes import Consumer
+from evictd.evictor.attribution.samples import UsageSample
 from evictd.evictor.decision import Action
 from evictd.evictor.inputs import PassContext, is_hard_threshold, sort_by_urgency
-from evictd.evictor.relief.causes import SteeringState, has_kept_growth
-from evictd.evictor.relief.samples import UsageSample
-from evictd.evictor.relief.shortfall import Breach
+from evictd.evictor.relief.breach import Breach
 from evictd.evictor.selection.candidates import find_last_resort
-from evictd.evictor.state import EvictorState
+from evictd.evictor.state import EvictorState, SteeringState
 from evictd_schemas import Pod, ThresholdStatus
 
 NEAR_RATIO = 2
@@ -28,8 +28,6 @@ RELEASE_SECONDS = 10.0
 RECHECK_SECONDS = 10.0
 RECHECK_FRACTION = 0.1
 """The cause is looked for again once memory has fallen by this fraction of the reserve."""
-STEADY_SECONDS = 30.0
-"""How long a steady cause is remembered. Stalls take some time to show in their average."""
 STEERED_MAX = 10
 
 
@@ -73,12 +71,12 @@ def update_steering(
         steering = SteeringState()
     if steering.steered:
         pods = (*context.active_pods, *context.host_processes)
-        uids = {grower.uid for grower in steering.steered}
+        uids = {cause.uid for cause in steering.steered}
         allowed = {pod.uid for pod in pods if pod.uid in uids and _may_act_on(context, state, pod)}
         steered = tuple(
-            grower
-            for grower in steering.steered
-            if grower.uid in allowed and has_kept_growth(state.usage_history, grower)
+            cause
+            for cause in steering.steered
+            if cause.uid in allowed and _has_kept_growth(sample, cause)
         )
         steering = structs.replace(steering, steered=steered[:STEERED_MAX])
     return structs.replace(state, steering=steering)
@@ -122,9 +120,11 @@ def _follow_causes(breach: Breach) -> SteeringState:
     if not is_due or (steering.steered and decision and decision.action == Action.EVICT):
         return steering
     steering = structs.replace(steering, checked_boot_seconds=now_seconds, checked_free=free)
-    if steady := tuple(grower for grower in breach.causes if grower.is_steady):
-        steering = structs.replace(steering, steady=steady, steady_boot_seconds=now_seconds)
-    elif now_seconds - steering.steady_boot_seconds >= STEADY_SECONDS:
-        steering = structs.replace(steering, steady=())
-    named = tuple(grower for grower in breach.causes if grower.pod is not None)
+    named = tuple(cause for cause in breach.causes if cause.pod is not None)
     return structs.replace(steering, steered=named or steering.steered)
+
+
+def _has_kept_growth(sample: UsageSample, cause: Consumer) -> bool:
+    """Return whether a cause has kept half of its growth, or cannot be measured at present."""
+    usage = sample.usage_by(cause.uid)
+    return usage is None or usage >= cause.growth.levels[0] + cause.growth.amount / 2

@@ -1,6 +1,6 @@
-"""Warn of a workload whose growth would exhaust the host, or its own limit, within a day.
+"""Warn of a workload whose unsettled growth would, if it repeats, exhaust the host or its limit.
 
-A warning never stops anything. It lasts until the instance or its growth ends.
+A warning never stops anything. It lasts until the instance ends, or its growth settles or is freed.
 """
 
 from collections.abc import Iterator
@@ -13,36 +13,34 @@ from evictd.core.formatting import qualified_name
 from evictd.core.pods import MEMORY, is_active, pod_reference
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, add_seconds
+from evictd.core.usage_history import DAY_SECONDS
 from evictd.evictor import events
+from evictd.evictor.attribution.causes import NOTABLE_FRACTION, reserve_of
+from evictd.evictor.attribution.growth import SETTLED_FRACTION, Growth
+from evictd.evictor.attribution.samples import SIMILAR_FRACTION
+from evictd.evictor.attribution.tracking import TRACKED_SIGNALS
+from evictd.evictor.attribution.usage import attribute
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
-from evictd.evictor.relief.causes import RIVAL_FRACTION, find_growers
-from evictd.evictor.relief.growth import Peaks, estimate_growth_limit
-from evictd.evictor.relief.shortfall import CAUSE_FRACTION, RESERVE_FRACTION_MAX
-from evictd.evictor.relief.usage_history import DAY_SECONDS
+from evictd.evictor.relief.verification import ReliefState
 from evictd.evictor.state import EvictorState, Step
 from evictd_schemas import Pod
 from evictd_schemas.relief import SuspectedLeak
 
 CHECK_SECONDS = 60.0
-HORIZON_SECONDS = DAY_SECONDS
-EVIDENCE_SECONDS_MIN = 1_800.0
-"""Shorter growth is more often a warm-up than a leak."""
-PARTS = 5
-PART_SHARE = 0.1
-"""A leak sets new peaks in each of `PARTS` periods, worth at least this share of its growth."""
+EVIDENCE_SECONDS = 1_800.0
+"""More recent growth does not count, because it is more often a warm-up than a leak."""
+NOTICE_SECONDS_MAX = 2 * DAY_SECONDS
+"""Slower growth is more often drift. A leak in a few steps can pause for over a day."""
 LEAKS_MAX = 100
 
 
 class _Headroom(Struct, frozen=True):
-    """How much more a workload can use before a hard threshold or, if set, its own `limit`.
-
-    Growth is projected no further than it has come, so `least_growth` is at least the `amount`.
-    """
+    """How much more a workload can use before a hard threshold or, if set, its own `limit`."""
 
     pod: Pod
     signal: str
     amount: int
-    least_growth: float
+    reserve: int
     limit: int | None = None
 
 
@@ -52,33 +50,35 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
     The history is searched once a minute, and not under pressure, where it could delay an eviction.
     """
     state = _drop_exited(state, update)
-    if not state.usage_history or now.boot_seconds < state.leak_check_boot_seconds:
+    if not state.growth or now.boot_seconds < state.leak_check_boot_seconds:
         return state, ()
     if any(item.due and item.signal in state.usage for item in update.pressure.thresholds):
         return state, ()
+    if any(item.state in (ReliefState.STOPPING, ReliefState.RELEASING) for item in state.reliefs):
+        return state, ()  # The headroom is about to return.
     known = {(leak.pod.uid, leak.signal): leak for leak in state.leaks}
     leaks = dict(known)
 
     @cache
-    def find_largest_growth(signal: str) -> float:
-        growers = find_growers(state.usage_history, signal, update.observation.pods or (), 0, 0)
-        return growers[0].weight if growers else 0
-
-    def is_outgrown(leak: SuspectedLeak) -> bool:
-        """Whether the host's headroom is going to another consumer, which would be the cause."""
-        least = 0 if leak.limit else find_largest_growth(leak.signal) * RIVAL_FRACTION
-        return leak.usage - leak.before < least
+    def find_cause_uids(signal: str, reserve: int) -> set[str]:
+        pods = update.observation.pods or ()
+        found = attribute(rules, state, signal, pods=pods, processes=(), reserve=reserve)
+        return {cause.uid for cause in found}
 
     for headroom in _list_headroom(state, update):
-        history, name = state.usage_history[headroom.signal], qualified_name(headroom.pod)
-        key = (headroom.pod.uid, headroom.signal)
-        if key not in known and estimate_growth_limit(history, name) < headroom.least_growth:
+        key, signal = (headroom.pod.uid, headroom.signal), headroom.signal
+        if key not in known and (state.usage[signal].usage[key[0]] or 0) < headroom.amount / 2:
             continue
-        peaks = Peaks(history, name)
-        leak = _find_leak(peaks, headroom, now)
-        if leak is not None and (key in known or not is_outgrown(leak)):
-            leaks[key] = leak
-        elif key in known and _has_ended(peaks, known[key]):
+        growth = state.growth[signal].growth_of(qualified_name(headroom.pod))
+        if growth is not None and _is_suspect(growth, headroom.amount):
+            # The host's headroom may be going to another consumer, which is then the one to name.
+            if (
+                key in known
+                or headroom.limit
+                or key[0] in find_cause_uids(signal, headroom.reserve)
+            ):
+                leaks[key] = _describe(headroom, growth, now)
+        elif key in known and _has_ended(growth, known[key]):
             del leaks[key]
     kept = list(leaks.items())[:LEAKS_MAX]
     state = structs.replace(
@@ -103,46 +103,45 @@ def _drop_exited(state: EvictorState, update: PressureUpdate) -> EvictorState:
 def _list_headroom(state: EvictorState, update: PressureUpdate) -> Iterator[_Headroom]:
     """Yield the memory and PID headroom of each measured workload."""
     hard = list(filter(is_hard_threshold, update.pressure.thresholds))
-    for signal in sorted(state.usage.keys() & state.usage_history.keys()):
-        sample, series = state.usage[signal], state.usage_history[signal].series
+    for signal in filter(state.growth.__contains__, TRACKED_SIGNALS):
+        sample = state.usage[signal]
         reserved = max((item.quantity or 0 for item in hard if item.signal == signal), default=0)
-        free = sample.free - reserved
-        least = max(free, min(reserved, sample.capacity * RESERVE_FRACTION_MAX) * CAUSE_FRACTION)
+        free, reserve = sample.free - reserved, reserve_of(reserved, sample.capacity)
         for pod in update.observation.pods or ():
-            usage, known = sample.usage.get(pod.uid), series.get(qualified_name(pod))
-            if usage is None or known is None or known.uid != pod.uid:
+            usage = sample.usage.get(pod.uid)
+            if usage is None or not state.growth[signal].has(qualified_name(pod), pod.uid):
                 continue
             limit = int(pod.limits.get(MEMORY, 0)) if signal == MEMORY_AVAILABLE else 0
             if limit and limit - usage < free:
-                yield _Headroom(pod, signal, limit - usage, limit - usage, limit)
+                yield _Headroom(pod, signal, limit - usage, reserve, limit)
             else:
-                yield _Headroom(pod, signal, free, least)
+                yield _Headroom(pod, signal, free, reserve)
 
 
-def _find_leak(peaks: Peaks, headroom: _Headroom, now: Now) -> SuspectedLeak | None:
-    """Describe the largest steady growth, if it would use up the headroom within a day."""
-    growth = peaks.steady_growth(PARTS, PART_SHARE)
-    if growth is None or growth.seconds < EVIDENCE_SECONDS_MIN or not growth.is_material:
-        return None
-    seconds = headroom.amount / growth.per_second
-    if growth.amount < headroom.least_growth or not 0 < seconds <= HORIZON_SECONDS:
-        return None
+def _is_suspect(growth: Growth, headroom: int) -> bool:
+    """Return whether the growth that is not settled, recent or a single step rivals the headroom.
+
+    An even leak does so halfway. Growth that is slight for the workload does not count.
+    """
+    recent = growth.rise_within(EVIDENCE_SECONDS)
+    evidence = min(growth.unsettled - recent, growth.amount - growth.largest_step)
+    least = max(headroom * (1 - SETTLED_FRACTION), growth.levels[-1] * (1 - SIMILAR_FRACTION))
+    return evidence >= least and 0 < growth.seconds * headroom / growth.amount <= NOTICE_SECONDS_MAX
+
+
+def _describe(headroom: _Headroom, growth: Growth, now: Now) -> SuspectedLeak:
+    seconds = growth.seconds
     return SuspectedLeak(
         pod=pod_reference(headroom.pod),
         signal=headroom.signal,
-        before=round(growth.before),
-        usage=round(growth.usage),
-        seconds=round(growth.seconds),
-        expected_time=add_seconds(now.utc, round(seconds)),
+        before=round(growth.levels[0]),
+        usage=round(growth.levels[-1]),
+        seconds=round(seconds),
+        expected_time=add_seconds(now.utc, round(seconds * headroom.amount / growth.amount)),
         limit=headroom.limit,
     )
 
 
-def _has_ended(peaks: Peaks, leak: SuspectedLeak) -> bool:
-    """Return whether half of the growth was freed, or it has paused for as long as it lasted."""
-    if peaks.levels[-1] < (leak.before + leak.usage) / 2:
-        return True
-    start_seconds = peaks.times[-1] - leak.seconds
-    if start_seconds < peaks.times[0]:
-        return False
-    return peaks.levels[-1] - peaks.at(start_seconds) < (leak.usage - leak.before) * PART_SHARE
+def _has_ended(growth: Growth | None, leak: SuspectedLeak) -> bool:
+    """Return whether most of the reported growth has settled or was freed."""
+    return growth is None or growth.unsettled < (leak.usage - leak.before) * NOTABLE_FRACTION

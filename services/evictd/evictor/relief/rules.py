@@ -2,17 +2,17 @@
 
 from collections.abc import Collection, Mapping
 
-from evictd.core.causes import format_amount
+from evictd.core.causes import Rule, format_amount
 from evictd.core.pods import priority
-from evictd.evictor.relief.samples import expected_relief
-from evictd.evictor.relief.shortfall import PRIORITY_MIN, Breach, Rule
+from evictd.evictor.attribution.samples import expected_relief
+from evictd.evictor.relief.breach import Breach
+from evictd.evictor.relief.shortfall import PRIORITY_MIN
 from evictd.evictor.selection.groups import EvictionUnit
+from evictd.evictor.selection.policies.common import MARGIN_FRACTION
 from evictd_schemas import Shortfall
 
 SMALL_FRACTION = 0.25
 """A candidate is small if it frees less than this fraction of what is needed."""
-MARGIN_FRACTION = 0.1
-"""At least this fraction of the threshold is needed, since a new breach has almost no deficit."""
 
 Units = Mapping[str, EvictionUnit]
 """Each candidate's UID, in ranking order, with the workloads that its eviction would stop."""
@@ -32,6 +32,7 @@ def choose_victim(
         exceptions = {*requested, *(pod.uid for pod in units[growing[0]] if pod.group), growing[0]}
         skipped = {uid: shortfall.restriction for uid in spared if uid not in exceptions}
     elif shortfall.priority_limit is not None:
+        units = _move_ahead(units, growing)
         spared = _find_spared(breach, shortfall, units, shortfall.priority_limit)
         skipped = {uid: shortfall.restriction for uid in spared if uid not in requested}
     else:
@@ -66,7 +67,7 @@ def _find_spared(breach: Breach, shortfall: Shortfall, units: Units, limit: int)
 
 
 def _move_ahead(units: Units, growing: list[str]) -> Units:
-    """Put the candidates that have grown ahead of the others of the same priority."""
+    """Put the candidates in `growing` ahead of the others of the same priority."""
     if not growing:
         return units
     positions = {uid: index for index, uid in enumerate(growing)}

@@ -11,7 +11,7 @@ from evictd.core.protocol.responders import handles_pod
 from evictd.core.signals.names import SWAP_AVAILABLE
 from evictd.core.workload_policy import EvictionAction
 from evictd.evictor.requests.grace import pressure_grace_seconds
-from evictd.evictor.selection.victim import Selection
+from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Pod, ThresholdStatus
 

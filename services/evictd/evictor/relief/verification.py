@@ -10,16 +10,14 @@ from enum import StrEnum
 from msgspec import structs
 
 from evictd.core.causes import format_amount
-from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import STALL_SIGNALS
 from evictd.core.time import elapsed_seconds, has_rebooted
-from evictd.evictor.relief.growth import Peaks
-from evictd.evictor.relief.samples import GAUGES, UsageSample, gauge_of, take_sample
-from evictd.evictor.relief.tracking import record_samples
-from evictd.evictor.relief.usage_history import OUTSIDE, UsageHistory
+from evictd.core.usage_history import OUTSIDE
+from evictd.evictor.attribution.growth import Measurement
+from evictd.evictor.attribution.samples import UsageSample, gauge_of
 from evictd.evictor.state import EvictorState
-from evictd_schemas import Moment, Observation, PodReference, Relief, ThresholdStatus
+from evictd_schemas import Moment, PodReference, Relief, ThresholdStatus
 
 RELEASE_SECONDS = 10.0
 """How long a stopped workload may take to release its usage, unless the release is progressing."""
@@ -43,19 +41,11 @@ class ReliefState(StrEnum):
     INEFFECTIVE = "Ineffective"
 
 
-def observe(rules: Rules, state: EvictorState, observation: Observation) -> EvictorState:
-    """Record the observed usage, and update the relief of recent evictions from it."""
-    moment = state.observed
-    if not rules.profile.checks_relief or moment is None:
-        return structs.replace(state, usage={}, usage_history={}, reliefs=(), leaks=())
-    previous, earlier = state.usage, state.usage_history
-    usage = {
-        gauge: sample
-        for gauge in GAUGES
-        if (sample := take_sample(rules, observation, gauge, moment)) is not None
-    }
-    histories = record_samples(state.usage_history, usage, observation)
-    state = structs.replace(state, usage=usage, usage_history=histories)
+def update_reliefs(before: EvictorState, state: EvictorState) -> EvictorState:
+    """Update the relief of recent evictions from the sample that was taken since `before`."""
+    moment, previous, usage = state.observed, before.usage, state.usage
+    if moment is None or not state.reliefs:
+        return state
     requested = {request.pod.uid for request in state.own}
     reliefs = []
     for relief in state.reliefs:
@@ -67,8 +57,8 @@ def observe(rules: Rules, state: EvictorState, observation: Observation) -> Evic
             reliefs.append(relief)
         elif not sample.has(relief.pod.uid):
             last = previous.get(gauge, sample)
-            history = None if relief.pod.uid in last.processes else earlier.get(gauge)
-            reliefs.append(_measure(_note_outside_growth(relief, history), last, sample))
+            growth = None if relief.pod.uid in last.processes else before.growth.get(gauge)
+            reliefs.append(_measure(_note_outside_growth(relief, growth), last, sample))
         elif relief.pod.uid in requested:
             reliefs.append(_refresh_baseline(state, relief))
     return structs.replace(state, reliefs=tuple(reliefs))
@@ -121,16 +111,21 @@ def _refresh_baseline(state: EvictorState, relief: Relief) -> Relief:
     return relief if has_shrunk or latest.free_before > relief.free_before else latest
 
 
-def _note_outside_growth(relief: Relief, history: UsageHistory | None) -> Relief:
+def _note_outside_growth(relief: Relief, measurement: Measurement | None) -> Relief:
     """Complete the baseline of a victim that has just exited, from the history before its exit.
 
-    Doing this at the request would delay the eviction. A host process gets no `history`, because
-    the growth outside all workloads was its own.
+    A host process gets no `measurement`, because the growth outside all workloads was its own.
+    Growth that is mostly settled, or a single step, is not expected to continue.
     """
-    if relief.state != ReliefState.STOPPING or history is None or OUTSIDE not in history.series:
+    if relief.state != ReliefState.STOPPING or measurement is None:
         return relief
-    growth = Peaks(history, OUTSIDE).steady_growth()
-    return structs.replace(relief, outside_growth_per_second=growth.per_second if growth else 0)
+    growth = measurement.growth_of(OUTSIDE)
+    if (
+        growth is None
+        or min(growth.unsettled, growth.amount - growth.largest_step) < growth.amount / 2
+    ):
+        return relief
+    return structs.replace(relief, outside_growth_per_second=growth.per_second)
 
 
 def _measure(relief: Relief, previous: UsageSample, sample: UsageSample) -> Relief:

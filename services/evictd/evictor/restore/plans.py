@@ -10,13 +10,13 @@ from datetime import datetime
 from msgspec import structs
 
 from evictd.core.bounded import keep_newest
+from evictd.core.causes import Rule
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import pod_reference
 from evictd.core.workload_policy import EvictionAction, is_auto_restorable
 from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.relief.shortfall import Rule
 from evictd.evictor.selection.groups import Relations
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Pod, Shortfall

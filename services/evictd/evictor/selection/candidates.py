@@ -39,11 +39,6 @@ def is_evictable(rules: Rules, pod: Pod) -> bool:
     return find_exemption(rules, pod) is None
 
 
-def is_unlisted(rules: Rules, pod: Pod) -> bool:
-    """Return whether the pod is exempt only because it has not been opted in."""
-    return not (is_evictable(rules, pod) or pod.protected or is_critical(pod))
-
-
 def find_last_resort(rules: Rules, pod: Pod) -> LastResort:
     """Return what `lastResort` does if this pod causes pressure and is not held."""
     names, patterns = (qualified_name(pod), pod.name), rules.last_resort_exclude

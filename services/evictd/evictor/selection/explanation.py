@@ -18,7 +18,6 @@ from evictd.core.signals.thresholds import LESS_THAN
 from evictd.core.time import Now
 from evictd.evictor.disk import reclaim
 from evictd.evictor.disk.selection import find_loss, stops_only_writer
-from evictd.evictor.eviction_pass import rank_for_threshold
 from evictd.evictor.inputs import PassContext, PressureUpdate, sort_by_urgency
 from evictd.evictor.selection.candidates import Verdict, is_evictable, next_victim
 from evictd.evictor.selection.groups import Relations
@@ -266,7 +265,7 @@ class _RankingTrial:
 
     def _first_uid(self, pod: Pod) -> str | None:
         trial = self._snapshot.with_pod(pod)
-        order = rank_for_threshold(trial.context, trial.state, self._explanation.threshold)
+        order = select_victim(trial.context, trial.state, self._explanation.threshold).ranking
         chosen = next_victim(order)
         return None if chosen is None else chosen.pod.uid
 

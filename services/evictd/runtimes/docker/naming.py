@@ -10,10 +10,11 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
+from evictd.core.pods import COMPOSE_SERVICE_LABEL
 from evictd.runtimes.docker.models import ContainerSummary
 
 PROJECT = "com.docker.compose.project"
-SERVICE = "com.docker.compose.service"
+SERVICE = COMPOSE_SERVICE_LABEL
 NUMBER = "com.docker.compose.container-number"
 ONE_OFF = "com.docker.compose.oneoff"
 DEPENDS_ON = "com.docker.compose.depends_on"

@@ -8,6 +8,7 @@ resolution decreases with age: an interval spans about a tenth of its age, up to
 import math
 import zlib
 from array import array
+from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import TypeAlias
@@ -27,6 +28,8 @@ RETENTION_SECONDS = 15 * DAY_SECONDS
 INTERVALS_MAX = 320
 STOPPED_MAX = 100
 """How many workloads keep their history while they are not running."""
+ABSENCE_SECONDS = 3 * 3_600.0
+USAGE_MAX = float(2**63)
 SPACING_SECONDS_MIN = 0.001
 """Keeps the times distinct if samples repeat a time, or the clock was set back."""
 FILE_NAME = "usage-history"
@@ -39,9 +42,9 @@ class Series(Struct, frozen=True, kw_only=True):
 
     - `uid`: the running instance, or None while the workload is not running.
     - `usage`: its highest usage in each of the history's latest intervals; 0 while not running.
-    - `since_seconds`: growth is measured only against the usage from this time on.
-    - `initial`: the usage that it is taken to have had before that time. None if it was already
-      running when the history began.
+    - `since_seconds`: its baseline comes only from the usage from this time on.
+    - `initial`: its baseline before that time; 0 for a new workload. None if it was already running
+      when it was first measured.
     """
 
     uid: str | None
@@ -108,19 +111,23 @@ def _find_least_useful(times: Sequence[float]) -> int:
     return costs.index(min(costs)) + 1
 
 
-def drop_stopped(series: Mapping[str, Series]) -> dict[str, Series]:
+def drop_stopped(history: UsageHistory) -> UsageHistory:
     """Limit the workloads that are not running to the `STOPPED_MAX` with the longest activity.
 
-    A stream of short jobs therefore cannot displace a service that is being redeployed.
+    A stream of short jobs therefore cannot displace a service that is being redeployed. Those that
+    were running `ABSENCE_SECONDS` ago are kept in addition, so a reboot loses none.
     """
+    times = history.times
+    age = len(times) - max(0, bisect_right(times, times[-1] - ABSENCE_SECONDS) - 1)
     activity = {
         name: len(item.usage) - item.usage.count(0)
-        for name, item in series.items()
-        if item.uid is None
+        for name, item in history.series.items()
+        if item.uid is None and not (len(item.usage) >= age and item.usage[-age])
     }
     kept = sorted(activity, key=activity.__getitem__)[-STOPPED_MAX:]
     dropped = activity.keys() - {name for name in kept if activity[name]}
-    return {name: item for name, item in series.items() if name not in dropped}
+    series = {name: item for name, item in history.series.items() if name not in dropped}
+    return structs.replace(history, series=series)
 
 
 class _StoredSeries(Struct, array_like=True):

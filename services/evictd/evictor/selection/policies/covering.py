@@ -9,34 +9,56 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import structs
 
-from evictd.core.causes import format_amount
+from evictd.core.causes import Rule, format_amount
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import resource_of
-from evictd.evictor.inputs import PassContext
-from evictd.evictor.relief.rules import MARGIN_FRACTION
-from evictd.evictor.relief.shortfall import Rule
 from evictd.evictor.requests.loops import describe_back_off
-from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict, mark_victim
+from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict, mark_victim, next_victim
+from evictd.evictor.selection.policies.common import (
+    MARGIN_FRACTION,
+    NoVictim,
+    Selection,
+    Subject,
+    build_ranking,
+    explain_shortfall,
+    name_protected,
+    wait_for_list,
+)
 from evictd.evictor.selection.ranking import RankingEntry
-from evictd.evictor.state import EvictorState
-from evictd_schemas import RankedPod, Shortfall, ThresholdStatus
+from evictd.evictor.state import OWNER_ANNOTATION, EvictorState
+from evictd_schemas import RankedPod, Shortfall
 
 EVICTIONS_MAX = 10
 """A pod is too small if this many of its size would not cover the shortfall."""
 NAMES_MAX = 3
 
 
-def select_covering(
-    context: PassContext,
-    state: EvictorState,
-    threshold: ThresholdStatus,
-    entries: Sequence[RankingEntry],
-    order: Sequence[RankedPod],
-) -> tuple[tuple[RankedPod, ...], Shortfall]:
-    """Mark the victim in `order`, and give the reason for each skipped pod.
+def select(subject: Subject) -> Selection:
+    """Select the victim. A threshold that is not met gets the one that it would have once it is."""
+    ranking = build_ranking(subject, subject.context.active_pods)
+    rows, shortfall = _cover(subject, ranking.entries, ranking.rows)
+    row = next_victim(rows)
+    pod = None if row is None else ranking.pods[row.pod.uid]
+    selection = Selection(
+        ranking=rows,
+        unit=() if pod is None else (pod,),
+        shortfall=shortfall if subject.threshold.met else None,
+        annotations={OWNER_ANNOTATION: pod.owner} if pod and pod.owner else {},
+    )
+    return name_protected(subject, selection)
 
-    A threshold that is not met gets the victim that it would have once it is just met.
-    """
+
+def explain(subject: Subject, selection: Selection) -> NoVictim:
+    shortfall = selection.shortfall
+    reason, advice = (shortfall.restriction, shortfall.consumer) if shortfall else ("", "")
+    return wait_for_list(subject) or explain_shortfall(subject, selection, reason, advice)
+
+
+def _cover(
+    subject: Subject, entries: Sequence[RankingEntry], order: Sequence[RankedPod]
+) -> tuple[tuple[RankedPod, ...], Shortfall]:
+    """Mark the victim in `order`, and give the reason for each skipped pod."""
+    context, state, threshold = subject.context, subject.state, subject.highest
     signal, amount = threshold.signal, threshold.quantity or 0
     deficit = max(0, int(amount - (threshold.available or 0))) if threshold.met else 0
     needed = max(deficit, int(amount * MARGIN_FRACTION), 1)

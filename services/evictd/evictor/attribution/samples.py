@@ -21,6 +21,8 @@ from evictd_schemas import Moment, Observation, Pod
 
 GAUGES = (MEMORY_AVAILABLE, ALLOCATABLE_MEMORY_AVAILABLE, PID_AVAILABLE)
 """The signals that rise by a workload's usage when it stops."""
+SIMILAR_FRACTION = 0.9
+"""Usage is similar to a level from this fraction of it."""
 
 
 class UsageSample(Struct, frozen=True, kw_only=True):
@@ -29,6 +31,8 @@ class UsageSample(Struct, frozen=True, kw_only=True):
     `free` and `used` include swap, as workload usage does, so that paging is not taken for growth.
     `unattributed_swap` is the swap in use if a workload's share of it is unknown, and otherwise 0.
     `processes` has the memory of the tracked host processes by UID, which is part of `outside`.
+    `at_limit` has the UIDs of the workloads that are close to their own memory limit, and
+    `is_breached` says whether a hard threshold on the resource is met.
     """
 
     moment: Moment
@@ -38,6 +42,8 @@ class UsageSample(Struct, frozen=True, kw_only=True):
     usage: dict[str, int | None]
     unattributed_swap: int = 0
     processes: dict[str, int] = {}
+    at_limit: tuple[str, ...] = ()
+    is_breached: bool = False
 
     def has(self, uid: str) -> bool:
         """Return whether this workload or host process was running."""
@@ -62,18 +68,6 @@ def gauge_of(signal: str) -> str:
     return MEMORY_AVAILABLE if is_indirect else signal
 
 
-def usage_of(pod: Pod, gauge: str) -> int | None:
-    """Return the memory or PIDs that stopping the pod would free, or None if it is unmeasured."""
-    if pod.stats is None:
-        return None
-    if gauge == PID_AVAILABLE:
-        return pods.process_count(pod.stats) or None
-    memory = pod.stats.memory
-    if memory is None or (memory.rss_bytes is None and memory.working_set_bytes is None):
-        return None
-    return pods.reclaimable_bytes(pod.stats)
-
-
 def expected_relief(unit: Sequence[Pod], signal: str) -> int | None:
     """Return the memory or PIDs that stopping these pods would free; None if one is unmeasured.
 
@@ -81,7 +75,7 @@ def expected_relief(unit: Sequence[Pod], signal: str) -> int | None:
     """
     total = 0
     for pod in unit:
-        usage = usage_of(pod, gauge_of(signal))
+        usage = pods.usage_of(pod, gauge_of(signal))
         if usage is None or pod.stats is None:
             return None
         total += max(usage, pods.memory_bytes(pod.stats)) if signal in STALL_SIGNALS else usage
@@ -104,12 +98,21 @@ def take_sample(
         if any(memory is not None and memory.swap_bytes is None for memory in statistics):
             unattributed_swap = int(swap.capacity - free_swap)
     tracked = () if gauge == PID_AVAILABLE else observation.tracked_processes or ()
+    usage = {pod.uid: pods.usage_of(pod, gauge) for pod in active}
+    limits = (
+        {} if gauge == PID_AVAILABLE else {pod.uid: pod.limits.get(pods.MEMORY) for pod in active}
+    )
     return UsageSample(
         moment=moment,
         capacity=int(reading.capacity),
         free=int(free),
         used=int(total - free),
-        usage={pod.uid: usage_of(pod, gauge) for pod in active},
+        usage=usage,
         unattributed_swap=unattributed_swap,
         processes={process.uid: process.memory_bytes for process in tracked},
+        at_limit=tuple(
+            uid
+            for uid, limit in limits.items()
+            if limit and (usage[uid] or 0) >= limit * SIMILAR_FRACTION
+        ),
     )

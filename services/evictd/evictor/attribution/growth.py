@@ -1,0 +1,179 @@
+"""Step 1: measure how far a consumer has grown above its baseline. This reads only the history.
+
+The baseline is a peak that the consumer reaches every day, so garbage collection, a daily cycle and
+a nightly job are not growth. Growth that came quickly and then fitted for long is settled, like a
+model that was loaded this morning. docs/attribution.md gives the reason for each constant.
+"""
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Sequence
+from functools import cached_property
+from itertools import accumulate, pairwise
+from math import inf
+from statistics import median_low
+
+from msgspec import Struct
+
+from evictd.core.usage_history import DAY_SECONDS, OUTSIDE, UsageHistory
+
+BASELINE_DAYS = 3
+"""The baseline comes from this many days before the last 24 hours."""
+WINDOW_SECONDS = (BASELINE_DAYS + 1) * DAY_SECONDS
+YOUNG_PERIODS = 5
+"""Until two such days are known, the consumer's life is divided into this many periods instead."""
+SETTLED_FRACTION = 0.25
+"""A rise is settled if it took at most this fraction of the time since it began."""
+HORIZON_SECONDS = 60.0
+"""How far growth is projected, and how far back its current rate is measured."""
+STEP_SECONDS = 5.0
+MEDIAN_SAMPLES = 25
+
+
+class Growth(Struct, frozen=True, kw_only=True, dict=True):
+    """A rise above a baseline that has lasted for `seconds`, and has fitted until `fitted_until`.
+
+    `levels` has the highest usage so far at each of `times`, from the baseline to the usage now.
+    """
+
+    times: Sequence[float]
+    levels: Sequence[float]
+    seconds: float
+    fitted_until: float
+
+    @property
+    def amount(self) -> float:
+        return self.levels[-1] - self.levels[0]
+
+    @cached_property
+    def unsettled(self) -> float:
+        """The amount without the largest rise that has settled."""
+        end = self.fitted_until
+        settled = (
+            self._level_at(time + (end - time) * SETTLED_FRACTION) - level
+            for time, (level, following) in zip(self.times, pairwise(self.levels), strict=False)
+            if following > level and time < end
+        )
+        return self.amount - max(settled, default=0)
+
+    @property
+    def per_second(self) -> float:
+        """The rate at which it may continue: its average, or that of the last minute if higher."""
+        return max(self.amount / self.seconds, self.rise_within(HORIZON_SECONDS) / HORIZON_SECONDS)
+
+    @property
+    def largest_step(self) -> float:
+        """The largest rise between two samples, or in `STEP_SECONDS` that ended as long ago."""
+        latest = self.times[-1] - STEP_SECONDS
+        return max(
+            self._level_at(max(end, min(start + STEP_SECONDS, latest))) - level
+            for (start, end), level in zip(pairwise(self.times), self.levels, strict=False)
+        )
+
+    def rise_within(self, seconds: float) -> float:
+        """Return how much of the growth is at most this old."""
+        return self.levels[-1] - self._level_at(max(self.times[0], self.times[-1] - seconds))
+
+    def _level_at(self, time: float) -> float:
+        """Interpolate the level, so that it does not depend on the sampling interval."""
+        index = bisect_right(self.times, time, hi=len(self.times) - 1)
+        fraction = (time - self.times[index - 1]) / (self.times[index] - self.times[index - 1])
+        return self.levels[index - 1] + (self.levels[index] - self.levels[index - 1]) * fraction
+
+
+class Timeline:
+    """One consumer's `usage` at each of `times`, since it was first seen or its peaks were reset.
+
+    The last `shortage_seconds` do not show that the usage fits. They neither raise the baseline nor
+    settle any growth, so a leak that exhaustion has halted keeps its weight.
+    """
+
+    def __init__(self, history: UsageHistory, name: str, shortage_seconds: float = 0) -> None:
+        series = history.series[name]
+        offset, last = len(history.times) - len(series.usage), len(history.times) - 1
+        first = min(bisect_left(history.times, series.since_seconds, offset), last)
+        while first < last and name != OUTSIDE and not series.usage[first - offset]:  # not running
+            first += 1
+        self.times, self.usage = history.times[first:], series.usage[first - offset :]
+        started = max(series.since_seconds, history.times[max(0, first - 1)])
+        if series.initial is not None and started < self.times[0]:
+            self.times = (started, *self.times)
+            self.usage.insert(0, series.initial)
+        self._initial = series.initial
+        self._fitted_until = history.times[-1] - shortage_seconds
+
+    def _find_peak(self, start: float, end: float) -> float:
+        """Return the highest usage in a period, or the last one before it if it has no sample."""
+        stop = max(1, bisect_right(self.times, end))
+        return float(max(self.usage[min(bisect_right(self.times, start), stop - 1) : stop]))
+
+    @property
+    def baseline(self) -> float:
+        """The lowest peak of the earlier periods in which the consumer was running."""
+        start, end = self.times[0], self._fitted_until
+        days = (end - number * DAY_SECONDS for number in range(1, BASELINE_DAYS + 1))
+        known = (day for day in days if day - start >= DAY_SECONDS / 2)
+        peaks = [peak for day in known if (peak := self._find_peak(day - DAY_SECONDS, day))]
+        if len(peaks) >= 2:
+            return min(peaks)
+        ends = (start + (end - start) * part / YOUNG_PERIODS for part in range(1, YOUNG_PERIODS))
+        first, *later = (self._find_peak(*period) for period in pairwise((-inf, *ends)))
+        return max(self._initial or 0, min((first, *filter(None, later), *peaks)))
+
+    @property
+    def usual(self) -> float:
+        """The median usage, over the whole history."""
+        start = self.times[0]
+        step = (self._fitted_until - start) / MEDIAN_SAMPLES
+        times = (start + step * (number + 0.5) for number in range(MEDIAN_SAMPLES))
+        return float(median_low(self.usage[max(0, bisect_right(self.times, t) - 1)] for t in times))
+
+    @property
+    def is_new(self) -> bool:
+        """Whether the consumer was added to the host within the last day."""
+        return self._initial == 0 and self._fitted_until - self.times[0] < DAY_SECONDS
+
+    def measure_growth(self, before: float) -> Growth | None:
+        """Return the growth above a level, or None if the usage is within it."""
+        times, usage, current = self.times, self.usage, float(self.usage[-1])
+        if current <= before or len(times) < 2:
+            return None
+        first = max(0, bisect_right(times, self._fitted_until - WINDOW_SECONDS) - 1)
+        start = next((i for i in range(len(times) - 2, first, -1) if usage[i] <= before), first)
+        seconds = times[-1] - times[start]
+        # A level that was reached before is settled, unless that was briefer than the present rise.
+        earlier = (times[i] - times[i - 1] for i in range(first + 1, start) if usage[i] > before)
+        if sum(earlier) >= seconds:
+            start = first
+        peaks = accumulate(usage[start + 1 :], max, initial=before)
+        levels = [min(peak, current) for peak in peaks]
+        return Growth(
+            times=times[start:], levels=levels, seconds=seconds, fitted_until=self._fitted_until
+        )
+
+
+class Measurement(Struct, frozen=True, kw_only=True, dict=True):
+    """The growth in one history at its latest sample. Each consumer is measured at most once.
+
+    `shortage_seconds` is how long the resource has been short; None if it is not.
+    """
+
+    history: UsageHistory = UsageHistory()
+    shortage_seconds: float | None = None
+
+    @cached_property
+    def _growth(self) -> dict[str, Growth | None]:
+        return {}
+
+    def has(self, name: str, uid: str) -> bool:
+        """Return whether the history's latest sample of a consumer is from this instance."""
+        return (series := self.history.series.get(name)) is not None and series.uid == uid
+
+    def timeline_of(self, name: str) -> Timeline:
+        return Timeline(self.history, name, self.shortage_seconds or 0)
+
+    def growth_of(self, name: str) -> Growth | None:
+        """Return a consumer's growth, or None if it is within its baseline."""
+        if name not in self._growth:
+            timeline = self.timeline_of(name)
+            self._growth[name] = timeline.measure_growth(timeline.baseline)
+        return self._growth[name]

@@ -1,0 +1,130 @@
+"""Add each observation to the usage history, following workloads across their instances."""
+
+from array import array
+from collections.abc import Collection, Mapping
+
+from msgspec import structs
+
+from evictd.core.formatting import qualified_name
+from evictd.core.host_processes import process_pods
+from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
+from evictd.core.usage_history import (
+    HOST_PROCESSES,
+    OUTSIDE,
+    SPACING_SECONDS_MIN,
+    USAGE_MAX,
+    Series,
+    UsageHistories,
+    UsageHistory,
+    append,
+    drop_stopped,
+    find_next_time,
+)
+from evictd.evictor.attribution.growth import Measurement
+from evictd.evictor.attribution.samples import SIMILAR_FRACTION, UsageSample
+from evictd_schemas import Observation, Pod
+
+TRACKED_SIGNALS = (MEMORY_AVAILABLE, PID_AVAILABLE)
+NEW_SECONDS = 120.0
+"""A workload grew from zero if it is first measured this soon after its start."""
+
+
+def record_samples(
+    histories: UsageHistories, samples: Mapping[str, UsageSample], observation: Observation
+) -> UsageHistories:
+    """Add the samples taken from an observation. A signal that is missing keeps its history."""
+    if observation.pods is None:
+        return histories
+    running = {qualified_name(pod): pod for pod in observation.pods}
+    recorded = {
+        signal: _record(
+            histories.get(signal, UsageHistory()),
+            samples[signal],
+            running,
+            is_complete=observation.pods_complete,
+        )
+        for signal in TRACKED_SIGNALS
+        if signal in samples
+    }
+    if observation.tracked_processes is not None and MEMORY_AVAILABLE in samples:
+        history = histories.get(HOST_PROCESSES, UsageHistory())
+        sample = samples[MEMORY_AVAILABLE]
+        recorded[HOST_PROCESSES] = _record_processes(history, sample, observation)
+    return {**histories, **recorded}
+
+
+def _record_processes(
+    history: UsageHistory, sample: UsageSample, observation: Observation
+) -> UsageHistory:
+    """Record the tracked host processes. Unlike a workload, one that has ended does not return."""
+    running = {qualified_name(pod): pod for pod in process_pods(observation)}
+    series = {
+        name: item
+        for name, item in history.series.items()
+        if name in running and item.uid == running[name].uid
+    }
+    sample = structs.replace(sample, usage={**sample.processes})
+    return _record(structs.replace(history, series=series), sample, running, is_complete=True)
+
+
+def _record(
+    history: UsageHistory, sample: UsageSample, pods: Mapping[str, Pod], *, is_complete: bool
+) -> UsageHistory:
+    """Add one sample. Usage that is unknown stays at its last value.
+
+    That applies to workloads that an incomplete list omits, and then also to the usage outside.
+    """
+    seconds = find_next_time(history, sample.moment)
+    series = {OUTSIDE: Series(uid=OUTSIDE, usage=array("f"), since_seconds=seconds)}
+    series |= history.series
+    usage = {name: item.usage[-1] for name, item in history.series.items() if item.uid is not None}
+    listed = {name: pod for name, pod in pods.items() if pod.uid in sample.usage}
+    missing = [name for name, item in series.items() if item.uid and name not in listed]
+    ended = [name for name in missing if is_complete or name in pods]
+    for name in ended:
+        series[name], usage[name] = structs.replace(series[name], uid=None), 0
+    if len(ended) == len(missing):
+        usage[OUTSIDE] = _clamp(sample.outside - sample.unattributed_swap)
+    for name, pod in listed.items():
+        known, amount = series.get(name), sample.usage[pod.uid]
+        if amount is not None:
+            usage[name] = _clamp(amount)
+            if known is None:
+                series[name] = _start_series(history, pod, sample, seconds)
+            elif known.uid != pod.uid:
+                series[name] = structs.replace(known, uid=pod.uid)
+        elif known is not None and known.uid != pod.uid:
+            series[name], usage[name] = structs.replace(known, uid=None), 0
+    history = append(structs.replace(history, series=series), sample.moment, seconds, usage)
+    return drop_stopped(history) if ended else history
+
+
+def _start_series(history: UsageHistory, pod: Pod, sample: UsageSample, seconds: float) -> Series:
+    age = 0 if pod.start_time is None else (sample.moment.time - pod.start_time).total_seconds()
+    if not history.times or age > NEW_SECONDS:
+        return Series(uid=pod.uid, usage=array("f"), since_seconds=seconds)
+    started = seconds - max(age, SPACING_SECONDS_MIN)
+    return Series(uid=pod.uid, usage=array("f"), since_seconds=started, initial=0)
+
+
+def forget_growth(
+    history: UsageHistory, before: Measurement, uids: Collection[str]
+) -> UsageHistory:
+    """Keep the growth of those instances in `uids` that have just ended out of later baselines.
+
+    A restarted workload may return to its usual size, but a leak must be found again.
+    """
+    reset = {}
+    for name, earlier in before.history.series.items():
+        series = history.series.get(name)
+        if earlier.uid not in uids or series is None or series.uid == earlier.uid:
+            continue
+        growth = before.growth_of(name)
+        if growth is not None and growth.levels[0] < growth.levels[-1] * SIMILAR_FRACTION:
+            since = before.history.times[-1] + SPACING_SECONDS_MIN / 2
+            reset[name] = structs.replace(series, since_seconds=since, initial=growth.levels[0])
+    return structs.replace(history, series=history.series | reset) if reset else history
+
+
+def _clamp(amount: int) -> float:
+    return min(max(amount, 0), USAGE_MAX)

@@ -1,0 +1,63 @@
+"""Tell a steady rise of disk usage from a burst, given the peak (`levels`) at each of `times`."""
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+from math import inf
+
+STEADY_SHARE = 1 / 6
+"""A rise is steady if each part of its period accounts for at least this share of it."""
+PAUSE_SLICES = 10
+PAUSE_RATIO = 2
+"""A rise has ended once its last tenth has taken this many times as long as any other tenth."""
+
+
+def find_steady_start(times: Sequence[float], levels: Sequence[float], parts: int) -> int | None:
+    """Return the index at which the largest steady rise that is still under way began, if any."""
+    seconds_max = inf
+    # Largest first, and shortest among equals, so that few need the costlier checks.
+    for start in sorted(_list_starts(levels, parts), key=levels.__getitem__):
+        rise = times[start:], levels[start:]
+        if times[-1] - times[start] > seconds_max or not _rises_in_each_part(*rise, parts):
+            continue
+        *earlier, latest = _measure_slices(*rise)
+        if latest <= PAUSE_RATIO * max(earlier):
+            return start
+        seconds_max = min(seconds_max, latest)
+    return None
+
+
+def _list_starts(levels: Sequence[float], parts: int) -> Iterator[int]:
+    """Yield each index at which a steady rise may have begun, latest first.
+
+    A rise between two samples may have been a jump, so the others must supply the other shares.
+    """
+    rises, jump = 0, 0.0
+    for index in reversed(range(len(levels) - 1)):
+        if (step := levels[index + 1] - levels[index]) > 0:
+            rises, jump = rises + 1, max(jump, step)
+        amount = levels[-1] - levels[index]
+        if rises >= parts and 0 < amount * STEADY_SHARE * (parts - 1) <= amount - jump:
+            yield index
+
+
+def _rises_in_each_part(times: Sequence[float], levels: Sequence[float], parts: int) -> bool:
+    def level_at(seconds: float) -> float:
+        index = bisect_right(times, seconds, hi=len(times) - 1)
+        fraction = (seconds - times[index - 1]) / (times[index] - times[index - 1])
+        return levels[index - 1] + (levels[index] - levels[index - 1]) * fraction
+
+    least, duration = (levels[-1] - levels[0]) * STEADY_SHARE, times[-1] - times[0]
+    bounds = [level_at(times[0] + duration * part / parts) for part in range(parts)]
+    return all(later - earlier >= least for earlier, later in pairwise((*bounds, levels[-1])))
+
+
+def _measure_slices(times: Sequence[float], levels: Sequence[float]) -> list[float]:
+    """Return the seconds that each tenth of a rise took, except the first, up to now."""
+    reached = []
+    for number in range(1, PAUSE_SLICES):
+        level = levels[0] + (levels[-1] - levels[0]) * number / PAUSE_SLICES
+        index = max(1, bisect_left(levels, level))
+        fraction = (level - levels[index - 1]) / (levels[index] - levels[index - 1] or 1)
+        reached.append(times[index - 1] + (times[index] - times[index - 1]) * fraction)
+    return [end - start for start, end in pairwise((*reached, times[-1]))]

@@ -1,0 +1,104 @@
+"""Describe a met memory or PID threshold: what is lacking, its causes, and earlier evictions."""
+
+from functools import cached_property
+
+from evictd.core.causes import Rule
+from evictd.core.formatting import qualified_name
+from evictd.core.signals.names import STALL_SIGNALS
+from evictd.core.time import elapsed_seconds, observation_moment
+from evictd.evictor.attribution.causes import Consumer, reserve_of
+from evictd.evictor.attribution.samples import UsageSample, gauge_of, take_sample
+from evictd.evictor.attribution.usage import attribute
+from evictd.evictor.inputs import PassContext, is_hard_threshold
+from evictd.evictor.relief import verification
+from evictd.evictor.state import EvictorState
+from evictd_schemas import Relief, Shortfall, ThresholdStatus
+
+LARGE_FRACTION = 0.1
+"""A candidate with this fraction of capacity is worth stopping even if that may not suffice."""
+STALL_DEFICIT_FRACTION = 0.02
+STALL_DEFICIT_BYTES_MAX = 1 << 30
+"""Stalls have no amount, so a stalling host is assumed to lack this much memory."""
+
+
+class Breach:
+    """A met memory or PID threshold, with the sample that shows it and the growth behind it.
+
+    `amount` is the threshold's amount, `deficit` the distance to it, and `reserve` the headroom
+    that an eviction should leave above it.
+    """
+
+    def __init__(
+        self,
+        context: PassContext,
+        state: EvictorState,
+        threshold: ThresholdStatus,
+        sample: UsageSample,
+    ) -> None:
+        self.context, self.state, self.threshold, self.sample = context, state, threshold, sample
+        self.signal = threshold.signal
+        self.amount = threshold.quantity or 0
+        self.deficit = max(0, int(self.amount - (threshold.available or 0)))
+        if self.signal in STALL_SIGNALS:
+            assumed = min(int(sample.capacity * STALL_DEFICIT_FRACTION), STALL_DEFICIT_BYTES_MAX)
+            self.amount = self.deficit = assumed
+        self.reserve = reserve_of(self.amount, sample.capacity)
+        self.began = threshold.first_observed or sample.moment
+
+    @property
+    def large_relief(self) -> float:
+        """The usage at which a candidate is worth evicting even if the pressure stays."""
+        return min(self.sample.capacity * LARGE_FRACTION, self.deficit + self.amount)
+
+    @cached_property
+    def published(self) -> Shortfall | None:
+        """The evictor's Shortfall, for commands such as `evictd rank`, which have no history."""
+        decision = self.state.decision
+        if self.state.usage or decision is None:
+            return None
+        key = (self.signal, is_hard_threshold(self.threshold))
+        return decision.shortfall if (decision.signal, decision.hard) == key else None
+
+    @cached_property
+    def causes(self) -> list[Consumer]:
+        return attribute(
+            self.context.rules,
+            self.state,
+            gauge_of(self.signal),
+            pods=self.context.active_pods,
+            processes=self.context.host_processes,
+            reserve=self.reserve,
+        )
+
+    @cached_property
+    def cause_uids(self) -> frozenset[str]:
+        """The workloads and host processes among the causes."""
+        if self.published is not None:
+            is_causal = self.published.rule == Rule.CAUSE
+            return frozenset(self.published.growing if is_causal else ())
+        return frozenset(item.uid for item in self.causes if item.pod is not None)
+
+    @cached_property
+    def stops(self) -> tuple[Relief, ...]:
+        """The recent evictions for this resource whose victims are still stopped, oldest first."""
+        running = {qualified_name(pod) for pod in self.context.active_pods}
+        completed = verification.completed_stops(self.state, self.signal)
+        return tuple(stop for stop in completed if qualified_name(stop.pod) not in running)
+
+    def is_unchanged_since(self, stop: Relief) -> bool:
+        """Return whether this breach predates the stop, and half of what was free still is."""
+        is_same = elapsed_seconds(stop.observed, self.began) == 0
+        return is_same and self.sample.free >= stop.free_before / 2
+
+
+def find_breach(
+    context: PassContext, state: EvictorState, threshold: ThresholdStatus
+) -> Breach | None:
+    """Return the breach of a memory or PID threshold; None if it is not met or has no reading."""
+    if not threshold.met or threshold.quantity is None or threshold.available is None:
+        return None
+    gauge, observation = gauge_of(threshold.signal), context.update.observation
+    sample = state.usage.get(gauge) or take_sample(
+        context.rules, observation, gauge, observation_moment(observation)
+    )
+    return None if sample is None else Breach(context, state, threshold, sample)

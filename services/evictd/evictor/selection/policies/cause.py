@@ -1,0 +1,120 @@
+"""Evict the workload whose growth causes memory or PID pressure. See docs/relief.md.
+
+`attribution` measures the growth and finds the causes, `relief.shortfall` picks the rule, and
+`relief.rules` applies it to the ranking.
+"""
+
+from collections.abc import Mapping
+from functools import partial
+
+from msgspec import structs
+
+from evictd.core.causes import CAUSE_ANNOTATION, GROWTH_ANNOTATION, Rule, describe_cause
+from evictd.core.formatting import qualified_name
+from evictd.evictor.attribution.samples import expected_relief
+from evictd.evictor.inputs import is_hard_threshold
+from evictd.evictor.relief.breach import Breach, find_breach
+from evictd.evictor.relief.last_resort import admit_causes
+from evictd.evictor.relief.rules import Units, choose_victim
+from evictd.evictor.relief.shortfall import assess, describe_excess
+from evictd.evictor.selection import groups
+from evictd.evictor.selection.candidates import mark_victim
+from evictd.evictor.selection.groups import EvictionUnit
+from evictd.evictor.selection.policies.common import (
+    NoVictim,
+    Ranking,
+    Selection,
+    Subject,
+    build_ranking,
+    explain_shortfall,
+    name_protected,
+    wait_for_list,
+)
+from evictd_schemas import Cause, RankedPod, Shortfall
+
+
+def select(subject: Subject) -> Selection:
+    """Select the victim. For a threshold that is not met, the ranking decides.
+
+    If a hard threshold finds no victim, pods whose eviction failed recently are tried again,
+    because losing the host would take down every workload.
+    """
+    breach = find_breach(subject.context, subject.state, subject.highest)
+    selection = _select(subject, breach, retry_failed=False)
+    if not selection.unit and subject.state.failed and is_hard_threshold(subject.threshold):
+        retried = _select(subject, breach, retry_failed=True)
+        selection = retried if retried.unit else selection
+    return _name_cause(subject.threshold.signal, name_protected(subject, selection))
+
+
+def explain(subject: Subject, selection: Selection) -> NoVictim:
+    shortfall = selection.shortfall
+    reason = next((row.unhelpful for row in selection.ranking if row.unhelpful), "")
+    needs_operator = shortfall is not None and shortfall.rule not in (Rule.HELD, Rule.SETTLED)
+    advice = shortfall.consumer if shortfall and needs_operator else ""
+    return wait_for_list(subject) or explain_shortfall(subject, selection, reason, advice)
+
+
+def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> Selection:
+    ranking = build_ranking(
+        subject,
+        subject.context.active_pods if breach is None else admit_causes(breach),
+        detach=partial(groups.detach_causes, cause_uids=breach.cause_uids if breach else ()),
+        retry_failed=retry_failed,
+    )
+    units = ranking.list_units()
+    if breach is None:
+        unit = next(iter(units.values()), ())
+        return Selection(ranking=_annotate(subject, ranking, units, unit, {}), unit=unit)
+    shortfall = assess(breach, {row.pod.uid: row.verdict for row in ranking.rows})
+    requested = {request.pod.uid for request in subject.state.own if not request.withdrawn}
+    uid, skipped = choose_victim(breach, shortfall, units, requested)
+    unit = () if uid is None else units[uid]
+    if shortfall.cause is None and uid is not None and uid in shortfall.growing:
+        shortfall = structs.replace(shortfall, cause=describe_excess(breach, ranking.pods[uid]))
+    rows = _annotate(subject, ranking, units, unit, skipped)
+    return Selection(ranking=rows, unit=unit, shortfall=shortfall)
+
+
+def _annotate(
+    subject: Subject, ranking: Ranking, units: Units, unit: EvictionUnit, skipped: Mapping[str, str]
+) -> tuple[RankedPod, ...]:
+    """Mark the victim, and give each candidate what it would free and any reason to skip it."""
+    # Without a victim, the reason for skipping any candidate may have to be reported.
+    rows = {row.pod.uid: row for row in ranking.rows[: subject.described_max if unit else None]}
+    for uid, members in {**units, **{pod.uid: unit for pod in unit}}.items():
+        if uid not in rows:
+            continue
+        reason = None if members is unit else skipped.get(uid)
+        rows[uid] = structs.replace(
+            rows[uid],
+            expected_relief=expected_relief(members, subject.threshold.signal),
+            unhelpful=reason,
+            why=f"skipped: {reason}; {rows[uid].why}" if reason else rows[uid].why,
+        )
+    return mark_victim((*rows.values(), *ranking.rows[len(rows) :]), unit[0].uid if unit else None)
+
+
+def _name_cause(signal: str, selection: Selection) -> Selection:
+    """Add the growth behind the pressure, if any, to the Decision's and the request's reason."""
+    if (shortfall := selection.shortfall) is None or (cause := shortfall.cause) is None:
+        return selection
+    growth = describe_cause(signal, cause)
+    text = "; ".join(filter(None, (growth, _describe_relation(shortfall, cause, selection.unit))))
+    annotations = {GROWTH_ANNOTATION: growth}
+    if cause.pod is not None:
+        annotations[CAUSE_ANNOTATION] = qualified_name(cause.pod)
+    message = f"Cause: {text}. "
+    return structs.replace(selection, cause=text, message=message, annotations=annotations)
+
+
+def _describe_relation(shortfall: Shortfall, cause: Cause, unit: EvictionUnit) -> str:
+    """Explain why the victim is not the cause itself; empty if it is, or yields by priority."""
+    if shortfall.rule == Rule.EXEMPT:
+        return shortfall.consumer
+    source = next((pod for pod in unit[1:] if cause.pod and pod.uid == cause.pod.uid), None)
+    if source is None:
+        return ""
+    is_peer = unit[0].group and unit[0].group == source.group
+    relation = "is in its group" if is_peer else "depends on it"
+    return f"{qualified_name(unit[0])} stops first because it {relation}"
