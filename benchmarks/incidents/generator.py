@@ -18,6 +18,7 @@ from benchmarks.incidents.patterns import (
     MIB,
     MINUTE,
     Pattern,
+    Surge,
     draw_pattern,
     draw_times,
     log_uniform,
@@ -86,13 +87,15 @@ class Consumer:
     """The fraction of time for which it stalls at its own memory limit."""
     growth: Growth | None = None
     pattern: Pattern = field(default_factory=Pattern)
+    surge: Surge = field(default_factory=Surge)
     started_at: float = -30 * DAY
 
     def memory_at(self, seconds: float, started_at: float | None = None) -> float:
         """Return the normal usage of the instance that was last deployed, or last started."""
         if started_at is None:
             started_at = self.pattern.deployed_at(seconds, self.started_at)
-        return self.memory * self.pattern.level(seconds, seconds - started_at)
+        level = self.pattern.level(seconds, seconds - started_at)
+        return self.memory * level + self.surge.at(seconds)
 
 
 @dataclass(frozen=True, order=True)
@@ -243,7 +246,7 @@ def _scale_memory(incident: Incident, available: float) -> None:
 
 def _add_leak(incident: Incident, random: Random, leaker: Consumer, limit: float = inf) -> None:
     """Add a leak. It may begin with a deployment, and no later deployment interrupts it."""
-    if random.random() < 0.1:
+    if random.random() < 0.1 and not any(item.surge.amount for item in incident.consumers):
         incident.onset = 0
     start, headroom = incident.onset, incident.headroom
     seconds = log_uniform(random, *random.choice(((30, 12 * HOUR), (12 * HOUR, 7 * DAY))))
@@ -282,6 +285,49 @@ def _burst(incident: Incident, amount: float, rise: float, hold: float) -> Growt
 
 def _add_evictable_leak(incident: Incident, random: Random) -> None:
     _add_leak(incident, random, random.choice(incident.candidates))
+
+
+def _add_leak_beside(incident: Incident, random: Random, share: float, surge: Surge) -> None:
+    """Give one candidate a surge by `share` of the memory to spare, and let another one leak."""
+    neighbor, leaker = random.sample(incident.candidates, 2)
+    times = (incident.onset * index / 100 for index in range(101))
+    spare = incident.memory * 0.95 - max(map(incident.used_at, times))
+    neighbor.surge = replace(surge, amount=spare * share)
+    _add_leak(incident, random, leaker)
+
+
+def _add_drift_and_leak(incident: Incident, random: Random) -> None:
+    incident.onset = random.uniform(6, 10) * DAY
+    _add_leak_beside(incident, random, random.uniform(0.4, 0.7), Surge(rise=incident.onset))
+
+
+def _add_step_and_leak(incident: Incident, random: Random) -> None:
+    """Let a step take over half of the memory to spare, so that the leak after it is smaller."""
+    incident.swap_kind, incident.swap = "no", 0
+    start = log_uniform(random, HOUR, 4 * DAY)
+    incident.onset = start + log_uniform(random, 10 * MINUTE, 2 * DAY)
+    step = Surge(start=start, rise=random.uniform(10, 120))
+    _add_leak_beside(incident, random, random.uniform(0.5, 0.75), step)
+
+
+def _add_job_and_leak(incident: Incident, random: Random) -> None:
+    incident.onset = random.uniform(2, 7) * DAY
+    hold = random.uniform(0.5, 2) * HOUR
+    job = Surge(start=random.uniform(0, DAY), rise=5 * MINUTE, hold=hold, period=DAY)
+    _add_leak_beside(incident, random, random.uniform(0.4, 0.8), job)
+
+
+def _add_boot_storm(incident: Incident, random: Random) -> None:
+    """Start workloads of similar size together. For a minute, they need a little too much."""
+    incident.swap_kind, incident.swap, incident.onset = "no", 0, 0
+    workloads, rise = incident.consumers[1:], random.uniform(60, 200)
+    for consumer in workloads:
+        consumer.started_at, consumer.memory = 0, incident.memory * random.uniform(0.02, 0.05)
+        consumer.priority = random.choice((-10, 0, 100)) if consumer.evictable else 0
+    needed = incident.memory * random.uniform(1.01, 1.04) - incident.used_at(rise)
+    total = sum(consumer.memory for consumer in workloads)
+    for consumer in workloads:
+        consumer.surge = Surge(amount=needed * consumer.memory / total, rise=rise, hold=60)
 
 
 def _add_exempt_leak(incident: Incident, random: Random) -> None:
@@ -369,6 +415,10 @@ def _keep_quiet(incident: Incident, random: Random) -> None:
 
 CAUSES: dict[str, Callable[[Incident, Random], None]] = {
     "evictable-leak": _add_evictable_leak,
+    "drift-and-leak": _add_drift_and_leak,
+    "step-and-leak": _add_step_and_leak,
+    "job-and-leak": _add_job_and_leak,
+    "boot-storm": _add_boot_storm,
     "exempt-leak": _add_exempt_leak,
     "spike": _add_spike,
     "thrashing": _add_thrashing,

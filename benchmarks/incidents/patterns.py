@@ -2,7 +2,7 @@
 
 from bisect import bisect_right
 from dataclasses import dataclass, field
-from math import cos, exp, log, tau
+from math import cos, exp, inf, log, tau
 from random import Random
 
 MIB = 1 << 20
@@ -68,6 +68,33 @@ class Pattern:
         """Return the time of the latest deployment up to `seconds`."""
         index = bisect_right(self.deployments, seconds)
         return self.deployments[index - 1] if index else default
+
+
+@dataclass(frozen=True, kw_only=True)
+class Surge:
+    """Healthy usage that rises by `amount` bytes from `start`, stays for `hold`, and may recur."""
+
+    amount: float = 0
+    start: float = 0
+    rise: float = 1
+    hold: float = inf
+    period: float = inf
+
+    def at(self, seconds: float) -> float:
+        elapsed = max(0, seconds - self.start) % self.period
+        return self.amount * min(1, elapsed / self.rise) * (elapsed < self.rise + self.hold)
+
+    def next_edge(self, seconds: float) -> float:
+        """Return the next time at which a rise begins or ends."""
+        if not self.amount:
+            return inf
+        first = (
+            seconds - max(0, seconds - self.start) % self.period
+            if seconds > self.start
+            else self.start
+        )
+        edges = (first, first + self.rise, first + self.period)
+        return min((edge for edge in edges if edge > seconds + 1), default=inf)
 
 
 def log_uniform(random: Random, low: float, high: float) -> float:

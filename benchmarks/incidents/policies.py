@@ -76,7 +76,8 @@ def _default_rules(profile: str) -> Rules:
 class ProfileRunner:
     """Connects the production evaluator and evictor to a host through the simulator.
 
-    Slow phases are sampled at the host's pace, and whenever free memory reaches a clear new low.
+    Slow phases are sampled at the host's pace, around each surge, and whenever free memory reaches
+    a clear new low.
     """
 
     def __init__(self, rules: Rules, host: Host, trace: Trace | None, interval_max: float) -> None:
@@ -196,7 +197,8 @@ class ProfileRunner:
         has_candidates = any(usage.consumer.evictable for usage in host.running)
         if has_candidates and not (is_idle or self._is_sparse):
             delay = delay_after_pressure(pressure, INTERVALS)
-        self._sample_at = host.seconds + delay
+        edges = (consumer.surge.next_edge(host.seconds) for consumer in host.incident.consumers)
+        self._sample_at = min(host.seconds + delay, *edges)
 
     def _note_thresholds(self, pressure: Pressure) -> None:
         seconds, met = self._host.seconds, [item for item in pressure.thresholds if item.met]

@@ -6,7 +6,7 @@ from benchmarks.incidents.generator import CAUSES, SYSTEM
 from benchmarks.incidents.scoring import FirstVictim, Score
 
 OUTCOMES = ("Healthy, with an eviction", "Needless", "Avoidable", "Relieved", "Restored")
-LEAKERS = ("candidate", "exempt workload", "host process")
+HOST_LEAK = "exempt-leak of a host process"
 
 Scores = Mapping[str, Sequence[Score]]
 Row = Sequence[str]
@@ -14,7 +14,7 @@ Row = Sequence[str]
 
 def format_tables(scores: Scores) -> str:
     tables = (
-        (("Policy", "Leaker", *FirstVictim, "Warned"), _list_leaks(scores)),
+        (("Policy", "Cause", *FirstVictim, "Warned"), _list_leaks(scores)),
         (("Policy", "Hosts", "False warnings", "Healthy workload-days"), _list_warnings(scores)),
         (("Policy", "Cause", *OUTCOMES), _list_outcomes(scores)),
     )
@@ -29,20 +29,19 @@ def _format_share(results: Sequence[bool]) -> str:
     return f"{sum(results)}/{len(results)}" if results else "-"
 
 
-def _kind_of_leaker(score: Score) -> str | None:
-    if (leaker := score.incident.leaker) is None:
-        return None
-    return LEAKERS[0 if leaker.evictable else 2 if leaker.name == SYSTEM else 1]
+def _kind_of(score: Score) -> str:
+    leaker = score.incident.leaker
+    return HOST_LEAK if leaker and leaker.name == SYSTEM else score.incident.cause
 
 
 def _list_leaks(scores: Scores) -> Iterator[Row]:
     for policy, results in scores.items():
-        for kind in LEAKERS:
-            leaks = [score for score in results if _kind_of_leaker(score) == kind]
+        for kind in (*CAUSES, HOST_LEAK):
+            leaks = [score for score in results if _kind_of(score) == kind]
             victims = [score.first_victim for score in leaks if score.first_victim]
             columns = [[victim is column for victim in victims] for column in FirstVictim]
             warned = [score.warned for score in leaks if score.warned is not None]
-            if leaks:
+            if victims:
                 yield policy, kind, *map(_format_share, (*columns, warned))
 
 

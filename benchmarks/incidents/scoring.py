@@ -54,7 +54,7 @@ class Score:
     restorable: list[str]
     unrestored: list[str]
     first_victim: FirstVictim | None
-    """None unless a leak would exhaust the host."""
+    """None unless a leak or a boot storm would exhaust the host."""
     warned: bool | None
     """Whether a slow leak was reported in time. None for any other incident."""
     false_warnings: list[str]
@@ -63,7 +63,7 @@ class Score:
     @property
     def misses(self) -> list[str]:
         """Describe each way in which the outcome counts against the policy."""
-        is_evictable = self.incident.cause == "evictable-leak"
+        is_evictable = self.incident.cause != "exempt-leak"
         wrong = (FirstVictim.OTHER, FirstVictim.NONE) if is_evictable else (FirstVictim.OTHER,)
         return [
             *(["wrong first victim"] if self.first_victim in wrong else []),
@@ -143,11 +143,15 @@ class GroundTruth:
 def _classify_first_victim(host: Host) -> FirstVictim | None:
     """Apply the rules of docs/relief.md to the model's true usage."""
     leaker = host.incident.leaker
-    if leaker is None or leaker.growth is None:
+    if leaker is None and host.incident.cause != "boot-storm":
         return None
     if not host.stops:
         return FirstVictim.NONE
     stop = host.stops[0]
+    if leaker is None or leaker.growth is None:
+        lowest = min(consumer.priority for consumer in host.incident.candidates)
+        is_lowest = host.usages[stop.name].consumer.priority == lowest
+        return FirstVictim.YIELDING if is_lowest else FirstVictim.OTHER
     if stop.name == leaker.name:
         return FirstVictim.LEAKER
     growth = stop.memory[leaker.name] - host.usages[leaker.name].earlier_peak
