@@ -53,6 +53,7 @@ nav:
       - Glossary: glossary.md
   - Development:
       - Architecture: architecture.md
+      - Attribution: attribution.md
       - Testing: testing.md
       - Reliability: reliability.md
       - Incident benchmark: incident-benchmark.md
