@@ -157,6 +157,12 @@ def test_priority_decides_when_everything_grows_together(duration):
     assert host.run(40 + duration, step=duration / 12) == ["batch"]
 
 
+def test_workload_that_used_nothing_at_first_is_the_cause_of_its_jump():
+    curves = {"app": ramp(0, 1000, MINUTE, 1), "batch": flat(200)}
+    host = DefaultHost(HARD + 900, curves, priorities(batch=-1))
+    assert host.run(2 * MINUTE, step=10) == ["app"]
+
+
 def test_replicas_that_leak_together_are_the_cause():
     curves = {f"web-{number}": leak(100, 300, HOUR, HOUR) for number in range(4)}
     fields = {name: {"labels": {COMPOSE_SERVICE_LABEL: "web"}} for name in curves}

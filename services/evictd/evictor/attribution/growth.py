@@ -14,7 +14,7 @@ from statistics import median_low
 
 from msgspec import Struct
 
-from evictd.core.usage_history import DAY_SECONDS, OUTSIDE, UsageHistory
+from evictd.core.usage_history import DAY_SECONDS, UsageHistory
 
 BASELINE_DAYS = 3
 """The baseline comes from this many days before the last 24 hours."""
@@ -91,8 +91,8 @@ class Timeline:
         series = history.series[name]
         offset, last = len(history.times) - len(series.usage), len(history.times) - 1
         first = min(bisect_left(history.times, series.since_seconds, offset), last)
-        while first < last and name != OUTSIDE and not series.usage[first - offset]:  # not running
-            first += 1
+        while first < last and series.initial is not None and not series.usage[first - offset]:
+            first += 1  # It has not started again yet.
         self.times, self.usage = history.times[first:], series.usage[first - offset :]
         started = max(series.since_seconds, history.times[max(0, first - 1)])
         if series.initial is not None and started < self.times[0]:
