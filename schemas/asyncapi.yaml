@@ -2170,7 +2170,7 @@ components:
         rule that selects the victim.\n\n- `rule`: `Cause`, `HeldCause`, `ExemptCause`,
         `Settled`, `Full` or `Covering`.\n- `cause`: the growth behind the pressure,
         if any is known.\n- `deficit`: the distance to the threshold; an estimate
-        for a stall threshold.\n- `growthPerSecond`: the growth rate of all causes.
+        for a stall threshold.\n- `growthPerSecond`: the steady growth of all causes.
         `exemptGrowthPerSecond` is the part\n  that no eviction can stop.\n- `evictable`:
         what all measured candidates together would free.\n- `growing`: the UIDs of
         the candidates whose growth causes the pressure, in eviction order. If\n  there

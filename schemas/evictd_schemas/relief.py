@@ -40,7 +40,7 @@ class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults
     - `rule`: `Cause`, `HeldCause`, `ExemptCause`, `Settled`, `Full` or `Covering`.
     - `cause`: the growth behind the pressure, if any is known.
     - `deficit`: the distance to the threshold; an estimate for a stall threshold.
-    - `growth_per_second`: the growth rate of all causes. `exempt_growth_per_second` is the part
+    - `growth_per_second`: the steady growth of all causes. `exempt_growth_per_second` is the part
       that no eviction can stop.
     - `evictable`: what all measured candidates together would free.
     - `growing`: the UIDs of the candidates whose growth causes the pressure, in eviction order. If

@@ -96,10 +96,10 @@ def find_causes(
     ]
 
 
-def is_single_step(outside: Growth, unreleased: float = 0) -> bool:
-    """Return whether the growth outside all workloads is little more than one step."""
-    rest = outside.amount - unreleased - outside.largest_step
-    return rest < max(1, (outside.unsettled - unreleased) * NOTABLE_FRACTION)
+def is_single_step(growth: Growth, unreleased: float = 0) -> bool:
+    """Return whether growth is little more than one step."""
+    rest = growth.amount - unreleased - growth.largest_step
+    return rest < max(1, (growth.unsettled - unreleased) * NOTABLE_FRACTION)
 
 
 def _combine(members: Sequence[Consumer]) -> Consumer:

@@ -79,8 +79,8 @@ def _summarize(
             for pod in (*context.active_pods, *context.host_processes)
             if pod.uid in eligible
         ),
-        growth_per_second=sum(cause.per_second for cause in breach.causes),
-        exempt_growth_per_second=sum(cause.per_second for cause in exempt),
+        growth_per_second=_sum_rates(breach.causes),
+        exempt_growth_per_second=_sum_rates(exempt),
         consumer=consumers.describe_consumer(
             context.rules,
             breach.signal,
@@ -89,6 +89,11 @@ def _summarize(
             context.update.observation.processes,
         ),
     )
+
+
+def _sum_rates(causes: Sequence[Consumer]) -> float:
+    """Return the growth rate to publish. A single step shows none."""
+    return sum(cause.per_second for cause in causes if not is_single_step(cause.growth))
 
 
 def _find_outside_step(breach: Breach) -> Cause | None:
@@ -150,7 +155,7 @@ def _yield_to_exempt_cause(breach: Breach, shortfall: Shortfall, cause: Consumer
         return _spare_all(shortfall, Rule.EXEMPT, reason)
     limit, needed = _priority_of(cause), breach.deficit + breach.reserve
     if limit != PRIORITY_MAX:
-        needed = max(needed, int(shortfall.exempt_growth_per_second * HORIZON_SECONDS))
+        needed = max(needed, int(cause.per_second * HORIZON_SECONDS))
     amount = format_amount(breach.signal, needed)
     return structs.replace(
         shortfall,
