@@ -244,7 +244,19 @@ def test_workload_yields_only_if_that_buys_a_minute_or_the_cause_is_protected(
     assert host.run(900 // rate, leaker, rate) == victims
 
 
-def test_single_jump_of_an_exempt_consumer_leaves_the_choice_to_the_ranking():
+@pytest.mark.parametrize("fields", [{"protected": True}, {"labelled": False}])
+@pytest.mark.parametrize(("size", "victims"), [(900, ["a", "b"]), (500, [])])
+def test_two_lower_priorities_yield_to_an_exempt_jump_if_they_suffice_together(
+    fields, size, victims
+):
+    host = Host(1100).add("a b c", size, priority=-10, labelled=True).add("db", 100, **fields)
+    host.harness.rules = structs.replace(host.harness.rules, candidates=Candidates.LABELLED)
+    host.run(5)
+    host.run(1, "db", 1050)
+    assert host.run(10) == victims
+
+
+def test_single_jump_outside_the_workloads_leaves_the_choice_to_the_ranking():
     host = Host(1100).add("a b c", 400)
     host.run(5)
     host.run(1, rate=50)

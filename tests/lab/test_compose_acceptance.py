@@ -139,7 +139,7 @@ def test_memory_pressure_evicts_two_of_fifty_workloads(stack: ComposeStack, tmp_
     # The database causes a shortfall of 310 MiB, more than one eviction frees.
     threshold = str(available - (100 << 20))
     with hard_threshold(stack, "memory.available", threshold), subscribe(stack, tmp_path) as events:
-        start_hog("database", 410)
+        start_hog("database", 410, "--label=evictd.protect=true")
         stack.until("both are evicted", lambda: len(events("Evicted")) >= 2)
 
         assert evicted_names(events) == ["first", "second"]

@@ -5,6 +5,7 @@ evictor's result from a single observation.
 """
 
 from collections.abc import Collection, Mapping, Sequence
+from heapq import nlargest
 from itertools import takewhile
 
 from msgspec import structs
@@ -62,7 +63,7 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
         return _wait_for_hold(breach, shortfall, held[0])
     shortfall = structs.replace(shortfall, growing=_list_unusual(breach, eligible))
     if exempt:
-        return _yield_to_exempt_cause(breach, shortfall, exempt[0])
+        return _yield_to_exempt_cause(breach, shortfall, exempt[0], eligible)
     return _demand_effect(breach, structs.replace(shortfall, rule=Rule.FULL, cause=step))
 
 
@@ -143,19 +144,29 @@ def _wait_for_hold(breach: Breach, shortfall: Shortfall, cause: Consumer) -> Sho
     )
 
 
-def _yield_to_exempt_cause(breach: Breach, shortfall: Shortfall, cause: Consumer) -> Shortfall:
+def _yield_to_exempt_cause(
+    breach: Breach, shortfall: Shortfall, cause: Consumer, eligible: Collection[str]
+) -> Shortfall:
     """Let a lower priority yield if it ends the pressure with room to spare, at most twice.
 
-    A protected cause is worth any delay. For another, the room must last for a minute.
+    Two may share that if none suffices alone. A protected cause is worth any delay; for another,
+    each stop must buy a minute.
     """
     shortfall = structs.replace(shortfall, cause=build_cause(cause.pod, cause.growth))
     growth = describe_cause(breach.signal, build_cause(cause.pod, cause.growth))
-    if sum(stop.rule == Rule.EXEMPT for stop in breach.stops) >= YIELDING_MAX:
+    remaining = YIELDING_MAX - sum(stop.rule == Rule.EXEMPT for stop in breach.stops)
+    if remaining <= 0:
         reason = f"{growth}, and {YIELDING_MAX} workloads have already been evicted for it"
         return _spare_all(shortfall, Rule.EXEMPT, reason)
     limit, needed = _priority_of(cause), breach.deficit + breach.reserve
+    lower = (
+        pod for pod in breach.context.active_pods if pod.uid in eligible and priority(pod) < limit
+    )
+    sizes = nlargest(remaining, (expected_relief((pod,), breach.signal) or 0 for pod in lower))
+    if sizes and sizes[0] < needed <= sum(sizes):
+        needed -= sum(sizes[:-1])
     if limit != PRIORITY_MAX:
-        needed = max(needed, int(cause.per_second * HORIZON_SECONDS))
+        needed = max(needed, int(shortfall.exempt_growth_per_second * HORIZON_SECONDS))
     amount = format_amount(breach.signal, needed)
     return structs.replace(
         shortfall,
