@@ -153,17 +153,24 @@ def run_topic_responder(directory: Path, broker: Any) -> Iterator[ResponderHarne
             yield harness
 
 
-def workload_example(harness: ResponderHarness, broker: Any, script: str) -> Any:
-    """Run `asked_workload.sh` as its header comment describes."""
-    options = ("-V", "5", "-h", "127.0.0.1", "-p", str(broker.port), "--", "sh", "-c", script)
-    command = ("sh", str(EXAMPLES / "asked_workload.sh"), *options)
-    return harness.spawn(*command, name="workload", TOPIC=NOTICE_TOPIC, PATH="/usr/bin:/bin")
+def workload_example(harness: ResponderHarness, broker: Any, directory: Path, script: str) -> Any:
+    """Run `asked_workload.sh` as its header comment describes.
+
+    Its session is subscribed in advance, so that it cannot miss a notice while it starts.
+    """
+    address = ("-V", "5", "-h", "127.0.0.1", "-p", str(broker.port))
+    (directory / "mosquitto_sub").write_text("-c\n-i workload\n-x 600\n")
+    environment = {"PATH": "/usr/bin:/bin", "XDG_CONFIG_HOME": str(directory)}
+    subscribe = ("mosquitto_sub", *address, "-q", "1", "-t", NOTICE_TOPIC, "-E")
+    subprocess.run(subscribe, env=environment, check=True, timeout=TIMEOUT_SECONDS)
+    command = ("sh", str(EXAMPLES / "asked_workload.sh"), *address, "--", "sh", "-c", script)
+    return harness.spawn(*command, name="workload", TOPIC=NOTICE_TOPIC, **environment)
 
 
 def test_mqtt_workload_saves_before_the_stop(tmp_path: Path, broker: Any) -> None:
     output = tmp_path / "output"
     with run_topic_responder(tmp_path, broker) as harness:
-        with workload_example(harness, broker, f"echo saved >>{output}") as process:
+        with workload_example(harness, broker, tmp_path, f"echo saved >>{output}") as process:
             harness.add("web", labels={"ask": "yes"})
             harness.add("db")
             harness.request("web")
@@ -213,7 +220,7 @@ def test_mqtt_workload_is_notified_of_cancellation(tmp_path: Path, broker: Any) 
     )
     with (
         run_topic_responder(tmp_path, broker) as harness,
-        workload_example(harness, broker, script),
+        workload_example(harness, broker, tmp_path, script),
     ):
         harness.add("web", labels={"ask": "yes"})
         harness.request("web")

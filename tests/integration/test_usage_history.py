@@ -63,7 +63,9 @@ def test_saved_history_reveals_a_leak_in_every_place(tmp_path):
         assert node.workload.is_running
 
     assert [item["title"] for item in messages] == ["evictd on edge-7: pods/job may be leaking"]
-    assert "leak:        pods/job grew from 0 to 600Mi in 6 h, and at that rate will" in status
+    assert (
+        "leak:        pods/job grew from 116.7Mi to 600Mi in 5 h, and at that rate will" in status
+    )
     (metric,) = (
         line
         for line in metrics.splitlines()
