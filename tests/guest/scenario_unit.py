@@ -126,6 +126,8 @@ def failed_disk(request: pytest.FixtureRequest) -> Iterator[None]:
         directory.mkdir(exist_ok=True)
         options = f"mode=0700,{request.param}"
         subprocess.run(["mount", "-t", "tmpfs", "-o", options, "failed", directory], check=True)
+        # As after a disk error, the file system can be read-only while its mounts are not.
+        subprocess.run(["mount", "-o", "remount,bind,rw", directory], check=True)
     yield
     subprocess.run(["umount", "--lazy", *DISK_DIRECTORIES], check=True)
 
