@@ -93,19 +93,17 @@ def _summarize(
 
 
 def _sum_rates(causes: Sequence[Consumer]) -> float:
-    """Return the growth rate to publish. A single step shows none."""
+    """Return the growth rate to publish. A single step has a rate of zero."""
     return sum(cause.per_second for cause in causes if not is_single_step(cause.growth))
 
 
 def _find_outside_step(breach: Breach) -> Cause | None:
-    """Return a notable single step outside all workloads. It is named, but is no cause."""
+    """Return a large single step outside all workloads, which is reported but is not a cause."""
     gauge = gauge_of(breach.signal)
     if gauge not in TRACKED_SIGNALS or gauge not in breach.state.growth:
         return None
-    growth, unreleased = (
-        breach.state.growth[gauge].growth_of(OUTSIDE),
-        measure_unreleased(breach.state, gauge),
-    )
+    growth = breach.state.growth[gauge].growth_of(OUTSIDE)
+    unreleased = measure_unreleased(breach.state, gauge)
     if growth is None or growth.unsettled - unreleased < breach.reserve * NOTABLE_FRACTION:
         return None
     return build_cause(None, growth) if is_single_step(growth, unreleased) else None
@@ -137,11 +135,10 @@ def _evict_cause(breach: Breach, shortfall: Shortfall, causes: Sequence[Consumer
 
 
 def _wait_for_hold(breach: Breach, shortfall: Shortfall, cause: Consumer) -> Shortfall:
-    growth = describe_cause(breach.signal, build_cause(cause.pod, cause.growth))
+    published = build_cause(cause.pod, cause.growth)
+    growth = describe_cause(breach.signal, published)
     reason = f"{growth} and is held until a hard threshold is met"
-    return structs.replace(
-        _spare_all(shortfall, Rule.HELD, reason), cause=build_cause(cause.pod, cause.growth)
-    )
+    return structs.replace(_spare_all(shortfall, Rule.HELD, reason), cause=published)
 
 
 def _yield_to_exempt_cause(
@@ -152,8 +149,9 @@ def _yield_to_exempt_cause(
     Two may share that if none suffices alone. A protected cause is worth any delay; for another,
     each stop must buy a minute.
     """
-    shortfall = structs.replace(shortfall, cause=build_cause(cause.pod, cause.growth))
-    growth = describe_cause(breach.signal, build_cause(cause.pod, cause.growth))
+    published = build_cause(cause.pod, cause.growth)
+    shortfall = structs.replace(shortfall, cause=published)
+    growth = describe_cause(breach.signal, published)
     remaining = YIELDING_MAX - sum(stop.rule == Rule.EXEMPT for stop in breach.stops)
     if remaining <= 0:
         reason = f"{growth}, and {YIELDING_MAX} workloads have already been evicted for it"
