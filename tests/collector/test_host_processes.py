@@ -78,6 +78,17 @@ def test_small_process_that_grows_is_tracked_ahead_of_large_ones(tmp_path):
     assert len(others) == 9
 
 
+def test_large_process_stays_tracked_while_many_small_ones_fluctuate(tmp_path):
+    tracker = host_processes.ProcessTracker(tmp_path)
+    write_process(tmp_path, 50, 900)
+    for scan, size in enumerate((5, 9, 5, 9)):
+        for pid in range(10, 40):
+            write_process(tmp_path, pid, size)
+        tracked = [process.pid for process in track(tracker, tmp_path, 60 * scan)]
+        assert 50 in tracked
+        assert len(set(tracked)) == len(tracked) == 10
+
+
 def test_container_process_and_reused_pid_are_not_tracked(tmp_path):
     tracker = host_processes.ProcessTracker(tmp_path)
     write_process(tmp_path, 10, 500, cgroup=f"/system.slice/docker-{'a' * 64}.scope")

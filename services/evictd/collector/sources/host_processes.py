@@ -4,7 +4,7 @@ Command lines are never read. They may contain secrets, and reading one can bloc
 is stalled on memory.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import timedelta
 from itertools import islice
@@ -30,6 +30,8 @@ LARGEST_MAX = 5
 """The number of programs reported for memory, and again for threads."""
 HALF_LIFE_SECONDS = 3_600.0
 """How fast a process's past rises stop counting when the tracked processes are chosen."""
+TRACKED_RISING_MAX = 7
+"""The other places go to the largest processes, so that a leak that pauses keeps its history."""
 TRACKED_BYTES_MIN = 1 << 20
 KIBIBYTES_MAX = 1 << 50
 
@@ -108,7 +110,7 @@ def _combine(processes: Sequence[HostProcess]) -> HostProcess:
 class ProcessTracker:
     """Chooses the few processes whose memory is reported in every observation. Methods block.
 
-    They are those that have risen most lately and, among equals, the largest. Whether one of them
+    They are those that have risen most lately, and the largest of the others. Whether one of them
     causes pressure is for the evictor to decide.
     """
 
@@ -130,18 +132,24 @@ class ProcessTracker:
             rises, before = self._known.get(process.pid, (0, usage if earlier is None else 0))
             known[process.pid] = (rises * decay + max(0, usage - before), usage)
         self._known = known
-        sizable = (pid for pid, amounts in known.items() if max(amounts) >= TRACKED_BYTES_MIN)
-        described = (
-            self._describe(pid, now) for pid in sorted(sizable, key=known.__getitem__, reverse=True)
-        )
-        return tuple(islice(filter(None, described), TRACKED_PROCESSES_MAX))
+        sizable = [pid for pid, amounts in known.items() if max(amounts) >= TRACKED_BYTES_MIN]
+        by_rises = sorted(sizable, key=known.__getitem__, reverse=True)
+        rising = tuple(islice(self._describe_all(by_rises, now), TRACKED_RISING_MAX))
+        chosen = {process.pid for process in rising}
+        by_size = sorted((pid for pid in sizable if pid not in chosen), key=lambda p: -known[p][1])
+        largest = islice(self._describe_all(by_size, now), TRACKED_PROCESSES_MAX - len(rising))
+        return (*rising, *largest)
 
-    def _describe(self, pid: int, now: Now) -> TrackedProcess | None:
+    def _describe_all(self, pids: Iterable[int], now: Now) -> Iterator[TrackedProcess]:
+        """Describe the processes in turn, skipping those that have exited or are in a container."""
         boot_time = (now.utc - timedelta(seconds=now.boot_seconds)).replace(microsecond=0)
-        with suppress(*PROCESS_ERRORS), open_process(self._proc, pid) as handle:
-            if not is_in_container(self._proc, handle):
-                return handle.describe(self._boot_id, boot_time)
-        return None
+        for pid in pids:
+            described = None
+            with suppress(*PROCESS_ERRORS), open_process(self._proc, pid) as handle:
+                if not is_in_container(self._proc, handle):
+                    described = handle.describe(self._boot_id, boot_time)
+            if described is not None:
+                yield described
 
     def measure(self, processes: Iterable[TrackedProcess]) -> tuple[TrackedProcess, ...]:
         """Return those of the processes that still run, with their current name and usage."""
