@@ -11,8 +11,14 @@ from evictd.core.pods import is_critical
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE
 from evictd.core.time import elapsed_seconds
 from evictd.core.usage_history import HOST_PROCESSES, OUTSIDE, UsageHistory
-from evictd.evictor.attribution.causes import Consumer, Exemption, find_causes
-from evictd.evictor.attribution.growth import Measurement
+from evictd.evictor.attribution.causes import (
+    NOTABLE_FRACTION,
+    Consumer,
+    Exemption,
+    find_causes,
+    is_single_step,
+)
+from evictd.evictor.attribution.growth import Growth, Measurement
 from evictd.evictor.attribution.samples import GAUGES, gauge_of, take_sample
 from evictd.evictor.attribution.shortage import measure_shortage
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS, forget_growth, record_samples
@@ -83,7 +89,23 @@ def attribute(
     is_memory = gauge == MEMORY_AVAILABLE
     tracked = list_consumers(rules, state.growth[HOST_PROCESSES], processes) if is_memory else []
     outside = measurement.growth_of(OUTSIDE)
-    return find_causes(workloads, tracked, outside, reserve, measure_unreleased(state, gauge))
+    return find_causes(workloads, tracked, outside, reserve, _measure_unreleased(state, gauge))
+
+
+def find_outside_step(state: EvictorState, gauge: str, reserve: float) -> Growth | None:
+    """Return a large single step outside all workloads, which is reported but is not a cause."""
+    if gauge not in TRACKED_SIGNALS or gauge not in state.growth:
+        return None
+    growth, unreleased = state.growth[gauge].growth_of(OUTSIDE), _measure_unreleased(state, gauge)
+    if growth is None or growth.unsettled - unreleased < reserve * NOTABLE_FRACTION:
+        return None
+    return growth if is_single_step(growth, unreleased) else None
+
+
+def find_measurement(state: EvictorState, gauge: str, pod: Pod) -> Measurement | None:
+    """Return the measurement that has this instance of a workload or host process, if any."""
+    measurement = state.growth.get(HOST_PROCESSES if is_host_process(pod) else gauge)
+    return measurement if measurement and measurement.has(qualified_name(pod), pod.uid) else None
 
 
 def list_consumers(rules: Rules, measurement: Measurement, pods: Iterable[Pod]) -> list[Consumer]:
@@ -103,7 +125,7 @@ def _find_exemption(rules: Rules, pod: Pod) -> Exemption:
     return Exemption.NONE if is_candidate else Exemption.UNLISTED
 
 
-def measure_unreleased(state: EvictorState, gauge: str) -> int:
+def _measure_unreleased(state: EvictorState, gauge: str) -> int:
     """Return what the victims of the present shortage have not freed."""
     now, seconds = state.usage[gauge].moment, state.growth[gauge].shortage_seconds or 0
     return sum(

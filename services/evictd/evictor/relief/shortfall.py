@@ -15,7 +15,6 @@ from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
 from evictd.core.pods import priority
 from evictd.core.signals.names import STALL_SIGNALS
-from evictd.core.usage_history import HOST_PROCESSES, OUTSIDE
 from evictd.evictor.attribution.causes import (
     NOTABLE_FRACTION,
     Consumer,
@@ -25,8 +24,7 @@ from evictd.evictor.attribution.causes import (
 )
 from evictd.evictor.attribution.growth import HORIZON_SECONDS, Timeline
 from evictd.evictor.attribution.samples import expected_relief, gauge_of
-from evictd.evictor.attribution.tracking import TRACKED_SIGNALS
-from evictd.evictor.attribution.usage import measure_unreleased
+from evictd.evictor.attribution.usage import find_measurement, find_outside_step
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.relief import consumers
 from evictd.evictor.relief.breach import LARGE_FRACTION, Breach
@@ -51,7 +49,8 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
     eligible = {uid for uid, verdict in verdicts.items() if verdict in ELIGIBLE_VERDICTS}
     causes = breach.causes
     exempt = [cause for cause in causes if cause.uid not in eligible]
-    step = _find_outside_step(breach)
+    outside = find_outside_step(breach.state, gauge_of(breach.signal), breach.reserve)
+    step = build_cause(None, outside) if outside else None
     shortfall = _summarize(breach, eligible, exempt, step)
     if (stop := _find_settling_stop(breach)) is not None:
         reason = f"usage has stopped growing since {qualified_name(stop.pod)} was evicted"
@@ -97,22 +96,9 @@ def _sum_rates(causes: Sequence[Consumer]) -> float:
     return sum(cause.per_second for cause in causes if not is_single_step(cause.growth))
 
 
-def _find_outside_step(breach: Breach) -> Cause | None:
-    """Return a large single step outside all workloads, which is reported but is not a cause."""
-    gauge = gauge_of(breach.signal)
-    if gauge not in TRACKED_SIGNALS or gauge not in breach.state.growth:
-        return None
-    growth = breach.state.growth[gauge].growth_of(OUTSIDE)
-    unreleased = measure_unreleased(breach.state, gauge)
-    if growth is None or growth.unsettled - unreleased < breach.reserve * NOTABLE_FRACTION:
-        return None
-    return build_cause(None, growth) if is_single_step(growth, unreleased) else None
-
-
 def _find_timeline(breach: Breach, pod: Pod) -> Timeline | None:
-    key = HOST_PROCESSES if is_host_process(pod) else gauge_of(breach.signal)
-    measurement, name = breach.state.growth.get(key), qualified_name(pod)
-    return measurement.timeline_of(name) if measurement and measurement.has(name, pod.uid) else None
+    measurement = find_measurement(breach.state, gauge_of(breach.signal), pod)
+    return measurement.timeline_of(qualified_name(pod)) if measurement else None
 
 
 def _evict_cause(breach: Breach, shortfall: Shortfall, causes: Sequence[Consumer]) -> Shortfall:
