@@ -2310,8 +2310,8 @@ components:
       - observed
     SuspectedLeak:
       title: SuspectedLeak
-      description: 'A workload that has kept growing, from `before` to `usage` in
-        `seconds`.
+      description: 'A workload or host process that has kept growing, from `before`
+        to `usage` in `seconds`.
 
 
         At that rate, `signal` meets its hard threshold at `expectedTime`. If `limit`

@@ -1,10 +1,11 @@
 """Present a modeled host to evictd with the real collector's statistics and sampling times."""
 
 from datetime import timedelta
+from uuid import NAMESPACE_OID, uuid5
 
 from msgspec import structs
 
-from benchmarks.incidents.generator import SYSTEM
+from benchmarks.incidents.generator import SYSTEM, Resource
 from benchmarks.incidents.host import Host, Usage
 from benchmarks.incidents.patterns import MIB
 from evictd.collector import disk_usage, schedule
@@ -22,10 +23,12 @@ from evictd_schemas import (
     PodStatistics,
     ProcessStatistics,
     SignalReading,
+    TrackedProcess,
     VolumeStatistics,
 )
 
 NODE = "simulated"
+SYSTEM_PID = 100
 INTERVALS = schedule.SamplingIntervals()
 VOLUME_KINDS = {"volume": "persistentVolumeClaim", "bind": "hostPath"}
 
@@ -159,6 +162,18 @@ class Collector:
                 **(self._read_stalls() if incident.has_psi else {}),
             },
             pods=self._pods.pods(),
+            tracked_processes=(self._read_system(),),
+        )
+
+    def _read_system(self) -> TrackedProcess:
+        """Present the usage outside all workloads as one process."""
+        usage = self._host.usages[SYSTEM]
+        return TrackedProcess(
+            name=SYSTEM,
+            pid=SYSTEM_PID,
+            uid=str(uuid5(NAMESPACE_OID, f"{SYSTEM}-{usage.started_at}")),
+            start_time=START + timedelta(seconds=usage.started_at),
+            memory_bytes=int(usage.amount(Resource.MEMORY)),
         )
 
     def _read_memory(self) -> SignalReading:

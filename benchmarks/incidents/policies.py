@@ -6,7 +6,7 @@ from functools import cache
 from math import inf
 
 from benchmarks.incidents.collector import INTERVALS, NODE, Collector, HostPods
-from benchmarks.incidents.generator import Resource
+from benchmarks.incidents.generator import SYSTEM, Resource
 from benchmarks.incidents.host import STEP_SECONDS, Host
 from benchmarks.incidents.patterns import MIB
 from benchmarks.incidents.pipeline import RestartablePipeline
@@ -15,6 +15,7 @@ from evictd.collector.schedule import DROP_FRACTION, delay_after_pressure
 from evictd.config import load_text, rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
+from evictd.core.host_processes import PROCESS_NAMESPACE
 from evictd.core.time import Now
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.simulation.clock import VirtualTime
@@ -220,7 +221,9 @@ class ProfileRunner:
                 self._executor.order(order, lambda _signal: 0, self._sample)
             case Emit(event=event):
                 if event.data["reason"] == "LeakSuspected":
-                    self._outcome.warnings.append((self._host.seconds, event.data["pod"]["name"]))
+                    pod = event.data["pod"]
+                    name = SYSTEM if pod["namespace"] == PROCESS_NAMESPACE else pod["name"]
+                    self._outcome.warnings.append((self._host.seconds, name))
                 self._log(f"{event.data['reason']}: {event.data['message']}")
             case WakeAt(boot_seconds=due) if due > now.boot_seconds:
                 self._wakes[role] = self._time.seconds_of(due)

@@ -108,8 +108,8 @@ class GroundTruth:
         healthy_until = {
             consumer.name: consumer.growth.start if consumer.growth else host.seconds
             for consumer in self._incident.consumers
-            if consumer.name != SYSTEM
         }
+        workloads = healthy_until.keys() - {SYSTEM}
         return Score(
             incident=self._incident,
             healthy=healthy,
@@ -123,7 +123,7 @@ class GroundTruth:
             first_victim=None if healthy else _classify_first_victim(host),
             warned=_was_warned(host, outcome),
             false_warnings=[name for at, name in outcome.warnings if at <= healthy_until[name]],
-            healthy_days=sum(healthy_until.values()) / DAY,
+            healthy_days=sum(healthy_until[name] for name in workloads) / DAY,
         )
 
     def _is_needed(self, name: str, victims: list[str]) -> bool:

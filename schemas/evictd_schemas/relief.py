@@ -19,7 +19,7 @@ class Cause(Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class SuspectedLeak(Struct, frozen=True, kw_only=True, rename="camel"):
-    """A workload that has kept growing, from `before` to `usage` in `seconds`.
+    """A workload or host process that has kept growing, from `before` to `usage` in `seconds`.
 
     At that rate, `signal` meets its hard threshold at `expected_time`. If `limit` is set, the
     workload reaches that limit of its own first, and the time refers to it.

@@ -102,3 +102,22 @@ def test_lesser_growth_is_not_blamed_for_the_headroom_that_a_leak_took(leaker):
     host = DefaultHost(HARD + 3600, curves, outside=outside)
     assert host.run(0.98 * DAY) == []
     assert [data["pod"]["name"] for _, data in warnings_of(host)] == ["app"] * (leaker == "app")
+
+
+@pytest.mark.parametrize("name", ["script", "dockerd"])
+@pytest.mark.parametrize("steps", [1000, 6])
+def test_leaking_host_process_is_reported_until_it_ends(name, steps):
+    curve, period = leak(100, 4000, 0, DAY), DAY / steps
+    processes = {
+        name: lambda s: curve(s // period * period) if s < 0.9 * DAY else None,
+        "java": flat(5000),
+    }
+    host = DefaultHost(HARD + 3900, {"db": leak(2000, 200, 0, DAY)}, processes=processes)
+    assert host.run(0.7 * DAY, step=10 * MINUTE) == []
+    host.restart_evictor()
+    assert host.run(0.88 * DAY, step=10 * MINUTE) == []
+    assert [item.pod.name for item in host.harness.state.decision.leaks] == [f"{name}-100"]
+    host.run(DAY, step=10 * MINUTE)
+    assert host.harness.state.decision.leaks == ()
+    ((_, data),) = warnings_of(host)
+    assert data["message"].startswith(f"host/{name}-100 grew from ")

@@ -154,7 +154,6 @@ def test_host_profile_stops_the_right_workload_and_restores_it(seed: int) -> Non
     host = Host(generate(seed))
     outcome = run_policy("host", host)
     score = GroundTruth(host.incident).score(host, outcome)
-    # Host processes are never named in a warning. In seed 5, no lower priority can yield.
+    # In seed 5, no lower priority can yield.
     expected = ["not relieved"] if seed == 5 else []
-    assert replace(score, warned=None).misses == expected
-    assert score.warned is not False or host.incident.leaker.name == "system"
+    assert score.misses == expected

@@ -217,7 +217,7 @@ def eviction_loop(
 
 
 def leak_suspected(rules: Rules, leak: SuspectedLeak, now: Now) -> Emit:
-    """Build the `LeakSuspected` event for a workload that keeps growing."""
+    """Build the `LeakSuspected` event for a workload or host process that keeps growing."""
     return _build_event(
         rules,
         now,

@@ -1,25 +1,26 @@
-"""Warn of a workload whose unsettled growth would, if it repeats, exhaust the host or its limit.
+"""Warn of a workload or host process whose growth is on course to exhaust the host or its limit.
 
 A warning never stops anything. It lasts until the instance ends, or its growth settles or is freed.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import cache
 
 from msgspec import Struct, structs
 
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
+from evictd.core.host_processes import process_pods, process_uids
 from evictd.core.pods import MEMORY, is_active, pod_reference
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, add_seconds
 from evictd.core.usage_history import DAY_SECONDS
 from evictd.evictor import events
 from evictd.evictor.attribution.causes import NOTABLE_FRACTION, reserve_of
-from evictd.evictor.attribution.growth import SETTLED_FRACTION, Growth
+from evictd.evictor.attribution.growth import SETTLED_FRACTION, Growth, Measurement
 from evictd.evictor.attribution.samples import SIMILAR_FRACTION
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS
-from evictd.evictor.attribution.usage import attribute
+from evictd.evictor.attribution.usage import attribute, find_measurement
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.relief.verification import ReliefState
 from evictd.evictor.state import EvictorState, Step
@@ -35,10 +36,11 @@ LEAKS_MAX = 100
 
 
 class _Headroom(Struct, frozen=True):
-    """How much more a workload can use before a hard threshold or, if set, its own `limit`."""
+    """How much more a consumer can use before a hard threshold or, if set, its own `limit`."""
 
     pod: Pod
     signal: str
+    measurement: Measurement
     amount: int
     reserve: int
     limit: int | None = None
@@ -58,18 +60,19 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
         return state, ()  # The headroom is about to return.
     known = {(leak.pod.uid, leak.signal): leak for leak in state.leaks}
     leaks = dict(known)
+    processes = process_pods(update.observation)
 
     @cache
     def find_cause_uids(signal: str, reserve: int) -> set[str]:
         pods = update.observation.pods or ()
-        found = attribute(rules, state, signal, pods=pods, processes=(), reserve=reserve)
+        found = attribute(rules, state, signal, pods=pods, processes=processes, reserve=reserve)
         return {cause.uid for cause in found}
 
-    for headroom in _list_headroom(state, update):
+    for headroom in _list_headroom(state, update, processes):
         key, signal = (headroom.pod.uid, headroom.signal), headroom.signal
-        if key not in known and (state.usage[signal].usage[key[0]] or 0) < headroom.amount / 2:
+        if key not in known and (state.usage[signal].usage_by(key[0]) or 0) < headroom.amount / 2:
             continue
-        growth = state.growth[signal].growth_of(qualified_name(headroom.pod))
+        growth = headroom.measurement.growth_of(qualified_name(headroom.pod))
         if growth is not None and _is_suspect(growth, headroom.amount):
             # The host's headroom may be going to another consumer, which is then the one to name.
             if (
@@ -96,26 +99,29 @@ def _drop_exited(state: EvictorState, update: PressureUpdate) -> EvictorState:
     if not state.leaks or not update.observation.pods_complete:
         return state
     running = {pod.uid for pod in update.observation.pods or () if is_active(pod)}
+    running |= process_uids(update.observation)
     leaks = tuple(leak for leak in state.leaks if leak.pod.uid in running)
     return structs.replace(state, leaks=leaks)
 
 
-def _list_headroom(state: EvictorState, update: PressureUpdate) -> Iterator[_Headroom]:
-    """Yield the memory and PID headroom of each measured workload."""
+def _list_headroom(
+    state: EvictorState, update: PressureUpdate, processes: Sequence[Pod]
+) -> Iterator[_Headroom]:
+    """Yield the memory and PID headroom of each measured workload and host process."""
     hard = list(filter(is_hard_threshold, update.pressure.thresholds))
     for signal in filter(state.growth.__contains__, TRACKED_SIGNALS):
         sample = state.usage[signal]
         reserved = max((item.quantity or 0 for item in hard if item.signal == signal), default=0)
         free, reserve = sample.free - reserved, reserve_of(reserved, sample.capacity)
-        for pod in update.observation.pods or ():
-            usage = sample.usage.get(pod.uid)
-            if usage is None or not state.growth[signal].has(qualified_name(pod), pod.uid):
+        for pod in (*(update.observation.pods or ()), *processes):
+            usage, measurement = sample.usage_by(pod.uid), find_measurement(state, signal, pod)
+            if usage is None or measurement is None:
                 continue
             limit = int(pod.limits.get(MEMORY, 0)) if signal == MEMORY_AVAILABLE else 0
             if limit and limit - usage < free:
-                yield _Headroom(pod, signal, limit - usage, reserve, limit)
+                yield _Headroom(pod, signal, measurement, limit - usage, reserve, limit)
             else:
-                yield _Headroom(pod, signal, free, reserve)
+                yield _Headroom(pod, signal, measurement, free, reserve)
 
 
 def _is_suspect(growth: Growth, headroom: int) -> bool:
