@@ -99,6 +99,29 @@ def test_container_process_and_reused_pid_are_not_tracked(tmp_path):
     assert tracker.measure(tracked) == ()
 
 
+@pytest.mark.parametrize(
+    "guest",
+    [
+        "/lxc.payload.db",
+        "/../../lxc.payload.db",
+        "/lxc.monitor.db",
+        "/lxc.payload/db",
+        "/lxc/101",
+        "/qemu.slice/100.scope",
+        "/machine.slice/machine-qemu\\x2d1\\x2dweb.scope",
+        "/machine.slice/systemd-nspawn@web.service",
+        "/machine/qemu-1-web.libvirt-qemu",
+    ],
+)
+@pytest.mark.parametrize("is_the_host", [False, True])
+def test_process_of_a_guest_is_tracked_only_from_within_it(tmp_path, guest, is_the_host):
+    write_process(tmp_path, 1, 0, cgroup=f"{guest if is_the_host else ''}/init.scope")
+    write_process(tmp_path, 10, 500, cgroup=f"{guest}/system.slice/postgresql.service")
+    write_process(tmp_path, 11, 400, cgroup="/system.slice/lxc-backup.service")
+    tracked = track(host_processes.ProcessTracker(tmp_path), tmp_path, 10)
+    assert [process.pid for process in tracked] == [10] * is_the_host + [11]
+
+
 class Scans:
     """Takes samples with a scanner on a manual clock, and counts the scans."""
 

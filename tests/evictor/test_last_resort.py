@@ -157,6 +157,8 @@ def test_new_cause_replaces_the_earlier_one():
         ({"name": "sshd-session"}, "login"),
         ({"name": "beam.smp", "unit": "rabbitmq-server.service"}, "broker"),
         ({"unit": "evictd.service"}, "evictd"),
+        ({"name": "qemu-system-x86", "unit": "incus.service"}, "guests"),
+        ({"name": "virtqemud"}, "guests"),
         ({"unit": "backup.service"}, "lastResortExclude"),
         ({"name": "a-very-long-pro"}, "lastResortExclude"),
     ],

@@ -135,7 +135,7 @@ def test_process_in_a_container_is_not_a_host_process(host, start):
     cgroup = host.child(f"docker-{'a' * 64}.scope")
     pod = pod_of(start("postgres", cgroup))
     assert not steer(pod)
-    assert stop(pod).why == "it is in a container"
+    assert stop(pod).why == "it is in a container or a virtual machine"
 
 
 @pytest.mark.parametrize(

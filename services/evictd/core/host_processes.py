@@ -22,6 +22,10 @@ _ESSENTIAL_NAMES = {
         *("docker", "dockerd", "docker-proxy", "containerd*", "rootlesskit", "runc*"),
         *("podman", "conmon", "crun", "crio", "kubelet", "k3s*"),
     ),
+    "it runs or manages guests": (
+        *("qemu-system-*", "qemu-kvm", "kvm", "libvirtd", "virtqemud", "virtlxcd", "virtiofsd"),
+        *("incusd", "lxd", "lxc-*", "pvedaemon*", "pmxcfs"),
+    ),
 }
 _ESSENTIAL_SERVICES = {"it may be evictd's MQTT broker": BROKERS, "it is evictd": ("evictd*",)}
 """These are also recognized by their unit, because some run under an interpreter's name.

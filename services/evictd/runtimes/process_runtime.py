@@ -45,7 +45,8 @@ def open_target(
             raise ProcessLookupError(f"another process has PID {handle.pid}")
         pod = structs.replace(process_pod(process, excluded), name=target.name, stats=None)
         if is_in_container(proc, handle):
-            pod = structs.replace(pod, protected=True, protected_reason="it is in a container")
+            reason = "it is in a container or a virtual machine"
+            pod = structs.replace(pod, protected=True, protected_reason=reason)
         yield handle, pod
 
 

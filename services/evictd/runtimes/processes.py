@@ -15,6 +15,16 @@ from evictd_schemas import TrackedProcess
 OWN_PROC = Path("/proc")
 """The procfs of evictd's own PID namespace, through which it acts on processes."""
 CONTAINER_ID = re.compile(r"[0-9a-f]{64}")
+GUEST_CGROUP = re.compile(
+    r"""(?<=/)(?:
+        (?:lxc|incus)(?:\.(?:payload|monitor)[./]|/)[^/\n]+  # LXC, LXD, Incus and Proxmox
+        | qemu\.slice/[^/\n]+  # Proxmox's virtual machines
+        | machine-[^/\n]+\.scope | systemd-nspawn@[^/\n]+  # systemd-machined, also for libvirt
+        | [^/\n]+\.libvirt-(?:qemu|lxc)  # libvirt without systemd
+    )""",
+    re.VERBOSE,
+)
+"""The part of a cgroup path that names a system container or a virtual machine."""
 READ_BYTES = 16 * 1024
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 STATE_FIELD, THREADS_FIELD, START_FIELD = 0, 17, 19
@@ -104,12 +114,17 @@ def list_processes(proc: Path) -> list[int]:
 
 
 def is_in_container(proc: Path, process: ProcessHandle) -> bool:
-    """Return whether a process belongs to a container, other than one that holds the whole host.
+    """Return whether a process belongs to a container or guest, other than one that holds PID 1.
 
     This does not depend on the engine, whose list of containers may be late or unavailable.
     """
-    containers = set(CONTAINER_ID.findall(process.read("cgroup")))
+    containers = _list_containers(process)
     if containers:
         with suppress(OSError), open_process(proc, 1) as init:
-            containers.difference_update(CONTAINER_ID.findall(init.read("cgroup")))
+            containers -= _list_containers(init)
     return bool(containers)
+
+
+def _list_containers(process: ProcessHandle) -> set[str]:
+    cgroups = process.read("cgroup")
+    return {*CONTAINER_ID.findall(cgroups), *GUEST_CGROUP.findall(cgroups)}
