@@ -100,7 +100,7 @@ async def test_nothing_is_held_without_a_path() -> None:
     assert await HoldFile(None, in_thread, SystemClock()).hold_reason("a/b", hard=False) is None
 
 
-async def test_slow_read_postpones_only_soft_stops(
+async def test_slow_first_read_postpones_only_soft_stops(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def hung(function: Callable[[], T]) -> T:
@@ -111,6 +111,46 @@ async def test_slow_read_postpones_only_soft_stops(
     file = HoldFile(tmp_path, hung, SystemClock())
     assert "can be read: timed out" in (await file.hold_reason("a/b", hard=False) or "")
     assert await file.hold_reason("a/b", hard=True) is None
+
+
+@pytest.mark.parametrize("is_held", [False, True])
+async def test_slow_read_leaves_the_last_one_in_effect(tmp_path, monkeypatch, is_held):
+    path, responds = tmp_path / "hold", asyncio.Event()
+
+    async def run_blocking(function):
+        await responds.wait()
+        return await in_thread(function)
+
+    if is_held:
+        await in_thread(path.touch)
+    file = HoldFile(path, run_blocking, SystemClock())
+    responds.set()
+    reason = await file.hold_reason("a/b", hard=False)
+    assert (reason is not None) is is_held
+    responds.clear()
+    monkeypatch.setattr(hold_file, "READ_SECONDS", 0.01)
+    assert [await file.hold_reason("a/b", hard=False) for _ in range(2)] == [reason, reason]
+
+
+async def test_late_read_does_not_replace_a_newer_one(tmp_path):
+    path, has_read, may_return = tmp_path / "hold", asyncio.Event(), asyncio.Event()
+
+    async def run_blocking(function):
+        result = await in_thread(function)
+        if not has_read.is_set():
+            has_read.set()
+            await may_return.wait()
+        return result
+
+    file = HoldFile(path, run_blocking, SystemClock())
+    watching = asyncio.create_task(file.watch())
+    await has_read.wait()
+    await in_thread(path.touch)
+    assert await file.hold_reason("a/b", hard=False) is not None
+    may_return.set()
+    await asyncio.sleep(0)
+    watching.cancel()
+    assert file.find_known_hold("a/b", hard=False) is not None
 
 
 async def test_failed_stat_postpones_soft_stops_until_repaired(tmp_path: Path) -> None:

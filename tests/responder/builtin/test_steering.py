@@ -1,6 +1,7 @@
-"""Raised OOM scores are recorded even if the host is too slow to do so before the raise."""
+"""Steering on a host whose disk is slow."""
 
 import asyncio
+import errno
 import json
 from types import SimpleNamespace
 from unittest.mock import Mock
@@ -8,14 +9,15 @@ from unittest.mock import Mock
 import pytest
 
 from evictd.core.compiled_config import LastResort, Mode, Rules
+from evictd.core.host_processes import process_pod
 from evictd.core.pods import pod_reference
-from evictd.infra.clock import LoopClock
+from evictd.infra.clock import LoopClock, SystemClock
 from evictd.infra.concurrency import inline
 from evictd.infra.state_file import StateFile
 from evictd.responder.builtin import steering
 from evictd.responder.builtin.hold_file import HoldFile
 from evictd.runtimes.oom_scores import RaisedScore
-from evictd_schemas import Cause, Pod
+from evictd_schemas import Cause, Pod, TrackedProcess
 
 POD = Pod(namespace="shop", name="web", uid="1")
 RAISED = RaisedScore(target=pod_reference(POD), score=989, original=0)
@@ -25,6 +27,80 @@ THREAD_DELAY_SECONDS = 1
 @pytest.fixture
 def forbid_blocking_calls():
     """Allow them, because virtual time does not wait for threads."""
+
+
+def build_steering(file, hold_file, run_blocking=inline, *, process=None, publisher=None):
+    """Return a service that has been told to steer toward `process`, or else toward `POD`."""
+    rules = Rules(node="edge", mode=Mode.ACT, last_resort=LastResort.STEER)
+    context = SimpleNamespace(
+        node="edge", clock=LoopClock(), run_blocking=run_blocking, rules=lambda _: rules
+    )
+    service = steering.Steering(context, publisher or Mock(), hold_file, file)
+    service.observation = SimpleNamespace(pods=(POD,), tracked_processes=process and (process,))
+    target = pod_reference(process_pod(process) if process else POD)
+    service.follow(SimpleNamespace(steered=(Cause(pod=target, before=1, usage=2, seconds=3),)))
+    return service
+
+
+@pytest.fixture
+def raised(monkeypatch):
+    """The scores that are raised now."""
+    scores = set()
+
+    def raise_scores(*_):
+        is_new = RAISED not in scores
+        scores.add(RAISED)
+        return int(is_new)
+
+    monkeypatch.setattr(steering, "plan_scores", lambda *_: [] if scores else [RAISED])
+    monkeypatch.setattr(steering, "raise_scores", raise_scores)
+    monkeypatch.setattr(steering, "restore_scores", lambda *_: scores.clear())
+    return scores
+
+
+@pytest.mark.looptime
+@pytest.mark.parametrize("fault", ["hangs", "fails"])
+async def test_score_stays_raised_until_a_hold_is_read(tmp_path, raised, fault):
+    path, is_healthy = tmp_path / "hold", asyncio.Event()
+
+    async def read(function):
+        if fault == "fails" and not is_healthy.is_set():
+            raise OSError(errno.ENOMEM, "Cannot allocate memory")
+        await is_healthy.wait()
+        return await inline(function)
+
+    hold_file = HoldFile(path, read, SystemClock())
+    service = build_steering(tmp_path / steering.FILE_NAME, hold_file)
+    is_healthy.set()
+    tasks = [asyncio.create_task(item) for item in (hold_file.watch(), service.run())]
+    await asyncio.sleep(1)
+    is_healthy.clear()
+    for _ in range(60):
+        assert raised
+        await asyncio.sleep(1)
+
+    path.touch()
+    is_healthy.set()
+    await asyncio.sleep(2 * steering.RECHECK_SECONDS)
+    assert not raised
+    for task in tasks:
+        task.cancel()
+    await asyncio.wait(tasks)
+
+
+@pytest.mark.looptime
+@pytest.mark.usefixtures("raised")
+async def test_event_names_the_service_that_systemd_would_stop(tmp_path):
+    process, publisher = TrackedProcess(name="node", pid=70, uid="2", unit="pm2.service"), Mock()
+    hold_file = HoldFile(None, inline, LoopClock())
+    service = build_steering(tmp_path / "scores", hold_file, process=process, publisher=publisher)
+    task = asyncio.create_task(service.run())
+    await asyncio.sleep(1)
+    task.cancel()
+    await asyncio.wait([task])
+    data = publisher.emit.call_args_list[0].args[1].data
+    assert data["unit"] == "pm2.service"
+    assert data["message"].endswith("stop pm2.service, unless it has OOMPolicy=continue")
 
 
 @pytest.mark.looptime
@@ -39,14 +115,7 @@ async def test_slow_write_finishes_after_the_raise(tmp_path, monkeypatch):
     monkeypatch.setattr(steering, "plan_scores", lambda *_: was_planned.append(True) or [RAISED])
     monkeypatch.setattr(steering, "raise_scores", lambda *_: was_recorded.append(file.exists()))
     monkeypatch.setattr(steering, "restore_scores", lambda *_: 0)
-    clock, rules = LoopClock(), Rules(node="edge", mode=Mode.ACT, last_resort=LastResort.STEER)
-    context = SimpleNamespace(
-        node="edge", clock=clock, run_blocking=run_blocking, rules=lambda _: rules
-    )
-    service = steering.Steering(context, Mock(), HoldFile(None, inline, clock), file)
-    service.observation = SimpleNamespace(pods=(POD,), tracked_processes=None)
-    cause = Cause(pod=pod_reference(POD), before=1, usage=2, seconds=3)
-    service.follow(SimpleNamespace(steered=(cause,)))
+    service = build_steering(file, HoldFile(None, inline, LoopClock()), run_blocking)
 
     task = asyncio.create_task(service.run())
     await asyncio.sleep(2 * THREAD_DELAY_SECONDS)

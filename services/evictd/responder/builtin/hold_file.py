@@ -1,8 +1,8 @@
 """Read the hold file, which lets an operator pause evictions even when the broker is down."""
 
 import asyncio
+import itertools
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 
 import anyio
@@ -21,13 +21,14 @@ from evictd_schemas import OperatorCommand
 HOLD_FILE_NAME = "hold"
 """Name of the hold file within the state directory."""
 READ_SECONDS = 0.5
-"""The longest that a slow disk may delay a hard eviction."""
+"""The longest that a slow disk may delay an eviction."""
 READ_WAITS = 10
 """`READ_SECONDS` is split into waits, so that a busy event loop is not taken for a slow disk."""
+TIMED_OUT = f"timed out after {READ_SECONDS:g} s"
 FILE_BYTES_MAX = 65_536
 """Maximum amount read from the hold file. A hundred holds take about 10 kB."""
 WATCH_SECONDS = 2.0
-"""How often the file is read for the worker status."""
+"""How often the file is read for steering and the worker status."""
 REPORTED_HOLDS_MAX = 500
 WHOLE_NODE = ""
 """A name that no workload has, so only a node-wide hold matches it."""
@@ -45,67 +46,75 @@ class HoldFile:
         self._path = path
         self._run_blocking = run_blocking
         self._clock = clock
-        self._holds: Sequence[OperatorCommand] = ()
+        self._holds: Sequence[OperatorCommand] | None = None
+        """The content at the last successful read; None before the first."""
+        self._problem: str | None = None
+        """Why the last read that has ended failed, if it did."""
+        self._read_numbers = itertools.count(1)
+        self._applied_number = 0
         self._reading: asyncio.Task[str | None] | None = None
         self._refresh = SharedRead(self._reload_in_time)
-        self._watched: Sequence[OperatorCommand] | None = None
 
     async def watch(self) -> None:
-        """Keep `list_holds` current until cancelled. A stop never waits for these reads."""
+        """Keep the known holds current until cancelled. A stop never waits for these reads."""
         while self._path is not None:
-            with suppress(OSError, HostError):  # A stop reports why it cannot read the file.
-                self._watched = await self._run_blocking(self._read)
+            await self._reload()  # A stop reports why it cannot read the file.
             await anyio.sleep(WATCH_SECONDS)
 
     def list_holds(self) -> tuple[OperatorCommand, ...] | None:
-        """Return the unexpired holds that `watch` last read, or None before its first read."""
-        if self._watched is None:
+        """Return the unexpired holds of the last successful read, or None before the first."""
+        if self._holds is None:
             return None
         now = self._clock.now().utc
         return tuple(
             structs.replace(hold, until=hold.until and in_utc(hold.until))
-            for hold in self._watched
+            for hold in self._holds
             if is_hold_active(hold, now)
         )[:REPORTED_HOLDS_MAX]
 
-    async def hold_reason(self, name: str, *, hard: bool) -> str | None:
-        """Return why evictions of the workload `namespace/name` are paused, or else None.
+    def find_known_hold(self, name: str, *, hard: bool) -> OperatorCommand | None:
+        """Return the hold on the workload `namespace/name` as of the last successful read."""
+        return find_hold(self._holds or (), name, hard=hard, utc=self._clock.now().utc)
 
-        An unreadable hold file may contain an operator's pause, so soft evictions wait. Hard
-        evictions proceed unless the last successful read paused them too: a failing disk must not
-        disable them.
+    async def hold_reason(self, name: str, *, hard: bool) -> str | None:
+        """Reread the file, and return why evictions of a workload are paused, or else None.
+
+        If the read is merely slow, as on a thrashing host, the last successful one applies. A file
+        that is unreadable, or has never been read, may contain a hold, so soft evictions wait. Hard
+        evictions always follow the last successful read: a failing disk must not disable them.
         """
         if self._path is None:
             return None
         problem = await self._refresh()
         if problem is not None and not hard:
             return f"postponed until the hold file {self._path} can be read: {problem}"
-        hold = find_hold(self._holds, name, hard=hard, utc=self._clock.now().utc)
+        hold = self.find_known_hold(name, hard=hard)
         return None if hold is None else f"held {format_hold_expiry(hold)} by the file {self._path}"
 
     async def _reload_in_time(self) -> str | None:
-        """Reload the holds and return any error. A hung read is not repeated or awaited again."""
-        problem: str | None = f"timed out after {READ_SECONDS:g} s"
-        if self._reading is not None and not self._reading.done():
-            return problem
-        self._reading = asyncio.create_task(self._reload())
-        for _ in range(READ_WAITS):
-            await asyncio.wait([self._reading], timeout=READ_SECONDS / READ_WAITS)
-            if self._reading.done():
-                problem = self._reading.result()
-                break
-        if problem is not None:
-            log.warning("failed to read hold file", path=str(self._path), problem=problem)
-        return problem
+        """Reload the holds and return any problem. A hung read is not repeated or awaited again."""
+        if self._reading is None or self._reading.done():
+            self._reading = asyncio.create_task(self._reload())
+            for _ in range(READ_WAITS):
+                if not self._reading.done():
+                    await asyncio.wait([self._reading], timeout=READ_SECONDS / READ_WAITS)
+            if problem := self._reading.result() if self._reading.done() else TIMED_OUT:
+                log.warning("failed to read hold file", path=str(self._path), problem=problem)
+        return self._problem or (TIMED_OUT if self._holds is None else None)
 
     async def _reload(self) -> str | None:
+        """Read the file and return any error. A read that a later one has overtaken is dropped."""
+        number, holds, problem = next(self._read_numbers), None, None
         try:
-            self._holds = await self._run_blocking(self._read)
+            holds = await self._run_blocking(self._read)
         except OSError as error:
-            return error.strerror or str(error)
+            problem = error.strerror or str(error)
         except HostError as error:
-            return str(error)
-        return None
+            problem = str(error)
+        if number > self._applied_number:
+            self._applied_number, self._problem = number, problem
+            self._holds = self._holds if holds is None else holds
+        return problem
 
     def _read(self) -> Sequence[OperatorCommand]:
         """Parse the holds in the hold file; a missing file contains none.

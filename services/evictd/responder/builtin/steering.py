@@ -99,15 +99,18 @@ class Steering:
         try:
             while True:
                 self._changed = anyio.Event()
-                await self._reconcile(await self._select_targets())
+                await self._reconcile(self._select_targets())
                 with anyio.move_on_after(RECHECK_SECONDS if self._causes or self._raised else None):
                     await self._changed.wait()
         finally:
             with anyio.move_on_after(SHUTDOWN_SECONDS, shield=True):
                 await self._reconcile(())
 
-    async def _select_targets(self) -> list[tuple[Pod, Cause]]:
-        """Return the causes that the node's own settings, protections and hold file allow."""
+    def _select_targets(self) -> list[tuple[Pod, Cause]]:
+        """Return the causes that the node's own settings, protections and known holds allow.
+
+        This never waits for the disk, which is slowest when steering matters most.
+        """
         rules, observation = self._rules, self.observation
         age_seconds = self._context.clock.now().boot_seconds - self._decided_seconds
         is_allowed = rules.mode is Mode.ACT and rules.last_resort is not LastResort.NONE
@@ -118,7 +121,7 @@ class Steering:
             (pod, cause)
             for target, cause in tuple(self._causes.items())
             if (pod := pods.get(target.uid)) is not None and not (pod.protected or is_critical(pod))
-            if not await self._hold_file.hold_reason(qualified_name(pod), hard=is_host_process(pod))
+            if not self._hold_file.find_known_hold(qualified_name(pod), hard=is_host_process(pod))
         ]
 
     @property
@@ -158,7 +161,15 @@ class Steering:
                 f"first if memory runs out: {describe_cause(MEMORY_AVAILABLE, cause)}"
             )
             details = {"processes": count, "cause": msgspec.to_builtins(cause)}
+            if unit := self._find_unit(pod):
+                message += f"; systemd would then stop {unit}, unless it has OOMPolicy=continue"
+                details["unit"] = unit
             self._emit("OOMScoreRaised", pod, message, details)
+
+    def _find_unit(self, pod: Pod) -> str | None:
+        """Return the systemd service of a host process, if it has one."""
+        tracked = self.observation.tracked_processes if self.observation else None
+        return next((item.unit for item in tracked or () if item.uid == pod.uid), None)
 
     async def _restore(self, target: PodReference) -> None:
         raised = [item for item in self._raised if item.target == target]
