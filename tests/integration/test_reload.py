@@ -102,6 +102,11 @@ def test_invalid_file_leaves_the_protection_in_place(node, cgroups):
         until("the problem is gone", lambda: not node.status("up")["message"])
         assert node.status("up")["configuration"]["changes"] == ["mode: act -> observe"]
 
+        text = json.dumps(node.settings | {"workloads": None}).replace("null", "")
+        (node.directory / "evictd.yaml").write_text(text)
+        node.processes["up"].send_signal(signal.SIGHUP)
+        until("the empty section is logged", lambda: "has no entries" in node.log("up"))
+
 
 def test_restart_with_an_invalid_file_keeps_the_last_valid_one_if_asked_to(node, cgroups):
     node.settings["mode"] = "act"

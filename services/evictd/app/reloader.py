@@ -93,7 +93,10 @@ class ConfigReloader:
             raise InputError("evictd was started without a file; restart it with --config FILE")
         text = config_files.read_config_again(Path(self.status.file), validated_version)
         config_files.refuse_blank(text)
-        return text, text.parse(self._flags).configuration
+        loaded = text.parse(self._flags)
+        for warning in loaded.warnings:
+            log.warning("check the configuration", problem=redact(str(warning)))
+        return text, loaded.configuration
 
 
 def _format_error(message: str) -> str:
