@@ -30,6 +30,7 @@ from evictd.operations.holds import (
     clear_holds,
     find_file_holds,
     find_retained_holds,
+    find_sampling_seconds,
     find_unretained_holds,
     wait_for_file_report,
     wait_until_ended,
@@ -151,12 +152,12 @@ def _print_file_hold(node: str, hold: OperatorCommand, message: str, output: str
 async def _try_add_to_file(path: Path, hold: OperatorCommand) -> None:
     """Save a hold (a pause on evictions) in the local hold file.
 
-    A failure is only a warning, because the hold is also published to the broker.
+    A failure is only a note, because the hold is also published to the broker.
     """
     try:
         await in_thread(lambda: hold_file.add_hold(path, hold, utc_now()))
     except HostError as error:
-        print_notice(f"warning: the hold is not in the hold file: {error}")
+        print_notice(f"note: the hold is sent to evictd, but not copied to the hold file: {error}")
 
 
 async def _publish_hold(
@@ -259,7 +260,8 @@ async def _end_on_bus(
     removal.removed.extend(hold.message for hold in holds)
     removal.result = "removed from the broker, but not confirmed."
     removal.warnings = {hold.node: "the command was interrupted" for hold in holds}
-    seconds = REPLY_TIMEOUT_SECONDS if bus.timeout is None else bus.timeout
+    default_seconds = REPLY_TIMEOUT_SECONDS + find_sampling_seconds(cache, holds)
+    seconds = default_seconds if bus.timeout is None else bus.timeout
     removal.warnings = {
         name: f"{name} has not confirmed the removal: {reason}; the hold may stay in force "
         f"until the node reconnects (see `evictd status --node {name}`)"

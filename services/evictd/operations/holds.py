@@ -15,6 +15,8 @@ from evictd_schemas import OperatorCommand, topics
 from evictd_schemas.topics import Role
 
 POLL_SECONDS = 0.05
+SAMPLING_SECONDS_MAX = 60.0
+"""A node that samples less often is not waited for."""
 FILE_REPORT_SECONDS = 4.0
 """The time within which a responder reports a change of its hold file."""
 
@@ -56,6 +58,21 @@ def clear_holds(cache: Cache, holds: Sequence[AddressedCommand]) -> None:
     """Publish the deletion of each hold, which reaches the node even if nothing was retained."""
     for hold in holds:
         cache.clear(topics.OPERATOR_COMMAND, hold.node, **hold.levels)
+
+
+def find_sampling_seconds(cache: Cache, holds: Sequence[AddressedCommand]) -> float:
+    """Return the longest sampling interval of the holds' working nodes.
+
+    A node confirms the end of a hold in the Decision for its next sample.
+    """
+    now = datetime.now(UTC)
+    intervals = (
+        observation.interval_seconds or 0
+        for node in {hold.node for hold in holds}
+        if (observation := cache.get(topics.OBSERVATION, node))
+        and not explain_unresponsive(cache, node, Role.EVICTOR, now)
+    )
+    return max((item for item in intervals if item <= SAMPLING_SECONDS_MAX), default=0)
 
 
 async def wait_until_ended(

@@ -37,3 +37,15 @@ def test_empty_hold_file_postpones_eviction(
         file.unlink()
         until("the workload is evicted", lambda: combined.subscriber.events(LOCAL_NODE, "Evicted"))
         assert not greedy.is_running
+
+
+def test_end_of_a_hold_is_confirmed_at_the_default_sampling_interval(combined, act_settings):
+    combined.settings = act_settings()
+    del combined.settings["sources"]["intervalSeconds"]
+    with combined.running("up"):
+        combined.call("hold", "1h")
+        until(
+            "a sample has confirmed the hold",
+            lambda: (combined.subscriber.latest(f"{ROOT}/decision") or {}).get("wishes"),
+        )
+        assert "not confirmed" not in combined.call("hold", "--end").stdout
