@@ -61,7 +61,7 @@ def check_config(facts: ConfigFacts) -> Iterator[Finding]:
             remedy="review the eviction order with `evictd rank`, then set `mode: act`",
         )
     elif not facts.errors:
-        yield ok("mode", "act: evictions are enabled")
+        yield ok("mode", "act: evictions are enabled for workloads that are candidates")
     if not facts.errors and not facts.lines:
         yield problem(
             "lines",
