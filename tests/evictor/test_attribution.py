@@ -1,5 +1,7 @@
 """Incidents that are easy to blame on the wrong workload, and invariants of the attribution."""
 
+from array import array
+
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -19,6 +21,8 @@ from tests.evictor.default_host import (
 )
 
 from evictd.core.pods import COMPOSE_SERVICE_LABEL
+from evictd.core.usage_history import Series, UsageHistory
+from evictd.evictor.attribution.growth import Measurement
 
 MEMORY = "memory.available"
 PROTECTED = {"protected": True}
@@ -192,6 +196,19 @@ def test_leak_that_was_killed_at_its_own_limit_is_found_again():
         assert host.run(start, step=20) == []
         host.redeploy("app", leak(100, 1000, start, 10 * MINUTE))
     assert host.run(HOUR, step=20) == ["app"]
+
+
+@pytest.mark.parametrize("merged", [0, 1, 2])
+def test_peak_of_an_evicted_instance_does_not_settle_the_next_leak(merged):
+    """As the history ages, the last sample of one instance can merge with the next one's first."""
+    times = [hour * HOUR for hour in range(22)]
+    usage = [100, 4000, *range(200, 4200, 200)]
+    for _ in range(merged):
+        del times[1], usage[2]
+    series = Series(uid="app", usage=array("f", usage), since_seconds=HOUR + 0.0005, initial=100)
+    history = UsageHistory(times=tuple(times), series={"shop/app": series})
+    growth = Measurement(history=history).growth_of("shop/app")
+    assert growth.unsettled > 2000
 
 
 LEVELS = st.lists(st.integers(1, 1200), min_size=4, max_size=4)

@@ -14,7 +14,7 @@ from statistics import median_low
 
 from msgspec import Struct
 
-from evictd.core.usage_history import DAY_SECONDS, UsageHistory
+from evictd.core.usage_history import DAY_SECONDS, SPACING_SECONDS_MIN, UsageHistory
 
 BASELINE_DAYS = 3
 """The baseline comes from this many days before the last 24 hours."""
@@ -91,6 +91,9 @@ class Timeline:
         series = history.series[name]
         offset, last = len(history.times) - len(series.usage), len(history.times) - 1
         first = min(bisect_left(history.times, series.since_seconds, offset), last)
+        reset_seconds = series.since_seconds - SPACING_SECONDS_MIN
+        if offset < first < last and history.times[first - 1] < reset_seconds:
+            first += 1  # This interval was merged with one from before the reset, and has its peak.
         while first < last and series.initial is not None and not series.usage[first - offset]:
             first += 1  # It has not started again yet.
         self.times, self.usage = history.times[first:], series.usage[first - offset :]
