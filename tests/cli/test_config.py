@@ -1,7 +1,9 @@
 """The `config`, `schema` and `version` commands, and configuration warnings at startup."""
 
+import importlib
 import json
 import subprocess
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -12,6 +14,7 @@ from evictd.app.bootstrap import ROLES, Application
 from evictd.app.host_discovery import save_config_path
 from evictd.app.host_sample import sample_host
 from evictd.app.live_configuration import LiveConfiguration
+from evictd.collector.sampler import SOURCE_WAIT_SECONDS
 from evictd.config import ConfigurationError, load_text
 from evictd.core.errors import InputError
 from evictd.infra import logs
@@ -144,6 +147,31 @@ def test_check_reports_unreadable_source(run: Run, host_config: str, tmp_path: P
     result = run("config", "check", tmp_path / "e.yaml")
     assert result.exit_code == 0
     assert "\nmemory cannot be read: " in result.stdout
+
+
+@pytest.mark.parametrize("source", ["pids", "psi", "disk"])
+def test_check_waits_for_a_slow_source(
+    run: Run, host_config: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, source: str
+) -> None:
+    (tmp_path / "e.yaml").write_text(f"{host_config}evictionHard: {{pid.available: 5%}}\n")
+    (tmp_path / "proc/pressure").mkdir()
+    (tmp_path / "proc/pressure/memory").write_text(
+        "some avg10=0.00 avg60=0.00 avg300=0.00 total=0\n"
+        "full avg10=0.00 avg60=0.00 avg300=0.00 total=0\n"
+    )
+    configuration = load_text(host_config, "test").configuration
+    expected = sample_host(configuration, "edge-7", with_workloads=False).observation.signals
+    module = importlib.import_module(f"evictd.collector.sources.{source}")
+    read = module.read
+
+    def read_slowly(*arguments: object) -> object:
+        time.sleep(3 * SOURCE_WAIT_SECONDS)
+        return read(*arguments)
+
+    monkeypatch.setattr(module, "read", read_slowly)
+    sample = sample_host(configuration, "edge-7", with_workloads=False, seconds=30)
+    assert sample.observation.signals.keys() == expected.keys()
+    assert "not observed" not in run("config", "check", tmp_path / "e.yaml").stderr
 
 
 def test_startup_prints_each_warning_once(

@@ -14,7 +14,6 @@ from evictd.collector.sampler import Sample, Sampler
 from evictd.core.errors import InputError
 from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.redaction import redact
-from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Runtime
@@ -107,7 +106,7 @@ async def _wait_for_sample(
     async with anyio.create_task_group() as tasks:
         sample = await sampler.sample(tasks)
         with anyio.move_on_after(seconds):
-            while not _is_complete(sample, active_runtimes):
+            while sampler.has_unread_signals or not _is_listed(sample, active_runtimes):
                 await anyio.sleep(RETRY_SECONDS)
                 sample = await sampler.sample(tasks)
             # A sample omits workloads whose first measurement is still running.
@@ -119,9 +118,6 @@ async def _wait_for_sample(
     return sample, silent
 
 
-def _is_complete(sample: Sample, active_runtimes: Sequence[Runtime]) -> bool:
-    layout = sample.readings.layout
-    signals = set(sample.readings.signals)
-    has_readings = MEMORY_AVAILABLE in signals and layout is not None and layout.error is None
+def _is_listed(sample: Sample, active_runtimes: Sequence[Runtime]) -> bool:
     has_failed = all(runtime.name in sample.failures for runtime in active_runtimes)
-    return (has_readings or bool(sample.failures)) and (sample.readings.pods_complete or has_failed)
+    return sample.readings.pods_complete or has_failed

@@ -123,6 +123,12 @@ class Sampler:
         """The most recently listed workloads of all runtimes."""
         return self._listings.workloads
 
+    @property
+    def has_unread_signals(self) -> bool:
+        """Whether a source of signals has neither answered nor failed yet."""
+        probes: list[Probe[Any]] = [*self._gauges, *self._filesystems.values()]
+        return any(probe.value is None and probe.failure is None for probe in probes)
+
     def hierarchies(self) -> Hierarchies:
         """Locate the mounted cgroup hierarchies, until all controllers are found. Blocking."""
         known = self._hierarchies
