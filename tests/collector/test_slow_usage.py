@@ -11,7 +11,7 @@ from evictd.collector.listings import LISTING_WAIT_SECONDS
 from evictd.collector.sampler import Sampler
 from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
-from evictd.runtimes import Workload
+from evictd.runtimes import Listing, Workload
 
 
 @pytest.mark.looptime
@@ -163,3 +163,58 @@ async def test_unexplained_decline_waits_briefly_for_a_new_workload(
             readings = (await sampler.sample(tasks)).readings
     assert [pod.name for pod in readings.pods] == (["web"] if is_hung else ["web", "new"])
     assert readings.pods_complete is not is_hung
+
+
+@pytest.mark.looptime
+async def test_overdue_reads_leave_the_last_values_in_effect(
+    harness: Any, host: Any, runtime: Any, workload: Callable[..., Workload]
+) -> None:
+    is_healthy = asyncio.Event()
+
+    async def run(function: Callable[[], Any]) -> Any:
+        await is_healthy.wait()
+        return await inline(function)
+
+    runtime.workloads = (workload("web", host.group("web", usage_mib=2900)),)
+    sampler = Sampler(
+        sources=harness.sources,
+        runtimes=(runtime,),
+        clock=LoopClock(),
+        run_blocking=run,
+        answered=lambda _: None,
+    )
+    is_healthy.set()
+    async with anyio.create_task_group() as tasks:
+        before = (await sampler.sample(tasks)).readings
+        is_healthy.clear()
+        await sampler.sample(tasks)
+        for seconds in (2, 60):
+            await asyncio.sleep(seconds)
+            sample = await sampler.sample(tasks)
+            assert not sample.readings.pods_complete
+        is_healthy.set()
+    reading = sample.readings.signals["memory.available"]
+    assert reading.available == before.signals["memory.available"].available
+    assert reading.time < sample.readings.now.utc
+    assert sample.readings.pods == before.pods
+    assert sample.failures["memory"] == "no answer within 5 s"
+
+
+@pytest.mark.looptime
+async def test_workload_whose_inspection_times_out_is_still_measured(
+    harness: Any, host: Any, runtime: Any, workload: Callable[..., Workload]
+) -> None:
+    async def list_without_web() -> Listing:
+        return Listing(complete=False, unread=frozenset({("shop", "web")}))
+
+    runtime.workloads = tuple(
+        workload(name, host.group(name, usage_mib=1)) for name in ("web", "x")
+    )
+    sampler = sampler_with_changes(harness, runtime, [])
+    async with anyio.create_task_group() as tasks:
+        await sampler.sample(tasks)
+        runtime.list = list_without_web
+        host.group("web", usage_mib=900)
+        readings = (await sampler.sample(tasks)).readings
+    assert [(pod.name, pod.stats.memory.rss_bytes >> 20) for pod in readings.pods] == [("web", 900)]
+    assert not readings.pods_complete

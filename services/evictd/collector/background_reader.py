@@ -1,7 +1,8 @@
 """Read a data source in the background, so that a slow source cannot delay a sample.
 
 A sample waits briefly for its probes, and a later sample picks up any late result. A read that
-hangs in the kernel cannot be cancelled, so each probe runs at most one read at a time.
+hangs in the kernel cannot be cancelled, so each probe runs at most one read at a time. A read that
+is overdue is reported, but the last result stays in effect: a thrashing host must not look empty.
 """
 
 from collections.abc import Awaitable, Callable
@@ -105,6 +106,7 @@ class Probe(Generic[T]):
         try:
             value = await self._read()
         except (EvictdError, OSError) as error:
+            self.value = None
             self._fail(str(error) or type(error).__name__)
         else:
             self.value, self.taken, self.failure = value, started, None
@@ -117,5 +119,4 @@ class Probe(Generic[T]):
 
     def _fail(self, reason: str) -> None:
         self.failure = reason
-        self.value = None
         self.failures += 1

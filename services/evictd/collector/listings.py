@@ -85,12 +85,24 @@ class Listings:
             listing = probe.value if probe.consume() else None
             complete &= listing is not None and listing.complete
             if listing is not None:
-                self._workloads[name] = listing.workloads
+                self._workloads[name] = _keep_unread(self._workloads[name], listing)
                 if listing.complete or listing.unread is not None:
                     # The Docker runtime changes its name once it has detected Podman.
                     unread[self._runtimes[name].name] = listing.unread or frozenset()
             problems += [] if probe.value is None else probe.value.problems
         return Coverage(complete=complete, unread=unread), tuple(problems)
+
+
+def _keep_unread(known: Sequence[Workload], listing: Listing) -> tuple[Workload, ...]:
+    """Return the listed workloads, and the known ones that the runtime could not inspect in time.
+
+    Their cgroups can still be measured. Otherwise their growth would seem to come from the host.
+    """
+    if not listing.unread:
+        return listing.workloads
+    missing = listing.unread - {(item.pod.namespace, item.pod.name) for item in listing.workloads}
+    kept = (item for item in known if (item.pod.namespace, item.pod.name) in missing)
+    return (*listing.workloads, *kept)
 
 
 def _list_with_timeout(runtime: Runtime) -> Callable[[], Awaitable[Listing]]:

@@ -42,6 +42,9 @@ SOURCE_WAIT_SECONDS = 0.1
 UNRESPONSIVE_SECONDS = 2.0
 """A source is reported as unresponsive after this time, well before it counts as failed."""
 
+OVERDUE_SCAN_SECONDS = 1.0
+"""While a usage scan has run for this long, samples are incomplete: their usage is outdated."""
+
 REUSE_SECONDS = 2.0
 """How long partial samples can build on a full one. Near a threshold, one is due each second."""
 GROWING_MAX = 4
@@ -184,7 +187,8 @@ class Sampler:
         is_covered = self._is_listing_scanned()
         if not is_covered and self._usage.failure is None and not self._usage.waiting_seconds:
             self._on_late_result(self._usage.name)
-        complete = coverage.complete and is_covered and self._usage.failure is None
+        is_current = not self._usage.failure and self._usage.waiting_seconds < OVERDUE_SCAN_SECONDS
+        complete = coverage.complete and is_covered and is_current
         measured = self._runtime_usage.fill_in(tasks, now, self._measured)
         pods, duplicates = observation.drop_duplicate_names(
             disk.with_storage(item.pod, disk_usage) for item in measured
@@ -323,7 +327,7 @@ class Sampler:
     def _collect_signals(self, now: Now) -> Signals:
         """Merge the latest memory, PSI, PID and disk readings into one mapping by signal name.
 
-        Failed sources are left out. Readings from an earlier sample keep their own timestamp.
+        Unreadable sources are left out. Readings from an earlier sample keep their own timestamp.
         """
         signals: Signals = {}
         for gauge in self._gauges:

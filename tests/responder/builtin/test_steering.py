@@ -1,11 +1,13 @@
-"""Steering on a host whose disk is slow."""
+"""Steering on a host whose disk, engine or evictor is slow."""
 
 import asyncio
 import errno
 import json
+from datetime import UTC, datetime
 from types import SimpleNamespace
 from unittest.mock import Mock
 
+import msgspec
 import pytest
 
 from evictd.core.compiled_config import LastResort, Mode, Rules
@@ -17,7 +19,7 @@ from evictd.infra.state_file import StateFile
 from evictd.responder.builtin import steering
 from evictd.responder.builtin.hold_file import HoldFile
 from evictd.runtimes.oom_scores import RaisedScore
-from evictd_schemas import Cause, Pod, TrackedProcess
+from evictd_schemas import Cause, Observation, Pod, TrackedProcess
 
 POD = Pod(namespace="shop", name="web", uid="1")
 RAISED = RaisedScore(target=pod_reference(POD), score=989, original=0)
@@ -29,14 +31,22 @@ def forbid_blocking_calls():
     """Allow them, because virtual time does not wait for threads."""
 
 
-def build_steering(file, hold_file, run_blocking=inline, *, process=None, publisher=None):
-    """Return a service that has been told to steer toward `process`, or else toward `POD`."""
-    rules = Rules(node="edge", mode=Mode.ACT, last_resort=LastResort.STEER)
+def observation(**fields):
+    return Observation(node="edge", time=datetime.now(UTC), signals={}, **fields)
+
+
+def build_idle_steering(file, hold_file, run_blocking=inline, publisher=None, mode=Mode.ACT):
+    rules = Rules(node="edge", mode=mode, last_resort=LastResort.STEER)
     context = SimpleNamespace(
         node="edge", clock=LoopClock(), run_blocking=run_blocking, rules=lambda _: rules
     )
-    service = steering.Steering(context, publisher or Mock(), hold_file, file)
-    service.observation = SimpleNamespace(pods=(POD,), tracked_processes=process and (process,))
+    return steering.Steering(context, publisher or Mock(), hold_file, file)
+
+
+def build_steering(file, hold_file, run_blocking=inline, *, process=None, publisher=None):
+    """Return a service that has been told to steer toward `process`, or else toward `POD`."""
+    service = build_idle_steering(file, hold_file, run_blocking, publisher)
+    service.observe(observation(pods=(POD,), tracked_processes=process and (process,)))
     target = pod_reference(process_pod(process) if process else POD)
     service.follow(SimpleNamespace(steered=(Cause(pod=target, before=1, usage=2, seconds=3),)))
     return service
@@ -125,3 +135,63 @@ async def test_slow_write_finishes_after_the_raise(tmp_path, monkeypatch):
     task.cancel()
     await asyncio.wait([task])
     assert json.loads(file.read_text())["raised"] == []
+
+
+@pytest.mark.looptime
+@pytest.mark.parametrize("process", [None, TrackedProcess(name="node", pid=70, uid="2")])
+async def test_score_stays_raised_until_a_complete_list_lacks_the_cause(
+    tmp_path, monkeypatch, raised, process
+):
+    publisher, hold_file = Mock(), HoldFile(None, inline, LoopClock())
+    planned = RaisedScore(
+        target=pod_reference(process_pod(process) if process else POD), score=989, original=0
+    )
+    monkeypatch.setattr(steering, "plan_scores", lambda *_: [] if raised else [planned])
+    service = build_steering(tmp_path / "scores", hold_file, process=process, publisher=publisher)
+    task = asyncio.create_task(service.run())
+    await asyncio.sleep(1)
+    service.observe(observation(pods=(), pods_complete=False))
+    await asyncio.sleep(60)
+    assert raised
+
+    service.observe(observation(pods=(), tracked_processes=()))
+    await asyncio.sleep(2 * steering.RECHECK_SECONDS)
+    assert not raised
+    task.cancel()
+    await asyncio.wait([task])
+
+
+@pytest.mark.looptime
+@pytest.mark.parametrize("end", ["decision", "silence", "mode"])
+async def test_score_from_before_a_crash_stays_until_it_is_known_to_be_unwanted(
+    tmp_path, monkeypatch, raised, end
+):
+    file, hold_file = tmp_path / "scores", HoldFile(None, inline, LoopClock())
+    monkeypatch.setattr(steering, "read_boot_id", lambda _: "boot")
+    file.write_bytes(msgspec.json.encode({"bootId": "boot", "raised": [RAISED]}))
+    raised.add(RAISED)
+    service = build_idle_steering(file, hold_file, mode=Mode.OBSERVE if end == "mode" else Mode.ACT)
+    task = asyncio.create_task(service.run())
+    await asyncio.sleep(60)
+    assert bool(raised) == (end != "mode")
+
+    if end == "decision":
+        service.follow(SimpleNamespace(steered=()))
+    await asyncio.sleep(steering.DECISION_SECONDS_MAX if end == "silence" else 1)
+    assert not raised
+    task.cancel()
+    await asyncio.wait([task])
+
+
+@pytest.mark.looptime
+async def test_child_forked_during_a_raise_is_covered_at_once(tmp_path, monkeypatch):
+    unraised, publisher = [30, 1], Mock()
+    monkeypatch.setattr(steering, "plan_scores", lambda *_: [])
+    monkeypatch.setattr(steering, "raise_scores", lambda *_: unraised.pop(0) if unraised else 0)
+    hold_file = HoldFile(None, inline, LoopClock())
+    service = build_steering(tmp_path / "scores", hold_file, publisher=publisher)
+    task = asyncio.create_task(service.run())
+    await asyncio.sleep(1)
+    task.cancel()
+    await asyncio.wait([task])
+    assert [call.args[1].data["processes"] for call in publisher.emit.call_args_list] == [31]

@@ -194,7 +194,10 @@ class MqttLink:
                     self._fatal_error = error
                     break
                 uptime_seconds = asyncio.get_running_loop().time() - started
-                pause_seconds = back_off.pause_seconds(uptime_seconds)
+                if uptime_seconds >= CONNECT_SECONDS:
+                    # A slow broker may be thrashing with this host. Its timeouts pace the attempts.
+                    back_off = BackOff()
+                pause_seconds = back_off.pause_seconds()
                 await self._wait(random.SystemRandom().uniform(0, pause_seconds))
         if self.intake.replaced.is_set():
             self._fatal_error = Replaced(

@@ -316,7 +316,7 @@ class DefaultResponder:
             self.runtime_tasks.statistics = {
                 pod.uid: pod.stats for pod in observation.pods if pod.stats is not None
             }
-            self._steering.observation = observation
+            self._steering.observe(observation)
             self.order_tasks.boot_id = observation.boot_id
             if self._tasks is not None:
                 self.runtime_tasks.observe(observation.pods, self._tasks)

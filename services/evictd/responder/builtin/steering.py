@@ -19,7 +19,8 @@ from evictd.core.effects import emit
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process, process_pods
-from evictd.core.pods import is_critical
+from evictd.core.observations import merge_observation
+from evictd.core.pods import is_active, is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.infra.kernel_values import read_boot_id
 from evictd.infra.state_file import StateFile
@@ -36,6 +37,8 @@ RECHECK_SECONDS = 5.0
 """How often raised scores are checked against new processes and the hold file."""
 DECISION_SECONDS_MAX = 600.0
 """Scores are restored if the evictor is silent for longer than a thrashing host would stall it."""
+RAISE_PASSES = 3
+"""A child that is forked during a pass, before its parent's turn, has the original score."""
 WRITE_WAIT_SECONDS = 0.1
 """The longest that a slow disk may delay a raise. The write then finishes in the background."""
 FILE_SECONDS = 5.0
@@ -69,18 +72,22 @@ class Steering:
         self._raised: list[RaisedScore] = []
         self._reported: set[tuple[str, str]] = set()
         self._causes: dict[PodReference, Cause] = {}
-        self._decided_seconds = 0.0
+        self._decided_seconds = context.clock.now().boot_seconds
+        self._has_decision = False
         self._changed = anyio.Event()
         self._writes: TaskGroup
-        self.observation: Observation | None = None
-        """The latest observation that lists workloads."""
+        self._observation: Observation | None = None
+
+    def observe(self, observation: Observation) -> None:
+        """Update the known workloads and host processes. An incomplete list removes none."""
+        self._observation = merge_observation(self._observation, observation)
 
     def follow(self, decision: Decision | None) -> None:
         """Take the causes from a new Decision."""
         causes = {cause.pod: cause for cause in decision.steered if cause.pod} if decision else {}
-        if causes.keys() != self._causes.keys():
+        if causes.keys() != self._causes.keys() or not self._has_decision:
             self._changed.set()
-        self._causes = causes
+        self._causes, self._has_decision = causes, True
         self._decided_seconds = self._context.clock.now().boot_seconds
 
     async def run(self) -> None:
@@ -99,24 +106,32 @@ class Steering:
         try:
             while True:
                 self._changed = anyio.Event()
-                await self._reconcile(self._select_targets())
+                # The scores from before a crash stay until the evictor has named the causes.
+                if self._has_decision or not self._is_permitted():
+                    await self._reconcile(self._select_targets())
                 with anyio.move_on_after(RECHECK_SECONDS if self._causes or self._raised else None):
                     await self._changed.wait()
         finally:
             with anyio.move_on_after(SHUTDOWN_SECONDS, shield=True):
                 await self._reconcile(())
 
+    def _is_permitted(self) -> bool:
+        """Return whether the node's settings allow steering, and the evictor is not silent."""
+        rules = self._rules
+        age_seconds = self._context.clock.now().boot_seconds - self._decided_seconds
+        is_enabled = rules.mode is Mode.ACT and rules.last_resort is not LastResort.NONE
+        return is_enabled and age_seconds <= DECISION_SECONDS_MAX
+
     def _select_targets(self) -> list[tuple[Pod, Cause]]:
         """Return the causes that the node's own settings, protections and known holds allow.
 
         This never waits for the disk, which is slowest when steering matters most.
         """
-        rules, observation = self._rules, self.observation
-        age_seconds = self._context.clock.now().boot_seconds - self._decided_seconds
-        is_allowed = rules.mode is Mode.ACT and rules.last_resort is not LastResort.NONE
-        if not (self._causes and is_allowed and observation) or age_seconds > DECISION_SECONDS_MAX:
+        observation = self._observation
+        if not (self._causes and observation and self._is_permitted()):
             return []
-        pods = {pod.uid: pod for pod in (*process_pods(observation), *(observation.pods or ()))}
+        running = filter(is_active, observation.pods or ())
+        pods = {pod.uid: pod for pod in (*process_pods(observation), *running)}
         return [
             (pod, cause)
             for target, cause in tuple(self._causes.items())
@@ -152,9 +167,14 @@ class Steering:
         if planned := await run(partial(plan_scores, *arguments, self._raised)):
             self._raised = [*self._raised, *planned]
             await self._save()
-        # A cancelled thread would go on, and could raise a score after the last restore.
-        with anyio.CancelScope(shield=True):
-            count = await run(partial(raise_scores, *arguments, self._raised))
+        count = 0
+        for _ in range(RAISE_PASSES):
+            # A cancelled thread would go on, and could raise a score after the last restore.
+            with anyio.CancelScope(shield=True):
+                changed = await run(partial(raise_scores, *arguments, self._raised))
+            if not changed:
+                break
+            count += changed
         if count:
             message = (
                 f"raised the OOM score of {qualified_name(pod)}, so that the kernel kills it "
@@ -168,7 +188,7 @@ class Steering:
 
     def _find_unit(self, pod: Pod) -> str | None:
         """Return the systemd service of a host process, if it has one."""
-        tracked = self.observation.tracked_processes if self.observation else None
+        tracked = self._observation.tracked_processes if self._observation else None
         return next((item.unit for item in tracked or () if item.uid == pod.uid), None)
 
     async def _restore(self, target: PodReference) -> None:
