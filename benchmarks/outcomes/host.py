@@ -1,23 +1,32 @@
 """The sandboxed host on which an incident runs: its cgroups, memory and processes."""
 
 import os
+import shutil
 import signal
 import subprocess
+import sys
 import threading
 import time
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from benchmarks.sandbox import CGROUPS, MEMORY_CGROUPS
+from benchmarks.sandbox import CGROUPS, IS_CGROUP_V1, MEMORY_CGROUPS, enter_sandbox
 
 MIB = 1 << 20
 CAPACITY_MIB = 2048
 SHARED_MEMORY = Path("/dev/shm")  # noqa: S108 - a private tmpfs
+BALLAST = SHARED_MEMORY / "ballast"
 MEMINFO_PERIOD_SECONDS = 0.005
 
 
 def read_counters(path: Path) -> dict[str, int]:
     return {name: int(value) for name, value in map(str.split, path.read_text().splitlines())}
+
+
+def _cover_proc_file(name: str) -> None:
+    Path("/run", name).touch()
+    subprocess.run(["mount", "--bind", f"/run/{name}", f"/proc/{name}"], check=True)
 
 
 class Host:
@@ -38,10 +47,12 @@ class Host:
 
     def publish_meminfo(self) -> None:
         """Make `/proc/meminfo` agree with `available_mib`. lxcfs counts shared memory as free."""
-        for name in ("meminfo", "vmstat"):
-            Path("/run", name).touch()
-            subprocess.run(["mount", "--bind", f"/run/{name}", f"/proc/{name}"], check=True)
+        _cover_proc_file("meminfo")
         threading.Thread(target=self._rewrite_meminfo, daemon=True).start()
+
+    def hide_vmstat(self) -> None:
+        """Hide the kernel's count of OOM kills, which includes those outside the sandbox."""
+        _cover_proc_file("vmstat")
 
     def _rewrite_meminfo(self) -> None:
         os.nice(-10)  # applies to this thread
@@ -55,6 +66,9 @@ class Host:
 
     def prepare(self) -> None:
         self._io.mkdir()
+        self.mount_shared_memory()
+
+    def mount_shared_memory(self) -> None:
         subprocess.run(["mount", "-t", "tmpfs", "tmpfs", SHARED_MEMORY], check=True)
 
     def start(self, cgroup: str, command: list[str], directory: Path) -> subprocess.Popen[bytes]:
@@ -79,12 +93,20 @@ class Host:
 
     def leave_available(self, mib: float) -> None:
         """Resize a file in memory so that `mib` are left, whatever the daemon's own size."""
-        with (SHARED_MEMORY / "ballast").open("ab") as ballast:
+        with BALLAST.open("ab") as ballast:
             size = ballast.tell() + int((self.available_mib() - mib) * MIB)
             if size <= 0:
                 raise RuntimeError(f"the workloads leave less than {mib} MiB")
             ballast.truncate(size)
             os.posix_fallocate(ballast.fileno(), 0, size)
+
+    def drop_caches(self) -> None:
+        """Free the page cache, and the kernel's caches, which `available_mib` counts as used."""
+        os.sync()
+        (self.memory / "memory.force_empty").write_text("0")
+
+    def remove_ballast(self) -> None:
+        BALLAST.unlink(missing_ok=True)
 
     def throttle_reads(self, path: Path, mib_per_second: int) -> None:
         device = path.stat().st_dev
@@ -119,3 +141,18 @@ class Host:
                 (self._unified / cgroup).rmdir()
         for path in (self._unified, self._io):
             path.rmdir()
+
+
+def require_host(programs: Iterable[str], packages: str) -> None:
+    """Exit unless this machine has the hybrid cgroup layout and the programs."""
+    if not IS_CGROUP_V1 or not (CGROUPS / "unified").is_dir():
+        sys.exit("this benchmark needs the hybrid cgroup layout: v1 controllers beside a v2 tree")
+    if not all(map(shutil.which, programs)):
+        sys.exit(f"run `apt-get install {packages}` first")
+
+
+def enter_host() -> Host:
+    """Rerun this program in the sandbox, and there return its host."""
+    host = Host(enter_sandbox(CAPACITY_MIB).removesuffix("/jobs"))
+    host.publish_meminfo()
+    return host

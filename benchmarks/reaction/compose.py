@@ -15,21 +15,15 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.lab.compose_stack import FULL, ROOT, SMALL, TOPICS, ComposeStack, build_stack
-from tests.lab.conftest import (
-    ENGINE_CACHE,
-    ENGINE_SCRIPT,
-    PREPARATION_SECONDS,
-    DockerEngine,
-    make_engine,
-)
+from tests.lab.compose_stack import FULL, ROOT, SMALL, TOPICS, ComposeStack, build_image
+from tests.lab.conftest import ENGINE_CACHE, PREPARATION_SECONDS, DockerEngine, run_builder
 
 from benchmarks.deployment import NODE, SETTINGS
 from benchmarks.workloads import Launcher
 
 MEMORY_MIB = 1536
 """The stack runs on the virtual host too, and takes about the additional 512 MiB."""
-IMAGES = ("evictd:local", "eclipse-mosquitto:2.1.2-alpine")
+IMAGES = ("evictd:local", "eclipse-mosquitto:2.1.2-alpine", DockerEngine.image)
 ARCHIVE_VARIABLE = "BENCHMARK_IMAGES"
 
 
@@ -69,10 +63,9 @@ def build_images(archive: Path | None) -> None:
         archive = Path(tempfile.mkdtemp(), "images.tar")
         atexit.register(shutil.rmtree, archive.parent)
     if not archive.exists():
-        with make_engine() as engine:
-            engine.run(str(ENGINE_SCRIPT), "images", seconds=PREPARATION_SECONDS)
-            build_stack(engine)
-            engine.docker("save", f"--output={archive}", *IMAGES, seconds=PREPARATION_SECONDS)
+        with run_builder() as builder:
+            build_image(builder)
+            builder.docker("save", f"--output={archive}", *IMAGES, seconds=PREPARATION_SECONDS)
     os.environ[ARCHIVE_VARIABLE] = str(archive.resolve())
 
 

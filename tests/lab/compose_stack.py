@@ -58,7 +58,7 @@ class ComposeStack:
         """Start the stack, wait until it is healthy, and remove it on exit."""
         try:
             with self._logs_on_failure():
-                self._start()
+                self.start()
             self.wait_until_healthy()
             yield self
         finally:
@@ -68,7 +68,7 @@ class ComposeStack:
         for service in ("bus", *self.workers):
             self.until(f"{service} is healthy", partial(self.is_healthy, service))
 
-    def _start(self) -> None:
+    def start(self) -> None:
         started = self.attempt(*self.command, "up", "-d", "--no-build")
         if started.returncode:
             assert ENGINE_FAULT in started.stderr, started.stderr
@@ -188,12 +188,17 @@ def build_stack(engine: Any) -> ComposeStack:
     return ComposeStack(engine=engine, variables={"DOCKER_SOCKET": str(engine.socket)})
 
 
-def _build_archive(builder: DockerEngine) -> Path:
-    """Build the image and return its archive, which is written only when the image changes."""
+def build_image(builder: DockerEngine) -> None:
+    """Build the stand-in images, and evictd's image from the checkout."""
     builder.run(str(ENGINE_SCRIPT), "images", seconds=PREPARATION_SECONDS)
     files = (*FULL, "tests/lab/engine/compose.build.yml")
     stack = ComposeStack(engine=builder, variables={}, files=files)
     stack.compose("build", seconds=PREPARATION_SECONDS)
+
+
+def _build_archive(builder: DockerEngine) -> Path:
+    """Build the image and return its archive, which is written only when the image changes."""
+    build_image(builder)
     digest = builder.docker("image", "inspect", "--format={{.Id}}", IMAGE).strip()
     archive = builder.socket.with_name(f"{digest.removeprefix('sha256:')}.tar")
     if not archive.exists():

@@ -1,0 +1,1 @@
+"""Memory incidents on a real Docker engine, under the shipped Compose file."""
