@@ -918,6 +918,9 @@ components:
         owner:
           type: string
           default: ''
+        restartAbove:
+          type: string
+          default: ''
       required:
       - namespace
       - name

@@ -161,7 +161,7 @@ class NodeSettings(Section, frozen=True, kw_only=True):
     """
     hard_requesters: tuple[str, ...] | None = None
     """Requesters that may use type `Hard` or shorten a workload's grace period. Default:
-    `evictd.io/node-pressure` and `evictd.io/local-storage`.
+    `evictd.io/node-pressure`, `evictd.io/local-storage` and `evictd.io/restart-above`.
     """
     skip_unhelpful_evictions: bool | None = None
     """If true, profile kubelet evicts only pods that can end the pressure, and backs off per
@@ -234,6 +234,11 @@ class Workload(Section, frozen=True, kw_only=True):
     """The workload's dependencies, as `namespace/name` or as a name in its own namespace. It is
     stopped before them and restored after them. Default: the label's value, or Compose's
     `depends_on`.
+    """
+    restart_above: str | None = None
+    """Restart the workload if its memory stays above this size (`500Mi`) or this percentage of its
+    own limit (`80%`), even if it is protected. `0%` means never. On its own, this key does not opt
+    the workload in to other evictions. Default: the label's value, or never.
     """
 
 

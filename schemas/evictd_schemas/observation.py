@@ -196,6 +196,8 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """
     owner: str = ""
     """The controller that replaces a Kubernetes pod, such as `ReplicaSet/web-5d9c`, if any."""
+    restart_above: str = ""
+    """The memory usage above which it is restarted, such as `500Mi` or `80%` of its limit."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -52,6 +52,7 @@ def test_reserved_users_are_rejected(tmp_path: Path, user: str) -> None:
     [
         "evictd.io/node-pressure",
         "evictd.io/local-storage",
+        "evictd.io/restart-above",
         "evictd.io/gateway",
         "imperative-eviction.k8s.io/evictor",
     ],

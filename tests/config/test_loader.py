@@ -46,7 +46,11 @@ def test_host_defaults() -> None:
         "mergeDefaultEvictionSettings": False,
         "enforceNodeAllocatable": (),
         "localStorageCapacityIsolation": True,
-        "hardRequesters": ("evictd.io/node-pressure", "evictd.io/local-storage"),
+        "hardRequesters": (
+            "evictd.io/node-pressure",
+            "evictd.io/local-storage",
+            "evictd.io/restart-above",
+        ),
     }
     assert format_thresholds(load_rules("")) == [
         "memory.available<min(max(5%,100Mi),10%,4Gi)",
@@ -78,7 +82,11 @@ def test_kubelet_defaults() -> None:
         "mergeDefaultEvictionSettings": False,
         "enforceNodeAllocatable": ("pods",),
         "localStorageCapacityIsolation": True,
-        "hardRequesters": ("evictd.io/node-pressure", "evictd.io/local-storage"),
+        "hardRequesters": (
+            "evictd.io/node-pressure",
+            "evictd.io/local-storage",
+            "evictd.io/restart-above",
+        ),
     }
     assert format_thresholds(load_rules("profile: kubelet")) == [
         "memory.available<100Mi",

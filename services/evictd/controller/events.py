@@ -37,6 +37,7 @@ from evictd.core.protocol.constants import (
 )
 from evictd.core.protocol.metadata import eviction_topic, report_topic
 from evictd.core.protocol.responders import failed_responders, failure_suffix, responder_status
+from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import SIGNALS, Resource
 from evictd.core.time import Now
 from evictd_schemas import Eviction, EvictionRequest, ResponderStatus, topics
@@ -283,8 +284,10 @@ def _cause_suffix(eviction: Eviction, requesters: list[str]) -> str:
     """Return the cause shown in an `Evicted` event: the resource and growth, or the requesters."""
     reason = eviction.status.reason
     signal = None if reason is None else SIGNALS.get(reason.signal or "")
+    growth = cause_annotations(reason).get(GROWTH_ANNOTATION, "")[:EXPLANATION_LENGTH_MAX]
+    if growth and reason is not None and reason.signal == RESTART_SIGNAL:
+        return f": {growth}"
     if signal is not None and signal.resource is not None:
-        growth = cause_annotations(reason).get(GROWTH_ANNOTATION, "")[:EXPLANATION_LENGTH_MAX]
         return f": {PRESSURE_CAUSES[signal.resource]}{'; ' if growth else ''}{growth}"
     return f": requested by {', '.join(requesters)}"[:EXPLANATION_LENGTH_MAX] if requesters else ""
 

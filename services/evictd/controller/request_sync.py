@@ -50,6 +50,7 @@ from evictd.core.protocol.conditions import (
 from evictd.core.protocol.constants import (
     NODE_PRESSURE,
     PRESSURE_REQUESTERS,
+    RESTART_ABOVE,
     ConditionReason,
     ParticipantRole,
     Policy,
@@ -57,6 +58,7 @@ from evictd.core.protocol.constants import (
 )
 from evictd.core.protocol.metadata import eviction_name, next_number, owner_reference
 from evictd.core.protocol.responders import is_past_point_of_no_return
+from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.time import Now, format_time
 from evictd_schemas import (
     Eviction,
@@ -167,7 +169,7 @@ def _check_protection(
         return f"{name} is critical and is not evicted for resource pressure."
     if pod.protected and pod.protected_reason:
         return f"{name} is exempt from eviction: {pod.protected_reason}."
-    if pod.protected:
+    if is_stop_forbidden(pod) if spec.requester == RESTART_ABOVE else pod.protected:
         return f"{name} is protected by its owner and is never evicted."
     pod_grace, requested_grace = pod.termination_grace_period_seconds, spec.grace_period_seconds
     if (

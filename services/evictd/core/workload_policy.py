@@ -6,8 +6,9 @@ Labels and the configuration file share these parsers.
 from collections.abc import Iterable
 from enum import StrEnum
 
+from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import Resource, resource_of
-from evictd_schemas import Reason
+from evictd_schemas import Pod, Reason
 
 RESOURCES_FREED_BY_STOP = frozenset({Resource.MEMORY, Resource.PIDS})
 """Resources that stopping a workload frees. A stop under disk pressure only halts growth, which
@@ -23,7 +24,7 @@ PRIORITIES = {"low": -1000, "normal": 0, "high": 1000}
 
 def is_auto_restorable(signal: str | None) -> bool:
     """Whether a workload evicted for this signal may be restored automatically."""
-    return resource_of(signal or "") in RESOURCES_FREED_BY_STOP
+    return signal == RESTART_SIGNAL or resource_of(signal or "") in RESOURCES_FREED_BY_STOP
 
 
 class RestorePolicy(StrEnum):
@@ -58,6 +59,16 @@ def allows_restart(reason: Reason | None) -> bool:
     if reason is None or reason.annotations.get(ACTION_ANNOTATION) == EvictionAction.STOP:
         return False
     return is_auto_restorable(reason.signal)
+
+
+def is_restarted(pod: Pod, reason: Reason | None) -> bool:
+    """Whether the workload is started again right after an eviction with this reason.
+
+    `restartAbove` only stops a workload that evictd never starts, such as a Swarm task.
+    """
+    if reason is not None and reason.signal == RESTART_SIGNAL:
+        return pod.restore != RestorePolicy.NEVER and allows_restart(reason)
+    return pod.action == EvictionAction.RESTART and allows_restart(reason)
 
 
 def parse_priority(value: int | str) -> int:

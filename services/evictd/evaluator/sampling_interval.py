@@ -2,9 +2,10 @@
 
 from collections.abc import Iterable, Iterator
 
+from evictd.core.restart_level import measure_memory_use
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.evaluator.state import EvaluatorState
-from evictd_schemas import Moment, Number, Observation, ThresholdStatus
+from evictd_schemas import Moment, Number, Observation, Pod, ThresholdStatus
 
 MINIMUM_INTERVAL_SECONDS = 0.25
 """A sample takes a few milliseconds, so more than four per second would add real load."""
@@ -18,6 +19,8 @@ SAMPLES_BEFORE_BREACH = 2
 """How many samples to take before a declining signal is predicted to reach its threshold."""
 SAMPLES_BEFORE_DEPLETION = 8
 """How many samples to take before a composite threshold's secondary signal would reach zero."""
+LEAK_BYTES_PER_SECOND = 200 << 20
+"""A workload with `restartAbove` is sampled before a leak at this rate would reach its limit."""
 
 
 def next_observation_seconds(
@@ -33,9 +36,18 @@ def next_observation_seconds(
     intervals = [
         seconds for status in statuses for seconds in _propose_intervals(state, status, now)
     ]
+    intervals.extend(_propose_restart_intervals(observation.pods or ()))
     if observation.interval_seconds is not None:
         intervals.append(observation.interval_seconds)
     return max(MINIMUM_INTERVAL_SECONDS, round(min(intervals), 3)) if intervals else None
+
+
+def _propose_restart_intervals(pods: Iterable[Pod]) -> Iterator[float]:
+    """Yield an upper bound for each workload that has `restartAbove` and a memory limit."""
+    for pod in pods:
+        if pod.restart_above and (use := measure_memory_use(pod)) and use.headroom is not None:
+            seconds = use.headroom / LEAK_BYTES_PER_SECOND
+            yield seconds if use.usage > use.level else max(seconds, ELEVATED_INTERVAL_SECONDS)
 
 
 def _propose_intervals(

@@ -11,6 +11,7 @@ from evictd.core.effects import Emit, EventDetails, emit
 from evictd.core.formatting import describe_breach, qualified_name, threshold_kind
 from evictd.core.pods import pod_reference
 from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed
+from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import resource_of
 from evictd.core.time import Now
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
@@ -40,6 +41,7 @@ class EventReason(StrEnum):
     WOULD_EVICT = "WouldEvict"
     LOOP = "EvictionLoop"
     LEAK_SUSPECTED = "LeakSuspected"
+    RESTART_IGNORED = "RestartAboveIgnored"
     RESTORED = "Restored"
     FORGOTTEN = "Forgotten"
     COMMAND_ANSWERED = "WishAnswered"
@@ -227,6 +229,24 @@ def leak_suspected(rules: Rules, leak: SuspectedLeak, now: Now) -> Emit:
         transition=f"{leak.signal}|{leak.before}",
         subject=qualified_name(leak.pod),
         details=to_builtins(leak),
+    )
+
+
+def restart_notice(rules: Rules, pod: Pod, now: Now, *, reason: EventReason, message: str) -> Emit:
+    """Build the event for a workload with `restartAbove` that evictd leaves running."""
+    return _build_event(
+        rules,
+        now,
+        reason=reason,
+        message=message,
+        about=pod.uid,
+        transition=f"{reason}|{pod.restart_above}",
+        subject=qualified_name(pod),
+        details={
+            "signal": RESTART_SIGNAL,
+            "restartAbove": pod.restart_above,
+            "pod": to_builtins(pod_reference(pod)),
+        },
     )
 
 

@@ -7,10 +7,11 @@ must be restored.
 from msgspec import structs
 
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
+from evictd.core.restart_level import has_restart_level
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.candidates import is_evictable
 from evictd.evictor.state import EvictorState
-from evictd_schemas import Decision
+from evictd_schemas import Decision, Pod
 
 NO_CANDIDATES_HINT = (
     "mode is act, but no workload is an eviction candidate, so none is "
@@ -29,9 +30,15 @@ def effective_rules(rules: Rules, state: EvictorState, update: PressureUpdate) -
         return rules
     if rules.last_resort is LastResort.EVICT:
         return rules
-    if _has_acted(state) or any(is_evictable(rules, pod) for pod in update.observation.pods or ()):
+    pods = update.observation.pods or ()
+    if _has_acted(state) or any(has_opted_in(rules, pod) for pod in pods):
         return rules
     return structs.replace(rules, mode=Mode.OBSERVE)
+
+
+def has_opted_in(rules: Rules, pod: Pod) -> bool:
+    """Return whether the workload is a candidate, or has a `restartAbove` in effect."""
+    return is_evictable(rules, pod) or has_restart_level(pod)
 
 
 def describe_mode_fallback(rules: Rules, state: EvictorState) -> str:

@@ -25,6 +25,7 @@ from evictd.evictor.disk.growth import GrowthTracker
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.requests.failures import Failure, Victim
 from evictd.evictor.requests.history import EvictionHistory
+from evictd.evictor.restarts.excess import Excess
 from evictd.evictor.restore.state import RestoreState
 from evictd_schemas import (
     Decision,
@@ -83,7 +84,7 @@ class TrackedRequest(Struct, frozen=True, kw_only=True):
 
     @property
     def resource(self) -> Resource | None:
-        """The resource under pressure, or None for a storage limit eviction."""
+        """The resource under pressure, or None for a storage limit or `restartAbove`."""
         return resource_of(self.signal)
 
     @property
@@ -222,6 +223,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     - `reclaiming`: the reclaim order in progress.
     - `writing`, `losses`: disk usage samples and the growth computed from them (host profile).
     - `leaks`: the suspected leaks, which are next updated at `leak_check_boot_seconds`.
+    - `excesses`: the recent usage of the instances that have `restartAbove`, by UID.
     - `steering`: the causes that `lastResort` follows while memory is near a threshold.
     - `returns`: stopped workloads and restore progress.
     - `wishes`, `answers`: operator commands and their statuses, by topic.
@@ -257,6 +259,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     growth: dict[str, Measurement] = {}
     leaks: tuple[SuspectedLeak, ...] = ()
     leak_check_boot_seconds: float = 0.0
+    excesses: dict[str, Excess] = {}
     steering: SteeringState = SteeringState()
     responders: dict[str, Registration] = {}
     reliefs: tuple[Relief, ...] = ()

@@ -37,6 +37,7 @@ from evictd.evictor.inputs import (
 from evictd.evictor.relief import last_resort, leaks, verification
 from evictd.evictor.requests import evicted_instances, progress
 from evictd.evictor.requests.progress import reconcile_requests
+from evictd.evictor.restarts.requests import check_restart_levels
 from evictd.evictor.restore import orders as restore_orders
 from evictd.evictor.restore.conditions import RestoreContext
 from evictd.evictor.restore.plans import plan_restores
@@ -77,6 +78,7 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     state, warnings = leaks.check_for_leaks(rules, state, update, now)
     state, group_effects = groups.evict_followers(rules, state, update, now)
     state = verification.track_requests(state)
+    state, restarts = check_restart_levels(rules, state, update, now)
     state, cancellations = recheck.cancel_dry_run(rules, state)
     reclaiming = state.reclaiming
     if is_first_act:
@@ -98,6 +100,7 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
         *group_effects,
         *cancellations,
         *effects,
+        *restarts,
         *restore_effects,
         *warnings,
     )

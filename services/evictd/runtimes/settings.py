@@ -106,9 +106,9 @@ def _compile_unused_images(section: UnusedImagesSection) -> UnusedImages:
 class WorkloadSettings(Struct, frozen=True, kw_only=True):
     """Configured overrides for one workload. None keeps the runtime's value.
 
-    `named` means that a `workloads:` entry matches, which marks the pod `labelled`. `enable=False`
-    protects the workload. `requests` overrides each resource separately. `webhooks` lists the
-    webhook responders that serve the workload's namespace.
+    `named` means that a `workloads:` entry matches, which marks the pod `labelled`, unless it sets
+    only `restartAbove`. `enable=False` protects the workload. `requests` overrides each resource
+    separately. `webhooks` lists the webhook responders that serve the workload's namespace.
     """
 
     named: bool = True
@@ -119,6 +119,7 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     action: str | None = None
     group: str | None = None
     depends_on: tuple[str, ...] | None = None
+    restart_above: str | None = None
     requests: Resources = {}
     responders: tuple[DeclaredResponder, ...] | None = None
     webhooks: tuple[DeclaredResponder, ...] = ()
@@ -146,6 +147,7 @@ def apply_settings(pod: Pod, settings: WorkloadSettings | None) -> Pod:
         "restore": settings.restore,
         "action": settings.action,
         "group": settings.group,
+        "restart_above": settings.restart_above,
         "eviction_responders": settings.responders,
         "requests": {**pod.requests, **settings.requests},
     }
@@ -208,7 +210,10 @@ def _build_settings(
     workload: Workload, namespace: str, webhooks: tuple[DeclaredResponder, ...]
 ) -> WorkloadSettings:
     dependencies = workload.depends_on
+    only_restarts = Workload(restart_above=workload.restart_above)
     return WorkloadSettings(
+        named=workload.restart_above is None or workload != only_restarts,
+        restart_above=workload.restart_above,
         priority=None if workload.priority is None else parse_priority(workload.priority),
         enable=workload.enable,
         protect=workload.protect,

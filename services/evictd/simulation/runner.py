@@ -32,7 +32,7 @@ from evictd.core.protocol.constants import (
 )
 from evictd.core.signals.names import ConditionType, Resource, resource_of
 from evictd.core.time import Now
-from evictd.core.workload_policy import EvictionAction, allows_restart
+from evictd.core.workload_policy import is_restarted
 from evictd.evictor.disk.reclaim import RECLAIM_ORDER_NAME
 from evictd.evictor.inputs import (
     CommandUpdate,
@@ -63,6 +63,7 @@ from evictd_schemas import (
     Order,
     OrderStatus,
     PodReference,
+    Reason,
     RequestStatus,
     StepOutcome,
     Stopped,
@@ -103,7 +104,7 @@ class PendingStop(Struct, frozen=True, kw_only=True):
     signal: str | None
     due_seconds: float
     fails: bool
-    restartable: bool = False
+    reason: Reason | None = None
 
 
 class SimulatedExecutor:
@@ -188,7 +189,7 @@ class SimulatedExecutor:
     def _should_restart(self, stop: PendingStop) -> bool:
         """Return whether the built-in responder would restart the pod after this stop."""
         pod = self._pods.find_pod(stop.pod)
-        return pod is not None and pod.action == EvictionAction.RESTART and stop.restartable
+        return pod is not None and is_restarted(pod, stop.reason)
 
     def order(self, order: Order, apply_reclaim: ApplyReclaim, observe: Callable[[], None]) -> None:
         """Queue a simulated disk cleanup, or the restoring or forgetting of a stopped pod."""
@@ -269,7 +270,7 @@ class SimulatedExecutor:
             signal=None if spec.reason is None else spec.reason.signal,
             due_seconds=self._time.seconds + duration,
             fails=form.stop_fails,
-            restartable=allows_restart(spec.reason),
+            reason=spec.reason,
         )
 
     def _build_stopped_record(self, stop: PendingStop) -> Stopped | None:

@@ -12,6 +12,7 @@ from msgspec import structs
 
 from evictd.core.bounded import store_recent
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
+from evictd.core.restart_level import is_stop_forbidden
 from evictd.runtimes import Change, ChangeKind, Listing, Workload, instance_uid
 from evictd_schemas import Pod, PodReference
 
@@ -119,7 +120,7 @@ class FakeRuntime:
             return StopOutcome(result=StopResult.OTHER_UID)
         if self.failure is not None:
             return StopOutcome(result=StopResult.FAILED, why=self.failure)
-        if instance.workload.pod.protected:
+        if is_stop_forbidden(instance.workload.pod):
             return StopOutcome(result=StopResult.REFUSED, why="the workload is protected")
         return await self._terminate(
             instance, _effective_grace_seconds(instance.workload.pod, grace_seconds)

@@ -49,7 +49,7 @@ from evictd.core.signals.thresholds import (
 from evictd.evaluator.reading_plausibility import effective_readings
 from evictd.evaluator.state import EvaluatorState
 from evictd.evaluator.thresholds import comparator_for, effective_thresholds
-from evictd.evictor.selection.candidates import is_evictable
+from evictd.evictor.mode import has_opted_in
 from evictd.views.ties import tie_warnings
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings
@@ -208,7 +208,7 @@ def _check_candidates(rules: Rules, observation: Observation) -> Iterator[Note]:
     pods = observation.pods
     if rules.mode is not Mode.ACT or pods is None or not observation.pods_complete:
         return
-    if rules.last_resort is LastResort.EVICT or any(is_evictable(rules, pod) for pod in pods):
+    if rules.last_resort is LastResort.EVICT or any(has_opted_in(rules, pod) for pod in pods):
         return
     if not pods:
         yield (

@@ -8,6 +8,7 @@ import msgspec
 from evictd.config.errors import Note
 from evictd.config.profiles import bytes_of
 from evictd.config.validation.reclaim import size_problem
+from evictd.core.restart_level import RestartLevelError, parse_restart_level
 from evictd.core.signals.quantities import MEBIBYTE
 from evictd.core.validation.messages import declared_responder_problems
 from evictd.core.workload_policy import PRIORITIES, EvictionAction, parse_priority
@@ -23,6 +24,11 @@ def validate_workloads(configuration: Configuration) -> Iterator[Note]:
     for pattern, workload in configuration.workloads.items():
         for path, text in _validate_workload(workload):
             yield ("workloads", pattern, *path), text
+        if workload.restart_above is not None:
+            try:
+                parse_restart_level(workload.restart_above)
+            except RestartLevelError as error:
+                yield ("workloads", pattern, "restartAbove"), str(error)
 
 
 def warn_about_workloads(configuration: Configuration) -> Iterator[Note]:

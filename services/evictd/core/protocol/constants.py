@@ -32,7 +32,9 @@ NODE_PRESSURE = "evictd.io/node-pressure"
 """The requester name that the evictor uses when the node is under resource pressure."""
 LOCAL_STORAGE = "evictd.io/local-storage"
 """The requester name that the evictor uses when a workload exceeds its storage limit."""
-PRESSURE_REQUESTERS = (NODE_PRESSURE, LOCAL_STORAGE)
+RESTART_ABOVE = "evictd.io/restart-above"
+"""The requester name that the evictor uses when a workload stays above its `restartAbove`."""
+PRESSURE_REQUESTERS = (NODE_PRESSURE, LOCAL_STORAGE, RESTART_ABOVE)
 EXPECTED_MAX = timedelta(seconds=315_360_000)
 """How far in the future a responder's expected completion time may be: ten years."""
 MESSAGE_LENGTH_MAX = 4000

@@ -16,6 +16,7 @@ from evictd.core.protocol.conditions import failure_reason, is_condition_true
 from evictd.core.protocol.constants import (
     LOCAL_STORAGE,
     NODE_PRESSURE,
+    RESTART_ABOVE,
     ConditionReason,
     Intent,
     RequestConditionType,
@@ -222,6 +223,17 @@ def build_limit_request(rules: Rules, violation: LimitViolation, now: Now) -> Tr
     kind = RequestType.HARD
     spec = _build_spec(
         rules, LOCAL_STORAGE, pod, kind=kind, grace_seconds=grace_seconds, reason=reason
+    )
+    return _build_request(rules, pod, spec, now)
+
+
+def build_restart_request(
+    rules: Rules, pod: Pod, reason: Reason, *, hard: bool, now: Now
+) -> TrackedRequest:
+    """Build the request for `restartAbove`: with the pod's own grace period, or hard with none."""
+    kind, grace_seconds = (RequestType.HARD, 0) if hard else (RequestType.SOFT, None)
+    spec = _build_spec(
+        rules, RESTART_ABOVE, pod, kind=kind, grace_seconds=grace_seconds, reason=reason
     )
     return _build_request(rules, pod, spec, now)
 

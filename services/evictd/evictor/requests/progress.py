@@ -24,6 +24,7 @@ from evictd.core.protocol.constants import (
     RequestType,
     RetryCause,
 )
+from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import condition_of, resource_of
 from evictd.core.time import Now, elapsed_seconds, has_rebooted, observation_moment
 from evictd.core.workload_policy import allows_restart
@@ -116,7 +117,7 @@ def _is_obsolete(
     if is_from_other_mode(rules, request):
         return True
     dry_run_ended = request.finished or (request.dry_run and request.gone)
-    if not dry_run_ended:
+    if not dry_run_ended or request.signal == RESTART_SIGNAL:
         return False
     if request.resource is not None:
         return _has_stayed_clear(rules, state, request, state.observed)
@@ -146,7 +147,7 @@ def _watch_for_restart(
     rules: Rules, state: EvictorState, request: TrackedRequest, now: Now
 ) -> EvictorState:
     """Remember an evicted pod, if the profile skips workloads that are restarted externally."""
-    if not rules.profile.failed_victim_moves_on:
+    if not rules.profile.failed_victim_moves_on or request.signal == RESTART_SIGNAL:
         return state
     victim = Victim(
         pod=request.pod,

@@ -18,10 +18,12 @@ from evictd.core.formatting import qualified_name
 from evictd.core.holds import find_hold, format_hold_expiry
 from evictd.core.pods import is_active
 from evictd.core.protocol.constants import ConditionStatus
+from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import (
     DISK_RESOURCES,
     MEMORY_AVAILABLE,
     PID_AVAILABLE,
+    ConditionType,
     Resource,
     condition_of,
     resource_of,
@@ -46,6 +48,9 @@ Equals three default sampling intervals.
 
 CAUSE_WAIT_SECONDS = 30.0
 """How long a cause of pressure stays stopped, so that the samples show whether pressure ended."""
+
+RESTART_DELAY_SECONDS_MAX = 300.0
+"""Equals the kubelet's longest back-off for a container that keeps crashing."""
 
 READY_SECONDS = 300.0
 """How long the next restore waits for the previously restored workload to become ready.
@@ -128,7 +133,7 @@ def find_node_blockers(context: RestoreContext, name: str) -> Iterator[str]:
             for item in filter(is_hard_threshold, met):
                 yield f"{item.signal} is below its hard threshold (override with --force)"
         return
-    kind, condition = condition_of(stopped.signal or ""), _find_condition(context, name)
+    kind, condition = _condition_type(stopped), _find_condition(context, name)
     if condition is None or condition.status == ConditionStatus.UNKNOWN:
         yield f"{kind} status is unknown"
     elif condition.status == ConditionStatus.TRUE and met:
@@ -141,8 +146,13 @@ def find_node_blockers(context: RestoreContext, name: str) -> Iterator[str]:
 
 def _find_condition(context: RestoreContext, name: str) -> NodeCondition | None:
     """Return the node condition of the resource that a workload was stopped for."""
-    kind = condition_of(context.restores.absent[name].stopped.signal or "")
+    kind = _condition_type(context.restores.absent[name].stopped)
     return next((item for item in context.update.pressure.conditions if item.type == kind), None)
+
+
+def _condition_type(stopped: Stopped) -> ConditionType | None:
+    is_restart = stopped.signal == RESTART_SIGNAL
+    return ConditionType.MEMORY if is_restart else condition_of(stopped.signal or "")
 
 
 def _is_relevant(signal: str, stopped: Stopped) -> bool:
@@ -197,7 +207,7 @@ def _list_waits(
     has_failed = workload.failures or workload.stopped.attempts
     if (has_failed or not follows) and (seconds := _due_boot_seconds(restores, name) - now) > 0:
         yield seconds, "backing off after repeated evictions or failed starts"
-    if follows:
+    if follows or workload.stopped.signal == RESTART_SIGNAL:
         return
     condition = _find_condition(context, name)
     if condition is None or condition.status != ConditionStatus.TRUE:
@@ -360,11 +370,14 @@ def depends_on(restores: RestoreState, name: str, other: str) -> bool:
 def restore_delay_seconds(restores: RestoreState, name: str) -> float:
     """Return the restore back-off, which doubles with each repeated stop or failed start.
 
-    It is zero after the first stop.
+    It is zero after the first stop. A workload that `restartAbove` stopped has done no harm to the
+    host, so its stops alone delay it by at most `RESTART_DELAY_SECONDS_MAX`.
     """
     workload, stops = restores.absent[name], restores.falls.get(name)
     failures = max(workload.failures, workload.stopped.attempts)
-    return back_off_seconds(failures + (0 if stops is None else stops.published.count - 1))
+    seconds = back_off_seconds(failures + (0 if stops is None else stops.published.count - 1))
+    is_capped = workload.stopped.signal == RESTART_SIGNAL and not failures
+    return min(seconds, RESTART_DELAY_SECONDS_MAX) if is_capped else seconds
 
 
 def _due_boot_seconds(restores: RestoreState, name: str) -> float:

@@ -18,6 +18,7 @@ from msgspec import Struct, structs
 
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import HostError
+from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.workload_policy import RestorePolicy
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.files import split_lines
@@ -470,7 +471,7 @@ class CgroupRuntime:
         current, _ = identity
         if current.uid != pod.uid:
             return group, StopOutcome(result=StopResult.OTHER_UID)
-        if current.protected:
+        if is_stop_forbidden(current):
             manager = current.managed_by
             why = (
                 "the cgroup is protected"

@@ -12,6 +12,7 @@ from difflib import get_close_matches
 from msgspec import Struct, structs
 
 from evictd.core.observations import PRIORITY_MAX
+from evictd.core.restart_level import RestartLevelError, parse_restart_level
 from evictd.core.workload_policy import (
     PRIORITIES,
     EvictionAction,
@@ -38,9 +39,11 @@ RESTORE = "evictd.restore"
 DEPENDS_ON = "evictd.depends-on"
 GROUP = "evictd.group"
 RESPONDERS = "evictd.responders"
+RESTART_ABOVE = "evictd.restart-above"
 ROLE = "evictd.role"
-KNOWN_LABELS = (PRIORITY, PROTECT, ENABLE, ACTION, GROUP, DEPENDS_ON, RESTORE, RESPONDERS, ROLE)
-NOT_FROM_IMAGES = (PROTECT, ENABLE, ACTION, RESPONDERS)
+OPT_IN_LABELS = (PRIORITY, PROTECT, ENABLE, ACTION, GROUP, DEPENDS_ON, RESTORE, RESPONDERS)
+KNOWN_LABELS = (*OPT_IN_LABELS, RESTART_ABOVE, ROLE)
+NOT_FROM_IMAGES = (PROTECT, ENABLE, ACTION, RESPONDERS, RESTART_ABOVE)
 """Labels that are ignored when inherited from an image. Only the operator may set them."""
 
 ROLES = ("broker", "proxy", "evictd")
@@ -68,7 +71,7 @@ AUTO_REMOVE_REASON = (
 
 
 class LabelSettings(Struct, frozen=True, kw_only=True):
-    """Parsed `evictd.*` labels. `labelled` is True if any known label except the role is set."""
+    """Parsed `evictd.*` labels. `labelled` is True if any of `OPT_IN_LABELS` is set."""
 
     labelled: bool = False
     priority: int | None = None
@@ -78,6 +81,7 @@ class LabelSettings(Struct, frozen=True, kw_only=True):
     action: str = EvictionAction.STOP
     depends_on: tuple[str, ...] | None = None
     group: str | None = None
+    restart_above: str = ""
     role: str | None = None
     responders: tuple[DeclaredResponder, ...] = ()
     problems: tuple[str, ...] = ()
@@ -99,7 +103,7 @@ def parse_labels(
         evictd_labels.pop(name, None)
         problems.append(f"unknown label {name} is treated as protection; did you mean {intended}?")
     return LabelSettings(
-        labelled=any(name in evictd_labels for name in KNOWN_LABELS if name != ROLE),
+        labelled=any(name in evictd_labels for name in OPT_IN_LABELS),
         priority=_parse_priority_label(evictd_labels, problems),
         enable=_parse_boolean(evictd_labels, ENABLE, problems),
         protect=True if misspelt else _parse_boolean(evictd_labels, PROTECT, problems),
@@ -109,6 +113,7 @@ def parse_labels(
         if DEPENDS_ON in evictd_labels
         else None,
         group=evictd_labels.get(GROUP) or None,
+        restart_above=_parse_restart_above(evictd_labels, problems),
         role=_parse_role(evictd_labels, problems),
         responders=_parse_responders(evictd_labels, problems),
         problems=(*problems, *_report_unknown_labels(evictd_labels)),
@@ -176,6 +181,15 @@ def _parse_choice(
         return text
     problems.append(f"label {name}={text}: expected one of {', '.join(choices)}")
     return choices[0]
+
+
+def _parse_restart_above(evictd_labels: Mapping[str, str], problems: list[str]) -> str:
+    text = evictd_labels.get(RESTART_ABOVE)
+    try:
+        return text if text is not None and parse_restart_level(text) else ""
+    except RestartLevelError as error:
+        problems.append(f"label {RESTART_ABOVE}: {error}")
+        return ""
 
 
 def _parse_role(evictd_labels: Mapping[str, str], problems: list[str]) -> str | None:
@@ -267,6 +281,7 @@ def build_pod(
         termination_grace_period_seconds=grace_seconds(container, product),
         labels=container.labels,
         group=label_settings.group,
+        restart_above=label_settings.restart_above,
         depends_on=label_settings.depends_on or inferred,
         inferred_dependencies=naming.expand_replicas(inferred, replicas or {}),
         restore=RestorePolicy.NEVER
@@ -294,7 +309,8 @@ def build_pod(
     opted_in = label_settings.protect is False or (
         settings is not None and settings.protect is False
     )
-    if container.host_config.auto_remove and not (result.protected or opted_in):
+    is_owner_protected = result.protected and not result.restart_above
+    if container.host_config.auto_remove and not (is_owner_protected or opted_in):
         return structs.replace(result, protected=True, protected_reason=AUTO_REMOVE_REASON)
     return result
 

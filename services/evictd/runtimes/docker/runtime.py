@@ -16,6 +16,7 @@ import anyio
 from evictd.core.backoff import BackOff
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError, PeerError
+from evictd.core.restart_level import is_stop_forbidden
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.scheduling import Throttle, limit_threads
 from evictd.runtimes.docker import container_to_pod
@@ -256,7 +257,8 @@ class DockerRuntime:
                 why = f"the container had already exited with exit code {container.state.exit_code}"
                 return StopOutcome(result=StopResult.GONE, why=why)
             unit = await self._discovery.find_unit(container)
-            if (refusal := await self._check_protection(pod, container, unit)) is not None:
+            refusal = await self._check_protection(pod, container, unit, is_stop=True)
+            if refusal is not None:
                 return StopOutcome(result=StopResult.REFUSED, why=refusal)
             if unit is not None:
                 self._reclaimer.reserve_image(unit.name, container)
@@ -369,7 +371,12 @@ class DockerRuntime:
         )
 
     async def _check_protection(
-        self, pod: PodReference, container: ContainerDetails, unit: ContainerUnit | None
+        self,
+        pod: PodReference,
+        container: ContainerDetails,
+        unit: ContainerUnit | None,
+        *,
+        is_stop: bool = False,
     ) -> str | None:
         """Return the reason a freshly inspected container is protected, or None."""
         name = WorkloadName(namespace=pod.namespace, name=pod.name)
@@ -388,11 +395,8 @@ class DockerRuntime:
         )
         if current.protected and current.managed_by is not None:
             return f"the container is managed by {current.managed_by}"
-        return (
-            (current.protected_reason or "the container is protected")
-            if current.protected
-            else None
-        )
+        is_refused = is_stop_forbidden(current) if is_stop else current.protected
+        return (current.protected_reason or "the container is protected") if is_refused else None
 
     async def _confirm_exit(self, pod: PodReference, container_id: str) -> StopOutcome:
         """Poll the engine until this container instance is no longer running."""

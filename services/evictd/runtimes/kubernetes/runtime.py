@@ -17,6 +17,7 @@ from evictd.core.effects import (
 from evictd.core.errors import PeerError
 from evictd.core.pods import KUBERNETES_RUNTIME, is_active, is_never_evicted
 from evictd.core.protocol.constants import RetryCause
+from evictd.core.restart_level import is_stop_forbidden
 from evictd.runtimes.interface import Change, ChangeKind, Listing, Workload
 from evictd.runtimes.kubernetes.client import ApiError, KubeletClient, Status, api_path, connect
 from evictd.runtimes.kubernetes.informer import Informer
@@ -132,7 +133,7 @@ class KubernetesRuntime:
             return PodEvictionOutcome(result=StopResult.GONE, pod=pod)
         if current.spec.node_name != self.node:
             return StopOutcome(result=StopResult.REFUSED, why=f"the pod is not on node {self.node}")
-        if pod.protected or is_never_evicted(pod):
+        if is_stop_forbidden(pod) or is_never_evicted(pod):
             why = pod.protected_reason or "the pod is protected or static"
             return StopOutcome(result=StopResult.REFUSED, why=why)
         if pod.deletion_time is None:

@@ -19,6 +19,7 @@ from msgspec import Struct, structs
 from evictd.config.validation.units import unit_patterns
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError
+from evictd.core.restart_level import PROTECTED_ANNOTATION, is_stop_forbidden
 from evictd.core.workload_policy import RestorePolicy
 from evictd.infra.concurrency import RunBlocking, cancel_and_wait, in_thread
 from evictd.infra.files import split_lines
@@ -48,8 +49,6 @@ INVOCATION_LINKS_MAX = 20_000
 
 RUNTIME_NAME = "systemd"
 NAMESPACE = "systemd"
-PROTECTED_ANNOTATION = "evictd.io/protected"
-"""The annotation that explains why a unit is protected regardless of configuration."""
 
 UNREADY_CACHE_SECONDS = 5.0
 """Lifetime of a listing with a unit in transition, since becoming ready changes no symlink."""
@@ -491,7 +490,7 @@ class SystemdRuntime:
             return StopOutcome(result=StopResult.OTHER_UID)
         rules = await self._run_blocking(self._read_stop_rules)
         current = build_pod(stop_set, self._settings_for, rules, ())
-        if current.protected:
+        if is_stop_forbidden(current):
             reason = current.annotations.get(PROTECTED_ANNOTATION)
             why = "the unit is protected" + (f": {reason}" if reason else "")
             return StopOutcome(result=StopResult.REFUSED, why=why)

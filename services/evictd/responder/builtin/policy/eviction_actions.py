@@ -9,7 +9,7 @@ from evictd.core.effects import StopOutcome, StopResult
 from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import RequestType
 from evictd.core.time import Now
-from evictd.core.workload_policy import EvictionAction, allows_restart
+from evictd.core.workload_policy import EvictionAction, is_restarted
 from evictd.responder.builtin.policy import progress_reports
 from evictd.responder.builtin.policy.state import StopState
 from evictd_schemas import Eviction, Pod
@@ -53,7 +53,7 @@ def should_restart(state: StopState, outcome: StopOutcome) -> bool:
     pod, eviction = state.pod, state.eviction
     if pod is None or eviction is None or outcome.result is not StopResult.GONE:
         return False
-    return pod.action == EvictionAction.RESTART and allows_restart(eviction.status.reason)
+    return is_restarted(pod, eviction.status.reason)
 
 
 def describe_dry_run(state: StopState, pod: Pod) -> str:

@@ -26,7 +26,8 @@ from evictd.core.effects import (
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
 from evictd.core.pods import is_critical, is_never_evicted
-from evictd.core.protocol.constants import PRESSURE_REQUESTERS, RetryCause
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS, RESTART_ABOVE, RetryCause
+from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.time import Now, truncate_to_second
 from evictd.responder.builtin.policy import (
     disruption_budgets,
@@ -507,7 +508,8 @@ def _protection_reason(eviction: Eviction, pod: Pod) -> str | None:
     is_explicit = any(item.name not in PRESSURE_REQUESTERS for item in eviction.status.requesters)
     if is_never_evicted(pod) if is_explicit else is_critical(pod):
         return f"{name}: the workload is critical"
-    if pod.protected:
+    is_restart = any(item.name == RESTART_ABOVE for item in eviction.status.requesters)
+    if is_stop_forbidden(pod) if is_restart else pod.protected:
         return f"{name}: the workload is protected" + (
             f", managed by {pod.managed_by}" if pod.managed_by else ""
         )

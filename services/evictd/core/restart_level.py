@@ -1,0 +1,130 @@
+"""Parse a workload's `restartAbove`, and compare the workload's memory with that level."""
+
+import re
+from functools import lru_cache
+
+from msgspec import Struct
+
+from evictd.core.errors import InputError
+from evictd.core.pods import MEMORY, is_active, is_critical, usage_of
+from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.signals.quantities import MEBIBYTE, QuantityError, parse_quantity
+from evictd_schemas import Pod
+
+RESTART_SIGNAL = "memory.restartAbove"
+"""The signal in the reason of a request that `restartAbove` caused. It has no node condition."""
+PROTECTED_ANNOTATION = "evictd.io/protected"
+"""The annotation that explains why a systemd unit is protected regardless of configuration."""
+
+_NUMBER = r"([0-9]{1,20}(?:\.[0-9]{1,20})?)"
+
+
+class RestartLevelError(InputError):
+    """A `restartAbove` value is invalid. The message names the remedy, but not the location."""
+
+
+class RestartLevel(Struct, frozen=True):
+    """A size in bytes, or a percentage of the workload's memory limit."""
+
+    amount: float
+    is_percent: bool = False
+
+
+class MemoryUse(Struct, frozen=True, kw_only=True):
+    """A workload's memory without reclaimable cache, and its restart level, in bytes.
+
+    `headroom` is what is left below its memory limit, toward which swap does not count. It is None
+    without a limit.
+    """
+
+    usage: int
+    level: int
+    headroom: int | None
+
+
+@lru_cache(maxsize=256)
+def parse_restart_level(text: str) -> RestartLevel | None:
+    """Parse `500Mi` or `80%`; `0%` turns the setting off and gives None.
+
+    Raises `RestartLevelError`.
+    """
+    if match := re.fullmatch(f"{_NUMBER}%", text):
+        if (percent := float(match[1])) >= 100:
+            raise RestartLevelError(f"{text!r} is not below the limit; use a value such as 80%")
+        return RestartLevel(percent, is_percent=True) if percent else None
+    try:
+        amount = parse_quantity(text).value
+    except QuantityError:
+        amount = 0
+    if amount < MEBIBYTE:
+        problem = "is neither a size of at least 1Mi nor a percentage"
+        raise RestartLevelError(f"{text[:80]!r} {problem}; {_suggest_value(text)}")
+    return RestartLevel(amount)
+
+
+def _suggest_value(text: str) -> str:
+    match = re.fullmatch(rf"{_NUMBER}\s*(%|[mg]?)i?b?", text.strip().lower())
+    if match is None or not float(match[1]):
+        return "use a value such as 500Mi or 80%, or 0% for none"
+    number, unit = match.groups()
+    if unit:
+        return f"did you mean {number}{unit if unit == '%' else unit.upper() + 'i'}?"
+    return f"did you mean {number}{'%' if 1 <= float(number) < 100 else 'Mi'}?"
+
+
+def is_stop_forbidden(pod: Pod) -> bool:
+    """Whether protection rules out every stop, even a restart for `restartAbove`.
+
+    The operator can combine `protect: true` with that setting, but cannot lift built-in protection.
+    """
+    if not pod.protected:
+        return False
+    is_built_in = pod.managed_by or pod.protected_reason or PROTECTED_ANNOTATION in pod.annotations
+    return bool(is_built_in) or _find_setting(pod) is None
+
+
+def describe_ignored_level(pod: Pod) -> str | None:
+    """Explain why the workload's `restartAbove` cannot take effect; None if it can or is unset."""
+    if (setting := _find_setting(pod)) is None:
+        return None
+    if is_critical(pod):
+        return "the workload is critical"
+    if is_stop_forbidden(pod):
+        reason = pod.protected_reason or pod.annotations.get(PROTECTED_ANNOTATION)
+        return f"evictd never stops it: {reason or f'managed by {pod.managed_by}'}"
+    limit = pod.limits.get(MEMORY)
+    if setting.is_percent and not limit:
+        return "it has no memory limit; set one, or use a size such as 500Mi"
+    if limit and not setting.is_percent and setting.amount >= limit:
+        return "that is not below its memory limit; use a value such as 80%"
+    if pod.stats and pod.stats.memory and pod.stats.memory.includes_cache:
+        return "its usage includes file cache; let evictd read the host's cgroups"
+    return None
+
+
+def has_restart_level(pod: Pod) -> bool:
+    """Whether the workload has a `restartAbove` that can take effect."""
+    return _find_setting(pod) is not None and describe_ignored_level(pod) is None
+
+
+def measure_memory_use(pod: Pod) -> MemoryUse | None:
+    """Return None unless the workload runs, is measured and has a `restartAbove` in effect."""
+    setting = _find_setting(pod)
+    if setting is None or not is_active(pod) or describe_ignored_level(pod):
+        return None
+    usage, limit = usage_of(pod, MEMORY_AVAILABLE), int(pod.limits.get(MEMORY, 0))
+    if usage is None or pod.stats is None or pod.stats.memory is None:
+        return None
+    resident = usage - (pod.stats.memory.swap_bytes or 0)
+    return MemoryUse(
+        usage=usage,
+        level=int(limit * setting.amount / 100 if setting.is_percent else setting.amount),
+        headroom=max(0, limit - resident) if limit else None,
+    )
+
+
+def _find_setting(pod: Pod) -> RestartLevel | None:
+    try:
+        return parse_restart_level(pod.restart_above) if pod.restart_above else None
+    except RestartLevelError:  # only in an observation that no collector published
+        return None

@@ -1,0 +1,1 @@
+"""Restart workloads that stay above their `restartAbove` level."""

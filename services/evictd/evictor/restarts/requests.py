@@ -1,0 +1,193 @@
+"""Request, hurry and withdraw the restarts of workloads that stay above their `restartAbove`.
+
+These requests do not depend on node pressure, and do not wait for each other. A request is soft, so
+that responders run and the workload gets its own grace period. It becomes hard, without a grace
+period, only when the kernel is about to kill the workload.
+"""
+
+from msgspec import Struct, structs
+
+from evictd.core.causes import GROWTH_ANNOTATION, format_amount, format_period
+from evictd.core.compiled_config import Mode, Rules
+from evictd.core.effects import BusEffect, Retract
+from evictd.core.formatting import qualified_name
+from evictd.core.pods import MEMORY, is_active
+from evictd.core.protocol.constants import RESTART_ABOVE
+from evictd.core.restart_level import (
+    RESTART_SIGNAL,
+    MemoryUse,
+    describe_ignored_level,
+    measure_memory_use,
+)
+from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.time import Now
+from evictd.core.workload_policy import ACTION_ANNOTATION, EvictionAction
+from evictd.evictor import events
+from evictd.evictor.events import EventReason
+from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.requests.builder import (
+    build_restart_request,
+    mark_withdrawn,
+    publish_request,
+    request_topic,
+)
+from evictd.evictor.requests.failures import find_failure
+from evictd.evictor.requests.history import recent_evictions
+from evictd.evictor.requests.loops import LOOP_EVICTIONS
+from evictd.evictor.restarts.excess import SUSTAINED_SECONDS, Excess
+from evictd.evictor.state import EvictorState, Step, TrackedRequest
+from evictd_schemas import Pod, Reason
+
+YOUNG_SECONDS = 600.0
+"""A restart has helped if the instance runs this long, as with the kubelet's crash back-off."""
+
+
+class _Instance(Struct, frozen=True, kw_only=True):
+    """A running instance with a restart level in effect, as of the latest sample."""
+
+    pod: Pod
+    use: MemoryUse
+    excess: Excess
+    futile_restarts: int
+    """Its evictions in the last hour; 0 once this instance has run for `YOUNG_SECONDS`."""
+
+
+def check_restart_levels(
+    rules: Rules, state: EvictorState, update: PressureUpdate, now: Now
+) -> Step:
+    """Compare each workload that has `restartAbove` with its level, and update the requests."""
+    observation = update.observation
+    pods = [pod for pod in observation.pods or () if pod.restart_above and is_active(pod)]
+    known = state.excesses
+    if not (pods or known or state.own):
+        return state, ()
+    time = now.boot_seconds if observation.uptime_seconds is None else observation.uptime_seconds
+    state = structs.replace(state, excesses={})
+    effects: list[BusEffect] = []
+    for pod in pods:
+        excess = known.get(pod.uid) or Excess(last=time)
+        use = measure_memory_use(pod)
+        excess = (
+            structs.replace(excess, samples=()) if use is None else excess.with_sample(use, time)
+        )
+        state = _store(state, pod, excess)
+        more: tuple[BusEffect, ...] = ()
+        if (why := describe_ignored_level(pod)) is not None:
+            state, more = _report_ignored(rules, state, pod, why, now)
+        elif use is not None and excess.is_due(use):
+            age = None if pod.start_time is None else observation.time - pod.start_time
+            is_young = age is not None and age.total_seconds() < YOUNG_SECONDS
+            earlier = recent_evictions(state.history, qualified_name(pod), now) if is_young else ()
+            instance = _Instance(pod=pod, use=use, excess=excess, futile_restarts=len(earlier))
+            state, more = _restart(rules, state, instance, now)
+        effects.extend(more)
+    running = {pod.uid for pod in observation.pods or () if is_active(pod)}
+    state, withdrawals = _withdraw_unneeded(state, running, time, now)
+    return state, (*effects, *withdrawals)
+
+
+def _restart(rules: Rules, state: EvictorState, instance: _Instance, now: Now) -> Step:
+    """Request the restart of an instance that is due, or make its request hard."""
+    pod, use, excess = instance.pod, instance.use, instance.excess
+    existing = state.request(request_topic(rules.node, RESTART_ABOVE, pod))
+    if existing is None and instance.futile_restarts and excess.is_steady(use):
+        return _accept_size(rules, state, instance, now)
+    is_hard = excess.is_kill_imminent(use) and RESTART_ABOVE in rules.hard_requesters
+    if existing is None and not _is_blocked(state, pod, now, hard=False):
+        is_hard = False  # The workload gets SIGTERM first, however late it is.
+    elif not is_hard or _is_blocked(state, pod, now, hard=True):
+        return state, ()
+    if existing is not None and (existing.hard or existing.dry_run):
+        return state, ()
+    if rules.mode is Mode.OBSERVE:
+        message = f"Would restart {qualified_name(pod)}: {_describe_excess(instance)}"
+        return _report(rules, state, pod, now, reason=EventReason.WOULD_EVICT, message=message)
+    reason = None if existing is None else existing.request.spec.reason
+    request = build_restart_request(
+        rules, pod, reason or _build_reason(instance), hard=is_hard, now=now
+    )
+    return state.with_request(request), (publish_request(request),)
+
+
+def _is_blocked(state: EvictorState, pod: Pod, now: Now, *, hard: bool) -> bool:
+    """Whether the instance is held or its eviction has failed. Being replaced is no failure."""
+    failure = find_failure(state.failed, pod, now, hard=hard)
+    has_failed = failure is not None and not failure.told.every_life
+    return has_failed or state.hold(pod, hard=hard, now=now) is not None
+
+
+def _accept_size(rules: Rules, state: EvictorState, instance: _Instance, now: Now) -> Step:
+    """Leave a workload running that is steady above its level again right after a restart."""
+    pod, excess = instance.pod, instance.excess.with_raised_level(instance.use)
+    why = (
+        f"it needs {_format(instance.use.usage)} even after a restart, so this instance may use "
+        f"{_format(excess.raised_level)}; raise the setting"
+    )
+    return _report_ignored(rules, _store(state, pod, excess), pod, why, now)
+
+
+def _build_reason(instance: _Instance) -> Reason:
+    growth = _describe_excess(instance)
+    message, annotations = f"The workload is restarted: {growth}. ", {GROWTH_ANNOTATION: growth}
+    if instance.futile_restarts >= LOOP_EVICTIONS - 1:
+        message = f"The workload is stopped, and starts again after a back-off: {growth}. "
+        annotations[ACTION_ANNOTATION] = EvictionAction.STOP
+    return Reason(signal=RESTART_SIGNAL, message=message, annotations=annotations)
+
+
+def _describe_excess(instance: _Instance) -> str:
+    pod, use, excess = instance.pod, instance.use, instance.excess
+    text = f"it uses {_format(use.usage)}, above restartAbove ({_format(use.level)})"
+    if excess.seconds >= SUSTAINED_SECONDS:
+        return f"{text} for {format_period(excess.seconds)}"
+    return f"{text}, and is about to reach its limit of {_format(pod.limits[MEMORY])}"
+
+
+def _withdraw_unneeded(state: EvictorState, running: set[str], time: float, now: Now) -> Step:
+    """Withdraw the requests for workloads that are held, or have stayed below their level.
+
+    The controller ends the request for an instance that has exited, unless it was a dry run.
+    """
+    effects: list[BusEffect] = []
+    for request in state.own:
+        if request.signal != RESTART_SIGNAL or _is_needed(state, request, time, now):
+            continue
+        if request.dry_run:
+            state = state.without_request(request.topic)
+            effects.append(Retract(topic=request.topic))
+        elif request.pod.uid in running and not request.withdrawn:
+            withdrawal = mark_withdrawn(request)
+            state = state.with_request(withdrawal)
+            effects.append(publish_request(withdrawal))
+    return state, tuple(effects)
+
+
+def _is_needed(state: EvictorState, request: TrackedRequest, time: float, now: Now) -> bool:
+    if state.hold(request.pod, hard=request.hard, now=now) is not None:
+        return False
+    excess = state.excesses.get(request.pod.uid)
+    return excess is not None and time - excess.last < SUSTAINED_SECONDS
+
+
+def _report_ignored(rules: Rules, state: EvictorState, pod: Pod, why: str, now: Now) -> Step:
+    message = f"{qualified_name(pod)} is not restarted above {pod.restart_above}: {why}"
+    return _report(rules, state, pod, now, reason=EventReason.RESTART_IGNORED, message=message)
+
+
+def _report(
+    rules: Rules, state: EvictorState, pod: Pod, now: Now, *, reason: EventReason, message: str
+) -> Step:
+    """Emit an event once for this instance and setting."""
+    excess, notice = state.excesses[pod.uid], f"{reason}|{pod.restart_above}"
+    if excess.notice == notice:
+        return state, ()
+    event = events.restart_notice(rules, pod, now, reason=reason, message=message)
+    return _store(state, pod, structs.replace(excess, notice=notice)), (event,)
+
+
+def _store(state: EvictorState, pod: Pod, excess: Excess) -> EvictorState:
+    return structs.replace(state, excesses={**state.excesses, pod.uid: excess})
+
+
+def _format(amount: float) -> str:
+    return format_amount(MEMORY_AVAILABLE, amount)

@@ -1,0 +1,257 @@
+"""When a workload with `restartAbove` is restarted, on a host without pressure."""
+
+from datetime import timedelta
+
+import pytest
+from msgspec import structs
+from tests.evictor.default_host import MIB, bump, flat, leak, ramp
+from tests.evictor.harness import NODE, START, pod_of
+from tests.evictor.restore_harness import RestoreHarness, only_order, restored_names
+
+from evictd.config import load_text, rules_of
+from evictd.core.workload_policy import is_restarted
+from evictd_schemas import MemoryStatistics, PodStatistics
+
+FAST = leak(20, 25, 0, 1)
+"""Reaches 320Mi after 12 s, and 400Mi after 15.2 s."""
+
+
+class Host:
+    """Samples `app` as often as the evaluator asks. Its curve gives Mi by an instance's age.
+
+    It has a limit of 400Mi and a level of 80%, and exits `stop_seconds` after a soft request.
+    """
+
+    def __init__(self, curve, settings="mode: act", *, stop_seconds=0, memory=(), **fields):
+        self.harness = RestoreHarness(rules_of(load_text(settings, "test").configuration, NODE))
+        self.curve, self.stop_seconds, self.memory = curve, stop_seconds, dict(memory)
+        self.fields = {"restart_above": "80%", "limits": {"memory": 400 * MIB}, **fields}
+        self.instance, self.started, self.exit_seconds = 1, 0, None
+        self.requests, self.events, self.lifetimes, self.downtimes = [], [], [], []
+        self.peak, self.interval, self._stopped = 0, 0, 0
+
+    def run(self, until):
+        harness = self.harness
+        while harness.seconds < until:
+            harness.pods = [] if self.started is None else [self._build_pod()]
+            result = harness.observe("8Gi", after=self.interval, interval_seconds=10)
+            self.interval = harness.pressure.next_observation_seconds
+            self.events += result.event_data
+            for request in result.requests:
+                self.requests.append(spec := request.spec)
+                if spec.intent == "Eviction" and not spec.dry_run:
+                    wait = 0 if spec.grace_period_seconds == 0 else self.stop_seconds
+                    self.exit_seconds = harness.seconds + wait
+            if self.exit_seconds is not None and harness.seconds >= self.exit_seconds:
+                self._stop()
+            if restored_names(result):
+                harness.status(only_order(result), "Finished")
+                self._start()
+        return self
+
+    def messages(self, reason):
+        return [data["message"] for data in self.events if data["reason"] == reason]
+
+    def _build_pod(self):
+        usage = self.curve(self.harness.seconds + self.interval - self.started)
+        self.peak = max(self.peak, usage)
+        memory = {"rss_bytes": int(usage * MIB), "working_set_bytes": 399 * MIB, **self.memory}
+        pod = pod_of(
+            "app",
+            uid=f"{self.instance:08}-0000-4000-8000-000000000000",
+            start_time=START + timedelta(seconds=self.started),
+            **self.fields,
+        )
+        return structs.replace(pod, stats=PodStatistics(memory=MemoryStatistics(**memory)))
+
+    def _stop(self):
+        harness, (pod,), reason = self.harness, self.harness.pods, self.requests[-1].reason
+        self.lifetimes.append(harness.seconds - self.started)
+        self.started, self.exit_seconds, self._stopped = None, None, harness.seconds
+        harness.answer("app")
+        if is_restarted(pod, reason):
+            self._start()
+        else:
+            harness.record_stop(
+                "app", used="200Mi", uid=pod.uid, signal=reason.signal, restore=pod.restore
+            )
+
+    def _start(self):
+        self.instance, self.started, self.interval = self.instance + 1, self.harness.seconds, 1
+        self.downtimes.append(self.started - self._stopped)
+
+
+def test_workload_that_stays_above_its_level_is_restarted_softly():
+    host = Host(bump(flat(100), 250, 1_000, 100)).run(1_100)
+    (spec,) = host.requests
+    assert (spec.requester, spec.type) == ("evictd.io/restart-above", "Soft")
+    assert spec.grace_period_seconds is None
+    assert spec.reason.message == (
+        "The workload is restarted: it uses 350Mi, above restartAbove (320Mi) for 30 s. "
+    )
+    assert host.lifetimes == [pytest.approx(1_031, abs=1)]
+    assert host.downtimes == [0]
+    assert not host.harness.state.failed, "the restart was taken for an external one"
+
+
+@pytest.mark.parametrize("height", [230, 290])
+def test_repeated_short_spikes_restart_nothing(height):
+    spikes = bump(flat(100), height, 60, 25, period=60)
+    assert not Host(lambda age: spikes(age) + age % 1).run(600).requests
+
+
+def test_file_cache_does_not_count():
+    assert not Host(flat(100)).run(100).requests
+
+
+def test_swap_counts_toward_the_level_but_not_toward_the_limit():
+    host = Host(leak(100, 1, 0, 1), memory={"swap_bytes": 310 * MIB}, stop_seconds=5).run(37)
+    assert [spec.type for spec in host.requests] == ["Soft"]
+    assert host.lifetimes == [pytest.approx(36, abs=1)]
+
+
+@pytest.mark.parametrize(("start", "rate"), [(0, 2), (0.3, 25), (0.7, 25), (0, 50), (64.5, 50)])
+@pytest.mark.parametrize("stop_seconds", [0, 90])
+def test_leak_is_stopped_before_its_limit(start, rate, stop_seconds):
+    host = Host(leak(20, rate, start, 1), stop_seconds=stop_seconds).run(start + 500 / rate)
+    assert host.requests[0].type == "Soft"
+    assert 320 < host.peak < 400
+
+
+def test_leak_in_chunks_that_ignores_sigterm_is_killed_before_its_limit():
+    host = Host(lambda age: 25 * int(age), stop_seconds=10).run(20)
+    terms = [(spec.type, spec.grace_period_seconds) for spec in host.requests]
+    assert terms == [("Soft", None), ("Hard", 0)]
+    assert host.peak < 400
+
+
+def test_request_stays_soft_unless_hard_requesters_allows_otherwise():
+    settings = "{mode: act, hardRequesters: [evictd.io/node-pressure]}"
+    assert [spec.type for spec in Host(FAST, settings, stop_seconds=9).run(20).requests] == ["Soft"]
+
+
+def test_back_off_delays_the_start_and_never_the_stop():
+    host = Host(FAST).run(1_500)
+    assert [seconds // 60 for seconds in host.downtimes[:8]] == [0, 0, 0, 1, 2, 4, 5, 5]
+    assert host.peak < 400
+
+
+def test_instance_that_ran_for_ten_minutes_is_restarted_without_back_off():
+    assert Host(leak(20, 25, 600, 1)).run(3_200).downtimes == [0] * 5
+
+
+@pytest.mark.parametrize(("limits", "raised"), [({}, "385Mi"), ({"memory": 400 * MIB}, "375Mi")])
+def test_workload_that_needs_more_than_its_level_is_restarted_only_once(limits, raised):
+    host = Host(flat(350), restart_above="320Mi", limits=limits).run(1_000)
+    assert len(host.requests) == 1
+    assert host.messages("RestartAboveIgnored") == [
+        "shop/app is not restarted above 320Mi: it needs 350Mi even after a restart, "
+        f"so this instance may use {raised}; raise the setting"
+    ]
+    host.curve = ramp(350, 40, 1_000, 100)
+    assert len(host.run(1_300).lifetimes) > 1
+
+
+def test_leak_without_a_limit_is_restarted_every_time():
+    host = Host(leak(20, 10, 0, 1), restart_above="300Mi", limits={}).run(230)
+    assert len(host.lifetimes) == 3
+
+
+def test_workload_that_evictd_cannot_start_is_only_stopped():
+    host = Host(FAST, restore="never").run(100)
+    assert (len(host.lifetimes), host.downtimes) == (1, [])
+
+
+def test_setting_overrides_the_owners_protection():
+    assert Host(FAST, protected=True).run(20).downtimes == [0]
+
+
+@pytest.mark.parametrize(
+    ("fields", "why"),
+    [
+        ({"limits": {}}, "it has no memory limit; set one, or use a size such as 500Mi"),
+        ({"restart_above": "1Gi"}, "that is not below its memory limit; use a value such as 80%"),
+        ({"critical": True}, "the workload is critical"),
+        ({"protected": True, "managed_by": "evictd"}, "evictd never stops it: managed by evictd"),
+        ({"protected": True, "protected_reason": "--rm"}, "evictd never stops it: --rm"),
+        (
+            {"protected": True, "annotations": {"evictd.io/protected": "sshd"}},
+            "evictd never stops it: sshd",
+        ),
+        (
+            {"memory": {"includes_cache": True}},
+            "its usage includes file cache; let evictd read the host's cgroups",
+        ),
+    ],
+)
+def test_setting_without_effect_is_reported_once(fields, why):
+    host = Host(FAST, **fields).run(100)
+    (message,) = host.messages("RestartAboveIgnored")
+    assert message.partition(": ")[2] == why
+    assert not host.requests
+
+
+def test_observe_mode_only_reports():
+    host = Host(flat(350), "mode: observe").run(200)
+    assert host.messages("WouldEvict") == [
+        "Would restart shop/app: it uses 350Mi, above restartAbove (320Mi) for 30 s"
+    ]
+    assert not host.requests
+
+
+def test_dry_run_is_requested_once_and_cleared_when_usage_has_fallen():
+    host = Host(bump(flat(100), 250, 0, 100), "mode: dry-run").run(40)
+    host.harness.answer("app", "Failed", "DryRun")
+    assert [spec.dry_run for spec in host.run(100).requests] == [True]
+    assert not host.run(140).harness.retained
+
+
+@pytest.mark.parametrize(
+    ("curve", "include_hard", "types"),
+    [(flat(350), False, []), (FAST, False, ["Hard"]), (FAST, True, [])],
+)
+def test_hold_lasts_until_the_kernel_is_about_to_kill(curve, include_hard, types):
+    host = Host(curve)
+    host.harness.command("Hold", "shop/app", include_hard=include_hard)
+    assert [spec.type for spec in host.run(20 if types else 100).requests] == types
+
+
+@pytest.mark.parametrize("change", ["hold", "falls", "unset"])
+def test_waiting_request_is_withdrawn(change):
+    host = Host(flat(350), stop_seconds=1_000).run(40)
+    if change == "hold":
+        host.harness.command("Hold", "shop/app")
+    elif change == "falls":
+        host.curve = flat(100)
+    else:
+        host.fields["restart_above"] = ""
+    assert [spec.intent for spec in host.run(75).requests] == ["Eviction", "Withdrawn"]
+
+
+def test_request_survives_a_restart_of_the_evictor():
+    host = Host(flat(350), stop_seconds=60).run(40)
+    host.harness.restart()
+    assert len(host.run(100).requests) == len(host.lifetimes) == 1
+
+
+def test_failed_restart_is_retried_after_ten_minutes():
+    host = Host(flat(350), stop_seconds=10_000).run(40)
+    host.harness.answer("app", "Failed", "NoFurtherResponder")
+    assert len(host.run(630).requests) == 1
+    assert len(host.run(650).requests) == 2
+
+
+@pytest.mark.parametrize(
+    ("usage", "fields", "seconds"),
+    [
+        (350, {"restart_above": ""}, 10),
+        (350, {"restart_above": "300Mi", "limits": {}}, 10),
+        (100, {"limits": {"memory": 4_000 * MIB}}, 10),
+        (100, {}, 1.5),
+        (300, {}, 1),
+        (330, {}, 0.35),
+        (390, {}, 0.25),
+    ],
+)
+def test_sampling_interval_shrinks_near_the_limit(usage, fields, seconds):
+    assert Host(flat(usage), **fields).run(0.1).interval == seconds

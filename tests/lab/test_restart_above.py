@@ -1,0 +1,58 @@
+"""`restartAbove` on a real Docker Engine, with the default sampling interval."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from tests.lab.node import Node
+from tests.lab.projects import act_mode_settings, compose_project, service
+
+PROJECT = "above"
+LEAK = """
+import signal, sys, time
+if sys.argv[1] == "graceful":
+    signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(0))
+held = []
+while True:
+    held.append(b"x" * (5 << 20))
+    time.sleep(0.2)
+"""
+"""Leaks 25 MiB/s. As PID 1 without a handler, it ignores SIGTERM."""
+
+
+@pytest.mark.timeout(240, func_only=True)
+def test_fast_leaks_are_restarted_before_the_kernel_kills_them(
+    docker_engine: Any, tmp_path: Path
+) -> None:
+    """The third restart is a stop with a back-off, which the restart policy must not undo."""
+    limits = {"mem_limit": "400m", "memswap_limit": "400m", "restart": "unless-stopped"}
+    labels = {"evictd.restart-above": "80%"}
+    services = {
+        name: service(docker_engine, name, program=LEAK, labels=labels | extra, **limits)
+        for name, extra in (("graceful", {"evictd.protect": "true"}), ("stubborn", {}))
+    }
+    settings = act_mode_settings(docker_engine, 100)
+    del settings["sources"]["intervalSeconds"]
+    node = Node(directory=tmp_path, settings=settings)
+
+    def restarts(name: str) -> list[bool]:
+        events = node.subscriber.events("Evicted")
+        return [item["data"]["restarting"] for item in events if item["subject"].endswith(name)]
+
+    def has_looped() -> bool:
+        return all(len(restarts(name)) >= 4 for name in services)
+
+    with (
+        compose_project(docker_engine, PROJECT, tmp_path, services) as project,
+        node.run_separate_workers(),
+    ):
+        project("up", "--detach")
+        node.until("each leak is stopped four times", has_looped, 150)
+        assert [restarts(name) for name in services] == [[True, True, False, False]] * 2
+        assert node.subscriber.oom_victims() == []
+        for name, code in (("graceful", "0"), ("stubborn", "137")):
+            state = "--format={{.State.ExitCode}} {{.State.OOMKilled}} {{.RestartCount}}"
+            result = docker_engine.docker("inspect", state, f"{PROJECT}-{name}-1")
+            assert result.split() == [code, "false", "0"]
