@@ -28,7 +28,7 @@ class KernelKills(Enum):
 
 @dataclass(frozen=True)
 class Scenario:
-    """A leak that begins with `available_mib`, or with all that the workloads leave if that is None.
+    """A leak that begins with `available_mib`, or with no ballast if that is None.
 
     `program` is the arguments of `tests/lab/leaker.py`, and `options` those of `docker run`. A
     leaker that is not listed in evictd's configuration is no candidate. One that `is_replaced` must
