@@ -75,6 +75,22 @@ def oom_victims() -> list[int]:
     return [int(pid) for pid in re.findall(r"Killed process (\d+)", run("dmesg"))]
 
 
+def oom_victim_cgroups() -> set[str]:
+    """Return the cgroups of `oom_victims`. The kernel logs at most ten of them in five seconds."""
+    return set(re.findall(r"task_memcg=([^,]+),", run("dmesg")))
+
+
+def cgroup_of(pid: int) -> str:
+    return (PROC / str(pid) / "cgroup").read_text().strip().removeprefix("0::")
+
+
+def find_oldest_process(command: str) -> int | None:
+    """Return the oldest process whose command line starts with `command`, or None."""
+    search = ("pgrep", "--oldest", "--full", f"^{command}")
+    found = subprocess.run(search, check=False, capture_output=True).stdout
+    return int(found) if found else None
+
+
 def apparmor_denials() -> list[str]:
     """Return the denials since the kernel's log was last cleared."""
     return re.findall(r'apparmor="DENIED".*', run("dmesg"))

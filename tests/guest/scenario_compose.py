@@ -11,19 +11,22 @@ import re
 import signal
 import subprocess
 from collections.abc import Iterator
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from pathlib import Path
 
 import pytest
 from tests.guest import machine
 from tests.guest.machine import PROC, run, swap_enabled
+from tests.guest.memory_user import LEAK_MIB_PER_SECOND
 from tests.guest.stock_host import (
     CANDIDATE,
     CONNECT,
     DATA_ROOT,
     IMAGE_DISK,
+    LEAKER,
     StockHost,
     container,
+    leaking_build,
     run_stock_host,
 )
 from tests.lab.compose_stack import ROOT
@@ -41,6 +44,8 @@ THRASH_AVAILABLE_MIB = 220
 """What a process that thrashes the page cache leaves available: more than the hard level."""
 SLOW_READS = f"--device-read-iops={IMAGE_DISK}:150"
 """As on a hard disk. With a faster one, the emulated CPUs are the bottleneck and rarely stall."""
+SERVER_KILLS = 3
+"""How many children of a forking server the kernel kills before the test ends the server."""
 ENGINE_CLIENTS = ("collector", "responder", "oom-guard")
 """The services that the Compose file exempts from AppArmor."""
 
@@ -64,6 +69,10 @@ def start_leak(host: StockHost, kind: str, name: str) -> AbstractContextManager[
     if kind == "host":
         return machine.host_process(name, "leak", LEAK_MIB)
     return container(host, name, "leak", LEAK_MIB, *([CANDIDATE] if kind == "candidate" else []))
+
+
+def start_forking_server(host: StockHost, name: str) -> AbstractContextManager[int]:
+    return container(host, name, "server", LEAK_MIB_PER_SECOND, script=LEAKER)
 
 
 def wait_for_end(host: StockHost, pid: int) -> None:
@@ -176,6 +185,34 @@ def test_kernel_is_steered_to_an_exempt_leak(host: StockHost, kind: str, swap: s
         assert not host.events("EvictionRequested")
 
 
+def test_kernel_is_steered_to_each_child_of_a_forking_server(host: StockHost) -> None:
+    with start_forking_server(host, "prefork") as pid:
+        cgroup = machine.cgroup_of(pid)
+        host.until(
+            "the kernel has killed several children",
+            lambda: (
+                len(machine.oom_victims()) >= SERVER_KILLS
+                or not all(map(machine.is_running, (pid, host.neighbors["db"])))
+            ),
+        )
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)  # the engine is slow while the host thrashes
+    assert machine.oom_victim_cgroups() == {cgroup}
+    assert_others_are_unharmed(host)
+    assert "_/prefork" in {event["subject"] for event in host.events("OOMScoreRaised")}
+    assert not host.events("EvictionRequested")
+
+
+def test_kernel_is_steered_to_a_build(host: StockHost, tmp_path: Path) -> None:
+    with leaking_build(host, tmp_path, LEAK_MIB_PER_SECOND) as pid:
+        cgroup = machine.cgroup_of(pid)
+        wait_for_end(host, pid)
+    assert machine.oom_victim_cgroups() == {cgroup}
+    assert_others_are_unharmed(host)
+    assert any("build" in event["subject"] for event in host.events("OOMScoreRaised"))
+    assert not host.events("EvictionRequested")
+
+
 def test_score_is_restored_when_a_host_leak_ends(host: StockHost) -> None:
     def is_restored(pid: int) -> bool:
         subjects = (event["subject"] for event in host.events("OOMScoreRestored"))
@@ -201,3 +238,11 @@ class TestLastResortEvict:
     def test_exempt_leak_is_evicted(self, host: StockHost, kind: str, swap: str) -> None:
         with swap_enabled(swap, LEAK_SWAP_MIB), start_leak(host, kind, f"evict-{kind}") as pid:
             assert_evicted_before_oom(host, pid)
+
+    def test_forking_server_is_evicted(self, host: StockHost) -> None:
+        with start_forking_server(host, "evict-prefork") as pid:
+            assert assert_evicted_before_oom(host, pid) == "_/evict-prefork"
+
+    def test_build_is_failed(self, host: StockHost, tmp_path: Path) -> None:
+        with leaking_build(host, tmp_path, LEAK_MIB_PER_SECOND) as pid:
+            assert "build" in assert_evicted_before_oom(host, pid)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
+import signal
+import subprocess
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -20,6 +23,7 @@ from tests.worker_processes import MosquittoSubscriber, ReceivedMessage, until
 
 NODE = "guest"
 IMAGE = "python:3.12-slim"
+LEAKER = ROOT / "tests/lab/leaker.py"
 IMAGE_DISK = "/dev/vdc"
 DATA_ROOT = Path("/var/lib/docker")
 PINNED = Path("/run/pinned")
@@ -140,19 +144,29 @@ def _report(text: str, boot_seconds: float | None = None) -> None:
     print(f"{boot_seconds or time.clock_gettime(time.CLOCK_BOOTTIME):6.1f} {text}")  # noqa: T201
 
 
-def start_container(name: str, program: str, mebibytes: int, *options: str) -> int:
-    """Run a `memory_user` program in a container, and return its PID."""
+def start_container(
+    name: str, program: str, mebibytes: int, *options: str, script: Path = MEMORY_USER
+) -> int:
+    """Run a program of `script` in a container, and return its PID.
+
+    `mebibytes` is a size for `MEMORY_USER`, and the growth per second for `LEAKER`.
+    """
     run(
         *("docker", "run", "--detach", "--network=none", f"--name={name}", *options),
-        *(f"--volume={MEMORY_USER}:/memory_user.py:ro", IMAGE),
-        *("python3", "-I", "-S", "/memory_user.py", program, str(mebibytes)),
+        *(f"--volume={script}:/{script.name}:ro", IMAGE),
+        *("python3", "-I", "-S", f"/{script.name}", program, str(mebibytes)),
     )
     return int(run("docker", "inspect", "--format={{.State.Pid}}", name))
 
 
 @contextmanager
 def container(
-    host: StockHost, name: str, program: str, mebibytes: int, *options: str
+    host: StockHost,
+    name: str,
+    program: str,
+    mebibytes: int,
+    *options: str,
+    script: Path = MEMORY_USER,
 ) -> Iterator[int]:
     """Like `start_container`, but remove it on exit, so that evictd cannot restore it.
 
@@ -160,12 +174,47 @@ def container(
     than the program takes to fill the machine, and evictd never touches an unknown container.
     """
     try:
-        pid = start_container(name, program, mebibytes, "--env=START_FILE=/start", *options)
+        pid = start_container(
+            name, program, mebibytes, "--env=START_FILE=/start", *options, script=script
+        )
         host.until(f"{name} is listed", lambda: host.is_listed(name))
         (PROC / f"{pid}/root/start").touch()
         yield pid
     finally:
         run("docker", "rm", "--force", name)
+
+
+@contextmanager
+def leaking_build(host: StockHost, context: Path, mib_per_second: int) -> Iterator[int]:
+    """Run a BuildKit build whose step grows in several processes, and yield their parent's PID.
+
+    Compose has its own BuildKit client, so the guest needs no Buildx plugin.
+    """
+    step = f"python3 -I -S /{LEAKER.name} compile {mib_per_second}"
+    shutil.copy(LEAKER, context)
+    (context / "Dockerfile").write_text(f"FROM {IMAGE}\nCOPY {LEAKER.name} /\nRUN {step}\n")
+    project = {"name": "shop", "services": {"app": {"build": {"context": ".", "network": "none"}}}}
+    (context / "compose.yml").write_text(json.dumps(project))
+    with subprocess.Popen(
+        ["docker", "compose", "--progress=plain", "build"],
+        cwd=context,
+        env={**os.environ, "DOCKER_BUILDKIT": "1"},
+        stdin=subprocess.DEVNULL,
+        stderr=subprocess.STDOUT,
+        process_group=0,
+    ) as client:
+        try:
+            host.until(
+                "the step has started",
+                lambda: machine.find_oldest_process(step) or client.poll() is not None,
+            )
+            pid = machine.find_oldest_process(step)
+            assert pid is not None, "the build ended before its step"
+            yield pid
+            host.until("the build has failed", client.poll)
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(client.pid, signal.SIGKILL)  # the engine cancels the build
 
 
 @contextmanager
