@@ -1,14 +1,17 @@
-"""Connecting to a broker while the host is too slow to run the connecting thread."""
+"""Connecting to a broker on a slow host."""
 
 import asyncio
 import time
+from itertools import pairwise
 
 import paho.mqtt.client as paho
 import pytest
 from aiomqtt import MqttError
 
+from evictd.infra.bus import Router
 from evictd.infra.bus.address import Address
-from evictd.infra.bus.client import connect
+from evictd.infra.bus.client import CONNECT_SECONDS, connect
+from evictd.infra.bus.mqtt import MqttLink
 
 
 async def test_hang_up_before_the_login_is_sent_is_a_connection_error(monkeypatch):
@@ -28,3 +31,19 @@ async def test_hang_up_before_the_login_is_sent_is_a_connection_error(monkeypatc
             async with connect(address, "late"):
                 pass
     assert sockets[0] is not None
+
+
+@pytest.mark.looptime
+async def test_attempts_that_time_out_do_not_back_off(monkeypatch):
+    link, starts = MqttLink(Router(), Address(host="127.0.0.1", port=1)), []
+
+    async def time_out():
+        starts.append(asyncio.get_running_loop().time())
+        await asyncio.sleep(CONNECT_SECONDS + 0.01)
+        if len(starts) == 12:
+            link.stop()
+        raise MqttError("timed out")
+
+    monkeypatch.setattr(link, "_run_connection", time_out)
+    await link.run()
+    assert max(later - earlier for earlier, later in pairwise(starts)) < CONNECT_SECONDS + 1

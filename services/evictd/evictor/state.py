@@ -172,7 +172,7 @@ class SteeringState(Struct, frozen=True, kw_only=True):
     """The causes found while memory has been near a threshold.
 
     - `steered`: the latest causes that `lastResort` may touch.
-    - `near_boot_seconds`: when memory was last near a threshold.
+    - `near_boot_seconds`: when memory stopped being near a threshold; infinite while it is.
     - `checked_free`: the most memory that has been free since the causes were last looked for.
     """
 

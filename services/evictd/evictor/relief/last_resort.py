@@ -4,6 +4,8 @@
 threshold evict an unlisted workload or a host process.
 """
 
+import math
+
 from msgspec import structs
 
 from evictd.core.compiled_config import LastResort
@@ -24,7 +26,7 @@ NEAR_RATIO = 2
 LOOKAHEAD_SECONDS = 2.0
 """Memory is also near if its latest decline would take it there within this time."""
 RELEASE_SECONDS = 10.0
-"""Scores stay raised until memory has not been near for this long."""
+"""Scores stay raised for this long after the first sample in which memory is no longer near."""
 RECHECK_SECONDS = 10.0
 RECHECK_FRACTION = 0.1
 """The cause is looked for again once memory has fallen by this fraction of the reserve."""
@@ -69,6 +71,8 @@ def update_steering(
         steering = _follow_causes(Breach(context, state, threshold, sample))
     elif now_seconds - steering.near_boot_seconds >= RELEASE_SECONDS:
         steering = SteeringState()
+    elif steering.near_boot_seconds > now_seconds:
+        steering = structs.replace(steering, near_boot_seconds=now_seconds)
     if steering.steered:
         pods = (*context.active_pods, *context.host_processes)
         uids = {cause.uid for cause in steering.steered}
@@ -110,7 +114,7 @@ def _follow_causes(breach: Breach) -> SteeringState:
     now_seconds, free = breach.context.now.boot_seconds, breach.sample.free
     steering, decision = breach.state.steering, breach.state.decision
     steering = structs.replace(
-        steering, near_boot_seconds=now_seconds, checked_free=max(steering.checked_free, free)
+        steering, near_boot_seconds=math.inf, checked_free=max(steering.checked_free, free)
     )
     is_due = (
         now_seconds - steering.checked_boot_seconds >= RECHECK_SECONDS

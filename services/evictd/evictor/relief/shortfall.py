@@ -28,6 +28,7 @@ from evictd.evictor.attribution.usage import find_measurement, find_outside_step
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.relief import consumers
 from evictd.evictor.relief.breach import LARGE_FRACTION, Breach
+from evictd.evictor.relief.delays import find_delay
 from evictd.evictor.relief.verification import ReliefState
 from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict
 from evictd_schemas import Cause, Pod, Relief, Shortfall
@@ -60,6 +61,8 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
     held = [cause for cause in exempt if verdicts.get(cause.uid) == Verdict.HELD]
     if held and not is_hard_threshold(breach.threshold):
         return _wait_for_hold(breach, shortfall, held[0])
+    if delay := find_delay(breach, exempt, has_outside_step=step is not None):
+        return _spare_all(shortfall, Rule.EXEMPT, delay)
     shortfall = structs.replace(shortfall, growing=_list_unusual(breach, eligible))
     if exempt:
         return _yield_to_exempt_cause(breach, shortfall, exempt[0], eligible)

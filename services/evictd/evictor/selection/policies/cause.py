@@ -14,6 +14,7 @@ from evictd.core.formatting import qualified_name
 from evictd.evictor.attribution.samples import expected_relief
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.relief.breach import Breach, find_breach
+from evictd.evictor.relief.delays import DELAYS
 from evictd.evictor.relief.last_resort import admit_causes
 from evictd.evictor.relief.rules import Units, choose_victim
 from evictd.evictor.relief.shortfall import assess, describe_excess
@@ -49,6 +50,8 @@ def select(subject: Subject) -> Selection:
 
 def explain(subject: Subject, selection: Selection) -> NoVictim:
     shortfall = selection.shortfall
+    if shortfall is not None and shortfall.restriction in DELAYS:
+        return NoVictim(why=shortfall.restriction, is_waiting=True)
     reason = next((row.unhelpful for row in selection.ranking if row.unhelpful), "")
     needs_operator = shortfall is not None and shortfall.rule not in (Rule.HELD, Rule.SETTLED)
     advice = shortfall.consumer if shortfall and needs_operator else ""
