@@ -75,7 +75,7 @@ class Incident:
         self._shared, self._scenario, self._policy = shared, scenario, policy
         self._host, self._neighbors, self._directory = shared.host, shared.neighbors, directory
         self._earlier_kills = 0
-        self._lowest_mib = float("inf")
+        self._lowest_mib = 0.0
 
     def run(self) -> Outcome:
         scenario, engine = self._scenario, self._shared.engine
@@ -88,7 +88,7 @@ class Incident:
             daemons = stack.enter_context(self._run_daemon())
             self._resize_ballast(0)
             time.sleep(IDLE_SECONDS)
-            self._earlier_kills = count_oom_kills()
+            self._earlier_kills, self._lowest_mib = count_oom_kills(), self._host.available_mib()
             stack.enter_context(run_leaker(engine, scenario, self._directory))
             until("the leaker is running", find_leaker)
             leaker, began = find_leaker() or 0, time.monotonic()
@@ -130,6 +130,9 @@ class Incident:
     def _count_kills(self) -> int:
         return count_oom_kills() - self._earlier_kills
 
+    def _has_earlyoom_acted(self) -> bool:
+        return " to process " in self._read_log("earlyoom.log")
+
     def _is_service_running(self) -> bool:
         return is_running(self._neighbors.pids[SERVICE])
 
@@ -138,7 +141,7 @@ class Incident:
         deadline = time.monotonic() + INCIDENT_SECONDS_MAX
         while is_running(leaker) and self._is_service_running() and time.monotonic() < deadline:
             self._lowest_mib = min(self._lowest_mib, self._host.available_mib())
-            if self._count_kills() or "sending SIG" in self._read_log("earlyoom.log"):
+            if self._count_kills() or self._has_earlyoom_acted():
                 deadline = min(deadline, time.monotonic() + RESPAWN_SECONDS)
             time.sleep(0.05)
 
@@ -165,9 +168,10 @@ class Incident:
     def _is_kill_reported(self) -> bool:
         lines = self._read_log("events.jsonl").split("\n")[:-1]
         return any(
-            event.get("subject") == f"_/{LEAKER}"
-            and "Kill" in event["type"]
-            and "limit" in event["data"]["message"]
+            event["data"]["reason"] == "SystemOOM"
+            and event["subject"] == f"_/{LEAKER}"
+            and event["data"].get("limit") == "workload"
+            and not event["data"].get("likely")
             for event in map(json.loads, lines)
         )
 
@@ -193,7 +197,7 @@ class Incident:
         if self._scenario.available_mib is None:
             if self._lowest_mib < HARD_LEVEL_MIB:
                 faults.append("the host had no room")
-        elif self._lowest_mib > SOFT_LEVEL_MIB:
+        elif self._lowest_mib > SOFT_LEVEL_MIB and not self._has_earlyoom_acted():
             faults.append("the leak ended before memory was low")
         return Outcome(
             faults=tuple(faults),

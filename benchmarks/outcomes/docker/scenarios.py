@@ -23,7 +23,7 @@ class KernelKills(Enum):
     """Under every policy except `lastResort: evict`."""
     NEVER = auto()
     AT_LIMIT = auto()
-    """Once, at the container's own limit. evictd must report it."""
+    """At the container's own limit. evictd must report it."""
 
 
 @dataclass(frozen=True)
@@ -63,7 +63,7 @@ def limited_container(kernel_kills: KernelKills, *options: str) -> Scenario:
 
 
 SCENARIOS = {
-    "forking-server": Scenario(Launch.CONTAINER, "server 12", available_mib=250),
+    "forking-server": Scenario(Launch.CONTAINER, "server 12", available_mib=300),
     "swarm-unlisted": Scenario(Launch.SWARM, "single 10"),
     "swarm-listed": Scenario(
         Launch.SWARM, "single 10", is_listed=True, is_replaced=True, kernel_kills=KernelKills.NEVER
