@@ -921,6 +921,14 @@ components:
         restartAbove:
           type: string
           default: ''
+        kind:
+          type: string
+          default: ''
+        aliases:
+          type: array
+          items:
+            type: string
+          default: []
       required:
       - namespace
       - name

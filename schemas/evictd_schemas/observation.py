@@ -198,6 +198,10 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """The controller that replaces a Kubernetes pod, such as `ReplicaSet/web-5d9c`, if any."""
     restart_above: str = ""
     """The memory usage above which it is restarted, such as `500Mi` or `80%` of its limit."""
+    kind: str = ""
+    """`Build` or `SwarmTask` for these two kinds of workload, which evictd never starts again."""
+    aliases: tuple[str, ...] = ()
+    """Further `namespace/name`s that the configuration's patterns match."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -35,11 +35,11 @@ print(*(runtime.name for runtime in found), "aiohttp" in sys.modules)
 @pytest.mark.parametrize(
     ("role", "printed"),
     [
-        ("collector", "docker cgroup systemd True"),
+        ("collector", "docker build cgroup systemd True"),
         ("evaluator", "False"),
         ("evictor", "False"),
         ("controller", "False"),
-        ("responder", "docker cgroup systemd True"),
+        ("responder", "docker build cgroup systemd True"),
     ],
 )
 def test_only_collector_and_responder_load_the_engine_client(role: str, printed: str) -> None:

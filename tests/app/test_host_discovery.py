@@ -183,9 +183,9 @@ def test_first_matching_workload_pattern_applies() -> None:
     )
     assert settings_for("shop", "db") == WorkloadSettings(protect=True)
     assert settings_for("shop", "web") == WorkloadSettings(
-        priority=5, restore="never", requests={"memory": 1024}
+        position=1, priority=5, restore="never", requests={"memory": 1024}
     )
-    assert settings_for("anywhere", "batch") == WorkloadSettings(priority=-5)
+    assert settings_for("anywhere", "batch") == WorkloadSettings(position=2, priority=-5)
     assert settings_for("other", "web") is None
 
 
@@ -196,6 +196,7 @@ def test_configured_runtimes_are_built(tmp_path: Path) -> None:
     )
     assert [runtime.name for runtime in runtimes.runtimes(configured(text))] == [
         "docker",
+        "build",
         "cgroup",
     ]
 

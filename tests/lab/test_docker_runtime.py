@@ -237,7 +237,7 @@ class TestDockerRuntime(RuntimeContract):
         self, bench: DockerBench
     ) -> None:
         await bench.run("the-broker")
-        await bench.run("task", labels={"com.docker.swarm.service.id": "abc"})
+        await bench.run("task", labels={"io.kubernetes.pod.uid": "abc"})
         await bench.run("proxy", labels={"evictd.role": "proxy"})
         reasons = {}
         for name in ("the-broker", "task", "proxy"):
@@ -249,7 +249,7 @@ class TestDockerRuntime(RuntimeContract):
             reasons[name] = outcome.why
         assert reasons == {
             "the-broker": "the container is managed by evictd",
-            "task": "the container is managed by Swarm",
+            "task": "the container is managed by kubelet",
             "proxy": "the container is managed by the socket proxy",
         }
 

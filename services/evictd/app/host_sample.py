@@ -119,5 +119,7 @@ async def _wait_for_sample(
 
 
 def _is_listed(sample: Sample, active_runtimes: Sequence[Runtime]) -> bool:
-    has_failed = all(runtime.name in sample.failures for runtime in active_runtimes)
-    return sample.readings.pods_complete or has_failed
+    """Return whether the list is complete, or lacks only the runtimes that have failed."""
+    missing = {runtime.name for runtime in active_runtimes} - sample.coverage.unread.keys()
+    has_failed = bool(missing) and missing <= sample.failures.keys()
+    return sample.readings.pods_complete or has_failed or not active_runtimes

@@ -14,6 +14,7 @@ from evictd.config import is_owned
 from evictd.config.compile import is_loopback
 from evictd.core.host_processes import BROKERS
 from evictd.runtimes import Runtime
+from evictd.runtimes.builds.runtime import BuildRuntime
 from evictd.runtimes.cgroup.runtime import CgroupPaths, CgroupRuntime
 from evictd.runtimes.settings import SettingsFor, build_settings_lookup, compile_reclaim_settings
 from evictd_schemas.configuration import Configuration
@@ -34,6 +35,9 @@ def runtimes(
         yield create_runtime(configuration, settings_for)
     if (address := engine_address(configuration)) is not None:
         yield _create_docker_runtime(configuration, address, settings_for)
+        yield BuildRuntime(
+            Path(sources.cgroup_path), scope=sources.memory.cgroup, settings_for=settings_for
+        )
     if (parent := sources.runtimes.cgroup.parent) is not None:
         yield CgroupRuntime(
             parent,

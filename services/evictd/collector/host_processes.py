@@ -16,7 +16,7 @@ from evictd.core.pods import reclaimable_bytes
 from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, Resource, resource_of
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
-from evictd.runtimes import Workload
+from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.cgroup.mounts import locate
 from evictd_schemas import HostProcess, Pressure, ThresholdStatus, TrackedProcess
 from evictd_schemas.sources import Sources
@@ -43,8 +43,8 @@ def _is_near(threshold: ThresholdStatus) -> bool:
 class _Scan(Struct, frozen=True):
     largest: tuple[HostProcess, ...]
     tracked: tuple[TrackedProcess, ...]
-    workloads: frozenset[str]
-    """The UIDs of the workloads whose processes were left out."""
+    workloads: frozenset[WorkloadPaths]
+    """The paths of the workloads whose processes were left out."""
 
 
 class ProcessScanner:
@@ -136,12 +136,12 @@ class ProcessScanner:
         return _Scan(
             host_processes.find_largest(shown),
             self._tracker.choose(processes, self._clock.now()),
-            frozenset(workload.pod.uid for workload in workloads),
+            frozenset(workload.whereabouts for workload in workloads),
         )
 
     def _measure(self) -> tuple[TrackedProcess, ...]:
         """Leave out the processes of workloads that were not listed yet at the last scan."""
         scan = self._scans.value or _Scan((), (), frozenset())
-        new = [item.whereabouts for item in self._workloads if item.pod.uid not in scan.workloads]
+        new = {item.whereabouts for item in self._workloads} - scan.workloads
         members = host_processes.list_members(self._proc, new)
         return self._tracker.measure(item for item in scan.tracked if item.pid not in members)

@@ -52,16 +52,16 @@ def explain_exemption(process: TrackedProcess, excluded: Sequence[str] = ()) -> 
 @lru_cache(maxsize=32)  # The same few processes are in every observation.
 def _explain_name(name: str, unit: str, excluded: tuple[str, ...]) -> str | None:
     for reason, patterns in _ESSENTIAL_NAMES.items():
-        if _matches_name(name, patterns):
+        if matches_name(name, patterns):
             return reason
     services = {**_ESSENTIAL_SERVICES, "it is in lastResortExclude": excluded}
     for reason, patterns in services.items():
-        if _matches_name(name, patterns) or any(fnmatchcase(unit, item) for item in patterns):
+        if matches_name(name, patterns) or any(fnmatchcase(unit, item) for item in patterns):
             return reason
     return None
 
 
-def _matches_name(name: str, patterns: Sequence[str]) -> bool:
+def matches_name(name: str, patterns: Sequence[str]) -> bool:
     """Match a process's name, allowing for the end that the kernel has cut off."""
     is_cut = len(name) == NAME_LENGTH_MAX
     return any(

@@ -99,7 +99,8 @@ class WorkloadPaths(Struct, frozen=True, kw_only=True):
     """Absolute host paths from which a workload's usage is measured; None if absent or unknown.
 
     On cgroup v2 the three cgroup paths are equal. On hybrid hosts `unified_cgroup` is the v2
-    directory, which provides PSI and `cgroup.kill`.
+    directory, which provides PSI and `cgroup.kill`. A workload that spans several cgroups has only
+    `parts`, whose usage adds up.
     """
 
     memory_cgroup: str | None = None
@@ -109,6 +110,7 @@ class WorkloadPaths(Struct, frozen=True, kw_only=True):
     writable_layer: str | None = None
     log_file: str | None = None
     mounts: tuple[WritableMount, ...] = ()
+    parts: tuple["WorkloadPaths", ...] = ()
 
 
 class Workload(Struct, frozen=True, kw_only=True):

@@ -10,8 +10,10 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from evictd.core.host_processes import explain_exemption, is_host_process
+from evictd.core.host_processes import explain_exemption, is_host_process, matches_name
 from evictd.core.pods import pod_reference
+from evictd.core.workload_kinds import BUILD_RUNTIME
+from evictd.runtimes.builds.steps import list_members, visit_members
 from evictd.runtimes.process_runtime import open_target
 from evictd.runtimes.processes import (
     CONTAINER_ID,
@@ -119,6 +121,15 @@ def _visit_members(
         with suppress(*PROCESS_ERRORS), open_target(proc, target, excluded) as (process, current):
             if not current.protected:
                 visit(process)
+        return
+
+    if pod.runtime == BUILD_RUNTIME:
+        # Steps can inherit the engine's negative score, and run any program without providing it.
+        def visit_if_allowed(process: ProcessHandle) -> None:
+            if not matches_name(process.identify("")[1], excluded):
+                visit(process)
+
+        visit_members(proc, list_members(proc, pod.uid), visit_if_allowed)
         return
 
     def visit_if_member(process: ProcessHandle) -> None:

@@ -73,13 +73,16 @@ class ProcessHandle:
         name, fields = self._read_stat()
         return instance_uid(f"{boot_id}/{self.pid}", fields[START_FIELD]), sanitize_text(name)
 
+    def read_start_ticks(self) -> int:
+        """Return when the process started, in clock ticks since boot."""
+        return int(self._read_stat()[1][START_FIELD])
+
     def describe(self, boot_id: str, boot_time: datetime | None = None) -> TrackedProcess:
         """Return all that is needed to identify or exempt the process, but not its usage."""
         uid, name = self.identify(boot_id)
         start_time = None
         if boot_time is not None:
-            ticks = int(self._read_stat()[1][START_FIELD])
-            start_time = boot_time + timedelta(seconds=ticks // TICKS_PER_SECOND)
+            start_time = boot_time + timedelta(seconds=self.read_start_ticks() // TICKS_PER_SECOND)
         parts = (part for path in self.read_cgroups() for part in reversed(path.split("/")))
         return TrackedProcess(
             name=name,

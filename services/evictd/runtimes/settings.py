@@ -5,7 +5,7 @@ MQTT message can trigger them.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from fnmatch import fnmatchcase
 from typing import TypeAlias
 
@@ -109,9 +109,11 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     `named` means that a `workloads:` entry matches, which marks the pod `labelled`, unless it sets
     only `restartAbove`. `enable=False` protects the workload. `requests` overrides each resource
     separately. `webhooks` lists the webhook responders that serve the workload's namespace.
+    `position` is the entry's index, or the number of entries if none matches.
     """
 
     named: bool = True
+    position: int = 0
     priority: int | None = None
     enable: bool | None = None
     protect: bool | None = None
@@ -132,6 +134,12 @@ SettingsFor: TypeAlias = Callable[[str, str], WorkloadSettings | None]
 def no_settings(namespace: str, name: str) -> None:
     """Return None for every workload. This is the default settings lookup."""
     del namespace, name
+
+
+def find_settings(settings_for: SettingsFor, names: Iterable[str]) -> WorkloadSettings | None:
+    """Return the first entry that matches any `namespace/name` of one workload."""
+    found = (settings_for(*name.split("/", 1)) for name in names)
+    return min(filter(None, found), key=lambda item: item.position, default=None)
 
 
 def apply_settings(pod: Pod, settings: WorkloadSettings | None) -> Pod:
@@ -197,11 +205,16 @@ def build_settings_lookup(configuration: Configuration) -> SettingsFor:
 
     def settings_for(namespace: str, name: str) -> WorkloadSettings | None:
         webhooks = _find_webhooks(configuration, namespace)
-        for pattern, workload in configuration.workloads.items():
+        for position, (pattern, workload) in enumerate(configuration.workloads.items()):
             subject = f"{namespace}/{name}" if "/" in pattern else name
             if fnmatchcase(subject, pattern):
-                return _build_settings(workload, namespace, webhooks)
-        return WorkloadSettings(named=False, webhooks=webhooks) if webhooks else None
+                settings = _build_settings(workload, namespace, webhooks)
+                return structs.replace(settings, position=position)
+        if not webhooks:
+            return None
+        return WorkloadSettings(
+            named=False, position=len(configuration.workloads), webhooks=webhooks
+        )
 
     return settings_for
 

@@ -118,7 +118,7 @@ async def test_only_old_unmanaged_containers_are_removed(
     store.container("7", "protected", "i", FinishedAt=LONG_AGO)
     stopped = store.container("8", "stopped", "i", FinishedAt=LONG_AGO)
     managed = store.container("9", "task", "i", FinishedAt=LONG_AGO)
-    store.inspections[managed]["Config"]["Labels"] = {"com.docker.swarm.task.id": "1"}
+    store.inspections[managed]["Config"]["Labels"] = {"com.docker.swarm.service.name": "web"}
     store.container("a", "never", "i", FinishedAt="0001-01-01T00:00:00Z")
     store.inspections[dead]["SizeRw"] = 99
     outcome = await run_step(docker, "deadContainers", stopped)

@@ -158,16 +158,16 @@ async def test_configuration_overrides_labels_but_not_orchestrator_protection(
     double: EngineDouble,
 ) -> None:
     double.add("1", "web", evictd_protect="true", evictd_priority="low")
-    double.add("2", "task", com_docker_swarm_service_id="x")
+    double.add("2", "task", io_kubernetes_pod_uid="x")
     settings = WorkloadSettings(priority=5, protect=False, requests={"memory": 7})
     docker = DockerRuntime(Engine(double.address), settings_for=lambda _, __: settings)
     task, web = (await docker.list()).workloads
     assert (web.pod.priority, web.pod.protected, web.pod.requests) == (5, False, {"memory": 7})
-    assert (task.pod.protected, task.pod.managed_by) == (True, "Swarm")
+    assert (task.pod.protected, task.pod.managed_by) == (True, "kubelet")
     outcome = await docker.stop(task.reference, 0)
     assert (outcome.result, outcome.why) == (
         StopResult.REFUSED,
-        "the container is managed by Swarm",
+        "the container is managed by kubelet",
     )
     await docker.close()
 
@@ -194,7 +194,6 @@ async def test_socket_proxy_and_infra_containers_are_protected_by_image(
 @pytest.mark.parametrize(
     ("label", "manager"),
     [
-        ("com.docker.swarm.service.id", "Swarm"),
         ("io.kubernetes.pod.name", "kubelet"),
         ("PODMAN_SYSTEMD_UNIT", "systemd unit x"),
         ("com.hashicorp.nomad.alloc_id", "Nomad"),

@@ -4,7 +4,7 @@ The container engine reports the same statistics, but takes about a second per c
 kernel files take microseconds.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from pathlib import Path
 
 from msgspec import Struct, structs
@@ -105,6 +105,9 @@ def _is_reusable(result: MeasuredWorkload | None) -> bool:
 
 def has_exited(paths: WorkloadPaths, proc: Path) -> bool:
     """Return whether a workload's cgroups and main process are gone; False if either is unknown."""
+    if paths.parts:
+        cgroups = [cgroup for part in paths.parts for cgroup in _cgroup_directories(part)]
+        return not any(map(kernel_files.is_directory, cgroups))
     cgroups = _cgroup_directories(paths)
     if not cgroups or any(kernel_files.is_directory(cgroup) for cgroup in cgroups):
         return False
@@ -114,6 +117,8 @@ def has_exited(paths: WorkloadPaths, proc: Path) -> bool:
 
 def read_memory_statistics(paths: WorkloadPaths, proc: Path) -> MemoryStatistics | None:
     """Read a workload's memory from its cgroup or else its processes. Return None if both fail."""
+    if paths.parts:
+        return _sum_memory([read_memory_statistics(part, proc) for part in paths.parts])
     if paths.memory_cgroup is not None:
         memory = read_cgroup_usage(paths.memory_cgroup)
         if memory is not None:
@@ -126,6 +131,26 @@ def read_memory_statistics(paths: WorkloadPaths, proc: Path) -> MemoryStatistics
                 stall_percent=psi.read_cgroup_stall_percent(paths.memory_cgroup),
             )
     return sum_process_memory(list_pids(paths, proc), proc)
+
+
+def _sum_memory(parts: Sequence[MemoryStatistics | None]) -> MemoryStatistics | None:
+    """Add up the parts that still exist. An amount is unknown if any of them lacks it."""
+    measured = list(filter(None, parts))
+    if not measured:
+        return None
+
+    def total(amounts: Iterable[int | None]) -> int | None:
+        known = [amount for amount in amounts if amount is not None]
+        return sum(known) if len(known) == len(measured) else None
+
+    return MemoryStatistics(
+        usage_bytes=total(part.usage_bytes for part in measured),
+        working_set_bytes=total(part.working_set_bytes for part in measured),
+        rss_bytes=total(part.rss_bytes for part in measured),
+        shmem_bytes=total(part.shmem_bytes for part in measured),
+        swap_bytes=total(part.swap_bytes for part in measured),
+        estimated=any(part.estimated for part in measured),
+    )
 
 
 def sum_process_memory(processes: Sequence[int], proc: Path) -> MemoryStatistics | None:
@@ -165,6 +190,8 @@ def parse_status_bytes(status: str, key: str) -> int:
 
 def count_processes(paths: WorkloadPaths, proc: Path) -> int | None:
     """Return a workload's thread count from its pids cgroup, or else its number of processes."""
+    if paths.parts:
+        return sum(count_processes(part, proc) or 0 for part in paths.parts) or None
     for directory in (paths.pids_cgroup, paths.unified_cgroup):
         if directory is not None:
             count = kernel_files.read_amount(f"{directory}/pids.current")
@@ -176,6 +203,8 @@ def count_processes(paths: WorkloadPaths, proc: Path) -> int | None:
 
 def list_pids(paths: WorkloadPaths, proc: Path) -> list[int]:
     """List the PIDs in a workload's cgroup tree, or else its main process and descendants."""
+    if paths.parts:
+        return [pid for part in paths.parts for pid in list_pids(part, proc)]
     for cgroup in _cgroup_directories(paths):
         pids = [
             process

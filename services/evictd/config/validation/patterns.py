@@ -7,10 +7,10 @@ looks like a typo, and always if it is meant to protect a workload.
 import glob
 import re
 from collections.abc import Iterator, Sequence
-from fnmatch import fnmatchcase
 
 from evictd.config.errors import Note, did_you_mean
 from evictd.core.formatting import qualified_name
+from evictd.core.name_patterns import matches_workload
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Configuration, Workload
 
@@ -23,7 +23,7 @@ def match_warnings(configuration: Configuration, observation: Observation) -> It
     first_match: dict[str, str] = {}
     for pattern, workload in configuration.workloads.items():
         path = ("workloads", pattern)
-        matched = [pod for pod in pods if fnmatchcase(_name(pod, pattern), pattern)]
+        matched = [pod for pod in pods if matches_workload(pattern, pod)]
         for pod in matched:
             name = qualified_name(pod)
             first = first_match.setdefault(name, pattern)
@@ -46,7 +46,7 @@ def has_entry(configuration: Configuration, pod: Pod) -> bool:
 def find_entry(configuration: Configuration, pod: Pod) -> str | None:
     """Return the first `workloads` pattern that matches the workload, if any does."""
     patterns = configuration.workloads
-    return next((item for item in patterns if fnmatchcase(_name(pod, item), item)), None)
+    return next((item for item in patterns if matches_workload(item, pod)), None)
 
 
 def _describe_unmatched_protection(pattern: str, observation: Observation) -> str:

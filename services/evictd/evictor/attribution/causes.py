@@ -12,6 +12,7 @@ from msgspec import Struct, structs
 
 from evictd.core.pods import COMPOSE_SERVICE_LABEL, pod_reference
 from evictd.core.usage_history import OUTSIDE
+from evictd.core.workload_kinds import SWARM_SERVICE_LABEL
 from evictd.evictor.attribution.growth import Growth
 from evictd_schemas import Pod
 from evictd_schemas.relief import Cause
@@ -135,7 +136,8 @@ def _is_growing_together(consumers: Iterable[Consumer]) -> bool:
     """Return whether many services share the growth. Replicas share a leak, so they count once."""
     weights: defaultdict[Hashable, float] = defaultdict(float)
     for item in consumers:
-        service = item.pod and item.pod.labels.get(COMPOSE_SERVICE_LABEL)
+        labels = item.pod.labels if item.pod else {}
+        service = labels.get(SWARM_SERVICE_LABEL) or labels.get(COMPOSE_SERVICE_LABEL)
         weights[(item.pod.namespace, service) if item.pod and service else item.uid] += item.weight
     largest = max(weights.values())
     notable = sum(weight >= largest * NOTABLE_FRACTION for weight in weights.values())

@@ -27,6 +27,8 @@ HORIZON_SECONDS = 60.0
 """How far growth is projected, and how far back its current rate is measured."""
 STEP_SECONDS = 5.0
 MEDIAN_SAMPLES = 25
+BUILD_SECONDS = 3_600.0
+"""A build's baseline is its lowest usage in this time, which is that of its idle builder."""
 
 
 class Growth(Struct, frozen=True, kw_only=True, dict=True):
@@ -147,10 +149,23 @@ class Timeline:
         earlier = (times[i] - times[i - 1] for i in range(first + 1, start) if usage[i] > before)
         if sum(earlier) >= seconds:
             start = first
-        peaks = accumulate(usage[start + 1 :], max, initial=before)
-        levels = [min(peak, current) for peak in peaks]
+        return self._trace(start, before, seconds, self._fitted_until)
+
+    def measure_build(self) -> Growth | None:
+        """Return a build's growth. That earlier builds have fitted makes none of it usual."""
+        times, usage = self.times, self.usage
+        first = min(bisect_left(times, self._fitted_until - BUILD_SECONDS), len(times) - 1)
+        before = 0 if first == 0 and self._initial is not None else min(usage[first:])
+        if usage[-1] <= before or len(times) < 2:
+            return None
+        start = next((i for i in range(len(times) - 2, 0, -1) if usage[i] <= before), 0)
+        return self._trace(start, before, times[-1] - times[start], -inf)
+
+    def _trace(self, start: int, before: float, seconds: float, fitted_until: float) -> Growth:
+        peaks = accumulate(self.usage[start + 1 :], max, initial=before)
+        levels = [min(peak, float(self.usage[-1])) for peak in peaks]
         return Growth(
-            times=times[start:], levels=levels, seconds=seconds, fitted_until=self._fitted_until
+            times=self.times[start:], levels=levels, seconds=seconds, fitted_until=fitted_until
         )
 
 

@@ -11,6 +11,7 @@ from evictd.core.pods import is_critical
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE
 from evictd.core.time import elapsed_seconds
 from evictd.core.usage_history import HOST_PROCESSES, OUTSIDE, UsageHistory
+from evictd.core.workload_kinds import is_build
 from evictd.evictor.attribution.causes import (
     NOTABLE_FRACTION,
     Consumer,
@@ -113,9 +114,14 @@ def list_consumers(rules: Rules, measurement: Measurement, pods: Iterable[Pod]) 
     return [
         Consumer.of(pod, growth, _find_exemption(rules, pod))
         for pod in pods
-        if measurement.has(name := qualified_name(pod), pod.uid)
-        and (growth := measurement.growth_of(name))
+        if measurement.has(qualified_name(pod), pod.uid) and (growth := _measure(measurement, pod))
     ]
+
+
+def _measure(measurement: Measurement, pod: Pod) -> Growth | None:
+    if is_build(pod):
+        return measurement.timeline_of(qualified_name(pod)).measure_build()
+    return measurement.growth_of(qualified_name(pod))
 
 
 def _find_exemption(rules: Rules, pod: Pod) -> Exemption:

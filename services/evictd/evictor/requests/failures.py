@@ -10,6 +10,7 @@ from evictd.core.bounded import keep_newest
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active
 from evictd.core.time import Now, add_seconds, boot_seconds_of
+from evictd.core.workload_kinds import is_replaced
 from evictd.core.workload_policy import EvictionAction
 from evictd.evictor.restore.state import NAMES_MAX, RestoreState
 from evictd_schemas import Pod, PodReference, SkippedWorkload
@@ -41,12 +42,14 @@ class Failure(Struct, frozen=True, kw_only=True):
 class Victim(Struct, frozen=True, kw_only=True):
     """A recently evicted pod and the boot-clock time of its eviction.
 
-    `for_good` means that it was stopped even if its `action` is `restart`.
+    `for_good` means that it was stopped even if its `action` is `restart`, and `was_cause` that it
+    was evicted for its own usage.
     """
 
     pod: PodReference
     boot_seconds: float
     for_good: bool = False
+    was_cause: bool = False
 
 
 Failures: TypeAlias = Mapping[str, Failure]
@@ -157,7 +160,8 @@ def detect_external_restarts(
     """Detect evicted workloads that something other than evictd has restarted.
 
     Returns the victims still to be watched, and a failure for each restarted one that applies to
-    all its instances. A restore by evictd or `action: restart` is not a failure.
+    all its instances. A restore by evictd or `action: restart` is not a failure, and neither is a
+    new Swarm task or build, unless the last one only made room for something else.
     """
     recent = {
         name: victim
@@ -172,6 +176,7 @@ def detect_external_restarts(
             continue
         del recent[name]
         on_purpose = pod.action == EvictionAction.RESTART and not victim.for_good
+        on_purpose |= is_replaced(pod) and victim.was_cause
         if not on_purpose and not _was_restored(restores, name, victim):
             failed[name] = _build_restart_failure(victim, now)
     return recent, failed

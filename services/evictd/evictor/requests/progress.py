@@ -11,6 +11,7 @@ from typing import TypeVar
 from msgspec import structs
 
 from evictd.core.bounded import keep_newest
+from evictd.core.causes import CAUSE_ANNOTATION, cause_annotations
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
 from evictd.core.formatting import qualified_name
@@ -149,12 +150,13 @@ def _watch_for_restart(
     """Remember an evicted pod, if the profile skips workloads that are restarted externally."""
     if not rules.profile.failed_victim_moves_on or request.signal == RESTART_SIGNAL:
         return state
+    name, reason = qualified_name(request.pod), request.request.spec.reason
     victim = Victim(
         pod=request.pod,
         boot_seconds=now.boot_seconds,
-        for_good=not allows_restart(request.request.spec.reason),
+        for_good=not allows_restart(reason),
+        was_cause=cause_annotations(reason).get(CAUSE_ANNOTATION) == name,
     )
-    name = qualified_name(request.pod)
     victims = add_victim(state.victims, name, victim)
     return structs.replace(state, victims=victims)
 

@@ -41,8 +41,12 @@ def is_evictable(rules: Rules, pod: Pod) -> bool:
 
 def find_last_resort(rules: Rules, pod: Pod) -> LastResort:
     """Return what `lastResort` does if this pod causes pressure and is not held."""
-    names, patterns = (qualified_name(pod), pod.name), rules.last_resort_exclude
-    is_excluded = any(fnmatchcase(name, pattern) for name in names for pattern in patterns)
+    names = (qualified_name(pod), *pod.aliases)
+    is_excluded = any(
+        fnmatchcase(name, pattern) or fnmatchcase(name.partition("/")[2], pattern)
+        for pattern in rules.last_resort_exclude
+        for name in names
+    )
     return (
         LastResort.NONE if pod.protected or is_critical(pod) or is_excluded else rules.last_resort
     )

@@ -212,6 +212,8 @@ class _RankingTrial:
     def _suggest_opt_in(self) -> Iterator[Change]:
         """Suggest how to make a protected or unlabelled pod an eviction candidate."""
         pod = self._entry.pod
+        if pod.protected and pod.protected_reason:
+            return  # If a setting lifts the runtime's protection, the reason names it.
         setting = "protect: false" if pod.protected else "a label, or an entry under `workloads:`"
         opted_in = structs.replace(pod, labelled=True, protected=False)
         first = "the first to be evicted" if self._is_first(opted_in) else "at its current rank"

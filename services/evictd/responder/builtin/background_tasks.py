@@ -19,6 +19,7 @@ from evictd.core.effects import StartOutcome, StartResult, Stop, StopOutcome, St
 from evictd.core.formatting import qualified_name
 from evictd.core.orders import OrderKind
 from evictd.core.pods import pod_reference
+from evictd.core.workload_kinds import BUILD_NAMESPACE
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
@@ -305,6 +306,9 @@ class RuntimeTasks:
             if pod.uid == effect.pod.uid and pod_reference(pod) == effect.pod
         )
         target = next((structs.replace(pod, stats=statistics) for pod in matches), None)
+        if target is None and effect.pod.namespace == BUILD_NAMESPACE:
+            # Listing builds needs the host's cgroups, which a responder in a container lacks.
+            target = await self._executor.look_up(effect.pod, statistics)
         return LookupResult(uid=effect.pod.uid, pod=target, neighbours=workloads)
 
     async def _hold_reason(self, key: str, pod: PodReference) -> str | None:

@@ -424,7 +424,8 @@ class CgroupRuntime:
         configured = apply_settings(pod, self._settings_for(self.namespace, name))
         pod = structs.replace(configured, restore=RestorePolicy.NEVER)  # cannot be started
         if (manager := self._find_manager(group, members)) is not None:
-            pod = structs.replace(pod, protected=True, managed_by=manager)
+            reason = f"managed by {manager}"
+            pod = structs.replace(pod, protected=True, managed_by=manager, protected_reason=reason)
         return pod, oldest_process
 
     def _find_manager(self, group: Cgroup, members: set[int]) -> str | None:

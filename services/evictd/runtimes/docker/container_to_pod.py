@@ -13,6 +13,7 @@ from msgspec import Struct, structs
 
 from evictd.core.observations import PRIORITY_MAX
 from evictd.core.restart_level import RestartLevelError, parse_restart_level
+from evictd.core.workload_kinds import apply_kind
 from evictd.core.workload_policy import (
     PRIORITIES,
     EvictionAction,
@@ -27,7 +28,13 @@ from evictd.runtimes.docker.naming import Replicas, WorkloadName
 from evictd.runtimes.docker.protection import OwnComponents
 from evictd.runtimes.docker.systemd_units import ContainerUnit
 from evictd.runtimes.interface import instance_uid
-from evictd.runtimes.settings import SettingsFor, WorkloadSettings, apply_settings, parse_responders
+from evictd.runtimes.settings import (
+    SettingsFor,
+    WorkloadSettings,
+    apply_settings,
+    find_settings,
+    parse_responders,
+)
 from evictd_schemas import DeclaredResponder, Pod, PodReference, Resources
 
 PREFIX = "evictd."
@@ -229,6 +236,8 @@ def grace_seconds(container: ContainerDetails, product: str) -> int:
     Podman reports 0 for containers that Docker's CLI or Compose created without a stop timeout.
     That is treated as unset, to avoid killing them immediately.
     """
+    if container.is_build_step:
+        return 0  # A step that handles SIGTERM could succeed, and its incomplete layer be cached.
     timeout = container.config.stop_timeout
     if timeout is not None and not 0 <= timeout <= STOP_TIMEOUT_SECONDS_MAX:
         return INDEFINITE_GRACE_SECONDS
@@ -258,7 +267,8 @@ def build_pod(
 
     Configuration overrides labels; built-in protection overrides both.
     """
-    settings = settings_for(name.namespace, name.name)
+    aliases = naming.list_aliases(container, name)
+    settings = find_settings(settings_for, ("/".join(name.key), *aliases))
     enable = (
         label_settings.enable if settings is None or settings.enable is None else settings.enable
     )
@@ -290,8 +300,9 @@ def build_pod(
         requests=_build_requests(container.host_config),
         limits=_build_limits(container.host_config),
         eviction_responders=label_settings.responders,
+        aliases=aliases,
     )
-    result = apply_settings(result, settings)
+    result = apply_kind(apply_settings(result, settings), naming.find_kind(container))
     result = structs.replace(
         result, depends_on=naming.expand_replicas(result.depends_on, replicas or {})
     )
@@ -303,7 +314,8 @@ def build_pod(
             return structs.replace(result, managed_by=unit.manager, runtime_id=unit.name)
         manager = unit.manager
     if manager is not None:
-        return structs.replace(result, protected=True, managed_by=manager)
+        reason = f"managed by {manager}"
+        return structs.replace(result, protected=True, managed_by=manager, protected_reason=reason)
     if container.host_config.auto_remove:  # the stop deletes it
         result = structs.replace(result, restore=RestorePolicy.NEVER)
     opted_in = label_settings.protect is False or (

@@ -22,7 +22,7 @@ from evictd.runtimes.docker.paths import DockerPaths, find_workload_paths
 from evictd.runtimes.docker.protection import OwnComponents
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits
 from evictd.runtimes.interface import Listing, Workload
-from evictd.runtimes.settings import SettingsFor
+from evictd.runtimes.settings import SettingsFor, find_settings
 from evictd_schemas import Pod, PodReference
 from evictd_schemas.topics import segment_problem
 
@@ -261,6 +261,11 @@ class ContainerDiscovery:
         containers, errors = await self._inspect_all(
             {item.id: names[item.id] for item in summaries if _may_be_running(item)}
         )
+        if steps := {item.container.id for item in containers if item.container.is_build_step}:
+            names = naming.assign_names(summaries, steps)
+            containers = tuple(
+                structs.replace(item, name=names[item.container.id]) for item in containers
+            )
         context = ListingContext(
             information=information,
             own_components=await self._cache.own_components(),
@@ -377,9 +382,10 @@ class ContainerDiscovery:
                 item.container, context.information.cgroup_driver, hierarchies, self._paths.proc
             )
             workloads.append(Workload(pod=pod, whereabouts=paths))
+            settings = find_settings(self._settings_for, (qualified_name(pod), *pod.aliases))
             messages = (
                 *label_settings.problems,
-                container_to_pod.check_webhook_action(pod, self._settings_for(*item.name.key)),
+                container_to_pod.check_webhook_action(pod, settings),
             )
             problems += (f"{qualified_name(pod)}: {text}" for text in messages if text is not None)
         if not context.information.memory_limit:

@@ -72,6 +72,12 @@ class ContainerState(Struct, frozen=True, kw_only=True, rename="pascal"):
         return self.reported_running or self.status == STOPPING
 
 
+class HealthCheck(Struct, frozen=True, kw_only=True, rename="pascal"):
+    """A container's health check. `("NONE",)` disables that of its image."""
+
+    test: tuple[str, ...] | None = None
+
+
 class ContainerConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     """The `Config` section of an inspected container. `stop_timeout` is in seconds."""
 
@@ -80,6 +86,7 @@ class ContainerConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     labels: dict[str, str] | None = None
     stop_timeout: int | None = None
     stop_signal: str | int | None = None
+    healthcheck: HealthCheck | None = None
 
 
 class LogConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
@@ -182,6 +189,19 @@ class ContainerDetails(Struct, frozen=True, kw_only=True, rename="pascal"):
     def labels(self) -> dict[str, str]:
         """The container's labels, including those inherited from its image."""
         return self.config.labels or {}
+
+    @property
+    def is_build_step(self) -> bool:
+        """Whether Docker's legacy builder runs the container.
+
+        It sets no label, but always names the image by its ID, and disables logs and health checks.
+        """
+        config, logs = self.config, self.host_config.log_config
+        return (
+            config.image.startswith("sha256:")
+            and config.healthcheck == HealthCheck(test=("NONE",))
+            and logs == LogConfig(type="none")
+        )
 
     def lends_network(self, network_mode: str) -> bool:
         """Return whether `network_mode` is `container:` followed by this container's ID or name.

@@ -1,23 +1,29 @@
 """Derive workload names for containers.
 
-A Compose container is named after its project and service; others keep their container name.
+A Compose container is named after its project and service, a Swarm task after its stack and
+service, and a container that builds images after its builder. Others keep their own name.
 """
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import TypeAlias
 
 from msgspec import Struct
 
 from evictd.core.pods import COMPOSE_SERVICE_LABEL
-from evictd.runtimes.docker.models import ContainerSummary
+from evictd.core.workload_kinds import BUILD_NAMESPACE, SWARM_SERVICE_LABEL, Kind
+from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary
 
 PROJECT = "com.docker.compose.project"
 SERVICE = COMPOSE_SERVICE_LABEL
 NUMBER = "com.docker.compose.container-number"
 ONE_OFF = "com.docker.compose.oneoff"
 DEPENDS_ON = "com.docker.compose.depends_on"
+STACK = "com.docker.stack.namespace"
+TASK_NAME = "com.docker.swarm.task.name"
+"""`SERVICE.SLOT.ID`, or `SERVICE.NODE.ID` for a global service."""
+BUILDX_PREFIX = "buildx_buildkit_"
 NO_PROJECT = "_"
 SHORT_ID_LENGTH = 12
 FULL_ID = re.compile(r"[0-9a-f]{64}")
@@ -38,23 +44,61 @@ class WorkloadName(Struct, frozen=True, kw_only=True, order=True):
         return self.namespace, self.name
 
 
-def assign_names(summaries: Iterable[ContainerSummary]) -> dict[str, WorkloadName]:
-    """Map each container ID to a unique workload name.
+LEGACY_BUILD = WorkloadName(namespace=BUILD_NAMESPACE, name="legacy")
 
-    Stopped replicas are counted, so stopping one does not rename the others.
+
+def assign_names(
+    summaries: Iterable[ContainerSummary], build_steps: Collection[str] = ()
+) -> dict[str, WorkloadName]:
+    """Map each container ID to a unique workload name. `build_steps` are the legacy builder's.
+
+    Stopped replicas are counted, so stopping one does not rename the others. Of the tasks or steps
+    that share a name, the oldest running one gets it. The engine lists the newest first.
     """
     containers = tuple(summaries)
     replicas = Counter(_compose_service(item.labels or {}) for item in containers)
+    successive = [
+        item
+        for item in reversed(containers)
+        if item.id in build_steps or SWARM_SERVICE_LABEL in (item.labels or {})
+    ]
+    successive.sort(key=lambda summary: summary.state != "running")
     names_by_id: dict[str, WorkloadName] = {}
     taken: set[WorkloadName] = set()
-    for item in sorted(containers, key=lambda summary: summary.id):
-        name = _derive_name(item, replicas)
+    others = {item.id: item for item in containers}
+    for item in successive:
+        del others[item.id]
+    for item in (*(item for _, item in sorted(others.items())), *successive):
+        name = LEGACY_BUILD if item.id in build_steps else _derive_name(item, replicas)
         if name in taken:
             unique_name = f"{name.name}-{item.id[:SHORT_ID_LENGTH]}"
             name = WorkloadName(namespace=name.namespace, name=unique_name)
         taken.add(name)
         names_by_id[item.id] = name
     return names_by_id
+
+
+def find_kind(container: ContainerDetails) -> Kind | None:
+    """Return whether the container is a Swarm task or a build; None if it is neither."""
+    if SWARM_SERVICE_LABEL in container.labels:
+        return Kind.SWARM_TASK
+    is_builder = container.name.lstrip("/").startswith(BUILDX_PREFIX)
+    return Kind.BUILD if is_builder or container.is_build_step else None
+
+
+def list_aliases(container: ContainerDetails, name: WorkloadName) -> tuple[str, ...]:
+    """Return the other names of a Swarm task or a build: its service's and its container's."""
+    if (kind := find_kind(container)) is None:
+        return ()
+    labels = container.labels
+    names = [(labels.get(PROJECT) or NO_PROJECT, container.name.lstrip("/"))]
+    if kind is Kind.SWARM_TASK:
+        names += [_swarm_service(labels), (NO_PROJECT, labels[SWARM_SERVICE_LABEL])]
+        if labels.get(PROJECT) and labels.get(SERVICE):  # from an image that Compose has built
+            names.append((labels[PROJECT], labels[SERVICE]))
+    elif container.is_build_step:
+        names.append(LEGACY_BUILD.key)
+    return tuple("/".join(key) for key in dict.fromkeys(names) if key != name.key)
 
 
 def group_replicas(
@@ -89,10 +133,18 @@ def _derive_name(
     summary: ContainerSummary, replicas: Mapping[tuple[str, str] | None, int]
 ) -> WorkloadName:
     labels = summary.labels or {}
+    if SWARM_SERVICE_LABEL in labels:
+        stack, name = _swarm_service(labels)
+        slot = ("." + labels.get(TASK_NAME, "") + ".").rsplit(".", 3)[1]
+        is_further = slot.isdecimal() and slot != "1"
+        return WorkloadName(namespace=stack, name=f"{name}-{slot}" if is_further else name)
+    if (own_name := container_name(summary)).startswith(BUILDX_PREFIX):
+        builder = own_name.removeprefix(BUILDX_PREFIX)
+        return WorkloadName(namespace=BUILD_NAMESPACE, name=f"buildx-{builder}")
     service = _compose_service(labels)
     if service is None:
         namespace = labels.get(PROJECT) or NO_PROJECT
-        return WorkloadName(namespace=namespace, name=container_name(summary))
+        return WorkloadName(namespace=namespace, name=own_name)
     project, name = service
     number = labels.get(NUMBER, "1")
     if number == "1" and replicas[service] == 1:
@@ -100,10 +152,16 @@ def _derive_name(
     return WorkloadName(namespace=project, name=f"{name}-{number}")
 
 
+def _swarm_service(labels: Mapping[str, str]) -> tuple[str, str]:
+    """Return a task's stack and its service's name in that stack."""
+    stack, service = labels.get(STACK), labels[SWARM_SERVICE_LABEL]
+    return (stack, service.removeprefix(f"{stack}_")) if stack else (NO_PROJECT, service)
+
+
 def _compose_service(labels: Mapping[str, str]) -> tuple[str, str] | None:
     """Return the Compose project and service, or None if the container is not a Compose service."""
     project, name = labels.get(PROJECT), labels.get(SERVICE)
-    if not project or not name or is_one_off(labels):
+    if not project or not name or is_one_off(labels) or SWARM_SERVICE_LABEL in labels:
         return None
     return project, name
 

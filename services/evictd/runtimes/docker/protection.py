@@ -29,8 +29,6 @@ DEFAULT_PORTS = {"mqtt": 1883, "mqtts": 8883, "tcp": 2375, "http": 2375, "https"
 HOME_ASSISTANT = "Home Assistant Supervisor"
 PODMAN_POD = "its Podman pod"
 ORCHESTRATOR_LABELS: tuple[tuple[str, str], ...] = (
-    ("com.docker.swarm.service.id", "Swarm"),
-    ("com.docker.swarm.task.id", "Swarm"),
     ("io.kubernetes.pod.name", "kubelet"),
     ("io.kubernetes.pod.uid", "kubelet"),
     ("com.hashicorp.nomad.alloc_id", "Nomad"),

@@ -17,9 +17,10 @@ from evictd.core.backoff import BackOff
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError, PeerError
 from evictd.core.restart_level import is_stop_forbidden
+from evictd.core.workload_kinds import Kind
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.scheduling import Throttle, limit_threads
-from evictd.runtimes.docker import container_to_pod
+from evictd.runtimes.docker import container_to_pod, naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import is_instance_running
 from evictd.runtimes.docker.direct_stop import DirectStop, open_main_process
@@ -362,6 +363,8 @@ class DockerRuntime:
         self, pod: PodReference, container: ContainerDetails
     ) -> str | None:
         """Return the reason a container must not be stopped or removed via the engine, or None."""
+        if naming.find_kind(container) is Kind.SWARM_TASK:
+            return "the container is managed by Swarm"
         unit = await self._discovery.find_unit(container)
         reason = await self._check_protection(pod, container, unit)
         return (

@@ -131,8 +131,8 @@ def test_unknown_uid_is_retried_without_report() -> None:
         (structs.replace(POD, critical=True), "shop/web: the workload is critical"),
         (structs.replace(POD, protected=True), "shop/web: the workload is protected"),
         (
-            structs.replace(POD, protected=True, managed_by="Swarm"),
-            "shop/web: the workload is protected, managed by Swarm",
+            structs.replace(POD, protected=True, managed_by="Nomad"),
+            "shop/web: the workload is protected, managed by Nomad",
         ),
     ],
 )

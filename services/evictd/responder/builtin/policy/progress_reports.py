@@ -22,6 +22,7 @@ from evictd.core.protocol.constants import (
 )
 from evictd.core.protocol.metadata import report_topic
 from evictd.core.time import Now, truncate_to_second
+from evictd.core.workload_kinds import is_replaced
 from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
 from evictd.responder.builtin.policy.kubernetes_default_responder import (
     PAUSE_BASE_SECONDS,
@@ -207,9 +208,9 @@ def record_stopped(
     rules: Rules, state: StopState, now: Now, *, attempts: int = 0
 ) -> tuple[ResponderEffect, ...]:
     """Publish the workload's `Stopped` record. `attempts` counts starts that already failed."""
-    if state.eviction is None or state.pod is None or is_host_process(state.pod):
-        return ()
     pod = state.pod
+    if state.eviction is None or pod is None or is_host_process(pod) or is_replaced(pod):
+        return ()
     stopped = Stopped(
         uid=pod.uid,
         runtime_id=pod.runtime_id,
