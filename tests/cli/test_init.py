@@ -57,6 +57,21 @@ def test_suggests_an_entry_per_unconfigured_workload(offline_run: Run, pods: lis
     assert offline_run("init", "-").stdout == FILE.read_text()
 
 
+def test_lists_each_swarm_service_once_and_no_build(offline_run: Run, pods: list[Pod]) -> None:
+    pods += [pod("app", kind="SwarmTask"), pod("app-2", kind="SwarmTask", aliases=("shop/app",))]
+    pods += [pod("buildkit", kind="Build")]
+    offline_run("init")
+    assert list(load(FILE).configuration.workloads) == ["shop/app"]
+
+
+def test_recommended_last_resort_works_once_uncommented(offline_run: Run, pods: list[Pod]) -> None:
+    pods.append(pod("web"))
+    offline_run("init")
+    assert load(FILE).configuration.last_resort != "evict"
+    FILE.write_text(FILE.read_text().replace("# lastResort:", "lastResort:"))
+    assert load(FILE).configuration.last_resort == "evict"
+
+
 def test_only_explicit_dependencies_are_promoted_or_reported(
     offline_run: Run, pods: list[Pod]
 ) -> None:

@@ -14,6 +14,7 @@ from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.pods import is_active, is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
+from evictd.core.workload_kinds import is_build
 from evictd.views.formatting import format_yaml
 from evictd.views.ranking import OWN_COMPONENTS, format_workload_key
 from evictd.views.workloads import memory_used
@@ -27,6 +28,10 @@ HEADER = """\
 # dry-run: also publish eviction requests and events, but stop nothing.
 # act:     evict workloads under pressure, and restore them afterwards.
 mode: observe
+
+# If a build, an unlisted container or a host process exhausts memory, act mode makes it the
+# kernel's first victim. Recommended: stop it before the host stalls.
+# lastResort: evict
 """
 WORKLOADS_COMMENT = """\
 # Listed workloads can be evicted unless protected. The first matching entry applies
@@ -35,6 +40,8 @@ WORKLOADS_COMMENT = """\
 #   protect: true      never evict this workload
 #   action: restart    start it again immediately, which suits a memory leak
 #   restore: manual    keep it stopped until `evictd restore`
+#   restartAbove: 80%  restart it before it reaches its own memory limit
+# Image builds have priority low, and match "build/*".
 # Suggestions are based on names and dependencies only. Review each one."""
 
 NAME_HINTS = (
@@ -126,6 +133,8 @@ def _format_entries(base: Loaded, pods: Sequence[Pod]) -> Iterator[str]:
     for name, pod in sorted(running.items()):
         if pod.managed_by in OWN_COMPONENTS or has_entry(base.configuration, pod):
             continue
+        if is_build(pod) or not running.keys().isdisjoint(pod.aliases):
+            continue  # A build is running by chance, and a service's entry covers its replicas.
         if pod.protected or is_critical(pod):
             reason = pod.protected_reason or ("protected" if pod.protected else "critical")
             yield sanitize_text(f"# {name} is never evicted: {reason}")
