@@ -2369,7 +2369,10 @@ components:
         is the
 
         cause''s level before its growth, in bytes or PIDs; it is None for the other
-        workloads.'
+        workloads. With
+
+        `yieldedTo`, the leader is that cause, unless it is unnamed, and was not evicted
+        with `pod`.'
       type: object
       properties:
         pod:
@@ -2384,9 +2387,36 @@ components:
           - type: integer
           - type: 'null'
           default: null
+        yieldedTo:
+          anyOf:
+          - $ref: '#/components/schemas/YieldedTo'
+          - type: 'null'
+          default: null
       required:
       - pod
       - leader
+    YieldedTo:
+      title: YieldedTo
+      description: 'The cause of pressure for which a workload of lower priority was
+        stopped.
+
+
+        Its `usage` follows its peak. `hasEnded` means that it has exited or freed
+        its growth.
+
+        `changed` is when that last changed, or when the cause last grew.'
+      type: object
+      properties:
+        cause:
+          $ref: '#/components/schemas/Cause'
+        changed:
+          $ref: '#/components/schemas/Moment'
+        hasEnded:
+          type: boolean
+          default: false
+      required:
+      - cause
+      - changed
     EvictionRequest:
       title: EvictionRequest
       description: A request to evict one workload. `apiVersion`, `kind` and `metadata`

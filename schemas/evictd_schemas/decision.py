@@ -2,7 +2,7 @@
 
 from msgspec import Struct
 
-from evictd_schemas.common import Number, PodReference, Timestamp
+from evictd_schemas.common import Moment, Number, PodReference, Timestamp
 from evictd_schemas.disk import Loss, ReclaimOutcome
 from evictd_schemas.relief import Cause, Relief, Shortfall, SuspectedLeak
 
@@ -39,18 +39,32 @@ class AbsentPod(Struct, frozen=True, kw_only=True, rename="camel"):
     falls: int = 1
 
 
+class YieldedTo(Struct, frozen=True, kw_only=True, rename="camel"):
+    """The cause of pressure for which a workload of lower priority was stopped.
+
+    Its `usage` follows its peak. `has_ended` means that it has exited or freed its growth.
+    `changed` is when that last changed, or when the cause last grew.
+    """
+
+    cause: Cause
+    changed: Moment
+    has_ended: bool = False
+
+
 class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
     """Why an evicted workload may be restored early, published so that this survives a restart.
 
     `pod` is evicted together with `leader`, or is the leader itself. The leader is the cause of the
     pressure if `is_cause` is set, and otherwise has `action: restart`. `usage_before` is the
-    cause's level before its growth, in bytes or PIDs; it is None for the other workloads.
+    cause's level before its growth, in bytes or PIDs; it is None for the other workloads. With
+    `yielded_to`, the leader is that cause, unless it is unnamed, and was not evicted with `pod`.
     """
 
     pod: PodReference
     leader: PodReference
     is_cause: bool = False
     usage_before: int | None = None
+    yielded_to: YieldedTo | None = None
 
 
 class Fall(Struct, frozen=True, kw_only=True, rename="camel"):

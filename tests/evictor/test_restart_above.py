@@ -144,10 +144,11 @@ def test_instance_that_ran_for_ten_minutes_is_restarted_without_back_off():
 def test_workload_that_needs_more_than_its_level_is_restarted_only_once(limits, raised):
     host = Host(flat(350), restart_above="320Mi", limits=limits).run(1_000)
     assert len(host.requests) == 1
-    assert host.messages("RestartAboveIgnored") == [
+    (message,) = host.messages("RestartAboveIgnored")
+    assert message == (
         "shop/app is not restarted above 320Mi: it needs 350Mi even after a restart, "
         f"so this instance may use {raised}; raise the setting"
-    ]
+    )
     host.curve = ramp(350, 40, 1_000, 100)
     assert len(host.run(1_300).lifetimes) > 1
 

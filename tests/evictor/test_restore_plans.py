@@ -32,6 +32,7 @@ class Host:
         """Let a workload grow until something is evicted, and then let the rest follow."""
         count = len(self.stops)
         while len(self.stops) == count:
+            assert self.usage[name] < self.total, "nothing was evicted"
             self.usage[name] += 200
             self._sample()
         while self.harness.state.following:
@@ -144,12 +145,116 @@ def test_cause_waits_until_its_earlier_usage_fits():
     assert [name for name, _ in host.starts] == ["app"]
 
 
-def test_bystander_waits_for_the_transition_period():
+def yielding_host(settings="", usage=1_500, **fields):
+    """Return a host on which `app` has just yielded to the protected `db`."""
+    host = Host(settings, db={"protected": True}, **fields)
+    host.total += usage * len(fields)
+    host.usage |= dict.fromkeys(("app", *fields), usage)
+    host.run(600)
+    host.leak("db")
+    return host
+
+
+def free_growth(host):
+    host.usage["db"] = 150
+
+
+def exit_cause(host):
+    del host.usage["db"]
+
+
+def restart_cause(host):
+    host.instances["db"] += 1
+    host.usage["db"] = 100
+
+
+@pytest.mark.parametrize("end", [free_growth, exit_cause, restart_cause])
+@pytest.mark.parametrize("restart", [False, True])
+def test_workload_that_yielded_is_restored_soon_after_the_cause_ends(end, restart):
+    host = yielding_host()
+    host.run(20)
+    assert host.why() == "it yielded to shop/db, which must end or stop growing; 5 min left"
+    if restart:
+        host.harness.restart_with_records()
+    end(host)
+    host.run(60)
+    assert host.downtime("app") == 35
+
+
+def test_workload_that_yields_repeatedly_does_not_back_off():
+    host = yielding_host()
+    restart_cause(host)
+    host.run(30)
+    host.usage["app"] = 1_500
+    host.run(600)
+    host.leak("db")
+    restart_cause(host)
+    host.run(30)
+    assert (len(host.stops), host.downtime("app")) == (2, 15)
+
+
+def test_workload_that_yielded_to_a_candidate_is_restored_when_that_is_evicted():
+    host = Host(batch={"priority": -10})
+    host.usage["batch"] = 1_900
+    host.run(4_000)
+    while len(host.stops) < 2:
+        host.usage["app"] += 10
+        host.run(5)
+    host.run(60)
+    assert [name for name, _ in host.stops] == ["batch", "app"]
+    assert dict(host.starts)["batch"] - dict(host.stops)["app"] <= 20
+    assert host.downtime("app") == 30
+
+
+@pytest.mark.parametrize(("total", "restored"), [(3_600, 2), (3_000, 1)])
+def test_two_that_yielded_follow_each_other_if_both_fit(total, restored):
+    host = yielding_host(usage=1_100, batch={})
+    host.leak("db")
+    exit_cause(host)
+    host.total = total
+    host.run(30)
+    assert len(host.starts) == restored
+
+
+def test_dip_of_the_cause_is_not_its_end():
+    host = yielding_host()
+    peak = host.usage["db"]
+    free_growth(host)
+    host.run(5)
+    host.usage["db"] = peak
+    host.run(100)
+    assert not host.starts
+
+
+def test_workload_that_yielded_waits_until_the_cause_stops_growing():
+    host = yielding_host()
+    host.total += 8_000
+    for _ in range(10):
+        host.usage["db"] += 200
+        host.run(200)
+    assert not host.starts
+    host.run(110)
+    assert host.downtime("app") == 2_105
+
+
+def test_pause_of_a_slow_cause_is_not_the_end_of_its_growth():
     host = Host(db={"protected": True})
     host.usage["app"] = 1_500
-    host.run(4_000)
-    host.leak("db")
-    host.usage["db"] = 100
+    host.run(600)
+    while not host.stops:
+        host.usage["db"] += 100
+        host.run(600)
+    host.total += 8_000
+    for _ in range(3):
+        host.usage["db"] += 100
+        host.run(600)
+    assert not host.starts
+
+
+@pytest.mark.parametrize("settings", ["evictionPressureTransitionPeriod: 5m", "profile: kubelet"])
+def test_configured_transition_period_and_kubelet_profile_delay_a_bystander(settings):
+    host = yielding_host(settings)
+    free_growth(host)
     host.run(400)
     assert host.downtime("app") == 300
 

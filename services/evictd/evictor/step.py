@@ -40,7 +40,7 @@ from evictd.evictor.requests.progress import reconcile_requests
 from evictd.evictor.restarts.requests import check_restart_levels
 from evictd.evictor.restore import orders as restore_orders
 from evictd.evictor.restore.conditions import RestoreContext
-from evictd.evictor.restore.plans import plan_restores
+from evictd.evictor.restore.plans import follow_causes, plan_restores
 from evictd.evictor.selection import groups
 from evictd.evictor.state import (
     ENTRIES_MAX,
@@ -75,6 +75,7 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     state, request_effects = reconcile_requests(rules, state, update, layout, now)
     previous_memory = state.usage.get(MEMORY_AVAILABLE)
     state = verification.update_reliefs(state, usage.observe(rules, state, update))
+    state = follow_causes(state)
     state, warnings = leaks.check_for_leaks(rules, state, update, now)
     state, group_effects = groups.evict_followers(rules, state, update, now)
     state = verification.track_requests(state)

@@ -12,11 +12,11 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.core.backoff import BACK_OFF_SECONDS_MAX, back_off_seconds
-from evictd.core.causes import format_period
+from evictd.core.causes import OUTSIDE_NAME, format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.holds import find_hold, format_hold_expiry
-from evictd.core.pods import is_active
+from evictd.core.pods import is_active, usage_of
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import (
@@ -38,7 +38,9 @@ from evictd.evictor.restore.headroom import (
     relevant_resource,
 )
 from evictd.evictor.restore.state import RestoreState
-from evictd_schemas import NodeCondition, Number, OperatorCommand, Pod, Stopped
+from evictd.evictor.restore.yielding import remaining_wait_seconds
+from evictd_schemas import Moment, NodeCondition, Number, OperatorCommand, Pod, Stopped
+from evictd_schemas.decision import YieldedTo
 
 PAUSE_SECONDS = 30.0
 """Pause after each restore attempt, so that its usage shows up before the next automatic one.
@@ -198,12 +200,16 @@ def _list_waits(
 ) -> Iterator[tuple[float, str]]:
     """Yield the remaining seconds and the reason of each delay of an automatic restore.
 
-    A workload whose leader runs again follows it at once, unless its own start has failed.
+    A workload whose leader runs again follows it at once, unless its own start has failed. So does
+    one that yielded, shortly after its cause has ended.
     """
     restores, now = context.restores, context.now.boot_seconds
     workload, plan = restores.absent[name], restores.plan_of(name)
     leader = None if plan is None else pods.get(qualified_name(plan.leader))
     follows = plan is not None and leader is not None and leader.uid != plan.leader.uid
+    if (yielded := restores.yielded_to(name)) is not None:
+        follows = yielded.has_ended
+        yield from _wait_for_cause(context, yielded)
     has_failed = workload.failures or workload.stopped.attempts
     if (has_failed or not follows) and (seconds := _due_boot_seconds(restores, name) - now) > 0:
         yield seconds, "backing off after repeated evictions or failed starts"
@@ -219,6 +225,19 @@ def _list_waits(
         yield seconds, "confirming that the stop ended the pressure"
 
 
+def _wait_for_cause(context: RestoreContext, yielded: YieldedTo) -> Iterator[tuple[float, str]]:
+    seconds = remaining_wait_seconds(yielded, _observed(context), context.rules.transition_seconds)
+    name = OUTSIDE_NAME if yielded.cause.pod is None else qualified_name(yielded.cause.pod)
+    if seconds > 0 and yielded.has_ended:
+        yield seconds, f"confirming that the growth of {name} has ended"
+    elif seconds > 0:
+        yield seconds, f"it yielded to {name}, which must end or stop growing"
+
+
+def _observed(context: RestoreContext) -> Moment:
+    return context.update.pressure.observed or observation_moment(context.update.observation)
+
+
 def _is_restored_early(context: RestoreContext, name: str) -> bool:
     """Return whether the workload is, or was stopped with, a cause whose normal usage is known.
 
@@ -231,7 +250,7 @@ def _is_restored_early(context: RestoreContext, name: str) -> bool:
 
 
 def _remaining_transition_seconds(context: RestoreContext, condition: NodeCondition) -> float:
-    observed = context.update.pressure.observed or observation_moment(context.update.observation)
+    observed = _observed(context)
     elapsed = elapsed_seconds(condition.last_observed or observed, observed)
     return max(0.0, context.rules.transition_seconds - elapsed)
 
@@ -265,19 +284,32 @@ def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[str]
     if any(item.signal == signal and item.available is None for item in pressure.thresholds):
         yield f"{signal} is unknown"
     members = _restorable_group(context, name)
-    needed = sum(_expected_usage(context, member) for member in members)
+    needed = sum(expected_usage(context.restores, member, context.now) for member in members)
     headroom = measure_headroom(pressure, resource)
-    if headroom is not None and headroom <= needed:
+    if headroom is not None and headroom - _unseen_usage(context, name, signal) <= needed:
         subject = "it" if len(members) == 1 else f"its group of {len(members)}"
         unit = " processes" if resource is Resource.PIDS else ""
         amount = f"{format_rounded(signal, needed)}{unit}"
         yield f"not enough headroom for the {amount} that {subject} is expected to use"
 
 
-def _expected_usage(context: RestoreContext, name: str) -> Number:
-    workload = context.restores.absent[name]
-    seconds = context.now.boot_seconds - workload.since_boot_seconds
-    return estimate_usage(workload.stopped, *_find_known_usage(context.restores, name), seconds)
+def _unseen_usage(context: RestoreContext, name: str, signal: str) -> Number:
+    """Return what the previous restore has yet to use, if this one follows it without a pause."""
+    restores, last = context.restores, context.restores.last
+    if last is None or context.now.boot_seconds - last.boot_seconds >= PAUSE_SECONDS:
+        return 0
+    plan = restores.plan_of(name)
+    if plan is None or plan.leader != last.leader:
+        return 0
+    pod = (running_pods(context.update) or {}).get(last.name)
+    return max(0, last.usage - ((pod and usage_of(pod, signal)) or 0))
+
+
+def expected_usage(restores: RestoreState, name: str, now: Now) -> Number:
+    """Return the memory or PIDs that a stopped workload is expected to use once it runs again."""
+    workload = restores.absent[name]
+    seconds = now.boot_seconds - workload.since_boot_seconds
+    return estimate_usage(workload.stopped, *_find_known_usage(restores, name), seconds)
 
 
 def _find_known_usage(restores: RestoreState, name: str) -> tuple[int | None, Number | None]:
@@ -370,11 +402,13 @@ def depends_on(restores: RestoreState, name: str, other: str) -> bool:
 def restore_delay_seconds(restores: RestoreState, name: str) -> float:
     """Return the restore back-off, which doubles with each repeated stop or failed start.
 
-    It is zero after the first stop. A workload that `restartAbove` stopped has done no harm to the
-    host, so its stops alone delay it by at most `RESTART_DELAY_SECONDS_MAX`.
+    It is zero after the first stop. Stops do not count once the cause that the workload yielded to
+    has ended, and delay one that `restartAbove` stopped by at most `RESTART_DELAY_SECONDS_MAX`.
     """
     workload, stops = restores.absent[name], restores.falls.get(name)
     failures = max(workload.failures, workload.stopped.attempts)
+    if (yielded := restores.yielded_to(name)) is not None and yielded.has_ended:
+        return back_off_seconds(failures)
     seconds = back_off_seconds(failures + (0 if stops is None else stops.published.count - 1))
     is_capped = workload.stopped.signal == RESTART_SIGNAL and not failures
     return min(seconds, RESTART_DELAY_SECONDS_MAX) if is_capped else seconds

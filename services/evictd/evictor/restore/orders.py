@@ -26,6 +26,7 @@ from evictd.evictor.restore.conditions import (
     PAUSE_SECONDS,
     RestoreContext,
     RestoreOverrides,
+    expected_usage,
     find_node_blockers,
     next_try_boot_seconds,
     restore_queue,
@@ -337,7 +338,8 @@ def _mark_restored(rules: Rules, restores: RestoreState, name: str, now: Now) ->
     if ordered:
         plan = restores.plan_of(name)
         leader = None if plan is None else plan.leader
-        last = LastRestore(name=name, boot_seconds=now.boot_seconds, leader=leader)
+        usage = expected_usage(restores, name, now)
+        last = LastRestore(name=name, boot_seconds=now.boot_seconds, leader=leader, usage=usage)
         restores = structs.replace(restores, last=last)
     if ordered and stops is not None:
         stops = stops.changed(returned=True)

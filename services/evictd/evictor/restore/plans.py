@@ -1,7 +1,8 @@
 """Note at eviction which workloads need not wait for the transition period to be restored.
 
 That period keeps a workload from returning to pressure that may come back. It serves no purpose if
-the pressure ended because its cause was stopped, or if the victim is restarted anyway.
+the pressure ended because its cause was stopped, or if the victim is restarted anyway. A workload
+that yielded to a cause waits for that cause instead; see `yielding`.
 """
 
 from collections.abc import Iterator, Sequence
@@ -15,12 +16,14 @@ from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import pod_reference
 from evictd.core.workload_policy import EvictionAction, is_auto_restorable
+from evictd.evictor.attribution.samples import gauge_of
 from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.restore.yielding import follow_cause
 from evictd.evictor.selection.groups import Relations
 from evictd.evictor.state import EvictorState
-from evictd_schemas import Pod, Shortfall
-from evictd_schemas.decision import RestorePlan
+from evictd_schemas import Moment, Pod, Shortfall
+from evictd_schemas.decision import RestorePlan, YieldedTo
 from evictd_schemas.relief import Cause
 
 STARTING_SECONDS = 10.0
@@ -52,10 +55,36 @@ def plan_restores(
         unit = [pods[pod.uid] for pod in (request.pod, *request.following) if pod.uid in pods]
         for pod in unit:
             plans.pop(qualified_name(pod), None)
-        for plan in _plan_unit(unit, state.decision.shortfall, update.observation.time):
+        shortfall = state.decision.shortfall
+        planned = list(_plan_unit(unit, shortfall, update.observation.time))
+        if not planned and rules.restores_causes_early and shortfall and state.observed:
+            planned = list(_plan_yield(unit, shortfall, state.observed))
+        for plan in planned:
             plans[qualified_name(plan.pod)] = plan
     newest = keep_newest(plans, ROWS_MAX)
     return structs.replace(state, returns=structs.replace(state.returns, plans=newest))
+
+
+def follow_causes(state: EvictorState) -> EvictorState:
+    """Update what is known about the causes that the stopped workloads yielded to."""
+    restores, plans = state.returns, {}
+    for name, workload in restores.absent.items():
+        plan = restores.plan_of(name)
+        sample = state.usage.get(gauge_of(workload.stopped.signal or ""))
+        if plan is not None and plan.yielded_to is not None and sample is not None:
+            plans[name] = structs.replace(plan, yielded_to=follow_cause(plan.yielded_to, sample))
+    if not plans:
+        return state
+    return structs.replace(state, returns=structs.replace(restores, plans=restores.plans | plans))
+
+
+def _plan_yield(unit: Sequence[Pod], shortfall: Shortfall, now: Moment) -> Iterator[RestorePlan]:
+    """Yield the plans for workloads that are evicted in place of a cause, if there is one."""
+    if shortfall.cause is not None and shortfall.rule in (Rule.CAUSE, Rule.EXEMPT):
+        yielded_to = YieldedTo(cause=shortfall.cause, changed=now)
+        for pod in unit:
+            leader = shortfall.cause.pod or pod_reference(unit[0])
+            yield RestorePlan(pod=pod_reference(pod), leader=leader, yielded_to=yielded_to)
 
 
 def _plan_unit(

@@ -12,8 +12,8 @@ from msgspec import Struct, structs
 from evictd.core.bounded import keep_newest
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.restore.headroom import Baselines
-from evictd_schemas import Order, PodReference, StopHistory, Stopped
-from evictd_schemas.decision import RestorePlan
+from evictd_schemas import Number, Order, PodReference, StopHistory, Stopped
+from evictd_schemas.decision import RestorePlan, YieldedTo
 
 V = TypeVar("V")
 
@@ -74,11 +74,15 @@ class RestoreInFlight(Struct, frozen=True, kw_only=True):
 
 
 class LastRestore(Struct, frozen=True, kw_only=True):
-    """The workload that evictd restored most recently, when, and the `leader` of its plan."""
+    """The workload that evictd restored most recently, when, and the `leader` of its plan.
+
+    `usage` is the memory or PIDs that it is expected to use.
+    """
 
     name: str
     boot_seconds: float
     leader: PodReference | None = None
+    usage: Number = 0
 
 
 class RestoreState(Struct, frozen=True, kw_only=True):
@@ -131,6 +135,10 @@ class RestoreState(Struct, frozen=True, kw_only=True):
         """Return the plan for an early restore of a stopped workload's instance, if it has one."""
         plan, workload = self.plans.get(name), self.absent.get(name)
         return plan if plan and workload and plan.pod.uid == workload.stopped.uid else None
+
+    def yielded_to(self, name: str) -> YieldedTo | None:
+        """Return the cause that a stopped workload yielded to, if it did."""
+        return None if (plan := self.plan_of(name)) is None else plan.yielded_to
 
     def is_forgotten(self, name: str) -> bool:
         """Return whether an operator asked evictd never to restore this stopped workload."""
