@@ -47,7 +47,9 @@ def test_leak_toward_the_workloads_own_limit_is_reported():
     assert host.run(4 * DAY, step=5 * MINUTE) == []
     ((_, data),) = warnings_of(host)
     assert data["message"].startswith("shop/app grew from 100Mi to ")
-    assert data["message"].endswith("will reach its limit of 1Gi in about 12 h")
+    assert data["message"].endswith(
+        "will reach its limit of 1Gi in about 12 h; to restart it in time, set restartAbove: 80%"
+    )
 
 
 @pytest.mark.parametrize(

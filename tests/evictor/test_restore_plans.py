@@ -148,7 +148,7 @@ def test_cause_waits_until_its_earlier_usage_fits():
 def yielding_host(settings="", usage=1_500, **fields):
     """Return a host on which `app` has just yielded to the protected `db`."""
     host = Host(settings, db={"protected": True}, **fields)
-    host.total += usage * len(fields)
+    host.total += 2 * usage * len(fields)
     host.usage |= dict.fromkeys(("app", *fields), usage)
     host.run(600)
     host.leak("db")

@@ -59,6 +59,8 @@ VICTIMS: dict[str, list[str]] = {
     "relief-host-process-leak": [],
     "relief-skips-small-workloads": ["search"],
     "relief-unlabelled-leak": [],
+    "restart-above": [],  # a restart is no eviction for pressure
+    "restore-after-yielding": ["batch"],
     "restart-external": ["shop/web", "shop/report", "shop/web", "shop/web"],
     "restart-loop": ["shop/leak", "shop/leak", "shop/leak"],
     "restore-after-leak": ["app"],

@@ -80,6 +80,30 @@ async def test_budget_blocks_eviction_for_hours_and_reports_why() -> None:
         assert machine.killed == [first]
 
 
+async def test_budget_blocks_restart_above() -> None:
+    async with shop(steady(100)) as (machine, router):
+        first, second, _ = machine.workloads
+        request_eviction(router, first.reference)
+        second.restart_above = "250Mi"
+        await anyio.sleep(120)
+        assert machine.killed == [first.reference]
+        (entry,) = eviction(router, "web-2").status.responders
+        assert "cause=budget" in entry.message
+
+
+async def test_protected_workload_is_stopped_only_for_its_restart_above() -> None:
+    async with shop(stepping(100, 60, 900)) as (machine, router):
+        workload = machine.workloads[2]
+        workload.protected, workload.restart_above, first = True, "500Mi", workload.reference
+        await anyio.sleep(15)
+        request_eviction(router, first)
+        await anyio.sleep(30)
+        assert machine.killed == []
+        await anyio.sleep(60)
+        assert machine.killed == [first]
+        assert (workload.instance, workload.stopped) == (2, False)
+
+
 async def test_node_pressure_overrides_budget_and_reports_it() -> None:
     async with shop(stepping(100, 900, 3600)) as (machine, router):
         first, _, third = (workload.reference for workload in machine.workloads)

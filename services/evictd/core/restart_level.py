@@ -64,12 +64,17 @@ def parse_restart_level(text: str) -> RestartLevel | None:
 
 def _suggest_value(text: str) -> str:
     match = re.fullmatch(rf"{_NUMBER}\s*(%|[mg]?)i?b?", text.strip().lower())
-    if match is None or not float(match[1]):
+    if match is None or float(match[1]) < (0.01 if match[2] else 1):
         return "use a value such as 500Mi or 80%, or 0% for none"
     number, unit = match.groups()
     if unit:
         return f"did you mean {number}{unit if unit == '%' else unit.upper() + 'i'}?"
-    return f"did you mean {number}{'%' if 1 <= float(number) < 100 else 'Mi'}?"
+    return f"did you mean {number}{'%' if float(number) < 100 else 'Mi'}?"
+
+
+def describe_stop_signal(signal: str) -> str:
+    """Say in a few words why a workload was stopped for this signal."""
+    return "above its restartAbove" if signal == RESTART_SIGNAL else f"low {signal}"
 
 
 def is_stop_forbidden(pod: Pod) -> bool:

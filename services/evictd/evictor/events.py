@@ -218,13 +218,13 @@ def eviction_loop(
     )
 
 
-def leak_suspected(rules: Rules, leak: SuspectedLeak, now: Now) -> Emit:
+def leak_suspected(rules: Rules, leak: SuspectedLeak, now: Now, *, advice: str = "") -> Emit:
     """Build the `LeakSuspected` event for a workload or host process that keeps growing."""
     return _build_event(
         rules,
         now,
         reason=EventReason.LEAK_SUSPECTED,
-        message=describe_leak(leak, now.utc),
+        message="; ".join(filter(None, (describe_leak(leak, now.utc), advice))),
         about=leak.pod.uid,
         transition=f"{leak.signal}|{leak.before}",
         subject=qualified_name(leak.pod),

@@ -17,6 +17,7 @@ from evictd.core.effects import BusEffect, WakeAt
 from evictd.core.formatting import describe_breach, qualified_name
 from evictd.core.observations import active_conditions
 from evictd.core.pods import pod_reference, priority
+from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.workload_policy import ACTION_ANNOTATION, EvictionAction
 from evictd.evictor import decision as decision_message
@@ -211,6 +212,9 @@ def _report_idle(context: PassContext, state: EvictorState, select: Select) -> S
     if met is not None and met.lead_seconds is not None:
         cause = choice.cause or "usage is growing"
         reason = f"{describe_breach(met)}: {cause}; waiting, since the growth may still fit"
+    restarts = (item for item in state.own if item.signal == RESTART_SIGNAL and not item.withdrawn)
+    if names := sorted(qualified_name(item.pod) for item in restarts):
+        reason += f"; restartAbove is exceeded by {', '.join(names[: events.CONSUMERS_MAX])}"
     state, publish = decision_message.publish_decision(
         context.rules,
         state,

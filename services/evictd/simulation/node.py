@@ -94,6 +94,8 @@ class SimulatedWorkload:
     request_mib: int = 0
     priority: int = 0
     critical: bool = False
+    protected: bool = False
+    restart_above: str = ""
     restore: str = "auto"
     action: str = "stop"
     group: str | None = None
@@ -248,6 +250,8 @@ class SimulatedMachine:
             runtime_id=f"{workload.name}-{workload.instance}",
             priority=workload.priority,
             critical=workload.critical,
+            protected=workload.protected,
+            restart_above=workload.restart_above,
             labelled=True,
             restore=workload.restore,
             action=workload.action,

@@ -225,7 +225,8 @@ def _format_usage(pod: Pod, losses: Sequence[DiskDecline]) -> Iterator[str]:
     request = format_amount(MEMORY_AVAILABLE, pod.requests.get("memory"))
     limit = format_amount(MEMORY_AVAILABLE, pod.limits.get("memory"))
     usage = format_amount(MEMORY_AVAILABLE, memory_used(pod))
-    yield format_field("Memory", f"usage {usage}, request {request}, limit {limit}")
+    restart = f", restartAbove {pod.restart_above}" if pod.restart_above else ""
+    yield format_field("Memory", f"usage {usage}, request {request}, limit {limit}{restart}")
     yield format_field(
         "Disk", f"{format_disk_usage(pod)}; writes {format_write_rates(losses, pod.uid)}"
     )

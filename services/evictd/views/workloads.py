@@ -11,6 +11,7 @@ from evictd.client import Cache, CacheEntry
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import MEMORY, is_active
+from evictd.core.restart_level import describe_stop_signal
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
 from evictd.evictor.operator_commands import describe_hold
@@ -186,7 +187,7 @@ def _build_stopped_item(cached: CacheEntry[Stopped], now: datetime) -> Item:
             EMPTY_CELL,
             EMPTY_CELL,
             EMPTY_CELL,
-            f"low {message.signal}" if message.signal else EMPTY_CELL,
+            describe_stop_signal(message.signal) if message.signal else EMPTY_CELL,
             message.uid,
         ),
         document=build_message_document(cached, stopped=True),

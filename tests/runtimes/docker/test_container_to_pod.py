@@ -10,6 +10,7 @@ import pytest
 from tests.runtimes.docker.engine_double import EngineDouble
 
 from evictd.core.effects import StopResult
+from evictd.core.restart_level import has_restart_level
 from evictd.runtimes.docker import DockerRuntime, Engine, container_to_pod, runtime
 from evictd.runtimes.settings import WorkloadSettings, apply_settings, build_settings_lookup
 from evictd_schemas import Pod
@@ -189,6 +190,30 @@ async def test_labels_inherited_from_image_are_ignored(
     double.images["sha256:1"] = {"Config": {"Labels": {label: "other"}}}
     pod, _ = await list_single_pod(double, tmp_path)
     assert (pod.protected, pod.action, pod.eviction_responders) != (False, "stop", ())
+
+
+@pytest.mark.parametrize(
+    ("labels", "auto_remove", "is_effective"),
+    [
+        ({"evictd.protect": "true"}, False, True),
+        ({"evictd.role": "broker"}, False, False),
+        ({}, True, False),
+        ({"evictd.protect": "true"}, True, False),
+        ({"evictd.protect": "false"}, True, True),
+    ],
+)
+async def test_restart_above_lifts_only_the_owners_protection(
+    labels: dict[str, str],
+    auto_remove: bool,
+    is_effective: bool,
+    double: EngineDouble,
+    tmp_path: Path,
+) -> None:
+    inspection = double.inspections[double.add("1", "web")]
+    inspection["Config"]["Labels"] = {"evictd.restart-above": "1Gi", **labels}
+    inspection["HostConfig"] |= {"AutoRemove": auto_remove, "Memory": 0}
+    pod, _ = await list_single_pod(double, tmp_path)
+    assert has_restart_level(pod) is is_effective
 
 
 async def test_configuration_overrides_every_label(double: EngineDouble, tmp_path: Path) -> None:

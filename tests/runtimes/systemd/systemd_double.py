@@ -136,6 +136,7 @@ def make_runtime(
     *,
     protected: Iterable[str] = (),
     disabled: Iterable[str] = (),
+    restart_above: str | None = None,
     own_units: Iterable[str] = (),
     engine_listed: bool = False,
     memory: Path | None = None,
@@ -146,7 +147,8 @@ def make_runtime(
         assert namespace == "systemd"
         if name in disabled:
             return WorkloadSettings(enable=False)
-        return WorkloadSettings(protect=True) if name in protected else None
+        settings = WorkloadSettings(protect=True, restart_above=restart_above)
+        return settings if name in protected else None
 
     return SystemdRuntime(
         selected,

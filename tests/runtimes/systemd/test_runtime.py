@@ -78,6 +78,19 @@ async def test_only_configuration_makes_a_unit_a_candidate(host: SystemdDouble) 
     assert [item.pod.labelled for item in found.workloads] == [True, False]
 
 
+@pytest.mark.parametrize(
+    ("name", "result"), [("db.service", StopResult.GONE), ("ssh.service", StopResult.REFUSED)]
+)
+async def test_restart_above_lifts_only_the_owners_protection(
+    host: SystemdDouble, name: str, result: StopResult
+) -> None:
+    await host.unit(name, MemoryMax=str(400 << 20))
+    runtime = make_runtime(host, protected=[name], restart_above="80%")
+    (found,) = (await runtime.list()).workloads
+    assert (found.pod.restart_above, found.pod.limits) == ("80%", {"memory": 400 << 20})
+    assert (await runtime.stop(found.reference, 5)).result is result
+
+
 async def test_escaped_unit_names_are_preserved(host: SystemdDouble) -> None:
     name = r"foo@bar\x2dbaz.service"
     await host.unit(name)

@@ -12,9 +12,12 @@ from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import process_pods, process_uids
 from evictd.core.pods import MEMORY, is_active, pod_reference
+from evictd.core.restart_level import has_restart_level
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.signals.quantities import MEBIBYTE
 from evictd.core.time import Now, add_seconds
 from evictd.core.usage_history import DAY_SECONDS
+from evictd.core.workload_policy import RestorePolicy
 from evictd.evictor import events
 from evictd.evictor.attribution.causes import NOTABLE_FRACTION, reserve_of
 from evictd.evictor.attribution.growth import SETTLED_FRACTION, Growth, Measurement
@@ -33,6 +36,7 @@ EVIDENCE_SECONDS = 1_800.0
 NOTICE_SECONDS_MAX = 2 * DAY_SECONDS
 """Slower growth is more often drift. A leak in a few steps can pause for over a day."""
 LEAKS_MAX = 100
+SUGGESTED_PERCENT = 80
 
 
 class _Headroom(Struct, frozen=True):
@@ -90,8 +94,25 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
         leak_check_boot_seconds=now.boot_seconds + CHECK_SECONDS,
     )
     return state, tuple(
-        events.leak_suspected(rules, leak, now) for key, leak in kept if key not in known
+        events.leak_suspected(rules, leak, now, advice=_advise(leak, update))
+        for key, leak in kept
+        if key not in known
     )
+
+
+def _advise(leak: SuspectedLeak, update: PressureUpdate) -> str:
+    """Suggest `restartAbove` for a workload's memory leak, if the setting would take effect."""
+    pod = next((pod for pod in update.observation.pods or () if pod.uid == leak.pod.uid), None)
+    if pod is None or leak.signal != MEMORY_AVAILABLE:
+        return ""
+    if has_restart_level(pod):
+        return f"its restartAbove is {pod.restart_above}"
+    is_ample = leak.limit is not None and leak.usage < leak.limit * SUGGESTED_PERCENT / 100
+    value = f"{SUGGESTED_PERCENT}%" if is_ample else f"{max(1, leak.usage // MEBIBYTE)}Mi"
+    if not has_restart_level(structs.replace(pod, restart_above=value)):
+        return ""
+    verb = "stop" if pod.restore == RestorePolicy.NEVER else "restart"
+    return f"to {verb} it in time, set restartAbove: {value}"
 
 
 def _drop_exited(state: EvictorState, update: PressureUpdate) -> EvictorState:
