@@ -655,6 +655,11 @@ components:
               $ref: '#/components/schemas/TrackedProcess'
           - type: 'null'
           default: null
+        oomKills:
+          type: array
+          items:
+            $ref: '#/components/schemas/OomKill'
+          default: []
       required:
       - node
       - time
@@ -1331,6 +1336,78 @@ components:
       - name
       - pid
       - uid
+    OomKill:
+      title: OomKill
+      description: 'The kernel killed `killed` processes of one workload or host process
+        at about `time`.
+
+
+        - `pod`: the victim, or None if it is unknown. `likely` means that it is inferred,
+        not counted.
+
+        - `ended`: the victim has ended. Otherwise it survived the loss of these processes.
+
+        - `limit`: `workload` for its own limit of `limitBytes`, `host`, or `unknown`.
+
+        - `times`: how often this has happened to that name, without a day''s pause.'
+      type: object
+      properties:
+        pod:
+          anyOf:
+          - $ref: '#/components/schemas/PodReference'
+          - type: 'null'
+        time:
+          type: string
+          format: date-time
+        message:
+          type: string
+          default: ''
+        killed:
+          type: integer
+          default: 1
+        likely:
+          type: boolean
+          default: false
+        ended:
+          type: boolean
+          default: false
+        limit:
+          type: string
+          default: unknown
+        limitBytes:
+          anyOf:
+          - type: integer
+          - type: 'null'
+          default: null
+        times:
+          type: integer
+          default: 1
+      required:
+      - pod
+      - time
+    PodReference:
+      title: PodReference
+      description: Identifies one workload instance. Actions check the `uid`; history
+        is tracked by name.
+      type: object
+      properties:
+        namespace:
+          minLength: 1
+          maxLength: 253
+          pattern: ^[^$/+#\s\u0000-\u001f\u007f-\u009f][^/+#\s\u0000-\u001f\u007f-\u009f]*$
+          type: string
+        name:
+          minLength: 1
+          maxLength: 253
+          pattern: ^[^$/+#\s\u0000-\u001f\u007f-\u009f][^/+#\s\u0000-\u001f\u007f-\u009f]*$
+          type: string
+        uid:
+          pattern: ^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$
+          type: string
+      required:
+      - namespace
+      - name
+      - uid
     Pressure:
       title: Pressure
       description: The latest evaluation of a node's eviction thresholds and pressure
@@ -1772,29 +1849,6 @@ components:
       - pod
       - verdict
       - why
-    PodReference:
-      title: PodReference
-      description: Identifies one workload instance. Actions check the `uid`; history
-        is tracked by name.
-      type: object
-      properties:
-        namespace:
-          minLength: 1
-          maxLength: 253
-          pattern: ^[^$/+#\s\u0000-\u001f\u007f-\u009f][^/+#\s\u0000-\u001f\u007f-\u009f]*$
-          type: string
-        name:
-          minLength: 1
-          maxLength: 253
-          pattern: ^[^$/+#\s\u0000-\u001f\u007f-\u009f][^/+#\s\u0000-\u001f\u007f-\u009f]*$
-          type: string
-        uid:
-          pattern: ^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$
-          type: string
-      required:
-      - namespace
-      - name
-      - uid
     AbsentPod:
       title: AbsentPod
       description: 'A workload that evictd stopped and has not restored yet.

@@ -67,6 +67,7 @@ from evictd_schemas.observation import (
     Volume,
     VolumeStatistics,
 )
+from evictd_schemas.oom_kills import OomKill
 from evictd_schemas.orders import (
     AcceptedHolds,
     Kept,
@@ -124,6 +125,7 @@ __all__ = [
     "Number",
     "ObjectReference",
     "Observation",
+    "OomKill",
     "Order",
     "OrderStatus",
     "OwnerReference",

@@ -7,6 +7,7 @@ missing statistic is unknown, not zero.
 from msgspec import Struct, field
 
 from evictd_schemas.common import Number, Segment, Timestamp, Uid
+from evictd_schemas.oom_kills import OomKill
 
 Resources = dict[str, Number]
 """Resource name to amount: bytes for `memory` and `ephemeral-storage`, cores for `cpu`."""
@@ -281,3 +282,5 @@ class Observation(Struct, frozen=True, kw_only=True, rename="camel", omit_defaul
     """The largest host processes. Reported only near memory or PID pressure."""
     tracked_processes: tuple[TrackedProcess, ...] | None = None
     """The host processes that have grown most lately. If omitted, the last list still applies."""
+    oom_kills: tuple[OomKill, ...] = ()
+    """The last day's latest kernel kill of up to ten workloads, oldest first."""

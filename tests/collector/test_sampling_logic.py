@@ -1,4 +1,4 @@
-"""The collector's pure functions: sample scheduling, OOM kill detection and observation limits."""
+"""The collector's pure functions: sample scheduling and observation limits."""
 
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -11,9 +11,7 @@ from hypothesis import strategies as st
 
 from evictd.collector import events, schedule
 from evictd.collector import observation as collector_observation
-from evictd.collector.events import OomCounters, OomKill
 from evictd.collector.schedule import SamplingIntervals
-from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core.time import Now
 from evictd_schemas import (
     MemoryStatistics,
@@ -117,81 +115,6 @@ def test_drop_in_either_memory_view_is_detected() -> None:
     assert not schedule.has_memory_dropped(sampled, memory(100, another=1))
 
 
-def measured(name: str, count: int | None) -> MeasuredWorkload:
-    return MeasuredWorkload(pod=pod(name), kill_count=count)
-
-
-def detect(counters, host, workloads, seconds=0):
-    return events.detect_oom_kills(counters, host, workloads, seconds)
-
-
-def test_first_sample_only_sets_the_oom_baseline() -> None:
-    counters, kill = detect(OomCounters(), 5, [measured("web", 2)])
-    assert (counters.host, kill) == (5, None)
-
-
-def test_oom_victim_is_the_workload_whose_counter_rose() -> None:
-    workloads = [measured("web", 2), measured("db", 0)]
-    counters, _ = detect(OomCounters(), 5, workloads)
-    counters, kill = detect(counters, 6, [measured("web", 3), measured("db", 0)])
-    assert kill is not None
-    assert (kill.count, [victim.name for victim in kill.victims]) == (1, ["web"])
-    assert detect(counters, 6, [measured("web", 3)])[1] is None
-
-
-def test_oom_victim_is_found_if_its_counter_rises_before_the_host_counter() -> None:
-    """The kill can happen between the reads of the two files."""
-    counters, _ = detect(OomCounters(), 5, [measured("web", 2)])
-    counters, early = detect(counters, 5, [measured("web", 3)])
-    _, kill = detect(counters, 6, [measured("web", 3)])
-    assert early is None
-    assert kill is not None
-    assert [victim.name for victim in kill.victims] == ["web"]
-
-
-def test_oom_victim_is_found_if_its_counter_rises_after_the_host_counter() -> None:
-    counters, _ = detect(OomCounters(), 5, [measured("web", 2)])
-    counters, early = detect(counters, 6, [measured("web", 2)])
-    counters, kill = detect(counters, 6, [measured("web", 3)])
-    assert early is None
-    assert kill is not None
-    assert (kill.count, [victim.name for victim in kill.victims]) == (1, ["web"])
-    assert detect(counters, 6, [measured("web", 3)])[1] is None
-
-
-def test_unattributed_oom_kill_is_reported_after_a_wait() -> None:
-    counters, _ = detect(OomCounters(), 5, [measured("web", 2)])
-    counters, early = detect(counters, 6, [measured("web", 2)])
-    counters, kill = detect(counters, 7, [measured("web", 2)], events.ATTRIBUTION_SECONDS)
-    assert early is None
-    assert kill == OomKill(count=2, total=7)
-    assert detect(counters, 7, [measured("web", 2)])[1] is None
-
-
-def test_exited_workload_is_only_a_possible_oom_victim() -> None:
-    counters, _ = detect(OomCounters(), 5, [measured("web", 0), measured("db", 0)])
-    _, kill = detect(counters, 7, [measured("db", 0)])
-    assert kill is not None
-    assert ([p.name for p in kill.victims], [p.name for p in kill.gone]) == ([], ["web"])
-
-
-@pytest.mark.parametrize(
-    ("kill", "sentence"),
-    [
-        (
-            OomKill(count=1, total=6, victims=(pod("web"),)),
-            "OOM killer killed a process in shop/web",
-        ),
-        (OomKill(count=2, total=6, gone=(pod("web"),)), "possibly in shop/web (no longer running)"),
-        (OomKill(count=2, total=6), "killed 2 processes outside any known workload"),
-    ],
-)
-def test_oom_event_names_known_victims(kill: OomKill, sentence: str) -> None:
-    event = events.build_oom_event(kill, "edge", "boot", TIME).event
-    assert sentence in event.data["message"]
-    assert event.id == events.build_oom_event(kill, "edge", "boot", TIME).event.id
-
-
 def observation(pods: tuple[Pod, ...]) -> Observation:
     readings = collector_observation.Readings(
         now=Now(boot_seconds=5.5, utc=TIME),
@@ -246,15 +169,3 @@ def test_source_failure_is_reported_once_until_it_recovers() -> None:
     assert [effect.event.data["message"] for effect in first] == ["memory cannot be read: odd"]
     assert build({"memory": "odd"}, {"memory": "odder"}, "edge", TIME) == ()
     assert len(build({}, {"memory": "odd"}, "edge", TIME)) == 1
-
-
-@pytest.mark.parametrize(
-    ("exit_seconds", "suspects"), [(2, []), (6, ["web"]), (10, ["web"]), (14, ["web"]), (18, [])]
-)
-def test_exit_near_an_oom_kill_is_a_suspect_however_frequent_the_samples(exit_seconds, suspects):
-    counters, kills = OomCounters(), []
-    for seconds in (tenths / 10 for tenths in range(200)):
-        running = [measured("web", 0)] if seconds < exit_seconds else []
-        counters, kill = detect(counters, 5 if seconds < 10 else 6, running, seconds)
-        kills += [kill] if kill else []
-    assert [[item.name for item in kill.gone] for kill in kills] == [suspects]

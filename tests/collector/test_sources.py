@@ -156,10 +156,11 @@ def test_missing_directory_error_names_it(host: Any) -> None:
 def test_oom_kills_are_read_on_cgroup_v1_and_v2(host: Any) -> None:
     host.kills(7)
     assert workloads.read_host_oom_kills(host.proc) == 7
-    assert workloads.read_cgroup_oom_kills(host.group("web", usage_mib=1, kills=2)) == 2
+    assert workloads.read_cgroup_oom_counts(host.group("web", usage_mib=1, kills=2)) == (2, 2)
     host.write("v1/memory.oom_control", "oom_kill_disable 0\nunder_oom 0\noom_kill 3\n")
-    assert workloads.read_cgroup_oom_kills(host.root / "v1") == 3
-    assert workloads.read_cgroup_oom_kills(host.root / "nowhere") is None
+    host.write("v1/child/memory.oom_control", "oom_kill 1\n")
+    assert workloads.read_cgroup_oom_counts(host.root / "v1") == (4, None)
+    assert workloads.read_cgroup_oom_counts(host.root / "nowhere") == (None, None)
 
 
 def test_oom_kill_count_is_none_on_old_kernels(host: Any) -> None:

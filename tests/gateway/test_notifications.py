@@ -50,6 +50,8 @@ async def running_outbox(failures=0):
         ("EvictionRequested", {"signal": "memory.available", "dryRun": True}, "wouldEvict"),
         ("EvictionRequested", {"signal": None, "dryRun": True}, None),
         ("SystemOOM", {}, "oomKill"),
+        ("SystemOOM", {"repeated": True}, None),
+        ("OOMKillLoop", {}, "oomKill"),
         ("LeakSuspected", {}, "leak"),
         ("EvictionFailed", {"signal": "memory.available"}, "unrelieved"),
         ("EvictionFailed", {"signal": None}, None),
@@ -75,6 +77,14 @@ def test_a_problem_is_repeated_only_after_the_interval():
         if repeats.accept(notice("NothingLeftToEvict", str(seconds)), seconds)
     ]
     assert accepted == [0, 3600, 7200]
+
+
+def test_kill_is_not_taken_for_a_repeat_of_an_unrelated_one():
+    repeats = RepeatFilter(3600)
+    kills = [("shop/app", "workload"), ("shop/db", "workload"), ("shop/app", "host")]
+    notices = [notice("SystemOOM", subject=name, limit=limit, ended=True) for name, limit in kills]
+    assert [repeats.accept(item, 0) for item in (*notices, notices[0])] == [True, True, True, False]
+    assert notices[0].title == "the kernel killed shop/app at its memory limit"
 
 
 def test_title_is_one_line_about_the_most_urgent_notice():

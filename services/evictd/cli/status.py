@@ -63,6 +63,9 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
     for cause in status.steered:
         growth = sanitize_text(describe_cause(MEMORY_AVAILABLE, cause))
         yield f"steered:     {growth}; the kernel kills it first if memory runs out"
+    for kill in reversed(status.oom_kills):
+        times = f" ({kill.times} times)" if kill.times > 1 else ""
+        yield f"killed:      {format_age(kill.time, now)} ago: {sanitize_text(kill.message)}{times}"
     source = "" if status.source == "bus" else " (from the journal)"
     yield from (_format_running_eviction(entry, now) + source for entry in status.leaving)
     yield from _format_stopped(status, now)

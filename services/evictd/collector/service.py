@@ -14,18 +14,16 @@ from anyio.abc import TaskGroup
 from msgspec import Struct, structs
 
 from evictd.collector import events, observation, schedule
-from evictd.collector.events import OomCounters
 from evictd.collector.host_processes import ProcessScanner
 from evictd.collector.listings import TerminationTracker
 from evictd.collector.memory_watcher import MemoryWatcher
+from evictd.collector.oom_kills.monitor import OomKillMonitor
 from evictd.collector.sampler import Sample, Sampler
 from evictd.collector.schedule import KernelPsiTrigger, PsiTrigger, SamplingIntervals
 from evictd.collector.sources import kernel_files, memory
-from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core import observations
 from evictd.core.effects import BusEffect
 from evictd.core.errors import EvictdError, HostError
-from evictd.core.host_processes import process_pod
 from evictd.core.orders import OrderState
 from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
@@ -34,7 +32,7 @@ from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.decoder import MessageDecoder
 from evictd.infra.worker.publisher import Publisher
 from evictd.runtimes import Change, Runtime
-from evictd_schemas import Observation, OrderStatus, Pressure, topics
+from evictd_schemas import Decision, Observation, OrderStatus, Pressure, topics
 from evictd_schemas.sources import Sources
 from evictd_schemas.topics import ParsedTopic, Role
 
@@ -121,7 +119,9 @@ class Collector:
         self._processes = ProcessScanner(sources, context.clock, context.run_blocking)
         self._is_change_admitted = False
         self._changes = TokenBucket(CHANGES_BURST, CHANGES_PER_SECOND)
-        self._oom_counters = OomCounters()
+        self._oom_kills = OomKillMonitor(
+            context.node, sources, self._runtimes, context.run_blocking
+        )
         self._terminations = TerminationTracker()
         self._failures: dict[str, str] = {}
         self._problems: tuple[str, ...] = ()
@@ -132,6 +132,7 @@ class Collector:
         return (
             topics.OBSERVATION.at(node),
             topics.PRESSURE.at(node),
+            topics.DECISION.at(node),
             topics.EVICTION.everywhere(node),
             topics.ORDER_STATUS.everywhere(node),
         )
@@ -143,10 +144,13 @@ class Collector:
                 self._request_sample("replace an invalid observation")
             return
         match decoded.message:
-            case Observation(sequence=sequence):
+            case Observation(sequence=sequence, oom_kills=kills):
+                self._oom_kills.reporter.recover(kills)
                 self._sequence = max(self._sequence, (sequence or 0) + 1)
             case Pressure() as pressure if not decoded.listed:
                 self._on_pressure(pressure)
+            case Decision(steered=steered) if not decoded.listed:
+                self._oom_kills.follow(steered)
             case OrderStatus(state=state) if not decoded.listed and state != OrderState.RUNNING:
                 self._request_sample("an order finished")
             case _ if decoded.parsed_topic.kind is topics.EVICTION and not decoded.listed:
@@ -174,6 +178,11 @@ class Collector:
             for runtime in self._runtimes:
                 tasks.start_soon(self._watch_runtime, runtime)
             tasks.start_soon(self._watcher.run)
+            tasks.start_soon(
+                self._oom_kills.run,
+                lambda effect: self.publisher.emit(effect.topic, effect.event),
+                lambda: self._request_sample("the kernel has killed a process"),
+            )
             # Without a listing, readers would rank the workloads as they were before a restart.
             await self.sampler.wait_for_listings(tasks)
             self._request_sample("start")
@@ -221,6 +230,7 @@ class Collector:
         else:
             self._processes.scan_if_due(tasks, self.sampler.workloads, sample.readings)
         self._publish_events(sample, self._publish(sample))
+        self._oom_kills.observe(sample, self.sampler.workloads, self._processes.tracked)
         end_seconds = clock.now().boot_seconds
         if self._watcher.is_memory_low:
             pause_seconds = schedule.pause_under_pressure(end_seconds - now_seconds)
@@ -276,7 +286,10 @@ class Collector:
             interval_seconds=self._sources.interval_seconds,
         )
         full = structs.replace(
-            full, processes=self._processes.largest, tracked_processes=self._processes.tracked
+            full,
+            processes=self._processes.largest,
+            tracked_processes=self._processes.tracked,
+            oom_kills=self._oom_kills.reporter.list_recent(full.time),
         )
         valid, warnings = observation.drop_invalid_pods(full)
         truncated = observation.truncate(valid)
@@ -297,24 +310,13 @@ class Collector:
         return (*warnings, TOO_MANY_PODS) if truncated.cut else warnings
 
     def _publish_events(self, sample: Sample, problems: tuple[str, ...]) -> None:
-        """Publish events for the failures, warnings and OOM kills that are new in this sample."""
+        """Publish events for the failures and warnings that are new in this sample."""
         node, time = self._context.node, sample.readings.now.utc
-        processes = (
-            MeasuredWorkload(pod=process_pod(process)) for process in self._processes.tracked or ()
-        )
-        self._oom_counters, kill = events.detect_oom_kills(
-            self._oom_counters,
-            sample.kill_count,
-            (*sample.measured, *processes),
-            sample.readings.now.boot_seconds,
-        )
         problems = (*problems, *sample.problems)[: events.PROBLEMS_MAX]
         effects = [
             *events.build_failure_events(self._failures, sample.failures, node, time),
             *events.build_degraded_events(self._problems, problems, node, time),
         ]
-        if kill is not None:
-            effects.append(events.build_oom_event(kill, node, self._boot_id, time))
         self._failures, self._problems = sample.failures, problems
         for effect in effects:
             self.publisher.emit(effect.topic, effect.event)

@@ -37,6 +37,7 @@ from evictd.views.running_configuration import omit_file_error
 from evictd_schemas import (
     Cause,
     Eviction,
+    OomKill,
     Pressure,
     RankedPod,
     Relief,
@@ -124,6 +125,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `shortfall`, `reliefs`: what evictions must free for `signal`, and what recent ones freed.
     - `leaks`: the suspected leaks.
     - `steered`: the causes whose OOM score is raised.
+    - `oom_kills`: the last day's latest kernel kill of each workload.
     - `bridge`: the state of the bridge to the central broker, or None without one.
     - `journal`: why the journal could not be read, or empty.
     """
@@ -153,6 +155,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     bridge: BridgeState | None = None
     leaks: tuple[SuspectedLeak, ...] = ()
     steered: tuple[Cause, ...] = ()
+    oom_kills: tuple[OomKill, ...] = ()
 
 
 def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeStatus:
@@ -191,6 +194,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         reliefs=() if decision is None else decision.reliefs,
         leaks=() if decision is None else decision.leaks,
         steered=() if decision is None else decision.steered,
+        oom_kills=() if observation is None else observation.oom_kills,
     )
 
 

@@ -36,23 +36,29 @@ def read_host_oom_kills(proc: Path) -> int | None:
     return parse_number(value, "vmstat: oom_kill", AMOUNT_MAX) if found else None
 
 
-def read_cgroup_oom_kills(memory_group: Path | str) -> int | None:
-    """Return a cgroup's OOM kill count from `memory.events` (v2) or `memory.oom_control` (v1)."""
-    for name in ("memory.events", "memory.oom_control"):
-        content = kernel_files.read_optional(path := f"{memory_group}/{name}")
-        if content is not None:
-            return kernel_files.parse_counters(content, path).get("oom_kill")
-    return None
+def read_cgroup_oom_counts(memory_group: Path | str) -> tuple[int | None, int | None]:
+    """Return the OOM kills in a cgroup's tree and, on cgroup v2, how often a limit caused one."""
+    if (content := kernel_files.read_optional(path := f"{memory_group}/memory.events")) is not None:
+        counters = kernel_files.parse_counters(content, path)
+        return counters.get("oom_kill"), counters.get("oom")
+    files = (
+        f"{item}/memory.oom_control" for item in kernel_files.list_cgroup_tree(f"{memory_group}")
+    )
+    found = (kernel_files.parse_counters(kernel_files.read_optional(f) or "", f) for f in files)
+    kills = [counters["oom_kill"] for counters in found if "oom_kill" in counters]
+    return sum(kills) if kills else None, None
 
 
 class MeasuredWorkload(Struct, frozen=True, kw_only=True):
-    """A running workload with its statistics and its cgroup's OOM kill count.
+    """A running workload with its statistics and its cgroup's OOM counts.
 
     `problem` is the error message if the statistics could not be read.
     """
 
     pod: Pod
     kill_count: int | None = None
+    breach_count: int | None = None
+    memory_cgroup: str | None = None
     problem: str | None = None
 
 
@@ -242,12 +248,17 @@ def _measure(workload: Workload, proc: Path) -> MeasuredWorkload | None:
         if (memory is None or memory.estimated) and has_exited(paths, proc):
             return None
         count = count_processes(paths, proc)
-        kill_count = None if group is None else read_cgroup_oom_kills(group)
+        kills, breaches = (None, None) if group is None else read_cgroup_oom_counts(group)
     except HostError as error:
         return MeasuredWorkload(
             pod=pod, problem=f"cannot read the statistics of {qualified_name(pod)}: {error}"
         )
-    return MeasuredWorkload(pod=_with_statistics(pod, memory, count), kill_count=kill_count)
+    return MeasuredWorkload(
+        pod=_with_statistics(pod, memory, count),
+        kill_count=kills,
+        breach_count=breaches,
+        memory_cgroup=None if kills is None else group,
+    )
 
 
 def _with_statistics(pod: Pod, memory: MemoryStatistics | None, processes: int | None) -> Pod:

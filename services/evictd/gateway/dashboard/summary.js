@@ -106,5 +106,10 @@ function lastDay({ history, events, detail }, now) {
       : note(pressure ? `Latest pressure event: ${eventReason(pressure)}, ${when(pressure.event)}.` : "No pressure events are on record."),
     failed.length > 0 && note(h("strong", {}, `${formatCount(failed.length, "attempt")} failed.`)),
     stopped > 0 && note(`${formatCount(stopped, "workload")} still stopped.`),
+    [...(detail.status.oomKills ?? [])].reverse().map((kill) => killNote(kill, now)),
   ];
+}
+
+function killNote({ message, times, time }, now) {
+  return note(h("strong", {}, "Kernel kill: "), message, times > 1 ? ` · ${times} times, last ` : " · ", age(time, now));
 }

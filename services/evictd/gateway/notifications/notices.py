@@ -50,9 +50,10 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
         kind, key, title = "unrelieved", subject, f"{subject} could not be evicted"
     elif reason == "WouldEvict" or (reason == "EvictionRequested" and is_pressure_dry_run):
         kind, key, title = "wouldEvict", subject, f"{subject} would have been stopped"
-    elif reason == "SystemOOM":
-        victim = f"a process in {subject}" if event.subject else "a process"
-        kind, key, title = "oomKill", subject, f"the kernel killed {victim}"
+    elif reason == "SystemOOM" and event.data.get("repeated") is not True:
+        kind, key, title = "oomKill", f"{subject} {event.data.get('limit')}", _name_kill(event)
+    elif reason == "OOMKillLoop":
+        kind, key, title = "oomKill", subject, f"the kernel keeps killing processes in {subject}"
     elif reason == "LeakSuspected":
         kind, key, title = "leak", event.id, f"{subject} may be leaking"
     elif reason in DEGRADED_REASONS:
@@ -60,6 +61,16 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
     else:
         return None
     return Notice(node=node, kind=kind, key=key, title=title, text=text)
+
+
+def _name_kill(event: Event) -> str:
+    """Return the title for a `SystemOOM` event."""
+    if not event.subject:
+        return "the kernel killed a process"
+    subject = event.subject[:TEXT_LENGTH_MAX]
+    victim = subject if event.data.get("ended") else f"a process in {subject}"
+    place = " at its memory limit" if event.data.get("limit") == "workload" else ""
+    return f"the kernel {'probably ' if event.data.get('likely') else ''}killed {victim}{place}"
 
 
 def degraded_notice(node: str, key: str, text: str) -> Notice:

@@ -44,6 +44,7 @@ EVENT_LOG_LEVELS = {
     "NodeHasInsufficientMemory": logging.WARNING,
     "NodeHasInsufficientPID": logging.WARNING,
     "ObservationStale": logging.WARNING,
+    "OOMKillLoop": logging.ERROR,
     "OOMScoreRaised": logging.WARNING,
     "ProtectionDegraded": logging.WARNING,
     "ResponderInterrupted": logging.WARNING,

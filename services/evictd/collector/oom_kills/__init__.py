@@ -1,0 +1,1 @@
+"""Explain the kernel's OOM kills. Start reading at `monitor`."""

@@ -1,0 +1,144 @@
+"""Put OOM kills into words, build their events, and keep the latest one of each workload."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from msgspec import structs, to_builtins
+
+from evictd.collector.oom_kills.limits import Limit
+from evictd.core.bounded import store_recent
+from evictd.core.causes import format_amount, format_period
+from evictd.core.effects import Emit, emit
+from evictd.core.formatting import qualified_name
+from evictd.core.pods import is_critical
+from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd_schemas import OomKill, Pod
+from evictd_schemas.topics import Role
+
+RECENT_MAX = 10
+RECENT_TIME = timedelta(days=1)
+LOOP_REPORTS = 3
+"""A workload is in a loop once it has survived kills at the host's limit this many times."""
+LOOP_PAUSE = timedelta(minutes=2)
+"""A longer time between two kills ends a loop."""
+
+
+def describe_kill(kill: OomKill) -> str:
+    """Name the victim and the limit: "shop/app reached its 400Mi limit and was killed"."""
+    processes = "a process" if kill.killed == 1 else f"{kill.killed} processes"
+    name = "" if kill.pod is None else qualified_name(kill.pod)
+    if kill.limit == Limit.WORKLOAD:
+        limit = format_amount(MEMORY_AVAILABLE, kill.limit_bytes)
+        reached = f"{name} {'probably ' * kill.likely}reached its {limit} limit"
+        survived = f", and the kernel killed {processes} in it"
+        return reached + (" and was killed" if kill.ended else survived)
+    if kill.pod is None:
+        victim = f"{processes} that evictd could not identify"
+    elif kill.likely:
+        victim = f"{processes}, probably {'' if kill.ended else 'in '}{name}"
+    else:
+        victim = name if kill.ended else f"{processes} in {name}"
+    if kill.limit == Limit.HOST:
+        return f"the host ran out of memory, and the kernel killed {victim}"
+    return f"the kernel killed {victim}; it is unknown which memory limit was reached"
+
+
+@dataclass(kw_only=True)
+class _Series:
+    """Kills at the host's limit that one instance has survived."""
+
+    start: datetime
+    end: datetime
+    reports: int = 0
+    killed: int = 0
+
+
+class KillReporter:
+    """Builds the `SystemOOM` and `OOMKillLoop` events of one node."""
+
+    def __init__(self, node: str) -> None:
+        self._node = node
+        self._recent: dict[tuple[str, str], OomKill] = {}
+        self._series: dict[str, _Series] = {}
+
+    def list_recent(self, now: datetime) -> tuple[OomKill, ...]:
+        """Return the last day's latest kill of each workload at each limit, oldest first."""
+        return tuple(kill for kill in self._recent.values() if now - kill.time < RECENT_TIME)
+
+    def recover(self, kills: Iterable[OomKill]) -> None:
+        """Continue from the kills that an earlier collector has published."""
+        if not self._recent:
+            for kill in kills:
+                store_recent(self._recent, _key_of(kill), kill, RECENT_MAX)
+
+    def report(self, kill: OomKill, pod: Pod | None) -> list[Emit]:
+        """Record a kill of `pod`, and return its events."""
+        earlier = self._recent.get(_key_of(kill))
+        times = earlier.times if earlier and kill.time - earlier.time < RECENT_TIME else 0
+        kill = structs.replace(kill, message=describe_kill(kill), times=times + 1)
+        store_recent(self._recent, _key_of(kill), kill, RECENT_MAX)
+        series = self._extend_series(kill)
+        details = {
+            "killed": kill.killed,
+            "victims": [] if kill.pod is None or kill.likely else [to_builtins(kill.pod)],
+            "pod": to_builtins(kill.pod),
+            "likely": kill.likely,
+            "ended": kill.ended,
+            "limit": str(kill.limit),
+            "limitBytes": kill.limit_bytes,
+            "repeated": series is not None and series.reports >= LOOP_REPORTS,
+        }
+        events = [self._build_event("SystemOOM", kill, kill.message, details)]
+        if pod is not None and series is not None and series.reports == LOOP_REPORTS:
+            period = format_period((series.end - series.start).total_seconds())
+            message = (
+                f"the kernel has killed {series.killed} processes in {qualified_name(pod)} in "
+                f"{period}, and the host keeps running out of memory; {_suggest_remedy(pod)}"
+            )
+            details = {
+                "pod": details["pod"],
+                "signal": MEMORY_AVAILABLE,
+                "processes": series.killed,
+            }
+            events.append(self._build_event("OOMKillLoop", kill, message, details))
+        return events
+
+    def _extend_series(self, kill: OomKill) -> _Series | None:
+        if kill.pod is None or kill.ended or kill.limit != Limit.HOST:
+            return None
+        series = self._series.get(kill.pod.uid)
+        if series is None or kill.time - series.end > LOOP_PAUSE:
+            series = _Series(start=kill.time, end=kill.time)
+        series.end = kill.time
+        series.reports += 1
+        series.killed += kill.killed
+        store_recent(self._series, kill.pod.uid, series, RECENT_MAX)
+        return series
+
+    def _build_event(
+        self, reason: str, kill: OomKill, message: str, details: dict[str, object]
+    ) -> Emit:
+        return emit(
+            node=self._node,
+            worker=Role.COLLECTOR,
+            reason=reason,
+            message=message,
+            time=kill.time,
+            about=self._node if kill.pod is None else kill.pod.uid,
+            transition=f"{kill.time.isoformat()}:{kill.times}",
+            subject=None if kill.pod is None else qualified_name(kill.pod),
+            details=details,
+        )
+
+
+def _key_of(kill: OomKill) -> tuple[str, str]:
+    return "" if kill.pod is None else qualified_name(kill.pod), kill.limit
+
+
+def _suggest_remedy(pod: Pod) -> str:
+    if pod.protected or is_critical(pod):
+        return "it is protected, so give it or the cause (see `evictd rank`) a memory limit"
+    if pod.labelled:
+        return "give it a memory limit; `evictd rank` shows why it is not evicted"
+    return "give it a memory limit, or let evictd stop it: opt it in, or set `lastResort: evict`"
