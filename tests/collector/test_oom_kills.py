@@ -16,6 +16,7 @@ from evictd.core.errors import PeerError
 from evictd.core.host_processes import process_pod
 from evictd.core.pods import pod_reference
 from evictd.infra.kernel_values import read_boot_id
+from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.processes import open_process
 from evictd_schemas import Cause, Decision, topics
 
@@ -179,6 +180,33 @@ async def test_simultaneous_kills_are_reported_per_workload(harness, kernel):
         await asyncio.sleep(25)
     survived = "shop/web reached its 100Mi limit, and the kernel killed 2 processes in it"
     assert sorted(messages(watcher)) == [AT_OWN_LIMIT, survived]
+
+
+async def test_kills_that_a_vanished_container_cannot_explain_are_reported_apart(harness, kernel):
+    pod = kernel.start("app", 390, 400)
+    async with harness.running() as watcher:
+        await asyncio.sleep(15)
+        for name in ("app", "app", None):
+            kernel.kill(name, at_own_limit=True)
+        kernel.engine.killed.add(pod.uid)
+        kernel.end("app")
+        await asyncio.sleep(25)
+    counted = 2 if kernel.version == 2 else 1
+    kills = [(event.subject, event.data["killed"]) for event in watcher.events]
+    assert kills == [("shop/app", counted), (None, 3 - counted)]
+
+
+async def test_kill_during_a_steered_build_names_the_build(harness, host, runtime, workload):
+    host.memory(20)
+    pod = structs.replace(workload("buildkit").pod, namespace="build", kind="Build")
+    step = workload("step", host.group("step", usage_mib=100)).whereabouts
+    runtime.workloads = (Workload(pod=pod, whereabouts=WorkloadPaths(parts=(step,))),)
+    async with harness.running() as watcher:
+        await asyncio.sleep(15)
+        steer(harness, pod)
+        host.kills(2)
+        await asyncio.sleep(25)
+    assert messages(watcher) == [f"{HOST} 2 processes, probably in build/buildkit"]
 
 
 async def test_slow_engine_delays_the_explanation(harness, kernel):

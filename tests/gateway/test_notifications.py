@@ -56,12 +56,17 @@ async def running_outbox(failures=0):
         ("EvictionFailed", {"signal": "memory.available"}, "unrelieved"),
         ("EvictionFailed", {"signal": None}, None),
         ("ProtectionDegraded", {}, "degraded"),
+        ("RestartAboveIgnored", {}, "degraded"),
         ("SourceFailed", {"source": ["not", "text"]}, "degraded"),
         ("ResponderActive", {}, None),
     ],
 )
 def test_event_maps_to_a_kind(reason, data, kind):
     assert getattr(notice(reason, **data), "kind", None) == kind
+
+
+def test_restart_is_not_called_a_stop():
+    assert notice(restarting=True).title.endswith(" was restarted")
 
 
 def test_each_eviction_is_reported_once():

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 
 from evictd.collector.oom_kills.limits import HostMemory, Limit, find_limit
 from evictd.collector.sources.workloads import MeasuredWorkload
-from evictd.core.host_processes import is_host_process
 from evictd.core.pods import MEMORY, pod_reference, reclaimable_bytes
 from evictd.core.time import Now
+from evictd.core.workload_kinds import is_build
 from evictd_schemas import OomKill, Pod
 
 SETTLE_SECONDS = 2.0
@@ -156,7 +156,7 @@ class VictimFinder:
         `confirmed` has the UIDs that a runtime says were killed. `is_informed` is false while a
         runtime has yet to answer.
         """
-        self._blame_confirmed(confirmed, now)
+        self._blame_confirmed(host, confirmed, now)
         kills = [
             self._take(item, host)
             for item in self.instances.values()
@@ -169,7 +169,7 @@ class VictimFinder:
             self._unmatched, self._unmatched_at = 0, None
         return kills
 
-    def _blame_confirmed(self, confirmed: Collection[str], now: Now) -> None:
+    def _blame_confirmed(self, host: HostMemory, confirmed: Collection[str], now: Now) -> None:
         suspects = self.list_suspects()
         killed = [item for item in suspects if item.pod.uid in confirmed]
         for item in killed:
@@ -177,8 +177,11 @@ class VictimFinder:
                 item.ended_seconds = item.ended_seconds or now.boot_seconds
                 self._assign(item, 0 if item.kills else 1, self._unmatched_at or now)
         has_others = any(item.ended_seconds and item not in killed for item in suspects)
-        if killed and self._unmatched > 0 and not has_others:  # several processes died together
-            self._assign(killed[0], self._unmatched, now)
+        if len(killed) == 1 and not has_others and self._unmatched > 0:
+            # Several of its processes can die together, as with `memory.oom.group`.
+            parent = host.find_rises(killed[0].cgroup)
+            more = 0 if parent is None else max(0, parent.kills - killed[0].kills)
+            self._assign(killed[0], min(self._unmatched, more), now)
         if self._unmatched <= 0:
             self._unmatched_at = None
 
@@ -188,7 +191,7 @@ class VictimFinder:
         victims = _sort_by_likelihood(likely)[: self._unmatched]
         for item in victims:
             self._assign(item, 1, since)
-        if victims and victims[0].is_steered and not is_host_process(victims[0].pod):
+        if victims and victims[0].is_steered and is_build(victims[0].pod):
             self._assign(victims[0], self._unmatched, since)
         kills = [self._take(item, host, is_inferred=True) for item in victims]
         if self._unmatched > 0:
@@ -225,10 +228,11 @@ def _is_likely_victim(item: Instance, host: HostMemory) -> bool:
     parent = host.find_rises(item.cgroup)
     if item.kills or item.is_reported_killed or (parent is not None and parent.kills <= 0):
         return False
+    is_favored = item.is_steered or item.usage.value >= host.capacity * LARGE_FRACTION
     if item.ended_seconds is None:
         # The steps of a build have no lasting cgroup that would count their kills.
-        return item.is_steered and item.latest.kill_count is None and not is_host_process(item.pod)
+        return is_favored and is_build(item.pod) and item.latest.kill_count is None
     is_near_limit = item.headroom is not None and (
         item.headroom <= item.usage.value or (parent is not None and parent.breaches_below > 0)
     )
-    return item.is_steered or is_near_limit or item.usage.value >= host.capacity * LARGE_FRACTION
+    return is_favored or is_near_limit

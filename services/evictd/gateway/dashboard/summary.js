@@ -111,5 +111,5 @@ function lastDay({ history, events, detail }, now) {
 }
 
 function killNote({ message, times, time }, now) {
-  return note(h("strong", {}, "Kernel kill: "), message, times > 1 ? ` · ${times} times, last ` : " · ", age(time, now));
+  return note(h("strong", {}, "OOM kill: "), message, times > 1 ? ` · ${times} times, last ` : " · ", age(time, now));
 }

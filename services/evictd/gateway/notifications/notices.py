@@ -41,7 +41,8 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
     is_pressure_dry_run = signal is not None and event.data.get("dryRun") is True
     kind: NotificationKind
     if reason == "Evicted":
-        kind, key, title = "evicted", event.id, f"{subject} was stopped"
+        verb = "restarted" if event.data.get("restarting") is True else "stopped"
+        kind, key, title = "evicted", event.id, f"{subject} was {verb}"
     elif reason == "Restored":
         kind, key, title = "restored", event.id, f"{subject} is running again"
     elif reason == "NothingLeftToEvict":
@@ -50,12 +51,12 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
         kind, key, title = "unrelieved", subject, f"{subject} could not be evicted"
     elif reason == "WouldEvict" or (reason == "EvictionRequested" and is_pressure_dry_run):
         kind, key, title = "wouldEvict", subject, f"{subject} would have been stopped"
-    elif reason == "SystemOOM" and event.data.get("repeated") is not True:
+    elif reason in ("SystemOOM", "OOMKillLoop") and event.data.get("repeated") is not True:
         kind, key, title = "oomKill", f"{subject} {event.data.get('limit')}", _name_kill(event)
-    elif reason == "OOMKillLoop":
-        kind, key, title = "oomKill", subject, f"the kernel keeps killing processes in {subject}"
     elif reason == "LeakSuspected":
         kind, key, title = "leak", event.id, f"{subject} may be leaking"
+    elif reason == "RestartAboveIgnored":
+        return degraded_notice(node, f"restartAbove {subject}", text)
     elif reason in DEGRADED_REASONS:
         return degraded_notice(node, str(event.data.get("source", text)), text)
     else:
@@ -64,10 +65,12 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
 
 
 def _name_kill(event: Event) -> str:
-    """Return the title for a `SystemOOM` event."""
+    """Return the title for a `SystemOOM` or `OOMKillLoop` event."""
     if not event.subject:
         return "the kernel killed a process"
     subject = event.subject[:TEXT_LENGTH_MAX]
+    if event.data.get("reason") == "OOMKillLoop":
+        return f"the kernel keeps killing processes in {subject}"
     victim = subject if event.data.get("ended") else f"a process in {subject}"
     place = " at its memory limit" if event.data.get("limit") == "workload" else ""
     return f"the kernel {'probably ' if event.data.get('likely') else ''}killed {victim}{place}"

@@ -49,6 +49,7 @@ EVENT_LOG_LEVELS = {
     "ProtectionDegraded": logging.WARNING,
     "ResponderInterrupted": logging.WARNING,
     "ResponderStale": logging.WARNING,
+    "RestartAboveIgnored": logging.WARNING,
 }
 """The log level of each event reason that reports a problem."""
 
