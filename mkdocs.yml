@@ -20,6 +20,8 @@ nav:
       - Troubleshooting: troubleshooting.md
   - Guides:
       - Docker Compose: compose.md
+      - Hosts that build and deploy: build-and-deploy.md
+      - Restarting a leaker: restart-above.md
       - Dashboard: dashboard.md
       - Monitoring: monitoring.md
       - Responders: responders.md

@@ -35,7 +35,10 @@ def test_valid_values(text, level):
         ("80 %", "did you mean 80%?"),
         ("500", "did you mean 500Mi?"),
         ("100%", "use a value such as 80%"),
-        *((text, EXAMPLES) for text in ("", "0", "-5%", "-1Gi", "Mi", "off", "nan%", "0.8")),
+        *(
+            (text, EXAMPLES)
+            for text in ("", "0", "-5%", "-1Gi", "Mi", "off", "nan%", "1e99", "0.8")
+        ),
     ],
 )
 def test_invalid_value_names_its_place_and_remedy(text, remedy):

@@ -161,6 +161,7 @@ def test_leak_without_a_limit_is_restarted_every_time():
 def test_workload_that_evictd_cannot_start_is_only_stopped():
     host = Host(FAST, restore="never").run(100)
     assert (len(host.lifetimes), host.downtimes) == (1, [])
+    assert host.requests[0].reason.message.startswith("The workload is stopped: it uses ")
 
 
 def test_setting_overrides_the_owners_protection():

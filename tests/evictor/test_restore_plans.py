@@ -5,6 +5,7 @@ from tests.evictor.harness import NODE, uid_of
 from tests.evictor.restore_harness import RestoreHarness, only_order, restored_names
 
 from evictd.config import load_text, rules_of
+from evictd_schemas import TrackedProcess
 
 MIB = 1 << 20
 SPARE_MIB = 3_000
@@ -21,7 +22,7 @@ class Host:
         self.usage = dict.fromkeys(self.fields, 100)
         self.total = SPARE_MIB + sum(self.usage.values())
         self.instances = dict.fromkeys(self.fields, 1)
-        self.stops, self.starts = [], []
+        self.stops, self.starts, self.processes = [], [], ()
         self.run(60)
 
     def run(self, seconds):
@@ -51,7 +52,8 @@ class Host:
         for name, usage in self.usage.items():
             uid = uid_of(f"{name} {self.instances[name]}")
             harness.pod(name, uid=uid, uses=f"{usage}Mi", **self.fields[name])
-        result = harness.observe(f"{self.total - sum(self.usage.values())}Mi", after=5)
+        free = self.total - sum(self.usage.values())
+        result = harness.observe(f"{free}Mi", after=5, tracked_processes=self.processes)
         for request in result.requests:
             self._evict(request.spec.target.pod.name, request.spec.reason.annotations)
         for name in restored_names(result):
@@ -214,6 +216,27 @@ def test_two_that_yielded_follow_each_other_if_both_fit(total, restored):
     host.total = total
     host.run(30)
     assert len(host.starts) == restored
+
+
+@pytest.mark.parametrize(
+    ("is_tracked", "name"), [(True, "host/job-7"), (False, "usage outside all workloads")]
+)
+def test_workload_that_yielded_to_the_host_is_restored_when_that_growth_ends(is_tracked, name):
+    host = Host(app={"priority": -10})
+    host.usage["app"] = 1_500
+    host.run(600)
+    total = host.total
+    while not host.stops and host.total > 2_000:
+        host.total -= 10
+        used = (total - host.total) * MIB
+        process = TrackedProcess(name="job", pid=7, uid=uid_of("job"), memory_bytes=used)
+        host.processes = (process,) if is_tracked else ()
+        host.run(5)
+    host.run(20)
+    assert host.why().startswith(f"it yielded to {name}, ")
+    host.total, host.processes = total, ()
+    host.run(60)
+    assert host.downtime("app") == 35
 
 
 def test_dip_of_the_cause_is_not_its_end():

@@ -53,7 +53,7 @@ def parse_restart_level(text: str) -> RestartLevel | None:
             raise RestartLevelError(f"{text!r} is not below the limit; use a value such as 80%")
         return RestartLevel(percent, is_percent=True) if percent else None
     try:
-        amount = parse_quantity(text).value
+        amount = parse_quantity(text).value or 0  # None if it overflows
     except QuantityError:
         amount = 0
     if amount < MEBIBYTE:

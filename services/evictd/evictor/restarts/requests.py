@@ -21,7 +21,7 @@ from evictd.core.restart_level import (
 )
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now
-from evictd.core.workload_policy import ACTION_ANNOTATION, EvictionAction
+from evictd.core.workload_policy import ACTION_ANNOTATION, EvictionAction, RestorePolicy
 from evictd.evictor import events
 from evictd.evictor.events import EventReason
 from evictd.evictor.inputs import PressureUpdate
@@ -129,7 +129,9 @@ def _accept_size(rules: Rules, state: EvictorState, instance: _Instance, now: No
 def _build_reason(instance: _Instance) -> Reason:
     growth = _describe_excess(instance)
     message, annotations = f"The workload is restarted: {growth}. ", {GROWTH_ANNOTATION: growth}
-    if instance.futile_restarts >= LOOP_EVICTIONS - 1:
+    if instance.pod.restore == RestorePolicy.NEVER:
+        message = f"The workload is stopped: {growth}. "
+    elif instance.futile_restarts >= LOOP_EVICTIONS - 1:
         message = f"The workload is stopped, and starts again after a back-off: {growth}. "
         annotations[ACTION_ANNOTATION] = EvictionAction.STOP
     return Reason(signal=RESTART_SIGNAL, message=message, annotations=annotations)
