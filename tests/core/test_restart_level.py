@@ -3,7 +3,12 @@
 import pytest
 
 from evictd.config import ConfigurationError, load_text
-from evictd.core.restart_level import RestartLevel, parse_restart_level
+from evictd.core.restart_level import (
+    RESTART_SIGNAL,
+    RestartLevel,
+    describe_stop_signal,
+    parse_restart_level,
+)
 from evictd.runtimes.docker.container_to_pod import parse_labels
 from evictd.runtimes.settings import apply_settings, build_settings_lookup
 from evictd_schemas import Pod
@@ -51,6 +56,11 @@ def test_invalid_value_names_its_place_and_remedy(text, remedy):
     assert problem.startswith(f"label {LABEL}: '{text}' ")
     assert problem.endswith(remedy)
     assert not settings.restart_above
+
+
+def test_stop_for_the_level_is_not_described_as_a_low_signal():
+    assert describe_stop_signal(RESTART_SIGNAL) == "above its restartAbove"
+    assert describe_stop_signal("memory.available") == "low memory.available"
 
 
 def test_label_does_not_opt_in_and_is_not_inherited_from_the_image():

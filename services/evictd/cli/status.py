@@ -24,6 +24,7 @@ from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError, PeerError
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import CENTRAL_NODE, ConditionStatus
+from evictd.core.restart_level import describe_stop_signal
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.infra.concurrency import in_thread
 from evictd.infra.runtime_directory import runtime_directory
@@ -106,7 +107,7 @@ def _format_stopped(status: NodeStatus, now: datetime) -> Iterator[str]:
     if not status.down:
         yield "stopped:     none"
     for entry in status.down:
-        cause = f", low {entry.signal}" if entry.signal else ""
+        cause = f", {describe_stop_signal(entry.signal)}" if entry.signal else ""
         yield (
             f"stopped:     {entry.namespace}/{entry.name} "
             f"for {format_age(entry.since, now)}{cause}; restarts {entry.returns}"
