@@ -209,6 +209,19 @@ async def test_kill_during_a_steered_build_names_the_build(harness, host, runtim
     assert messages(watcher) == [f"{HOST} 2 processes, probably in build/buildkit"]
 
 
+async def test_container_that_is_listed_without_processes_has_ended(harness, kernel):
+    kernel.start("app", 390, 400)
+    async with harness.running() as watcher:
+        await asyncio.sleep(15)
+        kernel.kill("app", at_own_limit=True)
+        kernel.host.write("cgroup/slice/app/pids.current", "0\n")
+        await asyncio.sleep(60)
+        kernel.kill()
+        await asyncio.sleep(25)
+    assert messages(watcher)[0] == AT_OWN_LIMIT
+    assert [event.subject for event in watcher.events] == ["shop/app", None]
+
+
 async def test_slow_engine_delays_the_explanation(harness, kernel):
     pod = kernel.start("app", 10, 400)
     async with harness.running() as watcher:

@@ -52,7 +52,8 @@ class Instance:
     cgroup: str | None = None
     ended_seconds: float | None = None
     is_steered: bool = False
-    is_reported_killed: bool = False
+    is_cleared: bool = False
+    """It has ended, and was either reported or gone too early to explain another kill."""
     kills: int = 0
     killed_at: Now | None = None
     has_breached: bool = False
@@ -90,7 +91,8 @@ class VictimFinder:
     ) -> list[Instance]:
         """Count the new kills, and return the known instances that are missing from the sample."""
         is_held = self.has_kills
-        self._forget_ended((self._unmatched_at or now).boot_seconds)
+        present = {item.pod.uid for item in measured}
+        self._forget_ended((self._unmatched_at or now).boot_seconds, present)
         if total is not None and self.total is not None and total > self.total:
             self._unmatched, is_held = self._unmatched + total - self.total, True
         elif self._unmatched < 0 and not is_held:
@@ -100,18 +102,18 @@ class VictimFinder:
             self._update(item, now, is_held=is_held)
         self._unmatched_at = (self._unmatched_at or now) if self._unmatched > 0 else None
         self._sampled_seconds = now.boot_seconds
-        present = {item.pod.uid for item in measured}
         return [item for uid, item in self.instances.items() if uid not in present]
 
-    def _forget_ended(self, kill_seconds: float) -> None:
+    def _forget_ended(self, kill_seconds: float, present: Collection[str]) -> None:
         """Drop the instances that ended too early to be the victim of a kill at this time."""
         oldest = min(self._sampled_seconds, kill_seconds - COINCIDENCE_SECONDS)
-        self.instances = {
-            uid: item
-            for uid, item in self.instances.items()
-            if item.kills or item.ended_seconds is None or item.ended_seconds >= oldest
-            if self._sampled_seconds - item.seen_seconds < MISSING_SECONDS_MAX
-        }
+        for uid, item in tuple(self.instances.items()):
+            if item.kills:
+                continue
+            item.is_cleared |= item.ended_seconds is not None and item.ended_seconds < oldest
+            is_lost = self._sampled_seconds - item.seen_seconds >= MISSING_SECONDS_MAX
+            if uid not in present and (item.is_cleared or is_lost):
+                del self.instances[uid]
 
     def _update(self, measured: MeasuredWorkload, now: Now, *, is_held: bool) -> None:
         count, pod = measured.kill_count, measured.pod
@@ -129,7 +131,12 @@ class VictimFinder:
             self._assign(item, kills, now)
         elif not is_held:
             item.has_breached = False
-        item.latest, item.seen_seconds, item.ended_seconds = measured, now.boot_seconds, None
+        item.latest, item.seen_seconds = measured, now.boot_seconds
+        # An engine can list a container, and keep its cgroup, for a while after it has ended.
+        processes = pod.stats and pod.stats.process_stats
+        is_empty = processes is not None and processes.process_count == 0
+        item.ended_seconds = (item.ended_seconds or now.boot_seconds) if is_empty else None
+        item.is_cleared &= is_empty or pod.stats is None
         item.cgroup = measured.memory_cgroup or item.cgroup
         if pod.stats is not None:
             item.usage.add(reclaimable_bytes(pod.stats), is_held=is_held)
@@ -143,8 +150,7 @@ class VictimFinder:
         suspects = (
             item
             for item in self.instances.values()
-            if (item.ended_seconds is not None or item.pod.stats is None)
-            and not item.is_reported_killed
+            if (item.ended_seconds is not None or item.pod.stats is None) and not item.is_cleared
         )
         return _sort_by_likelihood(suspects)[:SUSPECTS_MAX]
 
@@ -215,7 +221,7 @@ class VictimFinder:
             limit_bytes=int(item.pod.limits[MEMORY]) if limit is Limit.WORKLOAD else None,
         )
         item.kills, item.killed_at, item.has_breached = 0, None, False
-        item.is_reported_killed = has_ended
+        item.is_cleared = has_ended
         return kill
 
 
@@ -226,7 +232,7 @@ def _sort_by_likelihood(instances: Iterable[Instance]) -> list[Instance]:
 def _is_likely_victim(item: Instance, host: HostMemory) -> bool:
     """Return whether an instance probably explains a kill that no cgroup has counted."""
     parent = host.find_rises(item.cgroup)
-    if item.kills or item.is_reported_killed or (parent is not None and parent.kills <= 0):
+    if item.kills or item.is_cleared or (parent is not None and parent.kills <= 0):
         return False
     is_favored = item.is_steered or item.usage.value >= host.capacity * LARGE_FRACTION
     if item.ended_seconds is None:
