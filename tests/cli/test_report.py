@@ -14,11 +14,11 @@ from click.testing import Result
 
 from evictd.app import event_log
 from evictd.app.pressure_log import CONDITIONS, PressureLog
-from evictd.collector.events import OomKill, build_oom_event
+from evictd.collector.oom_kills.reports import KillReporter
 from evictd.core.effects import emit
 from evictd.core.errors import NotFoundError
 from evictd.infra.bus import Delivery
-from evictd_schemas import NodeCondition, Pod, Pressure, topics
+from evictd_schemas import NodeCondition, OomKill, PodReference, Pressure, topics
 
 Run = Callable[..., Result]
 NODE = "edge"
@@ -54,8 +54,9 @@ def event(hours_ago: float, reason: str, signal: object = "memory.available") ->
 
 
 def oom_kill(hours_ago: float) -> Delivery:
-    kill = OomKill(count=1, total=1, victims=(Pod(namespace="shop", name="db", uid=str(uuid4())),))
-    effect = build_oom_event(kill, NODE, None, NOW - timedelta(hours=hours_ago))
+    victim = PodReference(namespace="shop", name="db", uid=str(uuid4()))
+    kill = OomKill(pod=victim, time=NOW - timedelta(hours=hours_ago), limit="host")
+    (effect,) = KillReporter(NODE).report(kill, None)
     return Delivery(topic=effect.topic, payload=msgspec.json.encode(effect.event))
 
 

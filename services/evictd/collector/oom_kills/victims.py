@@ -133,7 +133,7 @@ class VictimFinder:
             item.has_breached = False
         item.latest, item.seen_seconds = measured, now.boot_seconds
         # An engine can list a container, and keep its cgroup, for a while after it has ended.
-        processes = pod.stats and pod.stats.process_stats
+        processes = None if pod.stats is None else pod.stats.process_stats
         is_empty = processes is not None and processes.process_count == 0
         item.ended_seconds = (item.ended_seconds or now.boot_seconds) if is_empty else None
         item.is_cleared &= is_empty or pod.stats is None
