@@ -198,6 +198,24 @@ def test_leak_that_was_killed_at_its_own_limit_is_found_again():
     assert host.run(HOUR, step=20) == ["app"]
 
 
+@pytest.mark.parametrize("limit", [None, 1100])
+@pytest.mark.parametrize("exit_samples", [(), (0,), (400, 1, 1)])
+def test_leak_is_found_again_if_samples_fell_within_its_exit(limit, exit_samples):
+    """It is killed at its own limit or the host's, and the engine lists it a while longer."""
+    fields = {"app": {"limits": {"memory": limit * MIB} if limit else {}}}
+    curves = {"app": started(1, leak(20, 40, 1, 1)), "batch": flat(300)}
+    host = DefaultHost(HARD + (5000 if limit else 900), curves, fields, "candidates: labelled")
+    host.run(27, step=1)
+    for usage in exit_samples:
+        host.curves["app"] = flat(usage)
+        host.run(host.harness.seconds + 1, step=1)
+    del host.curves["app"]
+    host.run(400, step=10)
+    host.redeploy("app", leak(20, 40, host.harness.seconds, 1))
+    host.run(host.harness.seconds + 20, step=1)
+    assert host.harness.state.growth[MEMORY].growth_of("shop/app").amount > 500 * MIB
+
+
 @pytest.mark.parametrize("merged", [0, 1, 2])
 def test_peak_of_an_evicted_instance_does_not_settle_the_next_leak(merged):
     """As the history ages, the last sample of one instance can merge with the next one's first."""

@@ -133,6 +133,11 @@ class Timeline:
         return float(median_low(self.usage[max(0, bisect_right(self.times, t) - 1)] for t in times))
 
     @property
+    def final_peak(self) -> float:
+        """The usage of an instance before its exit, which can take several samples."""
+        return self._find_peak(self._fitted_until - HORIZON_SECONDS, inf)
+
+    @property
     def is_new(self) -> bool:
         """Whether the consumer was added to the host within the last day."""
         return self._initial == 0 and self._fitted_until - self.times[0] < DAY_SECONDS

@@ -31,8 +31,8 @@ class UsageSample(Struct, frozen=True, kw_only=True):
     `free` and `used` include swap, as workload usage does, so that paging is not taken for growth.
     `unattributed_swap` is the swap in use if a workload's share of it is unknown, and otherwise 0.
     `processes` has the memory of the tracked host processes by UID, which is part of `outside`.
-    `at_limit` has the UIDs of the workloads that are close to their own memory limit, and
-    `is_breached` says whether a hard threshold on the resource is met.
+    `endangered` has the UIDs of the workloads that, if they end next, have probably been killed or
+    evicted. `take_sample` finds only those that are close to their own memory limit.
     """
 
     moment: Moment
@@ -42,8 +42,7 @@ class UsageSample(Struct, frozen=True, kw_only=True):
     usage: dict[str, int | None]
     unattributed_swap: int = 0
     processes: dict[str, int] = {}
-    at_limit: tuple[str, ...] = ()
-    is_breached: bool = False
+    endangered: frozenset[str] = frozenset()
 
     def has(self, uid: str) -> bool:
         """Return whether this workload or host process was running."""
@@ -110,7 +109,7 @@ def take_sample(
         usage=usage,
         unattributed_swap=unattributed_swap,
         processes={process.uid: process.memory_bytes for process in tracked},
-        at_limit=tuple(
+        endangered=frozenset(
             uid
             for uid, limit in limits.items()
             if limit and (usage[uid] or 0) >= limit * SIMILAR_FRACTION

@@ -119,10 +119,10 @@ def forget_growth(
         series = history.series.get(name)
         if earlier.uid not in uids or series is None or series.uid == earlier.uid:
             continue
-        growth = before.growth_of(name)
-        if growth is not None and growth.levels[0] < growth.levels[-1] * SIMILAR_FRACTION:
+        timeline = before.timeline_of(name)
+        if (baseline := timeline.baseline) < timeline.final_peak * SIMILAR_FRACTION:
             since = before.history.times[-1] + SPACING_SECONDS_MIN / 2
-            reset[name] = structs.replace(series, since_seconds=since, initial=growth.levels[0])
+            reset[name] = structs.replace(series, since_seconds=since, initial=baseline)
     return structs.replace(history, series=history.series | reset) if reset else history
 
 

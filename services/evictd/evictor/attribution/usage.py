@@ -20,7 +20,7 @@ from evictd.evictor.attribution.causes import (
     is_single_step,
 )
 from evictd.evictor.attribution.growth import Growth, Measurement
-from evictd.evictor.attribution.samples import GAUGES, gauge_of, take_sample
+from evictd.evictor.attribution.samples import GAUGES, UsageSample, gauge_of, take_sample
 from evictd.evictor.attribution.shortage import measure_shortage
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS, forget_growth, record_samples
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
@@ -44,7 +44,8 @@ def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> Evicto
     for gauge in GAUGES:
         if (sample := take_sample(rules, update.observation, gauge, moment)) is not None:
             is_breached = any(item.met and is_hard_threshold(item) for item in thresholds[gauge])
-            usage[gauge] = structs.replace(sample, is_breached=is_breached)
+            endangered = sample.usage if is_breached else _list_endangered(state, gauge, sample)
+            usage[gauge] = structs.replace(sample, endangered=frozenset(endangered))
     histories = {**record_samples(state.usage_history, usage, update.observation)}
     for gauge in state.growth.keys() & TRACKED_SIGNALS:
         if uids := set(_list_cut_short(state, gauge)):
@@ -65,11 +66,21 @@ def _continue(state: EvictorState, gauge: str, now: Moment) -> float:
     return 0 if seconds is None else seconds + elapsed_seconds(state.usage[gauge].moment, now)
 
 
+def _list_endangered(state: EvictorState, gauge: str, sample: UsageSample) -> Iterator[str]:
+    """Keep those that have not grown since, because an exit can span several samples."""
+    yield from sample.endangered
+    if (previous := state.usage.get(gauge)) is not None:
+        for uid in previous.endangered & sample.usage.keys():
+            if (sample.usage[uid] or 0) <= (previous.usage[uid] or 0):
+                yield uid
+
+
 def _list_cut_short(state: EvictorState, gauge: str) -> Iterator[str]:
     """Yield the instances that, if they end now, have probably been evicted or killed."""
-    sample = state.usage[gauge]
-    yield from sample.usage if sample.is_breached else sample.at_limit
+    yield from state.usage[gauge].endangered
     yield from (relief.pod.uid for relief in state.reliefs)
+    yield from (victim.pod.uid for victim in state.victims.values())
+    yield from (request.pod.uid for request in state.own if not request.dry_run)
 
 
 def attribute(
