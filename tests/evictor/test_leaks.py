@@ -40,6 +40,13 @@ def test_leak_is_reported_once_with_its_expected_time(duration, steps):
     assert [item.pod.name for item in host.harness.state.decision.leaks] == ["app"]
 
 
+def test_dips_in_a_leak_do_not_repeat_its_warning():
+    curve = leak(100, 4000, 0, 20 * HOUR)
+    host = DefaultHost(HARD + 4000, {"app": lambda s: 100 if s % HOUR > 3000 else curve(s)})
+    assert host.run(18.5 * HOUR, step=5 * MINUTE) == []
+    assert len(warnings_of(host)) == 1
+
+
 def test_leak_toward_the_workloads_own_limit_is_reported():
     fields = {"app": {"limits": {"memory": 1024 * MIB}, "protected": True}}
     host = DefaultHost(8000, {"app": leak(100, 900, 3 * DAY, DAY)}, fields)

@@ -10,6 +10,8 @@ from evictd_schemas import Pod
 BUILD_NAMESPACE = "build"
 BUILD_RUNTIME = "build"
 """The `Pod.runtime` of build steps that the engine does not list as containers."""
+BUILD_ENTRY = 'the entry `"build/*": {}` under `workloads:`'
+"""How an operator opts builds in, which cannot have labels."""
 SWARM_SERVICE_LABEL = "com.docker.swarm.service.name"
 
 

@@ -223,6 +223,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     - `reclaiming`: the reclaim order in progress.
     - `writing`, `losses`: disk usage samples and the growth computed from them (host profile).
     - `leaks`: the suspected leaks, which are next updated at `leak_check_boot_seconds`.
+    - `leak_reports`: when the leaks of the last day were reported, by UID and signal.
     - `excesses`: the recent usage of the instances that have `restartAbove`, by UID.
     - `steering`: the causes that `lastResort` follows while memory is near a threshold.
     - `returns`: stopped workloads and restore progress.
@@ -259,6 +260,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     growth: dict[str, Measurement] = {}
     leaks: tuple[SuspectedLeak, ...] = ()
     leak_check_boot_seconds: float = 0.0
+    leak_reports: dict[tuple[str, str], float] = {}
     excesses: dict[str, Excess] = {}
     steering: SteeringState = SteeringState()
     responders: dict[str, Registration] = {}

@@ -8,6 +8,7 @@ from functools import cache
 
 from msgspec import Struct, structs
 
+from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import process_pods, process_uids
@@ -17,6 +18,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import MEBIBYTE
 from evictd.core.time import Now, add_seconds
 from evictd.core.usage_history import DAY_SECONDS
+from evictd.core.workload_kinds import is_build
 from evictd.core.workload_policy import RestorePolicy
 from evictd.evictor import events
 from evictd.evictor.attribution.causes import NOTABLE_FRACTION, reserve_of
@@ -53,6 +55,7 @@ class _Headroom(Struct, frozen=True):
 def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, now: Now) -> Step:
     """Update the suspected leaks, and emit `LeakSuspected` for each new one.
 
+    An instance is reported at most once a day, because a dip in its usage can end the suspicion.
     The history is searched once a minute, and not under pressure, where it could delay an eviction.
     """
     state = _drop_exited(state, update)
@@ -88,22 +91,24 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
         elif key in known and _has_ended(growth, known[key]):
             del leaks[key]
     kept = list(leaks.items())[:LEAKS_MAX]
+    reports = {k: at for k, at in state.leak_reports.items() if now.boot_seconds - at < DAY_SECONDS}
+    new = {key: leak for key, leak in kept if key not in known and key not in reports}
     state = structs.replace(
         state,
         leaks=tuple(leak for _, leak in kept),
+        leak_reports=keep_newest(reports | dict.fromkeys(new, now.boot_seconds), LEAKS_MAX),
         leak_check_boot_seconds=now.boot_seconds + CHECK_SECONDS,
     )
     return state, tuple(
         events.leak_suspected(rules, leak, now, advice=_advise(leak, update))
-        for key, leak in kept
-        if key not in known
+        for leak in new.values()
     )
 
 
 def _advise(leak: SuspectedLeak, update: PressureUpdate) -> str:
     """Suggest `restartAbove` for a workload's memory leak, if the setting would take effect."""
     pod = next((pod for pod in update.observation.pods or () if pod.uid == leak.pod.uid), None)
-    if pod is None or leak.signal != MEMORY_AVAILABLE:
+    if pod is None or is_build(pod) or leak.signal != MEMORY_AVAILABLE:
         return ""
     if has_restart_level(pod):
         return f"its restartAbove is {pod.restart_above}"
