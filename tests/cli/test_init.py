@@ -70,6 +70,7 @@ def test_recommended_last_resort_works_once_uncommented(offline_run: Run, pods: 
     assert load(FILE).configuration.last_resort != "evict"
     FILE.write_text(FILE.read_text().replace("# lastResort:", "lastResort:"))
     assert load(FILE).configuration.last_resort == "evict"
+    assert offline_run("init", "-", "--config", FILE).stdout.count("lastResort:") == 1
 
 
 def test_only_explicit_dependencies_are_promoted_or_reported(

@@ -42,6 +42,9 @@ GROWING = {"build": started(60, leak(0, 10, 60, 1))}
 def test_unlisted_build_is_steered_and_costs_no_worker():
     host = host_with(HARD + 900, GROWING)
     assert (host.run(220, 1), steered(host)) == ([], ["build"])
+    advice = host.harness.state.decision.shortfall.consumer
+    assert '"build/*"' in advice
+    assert "label" not in advice
 
 
 @pytest.mark.parametrize(

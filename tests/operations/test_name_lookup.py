@@ -19,6 +19,12 @@ def test_workload_is_found_by_any_of_its_names() -> None:
         assert find_running_pod(bus.cache, name)[0] == NODE
 
 
+def test_swarm_task_is_found_by_its_service_name() -> None:
+    bus = FakeBus()
+    bus.observe(pod("web") | {"aliases": ["_/shop_web"]})
+    assert name_lookup.resolve_name(bus.cache, "shop_web") == "shop/web"
+
+
 def test_an_eviction_is_found_by_its_workload_too() -> None:
     bus = FakeBus()
     bus.evict()

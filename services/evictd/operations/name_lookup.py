@@ -69,7 +69,7 @@ def compose_names(workload: str) -> Iterator[str]:
 
 
 def resolve_container(text: str, workloads: Iterable[tuple[str, Pod | Stopped | None]]) -> str:
-    """Translate a container name or ID to `namespace/name`; return any other text unchanged.
+    """Translate a container name, alias or ID to `namespace/name`; return any other text unchanged.
 
     `workloads` pairs each `namespace/name` with its record, or None if the container is gone.
     Workload names take precedence. Raises `NotFoundError` if several workloads match.
@@ -84,7 +84,9 @@ def resolve_container(text: str, workloads: Iterable[tuple[str, Pod | Stopped | 
             return text
         container = "" if record is None else record.runtime_name
         has_id = record and CONTAINER_ID.fullmatch(short) and record.runtime_id.startswith(short)
-        if has_id or short in ((container,) if container else compose_names(name)):
+        aliases = record.aliases if isinstance(record, Pod) else ()
+        is_alias = any(short == alias.partition("/")[2] for alias in aliases)
+        if has_id or is_alias or short in ((container,) if container else compose_names(name)):
             matches[name] = None
     if len(matches) > 1:
         raise NotFoundError(_describe_ambiguity(text, list(matches)[:NAMES_MAX]))

@@ -10,8 +10,10 @@ import msgspec
 from evictd.core.causes import format_amount
 from evictd.core.compiled_config import LastResort
 from evictd.core.formatting import qualified_name, sanitize_text
+from evictd.core.restart_level import describe_ignored_level
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
+from evictd.core.workload_kinds import BUILD_ENTRY, is_build
 from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict, find_last_resort
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
 from evictd.evictor.selection.groups import ONLY_AS_CAUSE
@@ -220,6 +222,8 @@ def _describe_exemption(pod: Pod, row: RankedPod) -> str:
         return "part of evictd"
     if pod.protected and (pod.protected_reason or pod.managed_by):
         return pod.protected_reason or f"managed by {pod.managed_by}"
+    if row.why.startswith(NOT_OPTED_IN) and is_build(pod):
+        return f"add {BUILD_ENTRY}"
     if row.why.startswith(NOT_OPTED_IN):
         return "add the label evictd.enable=true or an entry under `workloads:`"
     return row.why.partition("; ")[0]
@@ -346,6 +350,11 @@ def format_explanation(
         setting = find_last_resort(snapshot.rules, _index_pods(explanation)[row.pod.uid])
         if setting is not LastResort.NONE:
             yield f"  lastResort: if it causes memory pressure in act mode, {LAST_RESORTS[setting]}"
+    pod = _index_pods(explanation)[row.pod.uid]
+    if pod.restart_above:
+        why = describe_ignored_level(pod)
+        outcome = f"ignored, because {why}" if why else "applies with or without pressure"
+        yield f"  restartAbove {sanitize_text(pod.restart_above)}: {outcome}"
     if row.expected_relief is not None:
         yield f"  expected relief: {format_amount(explanation.signal, row.expected_relief)}"
     for line in disk_usage.describe_disk_growth(snapshot, explanation, row.pod.uid):

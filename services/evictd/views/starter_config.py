@@ -28,7 +28,8 @@ HEADER = """\
 # dry-run: also publish eviction requests and events, but stop nothing.
 # act:     evict workloads under pressure, and restore them afterwards.
 mode: observe
-
+"""
+LAST_RESORT_COMMENT = """\
 # If a build, an unlisted container or a host process exhausts memory, act mode makes it the
 # kernel's first victim. Recommended: stop it before the host stalls.
 # lastResort: evict
@@ -77,6 +78,7 @@ def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
     """
     kept = _keep_explicit(msgspec.to_builtins(base.configuration), base, ())
     kept.pop("mode", None)
+    header = HEADER if "lastResort" in kept else f"{HEADER}\n{LAST_RESORT_COMMENT}"
     existing = kept.pop("workloads", None)
     entries = [
         *(format_yaml(existing).split("\n") if existing else ()),
@@ -84,14 +86,14 @@ def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
     ]
     if all(line.startswith("#") for line in entries):
         lines = [
-            HEADER,
+            header,
             WORKLOADS_COMMENT,
             "# workloads:",
             '#   "shop/batch": {priority: low}',
             *entries,
         ]
     else:
-        lines = [HEADER, WORKLOADS_COMMENT, "workloads:", *(f"  {line}" for line in entries)]
+        lines = [header, WORKLOADS_COMMENT, "workloads:", *(f"  {line}" for line in entries)]
     if kept:
         lines += ["", "# Settings from the previous configuration.", format_yaml(kept)]
     return "\n".join(lines) + "\n"

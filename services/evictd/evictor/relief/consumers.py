@@ -8,6 +8,7 @@ from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.host_processes import is_host_process
 from evictd.core.pods import is_critical
 from evictd.core.signals.names import PID_AVAILABLE
+from evictd.core.workload_kinds import BUILD_ENTRY, is_build
 from evictd.evictor.attribution.samples import UsageSample
 from evictd.evictor.selection.candidates import find_last_resort
 from evictd_schemas import HostProcess, Pod
@@ -39,6 +40,11 @@ def describe_consumer(
         return (
             f"{qualified_name(pod)} uses {usage}, and is evicted only as the cause at a hard "
             "threshold, unless it is held"
+        )
+    if is_build(pod) and not (pod.protected or pod.labelled):
+        return (
+            f"{qualified_name(pod)} uses {usage} and cannot be evicted: cancel the build, or let "
+            f"evictd fail builds with `lastResort: evict` or {BUILD_ENTRY}"
         )
     return (
         f"{qualified_name(pod)} uses {usage} and cannot be evicted: "

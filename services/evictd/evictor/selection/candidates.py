@@ -172,10 +172,9 @@ def find_exemption(rules: Rules, pod: Pod) -> tuple[Verdict, str] | None:
         return Verdict.PROTECTED, pod.protected_reason or "protected by its owner"
     if rules.candidates is Candidates.LABELLED and not pod.labelled:
         # `evictd.views.workloads` recognizes this reason by its first two words.
-        return (
-            Verdict.PROTECTED,
-            "no candidate: it has no evictd label and no `workloads:` entry",
-        )
+        if pod.restart_above:
+            return Verdict.PROTECTED, "no candidate: restartAbove alone does not opt it in"
+        return Verdict.PROTECTED, "no candidate: it has no evictd label and no `workloads:` entry"
     return None
 
 

@@ -16,6 +16,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.signals.thresholds import LESS_THAN
 from evictd.core.time import Now
+from evictd.core.workload_kinds import BUILD_ENTRY, is_build
 from evictd.evictor.disk import reclaim
 from evictd.evictor.disk.selection import find_loss, stops_only_writer
 from evictd.evictor.inputs import PassContext, PressureUpdate, sort_by_urgency
@@ -215,6 +216,8 @@ class _RankingTrial:
         if pod.protected and pod.protected_reason:
             return  # If a setting lifts the runtime's protection, the reason names it.
         setting = "protect: false" if pod.protected else "a label, or an entry under `workloads:`"
+        if is_build(pod) and not pod.protected:
+            setting = BUILD_ENTRY
         opted_in = structs.replace(pod, labelled=True, protected=False)
         first = "the first to be evicted" if self._is_first(opted_in) else "at its current rank"
         yield Change(setting=setting, outcome=f"it is a candidate, {first}")
