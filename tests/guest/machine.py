@@ -70,6 +70,11 @@ def raised_scores() -> dict[int, int]:
     return {pid: score for pid in pids if (score := oom_score_adj(pid) or 0) > 0}
 
 
+def count_oom_kills() -> int:
+    """Return the kills since boot. This starts no program, which takes minutes while thrashing."""
+    return int(re.findall(r"oom_kill (\d+)", (PROC / "vmstat").read_text())[0])
+
+
 def oom_victims() -> list[int]:
     """Return the PIDs that the kernel has killed since its log was last cleared."""
     return [int(pid) for pid in re.findall(r"Killed process (\d+)", run("dmesg"))]

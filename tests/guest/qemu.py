@@ -143,7 +143,9 @@ class Guest:
         command = [
             *("setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64"),  # never outlives the tests
             *("-accel", "tcg,thread=multi", "-smp", "2", "-m", str(boot.memory_mib)),
-            *("-cpu", "Westmere"),  # AVX and five-level paging are slow to emulate
+            # AVX and five-level paging are slow to emulate. QEMU 7.2 can corrupt the flags after
+            # cmpxchg16b, which ends in a double fault.
+            *("-cpu", "Westmere,-cx16"),
             *("-nodefaults", "-no-reboot", "-display", "none"),
             *("-serial", f"file:{self._console}", "-serial", f"file:{self._results}"),
             *("-kernel", str(parts / "kernel"), "-initrd", str(parts / "initrd")),

@@ -186,12 +186,13 @@ def test_kernel_is_steered_to_an_exempt_leak(host: StockHost, kind: str, swap: s
 
 
 def test_kernel_is_steered_to_each_child_of_a_forking_server(host: StockHost) -> None:
+    earlier_kills = machine.count_oom_kills()
     with start_forking_server(host, "prefork") as pid:
         cgroup = machine.cgroup_of(pid)
         host.until(
             "the kernel has killed several children",
             lambda: (
-                len(machine.oom_victims()) >= SERVER_KILLS
+                machine.count_oom_kills() - earlier_kills >= SERVER_KILLS
                 or not all(map(machine.is_running, (pid, host.neighbors["db"])))
             ),
         )
