@@ -182,6 +182,7 @@ class Incident:
 
     def _judge(self, leaker: int, daemons: dict[str, int], seconds: float) -> Outcome:
         kills, has_leaker_ended = self._count_kills(), not is_running(leaker)
+        self._host.remove_ballast()  # The client could not start while the host still thrashes.
         has_survived = self._neighbors.is_service_answering()
         others = self._neighbors.pids | daemons
         lost = [name for name, pid in others.items() if name != SERVICE and not is_running(pid)]
