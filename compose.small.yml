@@ -66,6 +66,7 @@ services:
   # Generates the broker access rules that configured responders need, then exits.
   bus-acl:
     <<: *evictd
+    labels: &command {evictd.protect: "true", evictd.role: command} # not listed as a workload
     restart: "no"
     user: "0:0"
     cap_add: [DAC_OVERRIDE]
@@ -82,6 +83,7 @@ services:
   # Generates the broker passwords and prepares the volumes, then exits.
   bus-init:
     <<: *service
+    labels: *command
     image: eclipse-mosquitto:2.1.2-alpine
     restart: "no"
     user: "0:0"
@@ -132,6 +134,7 @@ services:
   # Records the host's name and identity for the other services, then exits.
   node-name:
     <<: *engine-client
+    labels: *command
     build: {context: .}
     restart: "no"
     command: ["node-name", "--write", "/run/node/name"]
@@ -200,6 +203,7 @@ services:
   # It is separate from startup-check because `up -d` shows only the name of a failed service.
   config-check: &check
     <<: *evictd
+    labels: *command
     restart: "no"
     user: ${EVICTD_ENGINE_USER:-0:0} # owns the state
     command: ["wait", "--config-only"]
@@ -241,6 +245,7 @@ services:
   # as working directory. It has no depends_on, which would rerun the init services on every call.
   cli:
     <<: *engine-client
+    labels: *command
     build: {context: .}
     profiles: [cli]
     restart: "no"

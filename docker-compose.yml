@@ -77,6 +77,7 @@ services:
   # Generates the broker access rules that configured responders need, then exits.
   bus-acl:
     <<: *evictd
+    labels: &command {evictd.protect: "true", evictd.role: command} # not listed as a workload
     restart: "no"
     user: "0:0"
     cap_add: [DAC_OVERRIDE]
@@ -93,6 +94,7 @@ services:
   # Generates the broker passwords and prepares the volumes, then exits.
   bus-init:
     <<: *service
+    labels: *command
     image: eclipse-mosquitto:2.1.2-alpine
     restart: "no"
     user: "0:0"
@@ -148,6 +150,7 @@ services:
   # Records the host's name and identity for the other services, then exits.
   node-name:
     <<: *engine-client
+    labels: *command
     build: {context: .}
     restart: "no"
     command: ["node-name", "--write", "/run/node/name"]
@@ -309,6 +312,7 @@ services:
   # It is separate from startup-check because `up -d` shows only the name of a failed service.
   config-check: &check
     <<: *evictd
+    labels: *command
     restart: "no"
     command: ["wait", "--config-only"]
     group_add: ["18806"]
@@ -364,6 +368,7 @@ services:
   # as working directory. It has no depends_on, which would rerun the init services on every call.
   cli:
     <<: *engine-client
+    labels: *command
     build: {context: .}
     profiles: [cli]
     restart: "no"

@@ -48,7 +48,9 @@ def test_services_are_unprivileged_and_resource_limited(service: dict[str, Any])
     assert service["mem_limit"]
     assert service["oom_score_adj"] == "${EVICTD_OOM_SCORE_ADJ:-0}"
     assert {"max-size", "max-file"} <= set(service["logging"]["options"])
-    assert service["labels"] == {"evictd.protect": "true"}
+    is_command = service["restart"] == "no" and "sleep" not in service.get("entrypoint", ())
+    role = {"evictd.role": "command"} if is_command else {}
+    assert service["labels"] == {"evictd.protect": "true", **role}
 
 
 @pytest.mark.parametrize("service", EACH_SERVICE)

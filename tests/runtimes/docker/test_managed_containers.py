@@ -16,6 +16,7 @@ from evictd.core.effects import StartResult, StopResult
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes import StoppedLister
 from evictd.runtimes.docker import DockerRuntime, Engine, protection, runtime, systemd_units
+from evictd.runtimes.docker.container_to_pod import is_own_command
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits
@@ -118,6 +119,35 @@ async def test_role_label_protects_container(
         StopResult.REFUSED,
         f"the container is managed by {owner}",
     )
+
+
+async def test_own_command_is_not_a_workload(double: EngineDouble, tmp_path: Path) -> None:
+    double.add("1", "cli", evictd_role="command")
+    double.add("2", "job", com_docker_compose_oneoff="True")
+    docker = make_runtime(double, tmp_path)
+    listing = await docker.list()
+    await docker.close()
+    assert [item.pod.name for item in listing.workloads] == ["job"]
+    assert (listing.complete, listing.problems) == (True, ())
+
+
+@pytest.mark.parametrize(
+    ("fields", "image_labels", "is_command"),
+    [
+        ({"HostConfig": {"AutoRemove": True}}, {}, True),
+        ({"Config": {"Labels": {"com.docker.compose.oneoff": "True"}}}, {}, True),
+        ({}, {}, False),
+        ({"HostConfig": {"AutoRemove": True}, "Id": "own"}, {}, False),
+        ({"HostConfig": {"AutoRemove": True}, "Image": "other"}, {}, False),
+        ({"Config": {"Labels": {"evictd.role": "command"}}}, {"evictd.role": "command"}, False),
+    ],
+)
+def test_command_is_recognized_by_own_image_but_not_by_an_inherited_label(
+    fields: dict[str, Any], image_labels: dict[str, str], is_command: bool
+) -> None:
+    container = msgspec.convert({"Id": "1", "Image": "evictd", **fields}, ContainerDetails)
+    components = protection.OwnComponents(container_id="own", image="evictd")
+    assert is_own_command(container, image_labels, components) is is_command
 
 
 async def add_unit_container(

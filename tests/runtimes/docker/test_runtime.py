@@ -265,7 +265,7 @@ async def test_invalid_labels_are_reported_and_container_is_listed(
         "_/web: label evictd.protect=maybe: expected true or false; using true",
         "_/web: label evictd.restore=sometimes: expected one of auto, manual, never",
         "_/web: label evictd.action=pause: expected one of stop, restart, webhook",
-        "_/web: label evictd.role=db: expected one of broker, proxy, evictd; using evictd",
+        "_/web: label evictd.role=db: expected one of broker, proxy, evictd, command; using evictd",
         ("_/web: label evictd.responders: 'drain': expected domain/name or domain/name:priority"),
         "_/web: label evictd.responders: 'acme.io/drain:5': must be between 1000 and 100000, not 5",
         "_/web: label evictd.responders: 'acme.io/drain': 'acme.io/drain' is listed more than once",

@@ -53,7 +53,8 @@ KNOWN_LABELS = (*OPT_IN_LABELS, RESTART_ABOVE, ROLE)
 NOT_FROM_IMAGES = (PROTECT, ENABLE, ACTION, RESPONDERS, RESTART_ABOVE)
 """Labels that are ignored when inherited from an image. Only the operator may set them."""
 
-ROLES = ("broker", "proxy", "evictd")
+COMMAND_ROLE = "command"
+ROLES = ("broker", "proxy", "evictd", COMMAND_ROLE)
 RESTORE_POLICIES = (RestorePolicy.AUTO, RestorePolicy.MANUAL, RestorePolicy.NEVER)
 BOOLEANS = {"true": True, "yes": True, "on": True, "1": True, "": True} | dict.fromkeys(
     ("false", "no", "off", "0"), False
@@ -325,6 +326,21 @@ def build_pod(
     if container.host_config.auto_remove and not (is_owner_protected or opted_in):
         return structs.replace(result, protected=True, protected_reason=AUTO_REMOVE_REASON)
     return result
+
+
+def is_own_command(
+    container: ContainerDetails, image_labels: Mapping[str, str], components: OwnComponents
+) -> bool:
+    """Return whether the container runs a one-off command of evictd, and so is not a workload.
+
+    An image cannot hide its containers with the label. A one-off container of evictd's own image
+    needs no label, unless evictd itself runs in it.
+    """
+    if container.labels.get(ROLE) == COMMAND_ROLE != image_labels.get(ROLE):
+        return True
+    is_one_off = naming.is_one_off(container.labels) or container.host_config.auto_remove
+    is_sibling = container.image == components.image and container.id != components.container_id
+    return bool(is_one_off) and is_sibling
 
 
 def check_webhook_action(pod: Pod, settings: WorkloadSettings | None) -> str | None:

@@ -215,7 +215,7 @@ class ContainerDiscovery:
         return self.listed.get(pod) if is_current else None
 
     async def list(self) -> Listing:
-        """List all running containers as workloads."""
+        """List the running containers as workloads, except for evictd's one-off commands."""
         if self._cached is not None and self._is_fresh(self._cached[0], LISTING_CACHE_SECONDS):
             return self._cached[1]
         start_seconds, changes = anyio.current_time(), self._changes
@@ -359,6 +359,10 @@ class ContainerDiscovery:
         workloads: list[Workload] = []
         problems: list[str] = []
         for item in sorted(containers, key=lambda entry: entry.name):
+            if container_to_pod.is_own_command(
+                item.container, item.image_labels, context.own_components
+            ):
+                continue
             if (problem := _check_name(item.name)) is not None:
                 problems.append(problem)
                 continue
