@@ -22,9 +22,14 @@ COPY services services
 COPY schemas schemas
 RUN /opt/evictd/bin/pip install --no-cache-dir --constraint constraints.txt '.[notifications,kubernetes]'
 COPY deploy/container scripts
-RUN install --mode 0644 scripts/* /opt/evictd/
+RUN install --mode 0644 scripts/* /opt/evictd/ \
+ && install -D --mode 0755 scripts/evictd.sh /opt/evictd/wrapper/evictd
 
 FROM ${BASE}
+# The broker of `evictd up`. Its user has the number that it has in Mosquitto's own image.
+RUN { id mosquitto 2>/dev/null || useradd --uid 1883 --no-create-home --shell /usr/sbin/nologin mosquitto; } \
+ && apt-get update && apt-get install --yes --no-install-recommends --reinstall mosquitto \
+ && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb
 # The user has a fixed number, so that files in volumes stay readable across images, and the group
 # root, so that a service which has to run as user 0 without any capability can write its state too.
 # With userns-remap, the image's files have other owners. bus-init corrects those of the volumes,
@@ -33,6 +38,7 @@ FROM ${BASE}
 RUN useradd --uid 10001 --gid 0 --no-create-home --home-dir /var/lib/evictd --shell /usr/sbin/nologin evictd \
  && install -d --owner 10001 --group 0 --mode 0775 /var/lib/evictd /run/evictd \
  && install -d --owner 10001 --group 0 --mode 0777 /run/node \
+ && install -d /etc/evictd \
  && find / -xdev -type f -perm /6000 -exec chmod a-s {} +
 COPY deploy/container/compile_libraries.py /opt/evictd/
 RUN python3 /opt/evictd/compile_libraries.py "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
@@ -40,7 +46,7 @@ COPY --from=build /opt/evictd /opt/evictd
 # RUNTIME_DIRECTORY holds the liveness files that `evictd health` reads. Everything else is read-only.
 # Under Compose, workers that may not read a private configuration file use EVICTD_CONFIG_COPY.
 # Python threads run one at a time, so a malloc arena for each would only waste memory.
-ENV PATH=/opt/evictd/bin:$PATH \
+ENV PATH=/opt/evictd/wrapper:/opt/evictd/bin:$PATH \
     MALLOC_ARENA_MAX=1 \
     PYTHONDONTWRITEBYTECODE=1 \
     PYTHONUNBUFFERED=1 \

@@ -19,6 +19,7 @@ nav:
       - Limits: limits.md
       - Troubleshooting: troubleshooting.md
   - Guides:
+      - One container: single-container.md
       - Docker Compose: compose.md
       - Hosts that build and deploy: build-and-deploy.md
       - Restarting a leaker: restart-above.md

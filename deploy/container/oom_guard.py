@@ -1,6 +1,6 @@
 """Set `oom_score_adj` for the containers of this Compose project, if the engine permits it.
 
-Usage: oom_guard.py SCORE
+Usage: oom_guard.py SCORE [--own-container]
 
 An engine without CAP_SYS_RESOURCE, as in many nested setups, refuses to start a container that
 declares a negative score or that capability, and Compose has no conditional settings. The services
@@ -9,12 +9,15 @@ exec, whose failure is harmless. The exec runs in this program's own container, 
 host's PID namespace, so no other container gains privileges. It also lifts RLIMIT_MEMLOCK, which
 needs the same capability, so that unprivileged workers can lock their memory.
 
+With `--own-container`, it protects only the container in which it runs, and exits.
+
 Only the standard library is imported, to keep the process small.
 """
 
 import http.client
 import json
 import logging
+import re
 import signal
 import socket
 import sys
@@ -26,6 +29,8 @@ from urllib.parse import urlencode
 
 PROJECT_LABEL = "com.docker.compose.project"
 REQUEST_TIMEOUT_SECONDS = 30.0
+OWN_MOUNT = re.compile(r"\b([0-9a-f]{64})\S*/(?:hostname|hosts) /etc/host")
+"""Matches a file that the engine mounts from a directory named after the container's ID."""
 SCRIPT = 'prlimit --memlock=unlimited --pid "$3"; echo "$1" > "$2"'
 
 log = logging.getLogger("oom-guard")
@@ -61,6 +66,12 @@ class OomGuard:
             for line in events:
                 self._protect(json.loads(line)["Actor"]["ID"])
 
+    def protect_own_container(self) -> None:
+        """Protect `own_container`, however long the engine takes to answer for the first time."""
+        with self._request("/_ping", timeout=None) as response:
+            response.read()
+        self._protect(self._own_container)
+
     def _protect(self, container_id: str) -> None:
         try:
             container = self._call(f"/containers/{container_id}/json")
@@ -68,10 +79,10 @@ class OomGuard:
         except (FileNotFoundError, ProcessLookupError):
             log.debug("%s has already exited", container_id)
         except EngineError as error:
-            outcome = f"the services run without OOM protection; the engine refused: {error}"
+            outcome = f"evictd runs without OOM protection; the engine refused: {error}"
             self._report(logging.WARNING, outcome)
         else:
-            self._report(logging.INFO, f"the services have oom_score_adj {self._score}")
+            self._report(logging.INFO, f"evictd has oom_score_adj {self._score}")
 
     def _report(self, level: int, outcome: str) -> None:
         """Log an outcome once, since it is normally the same for every service."""
@@ -140,13 +151,23 @@ def read_score(file: Path) -> int:
         return int(stream.read(64))
 
 
+def find_own_container(mountinfo: str) -> str:
+    """Return this container's ID. Its host name is the ID only by default."""
+    match = OWN_MOUNT.search(mountinfo)
+    return match[1] if match else socket.gethostname()
+
+
 def main() -> None:
     """Run until the engine connection is lost; the restart policy then reconnects."""
     logging.basicConfig(level=logging.INFO, format="%(message)s")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-    engine_socket = Path("/var/run/docker.sock")
+    own_container = find_own_container(Path("/proc/self/mountinfo").read_text(errors="replace"))
+    guard = OomGuard(Path("/var/run/docker.sock"), Path("/proc"), own_container, int(sys.argv[1]))
     try:
-        OomGuard(engine_socket, Path("/proc"), socket.gethostname(), int(sys.argv[1])).run()
+        if sys.argv[2:] == ["--own-container"]:
+            guard.protect_own_container()
+        else:
+            guard.run()
     except (OSError, http.client.HTTPException, EngineError) as error:
         sys.exit(f"cannot use the container engine: {error}; check DOCKER_SOCKET")
 

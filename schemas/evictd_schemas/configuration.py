@@ -327,7 +327,8 @@ class Configuration(NodeSettings, frozen=True, kw_only=True):
     """
     broker: str | None = None
     """The broker URL (`mqtt://host:1883`), or `owned` (`owned:1883` with a port) to have evictd
-    start its own Mosquitto. Default `owned` for `evictd up`; a single worker needs a URL.
+    start its own Mosquitto on loopback, or with `owned:0.0.0.0:1883` on all interfaces. Default
+    `owned` for `evictd up`; a single worker needs a URL.
     """
     broker_user: str | None = None
     """The broker user name. Default: the worker's role, which matches the generated access list."""

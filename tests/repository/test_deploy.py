@@ -13,6 +13,7 @@ from evictd.infra.broker import USERS, access_list
 ROOT = Path(__file__).parents[2]
 SYSTEM = "docker-compose.yml"
 SMALL = "compose.small.yml"
+SINGLE = "deploy/compose.single.yml"
 SOCKET = "/var/run/docker.sock"
 ONE_SHOT = {"bus-acl", "bus-init", "node-name"}
 WORKERS = ("collector", "evaluator", "evictor", "controller", "responder", "gateway")
@@ -271,3 +272,24 @@ def test_shipped_configuration_is_frozen() -> None:
     """Installations have edited it, and any change would keep them from pulling an upgrade."""
     digest = hashlib.sha256((ROOT / "deploy/evictd.yaml").read_bytes()).hexdigest()
     assert digest == "baffef38c029d4b315de9429ab88e73815bc22af9a3c445cc4175f5a08a44aa5"
+
+
+@pytest.mark.parametrize("page", ["README.md", "docs/single-container.md"])
+def test_manual_shows_the_single_container_as_shipped(page: str) -> None:
+    shipped = re.sub(r"(?m)^#.*\n", "", (ROOT / SINGLE).read_text())
+    assert f"```yaml\n{shipped}```" in (ROOT / page).read_text()
+
+
+def test_single_container_starts_with_the_default_stacks_settings() -> None:
+    """It has its own file, so that an edited deploy/evictd.yaml never ends up in an image."""
+    single, stack = (ROOT / "deploy/container/default.yaml", ROOT / "deploy/evictd.yaml")
+    assert yaml.safe_load(single.read_text()) == yaml.safe_load(stack.read_text())
+
+
+def test_single_container_has_the_privileges_of_the_separate_workers() -> None:
+    [single], stack = services(SINGLE).values(), services(SYSTEM)
+    for worker in (stack["collector"], stack["responder"]):
+        assert set(worker["cap_add"]) <= set(single["cap_add"])
+        for key in ("pid", "security_opt", "userns_mode", "cap_drop", "cpu_shares", "restart"):
+            assert single[key] == worker[key], key
+    assert "oom_score_adj" not in single, "some engines refuse to start with a negative score"

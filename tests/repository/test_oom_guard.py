@@ -39,7 +39,9 @@ class Handler(BaseHTTPRequestHandler):
         if url.query:
             filters = json.loads(parse_qs(url.query)["filters"][0])
             assert "com.docker.compose.project=stack" in filters["label"]
-        if url.path == "/events":
+        if url.path == "/_ping":
+            self.reply("OK")
+        elif url.path == "/events":
             self.reply({"Actor": {"ID": "exited"}}, {"Actor": {"ID": "restarted"}})
         elif url.path == "/containers/json":
             self.reply([{"Id": "running"}])
@@ -96,3 +98,22 @@ def test_reports_a_refusal_once(engine: MockEngine, caplog: pytest.LogCaptureFix
 def test_uses_no_privileges_if_the_engine_already_set_the_score(engine: MockEngine) -> None:
     engine.run_guard(0)
     assert engine.commands == []
+
+
+def test_protects_only_its_own_container_on_request(engine: MockEngine) -> None:
+    own = engine.directory / str(PIDS["guard"])
+    own.mkdir()
+    (own / "oom_score_adj").write_text("0\n")
+    OomGuard(engine.directory / "sock", engine.directory, "guard", -900).protect_own_container()
+    lowered = [file for file in engine.directory.glob("*/oom_score_adj") if int(file.read_text())]
+    assert lowered == [own / "oom_score_adj"]
+
+
+@pytest.mark.parametrize("root", ["/var/lib/docker/containers/{}", "/containers/{}/userdata"])
+def test_finds_its_container_among_the_mounts_of_the_host(root: str) -> None:
+    own, other = "a" * 64, "b" * 64
+    mountinfo = (
+        f"7 6 8:1 {root.format(other)}/hostname /host/etc/hostname ro - ext4 /dev/sda1 rw\n"
+        f"8 6 8:1 {root.format(own)}/hostname /etc/hostname ro - ext4 /dev/sda1 rw\n"
+    )
+    assert runpy.run_path(str(SCRIPT))["find_own_container"](mountinfo) == own

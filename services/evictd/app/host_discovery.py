@@ -41,9 +41,19 @@ SHARED_IDENTITY = Path("/run/node/machine-id")
 """The host ID that `evictd node-name --write` shares with the other evictd containers, which have
 no persistent machine ID.
 """
-MACHINE_ID_PATHS = (Path("/etc/machine-id"), Path("/var/lib/dbus/machine-id"), SHARED_IDENTITY)
+MACHINE_ID_PATHS = (
+    Path("/host/etc/machine-id"),  # as the single container sees it
+    Path("/etc/machine-id"),
+    Path("/var/lib/dbus/machine-id"),
+    SHARED_IDENTITY,
+)
 
 log = structlog.get_logger(__name__)
+
+
+def is_single_container() -> bool:
+    """Return whether this process runs in the container of `deploy/compose.single.yml`."""
+    return os.environ.get("EVICTD_SINGLE_CONTAINER") == "true"
 
 
 def address_from_environment(environment: Mapping[str, str]) -> str | None:

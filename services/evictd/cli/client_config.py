@@ -17,6 +17,7 @@ from evictd.app.credentials import (
     client_options_directory,
     operator_address,
 )
+from evictd.app.host_discovery import is_single_container
 from evictd.cli.config_loading import load_client_config
 from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Choice
@@ -91,8 +92,9 @@ def client_config_command(
     password and only you can read them.
 
     \b
-    Under Compose the default is --print. To write the files on the host, run:
+    In a container the default is --print. To write the files on the host, run one of:
       docker compose run --rm -T cli client-config -o script | sh
+      docker exec evictd evictd client-config -o script | sh
     """
     address = operator_address(load_client_config(file, broker), login)
     if login != OPERATOR and address.username == OPERATOR:
@@ -101,7 +103,7 @@ def client_config_command(
     if output == "script":
         click.echo(format_script(published or address, folder, force=force))
         return
-    if output or print_only or (published and folder is None):
+    if output or print_only or ((published or is_single_container()) and folder is None):
         click.echo(format_settings(published or address, output or "text"))
         return
     directory = folder or client_options_directory()

@@ -11,6 +11,7 @@ from tempfile import TemporaryDirectory, mkstemp
 import click
 from click.core import ParameterSource
 
+from evictd.app.config_files import is_default
 from evictd.app.host_discovery import node_name_for_checks
 from evictd.app.host_sample import sample_host
 from evictd.cli.config_loading import load_config_quietly
@@ -76,10 +77,8 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
         return
     _write(target, text, file, is_replaced=exists and continued is None)
     click.echo(summary)
-    print_notice(
-        "Review it, then run `evictd reload`, or start "
-        f"`evictd up --config {shlex.quote(str(target))}`."
-    )
+    start = f", or start `evictd up --config {shlex.quote(str(target))}`"
+    print_notice(f"Review it, then run `evictd reload`{'' if is_default(target) else start}.")
     if not is_acting:
         print_notice(
             "After a few days, `evictd report` shows what would have been evicted. Then set "
@@ -147,6 +146,10 @@ def _observe_workloads(configuration: Configuration, node: str) -> Observation:
 def _create_file(path: Path, text: str, mode: int) -> None:
     with os.fdopen(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, mode), "wb") as file:
         file.write(text.encode())
+        if os.geteuid() == 0:  # as with `docker exec`; the directory's owner will edit the file
+            directory = path.parent.stat()
+            with suppress(OSError):
+                os.fchown(file.fileno(), directory.st_uid, directory.st_gid)
 
 
 def _keep_copy(path: Path) -> None:

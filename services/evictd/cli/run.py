@@ -6,6 +6,7 @@ from importlib import import_module
 from pathlib import Path
 
 import click
+import structlog
 
 from evictd.app.bootstrap import Application, build_application, ensure_state_directory
 from evictd.app.credentials import (
@@ -19,7 +20,10 @@ from evictd.cli.config_loading import load_startup_config
 from evictd.cli.options import process_options
 from evictd.cli.parameter_types import Choice
 from evictd.config import Loaded, is_owned, owned_port
+from evictd.config.compile import listens_on_all_interfaces
+from evictd.core.compiled_config import Mode
 from evictd.core.errors import InputError
+from evictd.core.hosts import ALL_INTERFACES, LOOPBACK
 from evictd.gateway.worker import with_gateway
 from evictd.infra.broker import OwnedBroker
 from evictd.infra.concurrency import in_thread
@@ -27,6 +31,8 @@ from evictd.infra.lazy_imports import call_in_child_process
 from evictd.infra.logs import is_startup_quiet
 from evictd.infra.process_protection import lower_oom_score
 from evictd_schemas.topics import WORKERS, Role
+
+log = structlog.get_logger(__name__)
 
 
 @click.command("run")
@@ -72,6 +78,8 @@ def up_command(file: Path | None, broker: str | None, node: str | None) -> None:
     application = with_gateway(build_application(config.configuration, startup))
     _check_host(config, application.node)
     save_config_path(ensure_state_directory(config.configuration), file)
+    if not is_startup_quiet():
+        _log_mode(application)
     asyncio.run(run_with_broker(application))
 
 
@@ -85,8 +93,15 @@ async def run_with_broker(application: Application) -> None:
     port = owned_port(configuration.broker)
     await in_thread(lower_oom_score)  # before the broker starts, so that it inherits the score
     responders, bridge = topic_responders(configuration), bridge_settings(configuration)
-    async with OwnedBroker(directory, port, responders, bridge) as broker:
+    interface = ALL_INTERFACES if listens_on_all_interfaces(configuration.broker) else LOOPBACK
+    async with OwnedBroker(directory, port, responders, bridge, interface=interface) as broker:
         await application.run(broker.address(application.worker))
+
+
+def _log_mode(application: Application) -> None:
+    mode = application.live.rules_of(application.node).mode
+    effect = "evictions are enabled" if mode is Mode.ACT else "no workload will be stopped"
+    log.info(f"starting; {effect}", mode=mode.value)
 
 
 def _check_host(config: Loaded, node: str) -> None:

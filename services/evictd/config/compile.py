@@ -23,7 +23,7 @@ from evictd.config.profiles import (
 from evictd.config.validation.budgets import compile_budgets
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Profile, Rules
 from evictd.core.demo_node_detection import DEMO_PATTERN, NodeKind, node_kind
-from evictd.core.hosts import is_loopback_host
+from evictd.core.hosts import ALL_INTERFACES, is_loopback_host
 from evictd.core.orders import OPT_IN_RECLAIM_STEPS
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings
 
@@ -94,8 +94,13 @@ def is_owned(broker: str | None) -> bool:
 
 def owned_port(broker: str | None) -> int | None:
     """Return the port in a setting such as `owned:1883`, or None to use the default."""
-    port = (broker or "").partition(":")[2]
+    port = (broker or "").partition(":")[2].removeprefix(f"{ALL_INTERFACES}:")
     return int(port) if port else None
+
+
+def listens_on_all_interfaces(broker: str | None) -> bool:
+    """Whether evictd's own broker accepts other hosts and containers, as `owned:0.0.0.0:1883`."""
+    return (broker or "").startswith(f"{OWNED}:{ALL_INTERFACES}:")
 
 
 def is_loopback(broker: str | None) -> bool:

@@ -2,6 +2,9 @@
 
 from ipaddress import ip_address
 
+LOOPBACK = "127.0.0.1"
+ALL_INTERFACES = "0.0.0.0"  # noqa: S104 - used only if the configuration says so
+
 
 def is_loopback_host(host: str) -> bool:
     """Return whether a host is `localhost` or a loopback IP address."""

@@ -1,5 +1,5 @@
 # Stands in for python:3.12-slim where no image registry can be reached: any Python from 3.11 on will do.
-# Mosquitto is removed, so that tests fail if evictd's image depends on it.
+# Like the real image, it has no Mosquitto, so evictd's image has to install it.
 FROM evictd-lab-base
-RUN rm -f /usr/sbin/mosquitto /usr/bin/mosquitto_*
+RUN dpkg --purge mosquitto mosquitto-clients && { ! id mosquitto || userdel mosquitto; }
 CMD ["python3"]

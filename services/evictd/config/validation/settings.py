@@ -47,6 +47,7 @@ from evictd.config.validation.integrations import (
 )
 from evictd.config.validation.quantities import describe_invalid_duration
 from evictd.config.validation.thresholds import describe_suspicious_threshold
+from evictd.core.hosts import ALL_INTERFACES
 from evictd.core.redaction import ambiguous_login_problem, redact_url
 from evictd.core.signals.names import (
     is_byte_signal,
@@ -295,8 +296,9 @@ def _validate_broker(broker: str | None) -> Iterator[Note]:
         return
     word, _, port = broker.partition(":")
     if word == OWNED:
-        if port and not _is_port(port):
-            yield ("broker",), f"{redact_url(port)!r} is not a valid port; did you mean owned:1883?"
+        if port and not _is_port(port.removeprefix(f"{ALL_INTERFACES}:")):
+            remedy = f"did you mean owned:1883, or owned:{ALL_INTERFACES}:1883 for all interfaces?"
+            yield ("broker",), f"{redact_url(port)!r} is not a valid port; {remedy}"
         return
     if (text := _address_problem(broker)) is not None:
         yield ("broker",), text

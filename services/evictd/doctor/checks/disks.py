@@ -139,7 +139,7 @@ def _check_layer_device(facts: ImageFacts) -> Finding:
         f"writable layers, such as {facts.layer}, are not on {watched}",
         means="evictd monitors the wrong disk, so containers can fill theirs unnoticed",
         remedy="set sources.fileSystems.imagefs (and containerfs, if set) to a permanent directory "
-        "on the layers' file system; under Compose, set EVICTD_IMAGEFS in .env",
+        "on the layers' file system; in a container, set the variable EVICTD_IMAGEFS",
     )
 
 
@@ -221,7 +221,7 @@ def _report_read_only(check: str, facts: FileSystemFacts) -> Finding:
     name = facts.names[0]
     remedy = f"set sources.fileSystems.{name} to a directory on a writable disk"
     if name == NODEFS:
-        remedy += "; under Compose, set EVICTD_FOLDER in .env (with the Docker snap, to /var/snap)"
+        remedy += "; in a container, set EVICTD_FOLDER (with the Docker snap, to /var/snap)"
     return note(
         check,
         f"{facts.place} is on a read-only file system",

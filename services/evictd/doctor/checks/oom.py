@@ -32,15 +32,15 @@ KUBELET_THRESHOLD = re.compile(r"""memory\.available["']?\s*[:<]\s*["']?([^\s"',
 SAFE_SCORE = -500
 """Docker's `oom_score_adj`. Processes at or below it are killed after unprotected ones."""
 NAMES_MAX = 10
+CONTAINER_REMEDY = (
+    "in a container, the engine must have CAP_SYS_RESOURCE and allow a privileged exec; "
+    "`docker logs evictd` or `docker compose logs oom-guard` shows its answer"
+)
 REMEDIES = {
     "evictd": (
-        "set OOMScoreAdjust=-900 in the unit, as deploy/evictd.service does; under Compose, "
-        "see `docker compose logs oom-guard`"
+        f"set OOMScoreAdjust=-900 in the unit, as deploy/evictd.service does; {CONTAINER_REMEDY}"
     ),
-    "broker": (
-        "set OOMScoreAdjust=-900 in mosquitto.service; under Compose, see `docker compose "
-        "logs oom-guard`"
-    ),
+    "broker": f"set OOMScoreAdjust=-900 in mosquitto.service; {CONTAINER_REMEDY}",
     "engine": "set OOMScoreAdjust=-500 in docker.service, as Docker's package does",
 }
 

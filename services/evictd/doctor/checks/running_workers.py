@@ -13,7 +13,7 @@ from evictd_schemas import Pod, WorkerStatus
 from evictd_schemas.topics import ALL, Role
 
 START_REMEDY = "run `evictd up` or `docker compose up -d`"
-LOGS_REMEDY = "check the log (`docker compose logs`, `journalctl -u evictd`)"
+LOGS_REMEDY = "check the log (`docker compose logs`, `docker logs evictd`, `journalctl -u evictd`)"
 
 
 class StackFacts(Struct, frozen=True, kw_only=True):

@@ -23,6 +23,7 @@ import structlog
 
 from evictd.core.backoff import BackOff
 from evictd.core.errors import EvictdError, HostError, InputError, PeerError
+from evictd.core.hosts import LOOPBACK
 from evictd.infra.broker import apparmor
 from evictd.infra.broker.acl import TopicResponder
 from evictd.infra.broker.bridge import BridgeSettings
@@ -110,7 +111,7 @@ def terminate_process(pid: int, started: int, seconds: float) -> None:
 
 
 class OwnedBroker:
-    """An async context manager that runs Mosquitto on the loopback interface.
+    """An async context manager that runs Mosquitto, by default on the loopback interface.
 
     If `port` is None, the previous port is reused if it is free, and any free port otherwise.
     `responders` lists the responders whose workload topics the ACL must allow.
@@ -122,8 +123,10 @@ class OwnedBroker:
         port: int | None = None,
         responders: Sequence[TopicResponder] = (),
         bridge: BridgeSettings | None = None,
+        *,
+        interface: str = LOOPBACK,
     ) -> None:
-        self._directory = BrokerDirectory(state_folder)
+        self._directory = BrokerDirectory(state_folder, interface)
         self._requested_port = port
         self._responders = tuple(responders)
         self._bridge = bridge

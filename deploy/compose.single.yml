@@ -1,0 +1,28 @@
+# evictd in one container, with its own MQTT broker. Paste it into any Compose project.
+# It only observes until ./evictd-config/evictd.yaml sets `mode: act`. See docs/single-container.md.
+services:
+  evictd:
+    image: evictd:local # docker build --tag evictd:local .
+    container_name: evictd
+    command: up
+    environment: {EVICTD_SINGLE_CONTAINER: "true"}
+    restart: unless-stopped
+    user: root
+    pid: host
+    network_mode: host # the dashboard and the broker listen on 127.0.0.1:18880 and :18830
+    userns_mode: host
+    read_only: true
+    cap_drop: [ALL]
+    cap_add: [CHOWN, DAC_OVERRIDE, IPC_LOCK, KILL, SETGID, SETUID]
+    security_opt: ["label=disable", "apparmor:unconfined"]
+    mem_limit: 384m
+    cpu_shares: 4096
+    logging: {driver: json-file, options: {max-size: 5m, max-file: "3"}}
+    tmpfs: [/run/evictd, /tmp]
+    volumes:
+      - ./evictd-config:/etc/evictd
+      - evictd-state:/var/lib/evictd
+      - /:/host:ro
+      - ${DOCKER_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock
+volumes:
+  evictd-state: {name: evictd-state}

@@ -1,0 +1,46 @@
+#!/bin/sh
+# The image's `evictd` command. With EVICTD_SINGLE_CONTAINER, it supplies the settings of
+# deploy/compose.single.yml, so that `evictd up` and every `docker exec` agree on them.
+set -eu
+
+PROGRAM=/opt/evictd/bin/evictd
+OOM_GUARD_WAIT_SECONDS=5
+
+fail() {
+  echo "evictd: $1" >&2
+  exit 3
+}
+
+case ${EVICTD_SINGLE_CONTAINER:-false} in
+true) ;;
+false) exec "$PROGRAM" "$@" ;;
+*) fail "environment EVICTD_SINGLE_CONTAINER: must be true or false" ;;
+esac
+
+# The state volume is on the file system of the engine's data root.
+imagefs=/var/lib/evictd
+[ -z "${EVICTD_IMAGEFS:-}" ] || imagefs=/host$EVICTD_IMAGEFS
+sources="{procPath: /host/proc, cgroupPath: /host/sys/fs/cgroup, rootPath: /host,
+  fileSystems: {nodefs: \"/host${EVICTD_FOLDER:-/var/lib}\", imagefs: \"$imagefs\"}}"
+
+export EVICTD_SOURCES="${EVICTD_SOURCES:-$sources}"
+export EVICTD_BROKER="${EVICTD_BROKER:-owned:${EVICTD_PORT:-18830}}"
+export EVICTD_CONFIG="${EVICTD_CONFIG:-/opt/evictd/default.yaml}"
+export EVICTD_LOCAL_CONFIG="${EVICTD_LOCAL_CONFIG:-/etc/evictd/evictd.yaml}"
+export EVICTD_KEEP_LAST_VALID_CONFIG="${EVICTD_KEEP_LAST_VALID_CONFIG:-true}"
+export EVICTD_LOG_FORMAT="${EVICTD_LOG_FORMAT:-text}"
+
+# Relative file names, such as the one that `init` writes, are in the directory shared with the host.
+[ "$PWD" != /var/lib/evictd ] || cd /etc/evictd
+
+if [ "${1:-}" = up ]; then
+  [ -d /host/proc/self ] || fail "the host is not visible; add the volume /:/host:ro"
+  read -r score </proc/self/oom_score_adj
+  if [ "$score" -ge 0 ]; then
+    # At boot, the engine answers only once it has started every container. The guard then finishes
+    # in the background; `cat` ends as soon as the guard does.
+    (python3 -I -S /opt/evictd/oom_guard.py -900 --own-container &) |
+      timeout "$OOM_GUARD_WAIT_SECONDS" cat || true
+  fi
+fi
+exec "$PROGRAM" "$@"

@@ -1,0 +1,67 @@
+"""Run deploy/compose.single.yml as an operator would, pasted into a project of their own."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import yaml
+from tests.lab.compose_checkout import OWNER, run_on_host
+from tests.lab.compose_stack import ROOT, ComposeStack
+
+SINGLE = ROOT / "deploy/compose.single.yml"
+CONNECT = "docker exec evictd evictd client-config -o script | sh"
+
+
+@dataclass(frozen=True, kw_only=True)
+class SingleContainer(ComposeStack):
+    """An operator's Compose project that includes the service `evictd`."""
+
+    files: tuple[str, ...] = ("compose.yml",)
+    project: str = "shop"
+
+    @property
+    def configuration(self) -> Path:
+        return self.checkout / "evictd-config/evictd.yaml"
+
+    def evictd(self, *arguments: str) -> str:
+        return str(self.engine.docker("exec", "evictd", "evictd", *arguments, seconds=120))
+
+    def wait_until_healthy(self) -> None:
+        """Wait for the broker, without which `evictd wait` fails at once, then for the workers."""
+        wait = ("docker", "exec", "evictd", "evictd", "wait", "--timeout=20s")
+        self.until("evictd is ready", lambda: self.attempt(*wait).returncode == 0, seconds=120)
+
+    def retained(self, topic_filter: str) -> dict[str, Any] | None:
+        text = run_on_host(self, f"mosquitto_sub -C 1 -W 2 -t '{topic_filter}' || true")
+        return dict(yaml.safe_load(text)) if text.strip() else None
+
+    def configure(self, **settings: Any) -> None:
+        """Add settings to the file, as with an editor."""
+        document = yaml.safe_load(self.configuration.read_text()) | settings
+        self.configuration.write_text(yaml.safe_dump(document))
+
+    def read_log(self) -> str:
+        return self.attempt("docker", "logs", "evictd").stderr
+
+
+@contextmanager
+def run_single_container(
+    built: ComposeStack, directory: Path, services: dict[str, Any]
+) -> Iterator[SingleContainer]:
+    """Start evictd and `services` as one project."""
+    document = yaml.safe_load(SINGLE.read_text())
+    document["services"] |= services
+    (directory / "compose.yml").write_text(yaml.safe_dump(document))
+    (directory / "evictd-config").mkdir(exist_ok=True)
+    os.chown(directory / "evictd-config", OWNER, OWNER)
+    variables = {"XDG_CONFIG_HOME": str(directory / "clients"), **built.variables}
+    project = SingleContainer(
+        engine=built.engine, variables=variables, tool=built.tool, checkout=directory
+    )
+    with project.up():
+        yield project

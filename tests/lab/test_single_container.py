@@ -1,0 +1,211 @@
+"""deploy/compose.single.yml, from a directory that has nothing from the checkout."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from tests.lab import compose_checkout
+from tests.lab.compose_checkout import (
+    IDLE,
+    OWNER,
+    evicted_names,
+    host_observation,
+    leak_script,
+    run_cli,
+    run_on_host,
+    running_workloads,
+    start_workload,
+    subscribe,
+    wait_until_observed,
+    write_configuration,
+)
+from tests.lab.compose_stack import FULL, ROOT, SMALL, ComposeStack, build_stack
+from tests.lab.single_container import CONNECT, SingleContainer, run_single_container
+
+pytestmark = pytest.mark.timeout(600, func_only=True)
+
+MANUAL = (ROOT / "docs/single-container.md").read_text()
+SETTLING_TIME = timedelta(seconds=40)
+"""Keeps a leak apart from the growth at start-up, so that the normal usage is known."""
+CAP_SYS_RESOURCE = 24
+
+
+def find_example(text: str, containing: str) -> str:
+    blocks = re.findall(r"^```\w+\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
+    return str(next(block for block in blocks if containing in block))
+
+
+@pytest.fixture(scope="module")
+def built(docker_engine: Any) -> ComposeStack:
+    return build_stack(docker_engine)
+
+
+@pytest.fixture
+def shop(built: ComposeStack, tmp_path: Path) -> Iterator[SingleContainer]:
+    service = {"image": built.engine.image, "command": ["sh", "-c", IDLE], "network_mode": "none"}
+    services = dict.fromkeys(("app", "db"), service | {"labels": ["test-workload"]})
+    with run_single_container(built, tmp_path, services) as project:
+        run_on_host(project, CONNECT)
+        yield project
+
+
+def test_leak_is_stopped_and_restored_and_its_history_survives(
+    shop: SingleContainer, tmp_path: Path
+) -> None:
+    assert "mode observe" in shop.evictd("status")
+    shop.evictd("init")
+    assert shop.configuration.stat().st_uid == OWNER
+    assert set(yaml.safe_load(shop.configuration.read_text())["workloads"]) == {
+        "shop/app",
+        "shop/db",
+    }
+    shop.configure(mode="act", lastResort="none")
+    assert "mode: default -> act" in shop.evictd("reload")
+    shop.configure(sources={"memory": {"cgroup": f"/{shop.engine.cgroup}"}})
+    assert "needs restart: sources" in shop.evictd("reload")
+    shop.engine.docker("restart", "evictd")
+    shop.wait_until_healthy()
+
+    with subscribe(shop, tmp_path) as events:
+        run_on_host(shop, find_example((ROOT / "README.md").read_text(), '"400Mi"'))
+        shop.until("the test message causes an eviction", lambda: evicted_names(events) == ["web"])
+
+        [app] = (pod for pod in host_observation(shop)["pods"] if pod["name"] == "app")
+        settled = datetime.fromisoformat(app["startTime"]) + SETTLING_TIME
+        shop.until("the start-up is over", lambda: datetime.now(UTC) > settled)
+        shop.engine.docker("exec", "--detach", "shop-app-1", "sh", "-c", leak_script(shop))
+        shop.until("the service is restored", lambda: events("Restored"), seconds=210)
+        assert evicted_names(events) == ["web", "app"]
+    assert running_workloads(shop) == {"shop-app-1", "shop-db-1"}
+    log = shop.read_log()
+    assert "shop/app grew from " in log
+    assert not re.search(r'^\{|"event":', log, re.MULTILINE), log
+
+    history, login = shop.evictd("history", "-o", "json"), shop.evictd("client-config")
+    assert "shop/app grew from " in history
+    shop.configuration.write_text("mode: typo\n")
+    shop.compose("up", "-d", "--force-recreate", "evictd")
+    status = ("docker", "exec", "evictd", "evictd", "status")
+    shop.until("the last valid file applies", lambda: "mode act" in shop.attempt(*status).stdout)
+    assert (shop.evictd("history", "-o", "json"), shop.evictd("client-config")) == (history, login)
+
+
+def test_has_the_protection_and_measurements_of_the_default_stack(shop: SingleContainer) -> None:
+    rows = shop.engine.docker("top", "evictd", "-o", "pid,uid,comm").splitlines()[1:]
+    processes = {name: (Path("/proc", pid), user) for pid, user, name in map(str.split, rows)}
+    assert {name: user for name, (_, user) in processes.items()} == {
+        "evictd": "0",
+        "mosquitto": "1883",
+    }
+    status = processes["evictd"][0] / "status"
+    assert "NoNewPrivs:\t1" in status.read_text()
+    shop.until("memory is locked", lambda: not re.search(r"VmLck:\s+0 ", status.read_text()))
+
+    [bounding] = re.findall(r"CapBnd:\s+(\w+)", Path("/proc/self/status").read_text())
+    is_permitted = bool(int(bounding, 16) >> CAP_SYS_RESOURCE & 1)
+    scores = {int((path / "oom_score_adj").read_text()) for path, _ in processes.values()}
+    assert (scores == {-900}) is is_permitted
+    assert ("the engine refused" not in shop.read_log()) is is_permitted
+    doctor = shop.attempt("docker", "exec", "evictd", "evictd", "doctor").stdout
+    assert is_permitted or "the engine must have CAP_SYS_RESOURCE" in doctor
+    for check in ("cgroups", "last resort", "image file system", "broker anonymous access"):
+        assert re.search(rf"^ok +{check} ", doctor, re.MULTILINE), doctor
+
+    shop.engine.docker("exec", "shop-app-1", "dd", "if=/dev/zero", "of=/big", "bs=1M", "count=30")
+    ranking = ("rank", "--signal=nodefs.available")
+    shop.until("the layer is measured", lambda: re.search(r"app .* 30\S*Mi", shop.evictd(*ranking)))
+
+    viewer = shop.evictd("client-config", "--login=viewer", "-o", "url").strip()
+    assert viewer.startswith("mqtt://viewer:")
+    assert "shop" in run_on_host(shop, "curl -sf http://127.0.0.1:18880/api/v1/nodes/$(hostname)")
+
+
+def test_docker_run_creates_the_same_container(shop: SingleContainer) -> None:
+    def describe() -> dict[str, Any]:
+        [container] = json.loads(shop.engine.docker("inspect", "evictd"))
+        config = {key: container["Config"][key] for key in ("Cmd", "User", "Image")}
+        host = {key: value for key, value in container["HostConfig"].items() if value}
+        mounts = {(item["Source"], item["Destination"], item["RW"]) for item in container["Mounts"]}
+        for key in ("Binds", "Mounts", "MemorySwappiness"):
+            host.pop(key, None)
+        return config | host | {"Env": set(container["Config"]["Env"]), "Mounts": mounts}
+
+    expected = describe()
+    shop.compose("rm", "--stop", "--force", "evictd")
+    command = find_example(MANUAL, "docker run")
+    try:
+        run_on_host(shop, command.replace(" /var/run/docker.sock:", f" {shop.engine.socket}:"))
+        shop.wait_until_healthy()
+        assert describe() == expected
+    finally:
+        shop.engine.docker("rm", "--force", "evictd")
+
+
+def test_serves_the_host_and_other_containers_on_a_compose_network(shop: SingleContainer) -> None:
+    file = shop.checkout / "compose.yml"
+    document = yaml.safe_load(file.read_text())
+    del document["services"]["evictd"]["network_mode"]
+    document["services"]["evictd"] |= yaml.safe_load(find_example(MANUAL, "ports:"))
+    file.write_text(yaml.safe_dump(document))
+    shop.compose("up", "-d")
+    shop.wait_until_healthy()
+    wait_until_observed(shop, "app")
+    run_on_host(shop, "curl -sf http://127.0.0.1:18880/api/v1/nodes")
+    url = shop.evictd("client-config", "-o", "url").strip().replace("127.0.0.1", "evictd")
+    client = ("run", "--rm", "--network=shop_default", "evictd:local", "get", "workloads")
+    assert "app" in shop.engine.docker(*client, f"--broker={url}")
+
+
+@pytest.mark.parametrize("files", [FULL, SMALL], ids="".join)
+def test_moving_from_a_stack_keeps_history_stopped_workloads_and_logins(
+    built: ComposeStack, files: tuple[str, ...], tmp_path: Path
+) -> None:
+    checkout, home = tmp_path / "checkout", tmp_path / "home"
+    shutil.copytree(ROOT / "deploy", checkout / "deploy")
+    shutil.copy(ROOT / files[0], checkout)
+    variables = built.variables | {
+        "COMPOSE_PROJECT_NAME": built.project,
+        "COMPOSE_FILE": files[0],
+        "XDG_CONFIG_HOME": str(tmp_path / "clients"),
+    }
+    stack = replace(built, files=files, checkout=checkout, variables=variables)
+    write_configuration(stack)
+    export = re.findall(r"^docker compose run .*export-state.sh$", MANUAL, re.MULTILINE)[0]
+    start_workload(stack, "stopped")
+    try:
+        with stack.up():
+            run_on_host(stack, compose_checkout.CONNECT)
+            wait_until_observed(stack, "stopped")
+            run_cli(stack, "request", "stopped")
+            run_cli(stack, "hold", "1h")
+            history = run_cli(stack, "history", "-o", "json")
+            assert "stopped" in history
+            assert "still running" in stack.attempt("sh", "-c", export).stderr
+            stack.compose("stop")
+            run_on_host(stack, export)
+            assert "not empty" in stack.attempt("sh", "-c", export).stderr
+
+        (home / "evictd-config").mkdir(parents=True)
+        shutil.copy(checkout / "deploy/evictd.yaml", home / "evictd-config")
+        built = replace(
+            built, variables=built.variables | {"XDG_CONFIG_HOME": f"{tmp_path}/clients"}
+        )
+        with run_single_container(built, home, {}) as single:
+            assert host_observation(single)["signals"], "the saved login still works"
+            assert single.evictd("history", "-o", "json") == history
+            assert re.search(r"^stopped: +_/stopped", single.evictd("status"), re.MULTILINE)
+            assert re.search(r"^hold", single.evictd("status"), re.MULTILINE)
+            single.evictd("restore", "stopped")
+            assert running_workloads(single) == {"stopped"}
+    finally:
+        stack.engine.docker("rm", "--force", "stopped")
+        stack.engine.docker("volume", "rm", "--force", "evictd-state")
