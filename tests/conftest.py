@@ -58,6 +58,7 @@ ORDER_SEED = 1
 LONG_MODULES = (
     "lab/test_compose_acceptance.py",
     "lab/test_compose.py",
+    "lab/test_single_container.py",
     "lab/test_fresh_clone.py",
     "lab/test_smoke.py",
     "lab/test_last_resort.py",

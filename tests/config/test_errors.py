@@ -89,6 +89,9 @@ ERRORS = {
     "broker: 10.0.0.1:1883": (
         "f:1:9: broker: '10.0.0.1:1883' is not a URL; did you mean mqtt://10.0.0.1:1883?"
     ),
+    "broker: owned:10.0.0.1:1883": (
+        "f:1:9: broker: '10.0.0.1:1883' is not a valid port; did you mean owned:0.0.0.0:1883?"
+    ),
     "broker: owned:x": "f:1:9: broker: 'x' is not a valid port; did you mean owned:1883?",
     "broker: http://a": "f:1:9: broker: 'http' is not a supported scheme; did you mean mqtt?",
     "broker: mqtt://": (

@@ -6,7 +6,7 @@ ones are in `scenario_*.py`, which pytest does not collect on the host.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 PROJECT = Path(__file__).parents[2]
@@ -70,4 +70,5 @@ COMPOSE = Boot(
     has_images=True,
     is_exclusive=True,  # evictd races against leaks
 )
-BOOTS = {boot.name: boot for boot in (PLAIN, SYSTEMD, COMPOSE)}
+SINGLE = replace(COMPOSE, name="single", scenarios=("tests/guest/scenario_single.py",))
+BOOTS = {boot.name: boot for boot in (PLAIN, SYSTEMD, COMPOSE, SINGLE)}

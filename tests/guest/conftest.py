@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 import pytest
+from tests.guest import machine
 from tests.guest.boots import BOOTS
 from tests.guest.qemu import Guest, GuestResult, collect_scenarios
+from tests.guest.stock_host import StockHost
 from tests.lab.conftest import capped_cgroup  # noqa: F401  # for the scenarios
 from tests.lab.timeouts import TIMEOUT_FACTOR
 
@@ -36,6 +38,15 @@ def scaled_engine_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
     """Scale evictd's engine timeouts for the slow emulated guest."""
     for module, name in ENGINE_DEADLINES:
         monkeypatch.setattr(module, name, getattr(module, name) * TIMEOUT_FACTOR)
+
+
+@pytest.fixture
+def host(stock_host: StockHost) -> Iterator[StockHost]:
+    """Provide the stack without the events and kernel messages of earlier tests."""
+    stock_host.forget_messages()
+    yield stock_host
+    print(*sorted(set(machine.apparmor_denials())), sep="\n")  # noqa: T201 - shown on failure
+    machine.run("dmesg", "--clear")
 
 
 @pytest.fixture(scope="session")

@@ -16,6 +16,12 @@ from pathlib import Path
 
 import pytest
 from tests.guest import machine
+from tests.guest.incidents import (
+    assert_evicted_before_oom,
+    assert_others_are_unharmed,
+    start_leak,
+    wait_for_end,
+)
 from tests.guest.machine import PROC, run, swap_enabled
 from tests.guest.memory_user import LEAK_MIB_PER_SECOND
 from tests.guest.stock_host import (
@@ -35,8 +41,6 @@ pytestmark = pytest.mark.timeout(900, func_only=True)
 
 SWAP_KINDS = ("none", "disk", "zram")
 LEAK_SWAP_MIB = 128
-LEAK_MIB = 1000
-"""More than the available memory and swap together."""
 THRASH_SWAP_MIB = 768
 THRASH_EXCESS_MIB = 250
 """How far a thrashing working set exceeds the available memory. Swap never runs out."""
@@ -52,58 +56,13 @@ ENGINE_CLIENTS = ("collector", "responder", "oom-guard")
 
 @pytest.fixture(scope="module")
 def stock_host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StockHost]:
-    with run_stock_host(tmp_path_factory.mktemp("evictd", numbered=False)) as started:
+    checkout = tmp_path_factory.mktemp("evictd", numbered=False)
+    with run_stock_host(StockHost(checkout=checkout)) as started:
         yield started
-
-
-@pytest.fixture
-def host(stock_host: StockHost) -> Iterator[StockHost]:
-    """Provide the stack without the events and kernel messages of earlier tests."""
-    stock_host.forget_messages()
-    yield stock_host
-    print(*sorted(set(machine.apparmor_denials())), sep="\n")  # noqa: T201 - shown on failure
-    run("dmesg", "--clear")
-
-
-def start_leak(host: StockHost, kind: str, name: str) -> AbstractContextManager[int]:
-    if kind == "host":
-        return machine.host_process(name, "leak", LEAK_MIB)
-    return container(host, name, "leak", LEAK_MIB, *([CANDIDATE] if kind == "candidate" else []))
 
 
 def start_forking_server(host: StockHost, name: str) -> AbstractContextManager[int]:
     return container(host, name, "server", LEAK_MIB_PER_SECOND, script=LEAKER)
-
-
-def wait_for_end(host: StockHost, pid: int) -> None:
-    """Wait until the process ends, and check that it never outgrew the database."""
-    sizes = []
-
-    def has_ended() -> bool:
-        sizes.append(machine.size_mib(pid))
-        return sizes[-1] == 0
-
-    host.until(f"process {pid} has ended", has_ended)
-    assert 0 < max(sizes) < machine.size_mib(host.neighbors["db"])
-
-
-def assert_others_are_unharmed(host: StockHost) -> None:
-    host.wait_for_observations(1)
-    others = host.neighbors | host.services
-    ended = [name for name, pid in others.items() if not machine.is_running(pid)]
-    assert ended == [], host.logs()
-    host.until("no score is left raised", lambda: not machine.raised_scores())
-
-
-def assert_evicted_before_oom(host: StockHost, pid: int) -> str:
-    """Assert that evictd ends the process and nothing else. Return the event's subject."""
-    wait_for_end(host, pid)
-    assert machine.oom_victims() == []
-    host.until("the eviction is reported", lambda: host.events("Evicted"))
-    assert_others_are_unharmed(host)
-    (evicted,) = host.events("Evicted")
-    assert len(host.events("EvictionRequested")) == 1
-    return str(evicted["subject"])
 
 
 def test_host_has_cgroup_v2_systemd_and_apparmor(host: StockHost) -> None:

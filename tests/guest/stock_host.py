@@ -1,4 +1,4 @@
-"""The shipped Compose stack in the guest, beside a protected database and healthy bystanders."""
+"""A shipped Compose file in the guest, beside a protected database and healthy bystanders."""
 
 from __future__ import annotations
 
@@ -54,6 +54,14 @@ class StockHost:
 
     def shell(self, script: str) -> str:
         return run("sh", "-ec", script, directory=self.checkout)
+
+    def start(self) -> None:
+        """Start evictd in act mode, and save its login for the MQTT clients."""
+        for directory in ("deploy", "examples"):
+            shutil.copytree(ROOT / directory, self.checkout / directory)
+        shutil.copy(ROOT / FULL[0], self.checkout)
+        self.configure()
+        self.shell(f"docker compose up -d; {CONNECT}")
 
     def logs(self) -> str:
         return self.shell("docker compose logs --no-color --tail=40")
@@ -140,6 +148,28 @@ class StockHost:
             )
 
 
+class SingleContainerHost(StockHost):
+    """The same host with `deploy/compose.single.yml`, in a directory that holds nothing else."""
+
+    def start(self) -> None:
+        shutil.copy(ROOT / "deploy/compose.single.yml", self.checkout / "compose.yml")
+        self.shell("docker compose up -d")
+        until(
+            "evictd has started", lambda: "connected" in self.logs(), WAIT_SECONDS, STATUS_SECONDS
+        )
+        self.configure()
+        self.shell("docker exec evictd evictd reload")
+        self.shell("docker exec evictd evictd client-config -o script | sh")
+
+    def configure(self, *lines: str) -> None:
+        (self.checkout / "evictd-config/evictd.yaml").write_text("\n".join(("mode: act", *lines)))
+
+    def wait_until_ready(self) -> None:
+        self.until("the evictor has decided", lambda: self.messages("decision"))
+        rows = run("docker", "top", "evictd", "-o", "pid,comm").splitlines()[1:]
+        self.services = {name: int(pid) for pid, name in map(str.split, rows)}
+
+
 def _report(text: str, boot_seconds: float | None = None) -> None:
     print(f"{boot_seconds or time.clock_gettime(time.CLOCK_BOOTTIME):6.1f} {text}")  # noqa: T201
 
@@ -218,19 +248,13 @@ def leaking_build(host: StockHost, context: Path, mib_per_second: int) -> Iterat
 
 
 @contextmanager
-def run_stock_host(checkout: Path) -> Iterator[StockHost]:
+def run_stock_host(host: StockHost) -> Iterator[StockHost]:
     """Start Docker, the stack and its neighbors. Containers run until the guest powers off."""
-    for directory in ("deploy", "examples"):
-        shutil.copytree(ROOT / directory, checkout / directory)
-    shutil.copy(ROOT / FULL[0], checkout)
-    host = StockHost(checkout=checkout)
-    host.configure()
     _start_docker()
     _report("Docker is running")
     with ExitStack() as stack:
-        host.shell("docker compose up -d")
+        host.start()
         _report("the stack is up")
-        host.shell(CONNECT)
         command = ("mosquitto_sub", "-t", f"{TOPICS}/{NODE}/#")
         host.subscriber = stack.enter_context(
             closing(MosquittoSubscriber(command, dict(os.environ)))

@@ -91,7 +91,7 @@ def test_readme_links_the_index_and_troubleshooting() -> None:
 
 
 def test_readme_configuration_is_valid(tmp_path: Path) -> None:
-    (snippet,) = code_blocks(README, "yaml")
+    _compose, snippet = code_blocks(README, "yaml")
     file = tmp_path / "evictd.yaml"
     file.write_text((ROOT / "deploy/evictd.yaml").read_text() + dedent(snippet))
     assert load(file).warnings == ()

@@ -297,8 +297,8 @@ def _validate_broker(broker: str | None) -> Iterator[Note]:
     word, _, port = broker.partition(":")
     if word == OWNED:
         if port and not _is_port(port.removeprefix(f"{ALL_INTERFACES}:")):
-            remedy = f"did you mean owned:1883, or owned:{ALL_INTERFACES}:1883 for all interfaces?"
-            yield ("broker",), f"{redact_url(port)!r} is not a valid port; {remedy}"
+            example = f"owned:{ALL_INTERFACES}:1883" if "." in port else "owned:1883"
+            yield ("broker",), f"{redact_url(port)!r} is not a valid port; did you mean {example}?"
         return
     if (text := _address_problem(broker)) is not None:
         yield ("broker",), text

@@ -1,0 +1,58 @@
+"""The single container with default thresholds, while the whole machine runs out of memory.
+
+The tests share one container and run in order, beside the neighbors of `scenario_compose.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+from tests.guest import machine
+from tests.guest.incidents import (
+    assert_evicted_before_oom,
+    assert_others_are_unharmed,
+    start_leak,
+    wait_for_end,
+)
+from tests.guest.machine import PROC, run
+from tests.guest.stock_host import SingleContainerHost, StockHost, run_stock_host
+
+pytestmark = pytest.mark.timeout(900, func_only=True)
+
+
+@pytest.fixture(scope="module")
+def stock_host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StockHost]:
+    with run_stock_host(SingleContainerHost(checkout=tmp_path_factory.mktemp("shop"))) as started:
+        yield started
+
+
+def test_is_protected_and_has_a_psi_trigger(host: StockHost) -> None:
+    assert run("docker", "info", "--format={{.CgroupVersion}} {{.CgroupDriver}}") == "2 systemd\n"
+    assert set(map(machine.oom_score_adj, host.services.values())) == {-900}
+    assert PROC / "pressure/memory" in machine.open_files(host.services["evictd"])
+    status = PROC / f"{host.services['evictd']}/status"
+    host.until("memory is locked", lambda: machine.read_mib(status, "VmLck"))
+
+
+def test_leaking_candidate_is_evicted_and_restored(host: StockHost) -> None:
+    with start_leak(host, "candidate", "leak") as pid:
+        assert assert_evicted_before_oom(host, pid) == "_/leak"
+        host.until("the workload is restored", lambda: host.events("Restored"))
+        assert run("docker", "inspect", "--format={{.State.Running}}", "leak") == "true\n"
+    assert "_/leak grew from " in host.logs()
+
+
+def test_kernel_is_steered_to_a_host_leak(host: StockHost) -> None:
+    with start_leak(host, "host", "steered") as pid:
+        wait_for_end(host, pid)
+        assert machine.oom_victims() == [pid]
+        assert_others_are_unharmed(host)
+        assert host.events("OOMScoreRaised")
+
+
+def test_host_leak_is_evicted_after_a_reload(host: StockHost) -> None:
+    host.configure("lastResort: evict")
+    host.shell("docker exec evictd evictd reload")
+    with start_leak(host, "host", "evicted") as pid:
+        assert_evicted_before_oom(host, pid)
