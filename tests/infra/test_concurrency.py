@@ -1,15 +1,17 @@
 """Running blocking work on a host that cannot start threads."""
 
+import asyncio
 import threading
 
 import anyio
 import pytest
 
 from evictd.core.errors import HostError
-from evictd.infra import concurrency
+from evictd.infra import concurrency, thread_pool
 from evictd.infra.concurrency import (
     in_thread,
 )
+from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.responder.builtin import disk_reclaim
 from evictd.responder.builtin.disk_reclaim import Disks
 
@@ -75,3 +77,44 @@ async def test_disk_measurement_recovers_once_threads_are_available(
     limit.refusals = 0
     monkeypatch.setattr(disk_reclaim, "MEASURE_SECONDS", 10)
     assert await disks.free_space("nodefs.available") is not None
+
+
+async def test_idle_thread_is_usable_when_no_other_can_start(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    first = await in_thread(threading.get_ident)
+    ThreadLimit(monkeypatch, refusals=float("inf"))
+    assert await in_thread(threading.get_ident) == first
+
+
+async def test_hung_calls_do_not_use_up_the_pool(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(thread_pool, "CALLS_MAX", 1)
+    release = threading.Event()
+    try:
+        for _ in range(3):
+            with anyio.move_on_after(0.01):
+                await in_thread(release.wait)
+        assert await in_thread(lambda: "answered") == "answered"
+    finally:
+        release.set()
+
+
+async def test_cancelled_caller_starts_no_work() -> None:
+    calls: list[int] = []
+    with anyio.CancelScope() as scope:
+        scope.cancel()
+        await in_thread(lambda: calls.append(1))
+    await in_thread(lambda: calls.append(2))
+    assert calls == [2]
+
+
+async def test_function_runs_in_the_context_of_its_caller() -> None:
+    URGENCY.set(Urgency.HARD)
+    assert await in_thread(URGENCY.get) is Urgency.HARD
+
+
+def test_threads_end_with_their_event_loop() -> None:
+    with asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
+        thread = runner.run(in_thread(threading.current_thread))
+    thread.join(30)
+    assert not thread.is_alive()

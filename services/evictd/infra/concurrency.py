@@ -7,9 +7,10 @@ from typing import Any, Protocol, TypeVar
 
 import anyio
 import msgspec
-from anyio import to_thread
+from anyio.lowlevel import checkpoint_if_cancelled
 
 from evictd.core.errors import HostError
+from evictd.infra.thread_pool import ThreadStartError, get_pool
 
 THREAD_START_TIMEOUT_SECONDS = 5.0
 """How long to retry starting a thread.
@@ -38,20 +39,13 @@ async def in_thread(function: Callable[[], T]) -> T:
 
     Raises `HostError` if no thread can be started within `THREAD_START_TIMEOUT_SECONDS`.
     """
-    started = False
-
-    def work() -> T:
-        nonlocal started
-        started = True
-        return function()
-
-    deadline = anyio.current_time() + THREAD_START_TIMEOUT_SECONDS
+    await checkpoint_if_cancelled()
+    pool, deadline = await get_pool(), None
     while True:
         try:
-            return await to_thread.run_sync(work, abandon_on_cancel=True)
-        except RuntimeError as error:
-            if started:
-                raise
+            return await pool.run(function)
+        except ThreadStartError as error:
+            deadline = deadline or anyio.current_time() + THREAD_START_TIMEOUT_SECONDS
             if anyio.current_time() >= deadline:
                 raise HostError(f"cannot start a thread: {error}") from error
         await anyio.sleep(THREAD_RETRY_SECONDS)
