@@ -61,9 +61,9 @@ def printable_path(path: object) -> str:
 
 def try_parse_number(word: str, maximum: int = COUNTER_MAX) -> int | None:
     """Parse an integer between 0 and `maximum`, or return None if the text is not one."""
-    if not _is_number(word) or len(word) > DIGITS_MAX or int(word) > maximum:
+    if len(word) > DIGITS_MAX or not _is_number(word):
         return None
-    return int(word)
+    return number if (number := int(word)) <= maximum else None
 
 
 def parse_number(word: str, source: object, maximum: int = COUNTER_MAX) -> int:

@@ -16,7 +16,7 @@ from typing import Any
 import anyio
 import structlog
 from aiomqtt import Client, MqttCodeError, MqttError, ProtocolVersion, Will
-from paho.mqtt.client import PUBACK
+from paho.mqtt.client import PINGREQ, PUBACK
 from paho.mqtt.enums import MQTTErrorCode
 from paho.mqtt.reasoncodes import ReasonCode
 from paho.mqtt.subscribeoptions import SubscribeOptions
@@ -223,6 +223,24 @@ async def subscribe(
         raise SubscriptionRefusedError(
             f"the broker refused the subscription to {', '.join(refused)}; check its access list"
         )
+
+
+def ping(client: Client) -> asyncio.Future[None]:
+    """Send a PINGREQ packet, and return a future for the reply. Only one may be awaited at a time.
+
+    paho's own pings are not used, because it disconnects if their reply waits behind a flood.
+    """
+    paho: Any = client._client
+    reply: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    def handle_reply() -> Any:
+        if not reply.done():
+            reply.set_result(None)
+        return type(paho)._handle_pingresp(paho)
+
+    paho._handle_pingresp = handle_reply
+    paho._send_simple_command(PINGREQ)
+    return reply
 
 
 async def receive(client: Client, queue: ReceiveQueue, handle: Callable[[Delivery], None]) -> None:

@@ -30,6 +30,7 @@ from evictd.infra.bus.client import (
     QUIET_SECONDS,
     SubscriptionRefusedError,
     connect,
+    ping,
     receive,
     subscribe,
     wait_until_quiet,
@@ -403,27 +404,16 @@ class MqttLink:
                 self.ledger.confirm(outgoing.topic, outgoing.payload)
 
     async def _ping_broker(self, client: Client) -> None:
-        """Ping the broker periodically, because a frozen broker keeps its connections open.
-
-        The ping repeats an existing subscription, which other clients do not notice.
-        """
+        """Ping the broker periodically, because a frozen broker keeps its connections open."""
         loop = asyncio.get_running_loop()
-        filters = (
-            self._presence.identity.peer_topics[:1] if self._presence else tuple(self._filters)[:1]
-        )
-        while filters:
-            await anyio.sleep(seconds_until_tick(PING_INTERVAL_SECONDS))
-            sent_at = loop.time()
-            async with anyio.create_task_group() as watchdog:
-                watchdog.start_soon(self._fail_when_silent)
-                await subscribe(
-                    client,
-                    filters,
-                    no_local=self._presence is None,
-                    listing=False,
-                    seconds=PUBLISH_SECONDS,
-                )
-                watchdog.cancel_scope.cancel()
+        while True:
+            await asyncio.sleep(seconds_until_tick(PING_INTERVAL_SECONDS))
+            sent_at, reply = loop.time(), ping(client)
+            if not await self._wait_for_reply(reply, STALL_SECONDS):
+                self.stalled = True
+                log.error("the broker is not responding", broker=self._address.url)
+                if not await self._wait_for_reply(reply, CONNECT_SECONDS - STALL_SECONDS):
+                    raise MqttError("the broker did not answer a ping")
             self.answer_seconds = loop.time() - sent_at
             if self.stalled:
                 self.stalled = False
@@ -432,13 +422,19 @@ class MqttLink:
                 )
                 self.intake.status_outdated.set()
 
-    async def _fail_when_silent(self) -> None:
-        """Report a stall and then give up, unless the ping is only queued behind messages."""
-        await wait_until_quiet(lambda: self._received_at, STALL_SECONDS)
-        self.stalled = True
-        log.error("the broker is not responding", broker=self._address.url)
-        await wait_until_quiet(lambda: self._received_at, CONNECT_SECONDS - STALL_SECONDS)
-        raise MqttError("the broker did not answer a ping")
+    async def _wait_for_reply(self, reply: asyncio.Future[None], quiet_seconds: float) -> bool:
+        """Return whether a ping is answered before the broker has been silent for this long.
+
+        While messages arrive, the reply may only be queued behind them.
+        """
+        loop = asyncio.get_running_loop()
+        start = loop.time()
+        while not reply.done():
+            end = min(max(start, self._received_at) + quiet_seconds, start + PUBLISH_SECONDS)
+            if loop.time() >= end:
+                return False
+            await asyncio.wait([reply], timeout=end - loop.time())
+        return True
 
     async def _refresh_status(self, client: Client) -> None:
         """Republish this process's status message periodically, and when changed or overwritten."""

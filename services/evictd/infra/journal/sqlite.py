@@ -20,7 +20,7 @@ import structlog
 from evictd.core.bounded import drop_oldest, keep_newest
 from evictd.core.effects import Emit, OwnedMessage, SaveToHistory, without_revision
 from evictd.infra.bus.retained_loss_detection import Revision
-from evictd.infra.concurrency import cancel_and_wait
+from evictd.infra.concurrency import cancel_and_wait, seconds_until_tick
 from evictd.infra.gc_tuning import pause_gc
 from evictd.infra.journal.interface import (
     ROW_DECODE_ERRORS,
@@ -297,7 +297,7 @@ class SqliteJournal(Generic[S, E]):
     async def _run_maintenance(self) -> None:
         """Periodically prune and checkpoint the journal. Disk errors surface at the next commit."""
         while True:
-            await asyncio.sleep(MAINTENANCE_SECONDS)
+            await asyncio.sleep(seconds_until_tick(MAINTENANCE_SECONDS))
             if self.damage or self._needs_checkpoint:  # A write may have set the file aside.
                 self.damage = await self._in_thread(self._store.describe_damage)
             now = time.monotonic()

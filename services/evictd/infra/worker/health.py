@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, BinaryIO, Protocol, runtime_checkable
 
@@ -131,12 +131,19 @@ class Liveness:
                 else:
                     temporary.write_text(reason, "utf-8", "replace")
                     temporary.replace(directory / f"{name}.unready")
-                self._renew_lock(directory, name)
+                if not self._is_lock_in_place(directory, name):
+                    self._renew_lock(directory, name)
                 temporary.write_text(f"{seconds:.3f}\n")
                 temporary.replace(directory / f"{name}.alive")
         except OSError as error:
             return f"{WRITE_FAILURE}: {error.strerror}"
         return ""
+
+    def _is_lock_in_place(self, directory: Path, name: str) -> bool:
+        with suppress(KeyError, OSError, ValueError):  # not locked yet, removed, or closed
+            held = os.fstat(self._locks[name].fileno())
+            return os.path.samestat(held, (directory / f"{name}.lock").stat())
+        return False
 
     def _renew_lock(self, directory: Path, name: str) -> None:
         """Put a locked file in place. The kernel unlocks it as soon as this process is killed."""
@@ -241,6 +248,21 @@ class Health:
     reloader: Reloader | None = None
     explain_unready: Callable[[], str] = report_nothing
 
+    # Each heartbeat asks all reporters, and checking for a protocol is slow on Python 3.11.
+    @cached_property
+    def _problem_reporters(self) -> list[ProblemReporter]:
+        return [item for item in self.workers.values() if isinstance(item, ProblemReporter)]
+
+    @cached_property
+    def _readiness_reporters(self) -> dict[str, ReadinessReporter]:
+        workers = self.workers.items()
+        return {role.value: item for role, item in workers if isinstance(item, ReadinessReporter)}
+
+    @cached_property
+    def _hold_file_reporter(self) -> HoldFileReporter | None:
+        responder = self.workers.get(Role.RESPONDER)
+        return responder if isinstance(responder, HoldFileReporter) else None
+
     def problems(self) -> str:
         """Describe all current problems in one line, which is empty if the process is healthy."""
         problems = [
@@ -263,19 +285,15 @@ class Health:
             problems.append(self.liveness.problem)
         if broker_problem := self._describe_broker_problem():
             problems.append(broker_problem)
-        for worker in self.workers.values():
-            if isinstance(worker, ProblemReporter):
-                problems += worker.problems()[:WORKER_PROBLEMS_MAX]
+        for worker in self._problem_reporters:
+            problems += worker.problems()[:WORKER_PROBLEMS_MAX]
         return "; ".join(problems)
 
     def find_unready(self) -> dict[str, str]:
         """Return the reason for each worker that is not ready, by its name."""
-        process_problem = self._describe_broker_problem() or self.explain_unready()
-        reasons = {
-            role.value: process_problem
-            or (worker.explain_unready() if isinstance(worker, ReadinessReporter) else "")
-            for role, worker in self.workers.items()
-        }
+        if process_problem := self._describe_broker_problem() or self.explain_unready():
+            return {role.value: process_problem for role in self.workers}
+        reasons = {name: item.explain_unready() for name, item in self._readiness_reporters.items()}
         return {name: reason for name, reason in reasons.items() if reason}
 
     def _describe_broker_problem(self) -> str:
@@ -287,8 +305,8 @@ class Health:
 
     def list_file_holds(self) -> tuple[OperatorCommand, ...] | None:
         """Return the holds in the hold file, or None if no worker of this process has read it."""
-        responder = self.workers.get(Role.RESPONDER)
-        return responder.list_file_holds() if isinstance(responder, HoldFileReporter) else None
+        responder = self._hold_file_reporter
+        return None if responder is None else responder.list_file_holds()
 
     def statistics(self) -> dict[str, float]:
         """Return delays in seconds, queue lengths and counts of dropped messages."""

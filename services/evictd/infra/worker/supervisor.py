@@ -234,6 +234,8 @@ class _Supervisor:
         self._presence = Presence(self._build_identity(), self._epoch)
         self._link = self._make_link()
         self._workers = {spec.role: spec.build(self._build_context(spec)) for spec in specs}
+        gateway = self._workers.get(Role.GATEWAY)
+        self._gateway = gateway if isinstance(gateway, GatewayReporter) else None
         self._health = Health(
             liveness=self._liveness,
             unsaved_files=UnsavedFiles(process.state_directory),
@@ -363,8 +365,7 @@ class _Supervisor:
             self._link.republish_status()
 
     def _get_gateway_status(self) -> GatewayStatus | None:
-        gateway = self._workers.get(Role.GATEWAY)
-        return gateway.get_gateway_status() if isinstance(gateway, GatewayReporter) else None
+        return None if self._gateway is None else self._gateway.get_gateway_status()
 
     def _build_identity(self) -> ProcessIdentity:
         roles = tuple(spec.role for spec in self._specs)

@@ -13,7 +13,7 @@ from evictd.core.errors import HostError
 from evictd.core.holds import find_hold, format_hold_expiry, is_hold_active, parse_hold_file
 from evictd.core.time import in_utc
 from evictd.infra.clock import Clock
-from evictd.infra.concurrency import RunBlocking
+from evictd.infra.concurrency import RunBlocking, seconds_until_tick
 from evictd.infra.files import modification_time
 from evictd.infra.scheduling import SharedRead
 from evictd_schemas import OperatorCommand
@@ -59,7 +59,7 @@ class HoldFile:
         """Keep the known holds current until cancelled. A stop never waits for these reads."""
         while self._path is not None:
             await self._reload()  # A stop reports why it cannot read the file.
-            await anyio.sleep(WATCH_SECONDS)
+            await anyio.sleep(seconds_until_tick(WATCH_SECONDS))
 
     def list_holds(self) -> tuple[OperatorCommand, ...] | None:
         """Return the unexpired holds of the last successful read, or None before the first."""
