@@ -15,6 +15,7 @@ from tests.runtimes.test_cgroup_runtime import Tree
 from tests.waiting import until
 
 from evictd.core.effects import StopResult
+from evictd.core.errors import PeerError
 from evictd.infra.concurrency import cancel_and_wait, in_thread
 from evictd.responder.builtin.runtime_executor import RuntimeExecutor
 from evictd.runtimes import Change, Runtime
@@ -149,3 +150,21 @@ async def test_further_unit_stops_keep_no_process_waiting(
     stops = [systemd.stop(item.reference, 0) for item in (await systemd.list()).workloads]
     assert [outcome.result for outcome in await asyncio.gather(*stops)] == [StopResult.GONE] * 2
     assert sum("--no-block" in call for call in await host.calls()) == 2
+
+
+async def test_quiet_engine_is_asked_only_for_its_newest_container(
+    double: EngineDouble, docker: DockerRuntime, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(docker_listing, "SUBSCRIBE_SECONDS", -1.0)
+    monkeypatch.setattr(docker_listing, "ENGINE_CHECK_SECONDS", 0.0)
+    double.add("1", "web")
+    docker._discovery.set_following(following=True)
+    listing = await docker.list()
+    double.calls.clear()
+    assert await docker.list() == listing
+    assert double.calls == ["GET containers/json?all=1&limit=1"]
+    double.add("2", "started-without-an-event")
+    assert len((await docker.list()).workloads) == 2
+    double.refused.add("GET containers/json")
+    with pytest.raises(PeerError):
+        await docker.list()

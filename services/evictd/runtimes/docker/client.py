@@ -92,11 +92,12 @@ class Engine:
         """Return the engine's system information (`GET /info`)."""
         return await self._fetch("info", LIST_SECONDS, EngineInfo, self._get_client().system.info)
 
-    async def containers(self) -> tuple[ContainerSummary, ...]:
-        """List all containers, including stopped ones."""
+    async def containers(self, limit: int | None = None) -> tuple[ContainerSummary, ...]:
+        """List all containers, including stopped ones, or only the newest `limit` of them."""
+        parameters = {"all": "1"} if limit is None else {"all": "1", "limit": str(limit)}
 
         async def request() -> list[Any]:
-            result = await self._query_json("containers/json", params={"all": "1"})
+            result = await self._query_json("containers/json", params=parameters)
             return [{key: item[key] for key in SUMMARY_KEYS if key in item} for item in result]
 
         return await self._fetch("containers", LIST_SECONDS, tuple[ContainerSummary, ...], request)

@@ -29,8 +29,12 @@ from evictd_schemas.topics import segment_problem
 IMAGES_MAX = 1_000
 """Size of the image label cache. The cache is cleared when it is full."""
 
-LISTING_CACHE_SECONDS = 10.0
-"""Without events, one list call this often verifies that the engine responds and agrees."""
+ENGINE_CHECK_SECONDS = 10.0
+"""Without events, a call this often verifies that the engine responds, and agrees about the newest
+container. With 50 containers, the whole list takes the engine eight times as long.
+"""
+LISTING_CACHE_SECONDS = 60.0
+"""Without events, the whole list is compared this often."""
 INSPECTION_CACHE_SECONDS = 300.0
 """Containers are inspected this often even without events."""
 SUBSCRIBE_SECONDS = 1.0
@@ -189,6 +193,7 @@ class ContainerDiscovery:
         self._changes = 0
         self._settings_generation = self._listed_generation = 0
         self._cached: tuple[float, Listing] | None = None
+        self._checked_seconds = -inf
         self._summaries: dict[str, object] = {}
         self._inspections: dict[str, tuple[float, ContainerDetails | None]] = {}
         self._unit_names: dict[str, str | None] = {}
@@ -216,15 +221,32 @@ class ContainerDiscovery:
 
     async def list(self) -> Listing:
         """List the running containers as workloads, except for evictd's one-off commands."""
-        if self._cached is not None and self._is_fresh(self._cached[0], LISTING_CACHE_SECONDS):
+        if await self._is_cache_confirmed() and self._cached is not None:
             return self._cached[1]
         start_seconds, changes = anyio.current_time(), self._changes
         summaries = await self._engine.containers()
         self._drop_outdated(summaries)
         listing = await self._build_listing(summaries) if self._cached is None else self._cached[1]
         if listing.complete and changes == self._changes:
-            self._cached = start_seconds, listing
+            self._cached, self._checked_seconds = (start_seconds, listing), start_seconds
         return listing
+
+    async def _is_cache_confirmed(self) -> bool:
+        """Return whether the cached listing is recent enough and the engine agrees with it."""
+        if self._cached is None or not self._is_fresh(self._cached[0], LISTING_CACHE_SECONDS):
+            return False
+        if self._is_fresh(self._checked_seconds, ENGINE_CHECK_SECONDS):
+            return True
+        if any(self._unit_names.values()):  # Units change without an engine event.
+            return False
+        start_seconds = anyio.current_time()
+        newest = await self._engine.containers(limit=1)
+        if any(self._summaries.get(item.id) != _summarize(item) for item in newest):
+            return False
+        if self._summaries and not newest:
+            return False
+        self._checked_seconds = start_seconds
+        return True
 
     def _is_fresh(self, read_seconds: float, lifetime_seconds: float) -> bool:
         return read_seconds > max(self._following_since, anyio.current_time() - lifetime_seconds)
@@ -232,9 +254,7 @@ class ContainerDiscovery:
     def _drop_outdated(self, summaries: Iterable[ContainerSummary]) -> None:
         """Drop what has expired or disagrees with the engine's list."""
         previous = self._summaries
-        self._summaries = {
-            item.id: (item.names, item.state, item.is_troubled) for item in summaries
-        }
+        self._summaries = {item.id: _summarize(item) for item in summaries}
         kept = {
             container_id: entry
             for container_id, entry in self._inspections.items()
@@ -432,6 +452,11 @@ class ContainerDiscovery:
             for pod, container_id in self.container_ids.items()
             if container_id in existing
         }
+
+
+def _summarize(summary: ContainerSummary) -> object:
+    """Return what must stay the same for a container's last inspection to be reused."""
+    return summary.names, summary.state, summary.is_troubled
 
 
 def _may_be_running(summary: ContainerSummary) -> bool:
