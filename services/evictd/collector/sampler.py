@@ -31,7 +31,7 @@ from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes import Runtime, Workload
 from evictd.runtimes.cgroup.mounts import Hierarchies, locate
-from evictd_schemas import Layout, MemoryStatistics, SignalReading
+from evictd_schemas import Layout, MemoryStatistics, Pod, SignalReading
 from evictd_schemas.sources import Sources
 
 STORAGE_DEADLINE_SECONDS = 300.0
@@ -110,6 +110,7 @@ class Sampler:
         self._scanner = DiskScanner(
             sources.interval_seconds, root=Path(sources.root_path), proc=self._proc
         )
+        self._memory_bytes: dict[str, int] = {}
         self._accounted = True
         self._pid_warning: str | None = None
         self._runtime_usage = RuntimeUsage(runtimes, clock)
@@ -119,6 +120,7 @@ class Sampler:
         self._latest: Sample | None = None
         self._is_listing_outdated = True
         self._growing: frozenset[str] = frozenset()
+        self._with_storage: dict[str, tuple[object, Pod]] = {}
         self._partial = Probe("partial sample", lambda: run_blocking(self._read_partial), clock)
 
     @property
@@ -153,13 +155,13 @@ class Sampler:
         self._is_listing_outdated = False
         await self._read(tasks, [*self._other_host_probes(), *self._listings.probes])
         coverage, problems = self._listings.take()
-        before = self._memory_by_uid()
+        before = self._memory_bytes
         # Signals and usage are read together, so that they add up even if the listing was slow.
         await self._read(tasks, [*self._gauges, self._usage])
         self._take_usage()
         if is_first := self._latest is None and bool(self.workloads):
             # With no earlier sample to compare with, read the signals between two scans.
-            before = self._memory_by_uid()
+            before = self._memory_bytes
             await self._reread_signals(tasks)
         if is_first or self._is_scan_outdated(before):
             # Outdated usage would evict the wrong workload, or miss the victim of an OOM kill.
@@ -170,7 +172,7 @@ class Sampler:
             coverage, problems = self._listings.take()
             if not self._is_listing_scanned():
                 await self._rescan(tasks)
-        after = self._memory_by_uid()
+        after = self._memory_bytes
         growth = {uid: used - before.get(uid, 0) for uid, used in after.items()}
         # Ties go to the largest workloads, one of which may only have paused.
         self._growing = frozenset(
@@ -190,9 +192,7 @@ class Sampler:
         is_current = not self._usage.failure and self._usage.waiting_seconds < OVERDUE_SCAN_SECONDS
         complete = coverage.complete and is_covered and is_current
         measured = self._runtime_usage.fill_in(tasks, now, self._measured)
-        pods, duplicates = observation.drop_duplicate_names(
-            disk.with_storage(item.pod, disk_usage) for item in measured
-        )
+        pods, duplicates = observation.drop_duplicate_names(self._add_storage(measured, disk_usage))
         unreadable = [item.problem for item in self._measured if item.problem is not None]
         self._kills.consume()
         self._latest = Sample(
@@ -220,6 +220,22 @@ class Sampler:
         )
         return self._latest
 
+    def _add_storage(
+        self, measured: Sequence[MeasuredWorkload], disk_usage: dict[str, DiskUsage]
+    ) -> list[Pod]:
+        """Return the pods with their disk usage.
+
+        An unchanged pod stays the same object, which every worker can then compare at no cost.
+        """
+        known, self._with_storage = self._with_storage, {}
+        pods = []
+        for item in measured:
+            parts = item.pod, disk_usage.get(item.pod.uid)
+            known_parts, pod = known.get(item.pod.uid, (None, item.pod))
+            pods.append(pod if parts == known_parts else disk.with_storage(item.pod, disk_usage))
+            self._with_storage[item.pod.uid] = parts, pods[-1]
+        return pods
+
     async def _rescan(self, tasks: TaskGroup) -> None:
         with anyio.move_on_after(UNRESPONSIVE_SECONDS - self._usage.waiting_seconds):
             await self._usage.refresh(tasks)
@@ -241,7 +257,7 @@ class Sampler:
         after = (self._memory.value or {}).get(memory.MEMORY)
         if before is None or after is None:
             return False
-        growth = sum(self._memory_by_uid().values()) - sum(usage_before.values())
+        growth = sum(self._memory_bytes.values()) - sum(usage_before.values())
         decline, tolerance = partial_sample.measure_decline(before, after)
         return decline - max(growth, 0) > tolerance
 
@@ -362,14 +378,14 @@ class Sampler:
             for gauge in self._gauges:
                 reads.start_soon(gauge.refresh, tasks)
 
-    def _memory_by_uid(self) -> dict[str, int]:
-        pods = (item.pod for item in self._measured)
-        return {pod.uid: 0 if pod.stats is None else memory_bytes(pod.stats) for pod in pods}
-
     def _take_usage(self) -> None:
         self._usage.consume()
         if self._usage.value is not None:
             self._scanned, self._measured = self._usage.value
+            self._memory_bytes = {
+                item.pod.uid: 0 if item.pod.stats is None else memory_bytes(item.pod.stats)
+                for item in self._measured
+            }
 
     def _take_storage(self, tasks: TaskGroup, now: Now) -> dict[str, DiskUsage]:
         """Return the latest disk usage results, and start a background scan if one is due."""
@@ -406,12 +422,17 @@ class Sampler:
         return frozenset(workload.pod.uid for workload in listed), measured
 
     def _other_host_probes(self) -> list[Probe[Any]]:
-        return [*self._filesystems.values(), self._mounts, self._kills]
+        # The mount table is long on a host with many containers, and only fills in for `statvfs`.
+        are_devices_known = self._devices.keys() >= self._paths.keys() and not self._mounts.failure
+        mounts = [] if are_devices_known else [self._mounts]
+        return [*self._filesystems.values(), *mounts, self._kills]
 
     def _probes(self) -> list[Probe[Any]]:
         return [
             *self._gauges,
-            *self._other_host_probes(),
+            *self._filesystems.values(),
+            self._mounts,
+            self._kills,
             *self._listings.probes,
             self._usage,
             self._storage,

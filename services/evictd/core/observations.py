@@ -156,10 +156,34 @@ def _validate_observation(
         yield Problem(field="node", reason=reason)
     yield from check_collector_conflict(observation, previous)
     yield from _validate_sequence(observation, previous)
-    yield from _validate_time(observation)
-    yield from _validate_signals(observation.signals)
-    yield from _validate_pods(observation.pods or ())
-    yield from _validate_value("", msgspec.structs.replace(observation, pods=None))
+    yield from _validate_content(observation)
+
+
+class _ContentValidator:
+    """Checks what does not depend on the receiver, once for all the workers in a process.
+
+    They receive the same immutable object. The memo affects only the cost, never the result.
+    """
+
+    def __init__(self) -> None:
+        self._valid: Observation | None = None
+
+    def __call__(self, observation: Observation) -> Sequence[Problem]:
+        if observation is self._valid:
+            return ()
+        problems = tuple(islice(self._check(observation), PROBLEMS_MAX))
+        if not problems:
+            self._valid = observation
+        return problems
+
+    def _check(self, observation: Observation) -> Iterator[Problem]:
+        yield from _validate_time(observation)
+        yield from _validate_signals(observation.signals)
+        yield from _validate_pods(observation.pods or ())
+        yield from _validate_value("", msgspec.structs.replace(observation, pods=None))
+
+
+_validate_content = _ContentValidator()
 
 
 def check_collector_conflict(
@@ -237,7 +261,7 @@ class _PodValidator:
         index_by_name: dict[tuple[str, str], int] = {}
         index_by_uid: dict[str, int] = {}
         for index, pod in enumerate(pods):
-            if (known := valid.get(pod.uid)) != pod:
+            if (known := valid.get(pod.uid)) is not pod and known != pod:
                 if known is not None and msgspec.structs.replace(known, stats=pod.stats) == pod:
                     yield from _validate_value(f"pods[{index}].stats", pod.stats)
                 else:

@@ -50,8 +50,9 @@ class AllocatableMeter:
     ) -> Iterator[SignalReading]:
         """Yield readings of the parent and its limited ancestors, where siblings use memory too."""
         node = None if self._scope is None else kernel_files.find_cgroup(root, self._scope)
+        host = None
         for cgroup in (parent, *parent.parents):
-            if root not in cgroup.parents:
+            if cgroup == root or not cgroup.is_relative_to(root):
                 return
             if cgroup == node:  # A second read could make the two signals disagree.
                 yield signals[memory.MEMORY]
@@ -61,7 +62,7 @@ class AllocatableMeter:
                 continue
             if cgroup != parent and usage.limit_bytes is None:
                 return
-            host = memory.read_host_memory(self._proc)
+            host = host or memory.read_host_memory(self._proc)
             yield memory.build_cgroup_signals(host, usage, None)[memory.MEMORY]
 
 

@@ -81,11 +81,13 @@ def find_steps(root: Path, scope: str) -> Iterator[Step]:
             return
         parent = pending.pop()
         for name in list_children(root / parent.lstrip("/")):
+            if CONTAINER_ID.search(name):
+                continue
             path = f"{parent}/{name}"
             if (step := parse_step(path)) is not None:
                 if _has_processes(root / step.path):
                     yield step
-            elif not (CONTAINER_ID.search(name) or GUEST_CGROUP.search(path, len(start))):
+            elif not GUEST_CGROUP.search(path, len(start)):
                 pending.append(path)
 
 
