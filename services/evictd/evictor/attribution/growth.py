@@ -198,5 +198,7 @@ class Measurement(Struct, frozen=True, kw_only=True, dict=True):
         """Return a consumer's growth, or None if it is within its baseline."""
         if name not in self._growth:
             timeline = self.timeline_of(name)
-            self._growth[name] = timeline.measure_growth(timeline.baseline)
+            # No baseline is below the lowest usage, so idle consumers need none.
+            has_risen = timeline.usage[-1] > min(timeline.usage)
+            self._growth[name] = timeline.measure_growth(timeline.baseline) if has_risen else None
         return self._growth[name]
