@@ -5,6 +5,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
@@ -18,6 +19,7 @@ from benchmarks.workloads import BUSY, CgroupLauncher, DockerLauncher, Launcher
 
 THRESHOLD_MIB = 200
 NODE = "bench"
+CONCURRENT_STARTS = 4
 SETTINGS = {
     "mode": "act",
     "lastResort": "steer",  # the default, which the test harness would otherwise turn off
@@ -49,8 +51,8 @@ def prepare_host(options: argparse.Namespace) -> Launcher:
     parent = enter_sandbox(options.memory)
     is_docker = options.runtime == "docker"
     launcher = DockerLauncher(parent, options.restart) if is_docker else CgroupLauncher(parent)
-    for number in range(options.workloads):
-        launcher.start(f"idle-{number}")
+    with ThreadPoolExecutor(CONCURRENT_STARTS) as threads:
+        list(threads.map(launcher.start, (f"idle-{n}" for n in range(options.workloads))))
     for number in range(options.busy):
         launcher.start(f"busy-{number}", BUSY)
     return launcher

@@ -1,22 +1,43 @@
-"""Measure evictd's idle CPU and memory usage: `python -m benchmarks.footprint`, as root."""
+"""Measure evictd's idle CPU and memory usage: `python -m benchmarks.footprint`, as root.
+
+Each process's CPU time comes from its own clock, so other work on the machine does not count.
+"""
 
 import argparse
 import ctypes
 import os
 import time
-from collections import defaultdict
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 from benchmarks.deployment import build_parser, prepare_host, run_evictd
 from benchmarks.reaction import compose
 from benchmarks.workloads import Launcher
 
-SETTLE_SECONDS = 5.0
+SETTLE_SECONDS = 20.0
 """Delay that excludes start-up from the measurement."""
 MEMORY_FIELDS = ("Pss", "Rss", "Anonymous", "Locked")
-ENGINE_PROGRAMS = ("containerd", "docker")
-"""Name prefixes. A health check counts toward its container's `containerd-shim`."""
+DAEMONS = ("dockerd", "containerd")
+SHIM = "containerd-shim"
+PROXY = "docker-proxy"
+
+
+@dataclass(frozen=True)
+class Process:
+    pid: int
+    parent: int
+    name: str
+    children_seconds: float
+    """The CPU time of the children that it has waited for, accurate to a clock tick."""
+
+
+@dataclass(frozen=True)
+class Usage:
+    share: float
+    """The share of one core."""
+    mebibytes: float
 
 
 def read_memory_mib(pid: int) -> dict[str, float]:
@@ -32,79 +53,108 @@ def read_cpu_seconds(pid: int) -> float:
     return time.clock_gettime(clock.value)
 
 
-def read_host_usage() -> tuple[dict[str, float], dict[str, float]]:
-    """Return the virtual host's CPU seconds and PSS in MiB by program, except for this process.
+def read_process(pid: int) -> Process:
+    head, _, rest = Path(f"/proc/{pid}/stat").read_text().rpartition(")")
+    fields = rest.split()
+    children_ticks = int(fields[13]) + int(fields[14])
+    name = head.partition("(")[2]
+    return Process(pid, int(fields[1]), name, children_ticks / os.sysconf("SC_CLK_TCK"))
 
-    The time includes the children that have been waited for, such as health checks.
-    """
-    seconds: dict[str, float] = defaultdict(float)
-    mebibytes: dict[str, float] = defaultdict(float)
+
+def list_processes() -> list[Process]:
+    processes = []
     for directory in Path("/proc").glob("[0-9]*"):
-        if int(directory.name) != os.getpid():
-            with suppress(OSError, KeyError):  # It has exited.
-                head, _, fields = (directory / "stat").read_text().rpartition(")")
-                program = head.partition("(")[2]
-                seconds[program] += sum(map(int, fields.split()[11:15])) / os.sysconf("SC_CLK_TCK")
-                mebibytes[program] += read_memory_mib(int(directory.name))["Pss"]
-    return seconds, mebibytes
+        with suppress(OSError):  # It has exited.
+            processes.append(read_process(int(directory.name)))
+    return processes
 
 
-def measure(
-    pids: dict[str, list[int]], seconds: float
-) -> tuple[float, float, dict[str, float], dict[str, float]]:
-    """Print the usage of named groups of processes.
+def find_pids(*names: str) -> list[int]:
+    return [process.pid for process in list_processes() if process.name in names]
 
-    Returns their total share of a core and PSS, and then the same for each program on the host.
-    """
+
+def sum_cpu_seconds(pids: Iterable[int]) -> float:
+    """Add up the processes and their finished children, such as a shim's health checks."""
+    return sum(read_cpu_seconds(pid) + read_process(pid).children_seconds for pid in pids)
+
+
+def sum_pss_mib(pids: Iterable[int]) -> float:
+    return sum(read_memory_mib(pid)["Pss"] for pid in pids)
+
+
+def measure(groups: Mapping[str, list[int]], seconds: float) -> dict[str, Usage]:
+    """Print and return the usage of named groups of processes."""
     time.sleep(SETTLE_SECONDS)
-    before = {name: sum(map(read_cpu_seconds, group)) for name, group in pids.items()}
-    host_before, _ = read_host_usage()
+    before = {name: sum_cpu_seconds(pids) for name, pids in groups.items()}
     time.sleep(seconds)
-    host_after, host_mib = read_host_usage()
-    total_share = total_mib = 0.0
-    for name, group in pids.items():
-        share = (sum(map(read_cpu_seconds, group)) - before[name]) / seconds
-        readings = [read_memory_mib(pid) for pid in group]
+    usage = {}
+    for name, pids in groups.items():
+        share = (sum_cpu_seconds(pids) - before[name]) / seconds
+        readings = [read_memory_mib(pid) for pid in pids]
         memory = {field: sum(item[field] for item in readings) for field in MEMORY_FIELDS}
         sizes = ", ".join(f"{field} {size:.1f}" for field, size in memory.items())
-        print(f"{name:11}{share:.2%} of a core; MiB: {sizes}")
-        total_share, total_mib = total_share + share, total_mib + memory["Pss"]
-    shares = {name: (used - host_before[name]) / seconds for name, used in host_after.items()}
-    return total_share, total_mib, defaultdict(float, shares), host_mib
+        print(f"{name:22}{share:.3%} of a core; MiB: {sizes}")
+        usage[name] = Usage(share, memory["Pss"])
+    return usage
+
+
+def print_sum(name: str, parts: Iterable[Usage]) -> None:
+    shares, sizes = zip(*((part.share, part.mebibytes) for part in parts), strict=True)
+    print(f"{name:22}{sum(shares):.2%} of a core; Pss {sum(sizes):.1f} MiB")
+
+
+def measure_with_engine(
+    services: Mapping[str, list[int]], helpers: list[int], daemons_mib: float, seconds: float
+) -> None:
+    """Measure evictd's processes, the engine's `helpers` for them, and the engine's daemons.
+
+    The daemons use almost no CPU without evictd, so all of it counts. Of their memory, the growth
+    from `daemons_mib` counts. The shims of other containers do nothing for evictd, and are left
+    out: their periodic garbage collections would outweigh all the rest.
+    """
+    engine = {"shims and proxies": helpers, "engine daemons": find_pids(*DAEMONS)}
+    usage = measure({**services, **engine}, seconds)
+    daemons = usage["engine daemons"]
+    print(f"the daemons' Pss changed by {daemons.mebibytes - daemons_mib:+.1f} MiB")
+    usage["engine daemons"] = Usage(daemons.share, max(0.0, daemons.mebibytes - daemons_mib))
+    print_sum("services", (usage[name] for name in services))
+    print_sum("total", usage.values())
 
 
 def measure_stack(launcher: Launcher, options: argparse.Namespace) -> None:
-    """Measure each service, and what the host uses beyond what it did without the stack."""
-    _, _, idle_share, idle_mib = measure({}, options.seconds / 4)
-    with compose.run_stack(launcher, options) as deployment:
-        stack, pids = deployment.stack, {}
-        for service, state in sorted(stack.containers().items()):
+    engine = compose.load_images(launcher)
+    other_helpers, daemons_mib = find_pids(SHIM, PROXY), sum_pss_mib(find_pids(*DAEMONS))
+    with compose.run_stack(engine, options, options.settings) as deployment:
+        services: dict[str, list[int]] = {}
+        for service, state in sorted(deployment.stack.containers().items()):
             if state.startswith("Up"):
-                listing = stack.engine.docker("top", state.split()[-1], "-o", "pid,args")
-                rows = (line.split() for line in listing.splitlines()[1:])
-                pids[service] = [int(row[0]) for row in rows if "health" not in " ".join(row)]
-        share, mebibytes, host_share, host_mib = measure(pids, options.seconds)
-    print(f"services   {share:.2%} of a core; Pss {mebibytes:.0f} MiB")
-    extra_share = {name: host_share[name] - idle_share[name] for name in host_share}
-    extra_mib = {name: host_mib[name] - idle_mib[name] for name in host_mib}
-    for name in sorted(name for name in extra_mib if name.startswith(ENGINE_PROGRAMS)):
-        print(f"{name:16}{extra_share[name]:+.2%} of a core; Pss {extra_mib[name]:+.1f} MiB")
-    print(
-        f"with health checks and the engine's extra work: {sum(extra_share.values()):.2%} of a "
-        f"core; Pss {sum(extra_mib.values()):.0f} MiB"
-    )
+                listing = engine.docker("top", state.split()[-1], "-o", "pid,args")
+                for pid, *command in map(str.split, listing.splitlines()[1:]):
+                    if "health" not in " ".join(command):
+                        is_broker = service != "bus" and command[0].endswith("mosquitto")
+                        services.setdefault("broker" if is_broker else service, []).append(int(pid))
+        helpers = [pid for pid in find_pids(SHIM, PROXY) if pid not in other_helpers]
+        measure_with_engine(services, helpers, daemons_mib, options.seconds)
+
+
+def measure_processes(launcher: Launcher, options: argparse.Namespace) -> None:
+    daemons_mib = sum_pss_mib(find_pids(*DAEMONS))
+    with run_evictd(launcher, options) as evictd:
+        services = {name: [item.pid] for name, item in evictd.processes.items()}
+        services["broker"] = find_pids("mosquitto")
+        measure_with_engine(services, [], daemons_mib, options.seconds)
 
 
 def main() -> None:
     parser = build_parser(__doc__)
-    parser.add_argument("--seconds", type=float, default=60, help="duration (default 60)")
+    parser.add_argument(
+        "--seconds",
+        type=float,
+        default=120,
+        help="duration; whole minutes cover scans and health checks evenly (default 120)",
+    )
     options = compose.parse_options(parser)
-    launcher = prepare_host(options)
-    if options.compose:
-        measure_stack(launcher, options)
-        return
-    with run_evictd(launcher, options) as evictd:
-        measure({name: [item.pid] for name, item in evictd.processes.items()}, options.seconds)
+    (measure_stack if options.compose else measure_processes)(prepare_host(options), options)
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ from contextlib import nullcontext
 from importlib import import_module
 from pathlib import Path
 
-from benchmarks.deployment import build_parser, prepare_host, run_evictd
+from benchmarks.deployment import SETTINGS, build_parser, prepare_host, run_evictd
 from benchmarks.reaction import compose
 from benchmarks.reaction.measurement import (
     Run,
@@ -20,21 +20,28 @@ from benchmarks.reaction.stages import report_stages
 def main() -> None:
     parser = build_parser(__doc__)
     add = parser.add_argument
-    add("--rounds", type=int, default=5, help="runs per rate (default 5)")
+    add("--rounds", type=int, default=10, help="runs per rate (default 10)")
     add("--rates", type=float, nargs="+", default=[200, 800, math.inf], help="MiB/s, or inf")
+    add("--earlyoom-rounds", type=int, metavar="N", help="the same for earlyoom alone")
     add("--no-earlyoom", action="store_true", help="measure only evictd")
     add("--stages", action="store_true", help="print when each message follows the breach")
     add("--plot", type=Path, metavar="FILE", help="plot every run")
     options = compose.parse_options(parser)
     launcher = prepare_host(options)
     rates = options.rates * options.rounds
-    baseline_rates = [] if options.no_earlyoom else rates
+    baseline_rounds = 0 if options.no_earlyoom else options.earlyoom_rounds or options.rounds
+    baseline_rates = options.rates * baseline_rounds
+    deployment = (
+        compose.run_stack(compose.load_images(launcher), options, SETTINGS | options.settings)
+        if options.compose
+        else run_evictd(launcher, options)
+    )
 
     # earlyoom runs before and after evictd, so that a drift in machine load affects both.
     baseline = measure_earlyoom(launcher, baseline_rates[::2])
     runs: list[Run] = []
     with (
-        (compose.run_stack if options.compose else run_evictd)(launcher, options) as evictd,
+        deployment as evictd,
         report_stages(evictd, runs) if options.stages else nullcontext(),
     ):
         runs.extend(measure_run(launcher, rate) for rate in rates)

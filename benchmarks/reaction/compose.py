@@ -10,21 +10,24 @@ import json
 import os
 import shutil
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from tests.lab.compose_stack import FULL, ROOT, SMALL, TOPICS, ComposeStack, build_image
 from tests.lab.conftest import ENGINE_CACHE, PREPARATION_SECONDS, DockerEngine, run_builder
 
-from benchmarks.deployment import NODE, SETTINGS
+from benchmarks.deployment import NODE
 from benchmarks.workloads import Launcher
 
 MEMORY_MIB = 1536
 """The stack runs on the virtual host too, and takes about the additional 512 MiB."""
 IMAGES = ("evictd:local", "eclipse-mosquitto:2.1.2-alpine", DockerEngine.image)
 ARCHIVE_VARIABLE = "BENCHMARK_IMAGES"
+SINGLE = "deploy/compose.single.yml"
+IN_SINGLE = ("exec", "evictd", "evictd")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -40,7 +43,8 @@ class ComposeDeployment:
 def parse_options(parser: argparse.ArgumentParser) -> argparse.Namespace:
     """Parse the command line with `--compose` and `--images`, and build the images if needed."""
     add = parser.add_argument
-    add("--compose", nargs="?", const=FULL[0], choices=FULL + SMALL, help="run a Compose file")
+    files = (*FULL, *SMALL, SINGLE)
+    add("--compose", nargs="?", const=FULL[0], choices=files, help="run a Compose file")
     add("--images", type=Path, metavar="FILE", help="keep the Compose images here for later runs")
     options = parser.parse_args()
     if options.compose:
@@ -69,30 +73,54 @@ def build_images(archive: Path | None) -> None:
     os.environ[ARCHIVE_VARIABLE] = str(archive.resolve())
 
 
-@contextmanager
-def run_stack(launcher: Launcher, options: argparse.Namespace) -> Iterator[ComposeDeployment]:
-    """Start the stack from a copy of the checkout's files, and wait for its first Decision."""
+def load_images(launcher: Launcher) -> DockerEngine:
+    """Give the virtual host's engine the images, and return a client for it."""
     socket = launcher.settings["docker"]["socket"]
-    client = {"DOCKER_HOST": f"unix://{socket}", "DOCKER_CONFIG": str(ENGINE_CACHE / "client")}
+    client = {
+        "DOCKER_HOST": f"unix://{socket}",
+        "DOCKER_CONFIG": str(ENGINE_CACHE / "client"),
+        "XDG_CONFIG_HOME": tempfile.mkdtemp(),  # for the options of `mosquitto_sub`
+    }
     engine = DockerEngine(socket=Path(socket), cgroup="", environment={**os.environ, **client})
     engine.docker("load", f"--input={os.environ[ARCHIVE_VARIABLE]}", seconds=PREPARATION_SECONDS)
     os.sync()  # writing the images back would disturb the first runs
+    return engine
+
+
+@contextmanager
+def run_stack(
+    engine: DockerEngine, options: argparse.Namespace, settings: Mapping[str, Any]
+) -> Iterator[ComposeDeployment]:
+    """Start the stack from a copy of the checkout's files, and wait until it protects the host.
+
+    Without `settings`, it has the shipped configuration.
+    """
     checkout = Path(tempfile.mkdtemp())
     shutil.copytree(ROOT / "deploy", checkout / "deploy")
-    shutil.copy(ROOT / options.compose, checkout)
-    (checkout / "deploy/evictd.yaml").write_text(json.dumps({**SETTINGS, **options.settings}))
+    file = Path(shutil.copy(ROOT / options.compose, checkout))
+    is_single = options.compose == SINGLE
+    if settings:
+        config = checkout / ("evictd-config" if is_single else "deploy") / "evictd.yaml"
+        config.parent.mkdir(exist_ok=True)
+        config.write_text(json.dumps({"node": NODE, **settings}))
     stack = ComposeStack(
         engine=engine,
-        variables={"DOCKER_SOCKET": socket, "EVICTD_NODE": NODE},
-        files=(options.compose,),
+        variables={"DOCKER_SOCKET": str(engine.socket), "EVICTD_NODE": NODE},
+        files=(file.name,),
         checkout=checkout,
     )
-    with stack.up():
-        stack.until("a Decision is published", lambda: stack.retained(f"{TOPICS}/{NODE}/decision"))
+    try:
+        stack.start()  # This returns once the other stacks are ready.
+        if is_single:
+            engine.docker(*IN_SINGLE, "wait", seconds=PREPARATION_SECONDS)
+            engine.run("sh", "-c", engine.docker(*IN_SINGLE, "client-config", "-o", "script"))
+        prefix = () if is_single else ("docker", "exec", stack.inspect("bus")["Id"])
         yield ComposeDeployment(
-            subscribe_command=("docker", "exec", stack.inspect("bus")["Id"], "mosquitto_sub"),
+            subscribe_command=(*prefix, "mosquitto_sub"),
             environment=engine.environment,
             stack=stack,
         )
+    finally:
         if options.logs:
             print(stack.compose("logs", "--no-color"))
+        stack.compose("down", "--volumes")

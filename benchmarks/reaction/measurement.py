@@ -20,8 +20,10 @@ from benchmarks.workloads import Launcher
 from evictd.infra.process_protection import NICE
 
 POLL_SECONDS = 0.002
-PAUSE_SECONDS = (2.0, 3.0)
-"""Range of the pause before a run. It is random so that runs do not align with a poll interval."""
+PAUSE_SECONDS = (1.5, 2.5)
+"""Range of the pause before a run. It outlasts the sample that the workload's start causes, and is
+random so that runs do not align with a poll interval.
+"""
 PYTHON = str(Path(sys.executable).resolve())
 HOG = Path(__file__).with_name("hog.py")
 HOG_NAMES = (f"hog-{number}" for number in itertools.count())
@@ -81,7 +83,7 @@ def measure_earlyoom(launcher: Launcher, rates: Sequence[float]) -> list[Run]:
     command = ("nice", f"-n{NICE}", "earlyoom", "-r", "0", "-M", f"{THRESHOLD_MIB << 10},1024")
     with run_in_background(*command, stderr=subprocess.DEVNULL):
         # earlyoom keeps no state between runs, so it needs no time to settle.
-        return [measure_run(launcher, rate, pause=(0.3, 0.8)) for rate in rates]
+        return [measure_run(launcher, rate, pause=(0.1, 0.4)) for rate in rates]
 
 
 def median_ms(runs: Sequence[Run]) -> float:
