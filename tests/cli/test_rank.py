@@ -22,7 +22,8 @@ BLOCK = [
     "# Eviction order on attic for memory.available.",
     "# Listed workloads can be evicted, lower priority first, unless protect is true.",
     "workloads:",
-    f'  "shop/db":  {{priority: 0, protect: true}}  # protected by its owner; {NO_STATISTICS}',
+    f'  "shop/db":  {{priority: 0, protect: true}}  '
+    f"# protected by a label or setting; {NO_STATISTICS}",
     f'  "shop/web": {{priority: 0}}  # {NOT_OPTED_IN}; {NO_STATISTICS}',
 ]
 

@@ -53,9 +53,9 @@ def event(hours_ago: float, reason: str, signal: object = "memory.available") ->
     return Delivery(topic=effect.topic, payload=msgspec.json.encode(effect.event))
 
 
-def oom_kill(hours_ago: float) -> Delivery:
+def oom_kill(hours_ago: float, limit: str = "host") -> Delivery:
     victim = PodReference(namespace="shop", name="db", uid=str(uuid4()))
-    kill = OomKill(pod=victim, time=NOW - timedelta(hours=hours_ago), limit="host")
+    kill = OomKill(pod=victim, time=NOW - timedelta(hours=hours_ago), limit=limit)
     (effect,) = KillReporter(NODE).report(kill, None)
     return Delivery(topic=effect.topic, payload=msgspec.json.encode(effect.event))
 
@@ -78,6 +78,29 @@ def report(run: Run, *options: str) -> Any:
 
 def reasons(document: Any) -> list[list[str]]:
     return [[item["reason"] for item in episode["events"]] for episode in document["episodes"]]
+
+
+def test_kill_at_a_workloads_own_limit_is_outside_the_hosts_episode(
+    offline_run: Run, host_root: Path
+) -> None:
+    record(host_root, pressure(3, "True"), oom_kill(2, "workload"), oom_kill(1))
+    document = report(offline_run)
+    assert reasons(document) == [["SystemOOM"]]
+    assert [item["atOwnLimit"] for item in document["outsideEpisodes"]] == [True]
+
+
+def test_episode_ends_when_its_node_is_removed(offline_run: Run, host_root: Path) -> None:
+    removal = Delivery(topic=topics.PRESSURE.at("demo-7"), payload=b"")
+    record(host_root, pressure(1, "True", "demo-7"), removal)
+    assert ", the node was removed after 1h" in offline_run("report").stdout
+
+
+def test_episode_of_a_silent_node_is_not_shown_as_ongoing(
+    offline_run: Run, host_root: Path
+) -> None:
+    record(host_root, pressure(3, "True"), pressure(2, "Unknown"))
+    assert ", the node stopped reporting at " in offline_run("report").stdout
+    assert report(offline_run, "--since", "1h")["episodes"] == []
 
 
 def test_events_are_grouped_by_episode(offline_run: Run, host_root: Path) -> None:

@@ -112,7 +112,7 @@ this is the order on a full host; a workload whose growth causes pressure goes f
 
 Exempt from pressure evictions:
     WORKLOAD  STATUS     USAGE  REASON
-    shop/db   Protected  900Mi  protected by its owner
+    shop/db   Protected  900Mi  protected by a label or setting
 """  # fmt: skip
 
 

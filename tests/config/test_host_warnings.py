@@ -208,42 +208,42 @@ def test_threshold_rows_use_each_signals_unit() -> None:
         (
             ("memory.available<min(max(5%,100Mi),10%,4Gi) and one of "
             "swap.available<10% or no swap, psi.memory.full.avg10<80% (stalls above 20%)"),
-            "hard", "819.2Mi", "16Gi", "6Gi", "1 of 2 met",
+            "hard", "819.2Mi", "16Gi", "6Gi", "clear",
         ),
         (
             ("psi.memory.full.avg10<60% (stalls above 40%) "
             "and memory.available<20% for 10 s"),
-            "hard", "60", "100", "99.5", "0 of 2 met",
+            "hard", "60", "100", "99.5", "clear",
         ),
         (
             ("memory.available<min(max(2%,20Mi),4%,1Gi) "
             "and one of psi.memory.full.avg10<80% (stalls above 20%) or not observed, "
             "psi.memory.some.avg10<60% (stalls above 40%)"),
-            "hard", "327.7Mi", "16Gi", "6Gi", "0 of 2 met",
+            "hard", "327.7Mi", "16Gi", "6Gi", "clear",
         ),
         ("nodefs.available<min(10%,20Gi)", "hard", "10Gi", "100Gi", "40Gi", "clear"),
         ("nodefs.inodesFree<5%", "hard", "327,680", "6,553,600", "2,600,000", "clear"),
         ("pid.available<5%", "hard", "1,000,000", "20,000,000", "30,000", "met"),
         (
             f"{soft} and psi.memory.full.avg10<90% (stalls above 10%)",
-            "soft, 30 s", "1.6Gi", "16Gi", "6Gi", "0 of 2 met",
+            "soft, 30 s", "1.6Gi", "16Gi", "6Gi", "clear",
         ),
         (
             (f"{soft} and memory.available<min(max(5%,100Mi),10%,4Gi) within 90 s "
             "and one of swap.available<10% or no swap, "
             "psi.memory.full.avg10<90% (stalls above 10%)"),
-            "soft, 10 s", "1.6Gi", "16Gi", "6Gi", "1 of 3 met",
+            "soft, 10 s", "1.6Gi", "16Gi", "6Gi", "clear",
         ),
         (
             (f"{soft} and swap.available<10% within 90 s "
             "and one of swap.available<50%, psi.memory.full.avg10<90% (stalls above 10%)"),
-            "soft, 10 s", "1.6Gi", "16Gi", "6Gi", "0 of 3 met",
+            "soft, 10 s", "1.6Gi", "16Gi", "6Gi", "clear",
         ),
         (
             ("memory.available<min(max(3%,30Mi),6%,2Gi) "
             "and memory.available<min(max(2%,20Mi),4%,1Gi) within 90 s "
             "and psi.memory.full.avg10<90% (stalls above 10%) or not observed"),
-            "soft, 10 s", "491.5Mi", "16Gi", "6Gi", "0 of 3 met",
+            "soft, 10 s", "491.5Mi", "16Gi", "6Gi", "clear",
         ),
         ("containerfs.available<min(10%,20Gi)", "hard", "", "", "", "not observed"),
         ("containerfs.inodesFree<5%", "hard", "", "", "", "not observed"),

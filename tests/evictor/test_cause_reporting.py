@@ -29,5 +29,7 @@ def test_observe_mode_publishes_once_what_it_would_have_evicted():
     host.fields["server"] = {"priority": -1}
     assert host.run(400, step=1) == []
     (event,) = (data for _, data in host.events if data["reason"] == "WouldEvict")
-    assert event["message"].startswith("Would evict shop/ml: memory.available is 814Mi")
-    assert event["message"].endswith("; shop/ml grew from 84Mi to 784Mi in 70 s")
+    assert event["message"] == (
+        "shop/ml grew from 84Mi to 784Mi in 70 s, and available memory fell to 814Mi, below the"
+        " hard threshold of 819.2Mi; shop/ml would be evicted"
+    )

@@ -1,6 +1,5 @@
 """Tests of the Decision's reason: composite thresholds, memory views and skipped pods."""
 
-import pytest
 from msgspec import structs
 from tests.evictor.harness import EvictorHarness, amount, rules_of
 from tests.evictor.test_disk_victim_selection import host, observe_disk
@@ -38,8 +37,8 @@ def reason_of(rules: Rules, memory: str, **signals: str) -> str:
 
 def test_partly_met_threshold_names_unmet_alternatives() -> None:
     assert reason_of(rules_with(any_of=(SWAP, STALL)), "1Gi") == (
-        "memory.available is 1Gi, below the hard threshold 2Gi, but only 1 of 2 conditions is met:"
-        " neither swap.available<1Gi nor psi.memory.full.avg10<80"
+        "memory.available is 1Gi, below the hard threshold 2Gi, but swap.available is not below"
+        " 1Gi and stalls (psi.memory.full.avg10) do not exceed 20%"
     )
 
 
@@ -47,8 +46,8 @@ def test_partly_met_threshold_names_unmet_required_terms() -> None:
     rules = rules_with(all_of=(SWAP, STALL))
     reason = reason_of(rules, "1Gi", **{"swap.available": "500Mi"})
     assert reason == (
-        "memory.available is 1Gi, below the hard threshold 2Gi, but only 2 of 3 conditions are met:"
-        " not psi.memory.full.avg10<80"
+        "memory.available is 1Gi, below the hard threshold 2Gi, but stalls (psi.memory.full.avg10)"
+        " do not exceed 20%"
     )
 
 
@@ -129,26 +128,21 @@ def reason_for_views(
     return decision.reason
 
 
-@pytest.mark.parametrize(
-    ("kubelet", "counts", "other"),
-    [
-        (False, "6Gi (mem_available)", "512Mi (working_set)"),
-        (True, "512Mi (working_set)", "6Gi (mem_available)"),
-    ],
-)
-def test_reason_names_both_memory_views(kubelet: bool, counts: str, other: str) -> None:
-    reason = reason_for_views(kubelet=kubelet, working_set="512Mi", mem_available="6Gi")
-    assert reason.endswith(
-        f"; memory.available is taken as {counts}, not {other}: 5.5Gi is file cache"
+def test_kubelet_reason_names_both_memory_views() -> None:
+    assert reason_for_views(kubelet=True, working_set="512Mi", mem_available="6Gi").endswith(
+        "; memory.available is taken as 512Mi (working_set), not 6Gi (mem_available):"
+        " 5.5Gi is file cache"
     )
 
 
 def test_lower_mem_available_is_not_attributed_to_cache() -> None:
-    reason = reason_for_views(kubelet=False, working_set="4Gi", mem_available="3Gi")
-    assert reason == (
-        "no resource pressure; memory.available is taken as 3Gi (mem_available), not"
-        " 4Gi (working_set)"
-    )
+    reason = reason_for_views(kubelet=True, working_set="4Gi", mem_available="3Gi")
+    assert reason.endswith("is taken as 4Gi (working_set), not 3Gi (mem_available)")
+
+
+def test_view_that_agrees_with_free_needs_no_explanation() -> None:
+    reason = reason_for_views(kubelet=False, working_set="512Mi", mem_available="6Gi")
+    assert reason == "no resource pressure"
 
 
 def test_single_memory_view_is_not_mentioned() -> None:

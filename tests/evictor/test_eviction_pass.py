@@ -294,7 +294,9 @@ def test_psi_signal_is_not_formatted_as_bytes() -> None:
     harness.observe(signals={"psi.memory.full.avg10": "90"})
     decision = harness.observe(signals={"psi.memory.full.avg10": "55"}).decision
     assert decision is not None
-    assert decision.reason.startswith("psi.memory.full.avg10 is 55, below the hard threshold 60:")
+    assert decision.reason.startswith(
+        "psi.memory.full.avg10 is 55 (stalled 45% of the time), below the hard threshold 60:"
+    )
     assert "uses 512Mi" in decision.reason
 
 
@@ -303,5 +305,5 @@ def test_threshold_event_names_mode_when_not_acting(mode: Mode) -> None:
     harness = EvictorHarness(rules_of("memory.available<1Gi", mode=mode))
     harness.pod("web", uses="2Gi")
     message = harness.observe("900Mi").event_messages[0]
-    assert message.startswith("Would reclaim memory: memory.available is 900Mi")
-    assert message.endswith(f"; mode is {mode}")
+    assert message.startswith("memory.available is 900Mi")
+    assert message.endswith(f"; mode is {mode}, so nothing is stopped")

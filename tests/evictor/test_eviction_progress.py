@@ -170,7 +170,7 @@ def test_next_victim_is_shown_during_soft_grace_period() -> None:
     assert result.verdicts() == {"batch": "Victim", "web": "Candidate"}
     assert result.decision is not None
     assert result.decision.reason == (
-        "memory.available is 900Mi, below the soft threshold 1Gi for 0 of 30 s"
+        "memory.available is 900Mi, below the soft threshold 1Gi for 0 s of its 30 s grace period"
     )
 
 

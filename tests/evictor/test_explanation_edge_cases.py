@@ -20,7 +20,7 @@ HARD = "memory.available<1Gi"
 def test_met_alternative_hides_other_alternatives() -> None:
     rules = rules_with(any_of=(SWAP, STALL), all_of=(SWAP,))
     reason = reason_of(rules, "1Gi", **{"psi.memory.full.avg10": "50"})
-    assert reason.endswith("only 2 of 3 conditions are met: not swap.available<1Gi")
+    assert reason.endswith("but swap.available is not below 1Gi")
 
 
 def test_pod_level_request_without_statistics_still_gets_message() -> None:

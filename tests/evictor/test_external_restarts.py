@@ -1,10 +1,12 @@
 """Tests that a workload restarted externally soon after its eviction is temporarily skipped."""
 
+from functools import partial
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tests.evictor.harness import EvictorHarness, rules_of, uid_of
-from tests.evictor.restore_harness import HARD, RestoreHarness
+from tests.evictor.restore_harness import HARD, RestoreHarness, restore_harness
 
 from evictd.evictor.requests.failures import EXTERNAL_RESTART_SECONDS, SKIP_SECONDS
 from evictd.evictor.restore.orders import RESTORE_SECONDS
@@ -109,6 +111,26 @@ def test_third_eviction_is_a_loop_despite_skip_periods() -> None:
         harness.gone("web")
         reported += harness.answer("web").events
     assert reported == ["EvictionLoop"]
+
+
+@pytest.mark.parametrize("is_record_first", [True, False])
+def test_loop_is_reported_once_per_eviction(is_record_first: bool) -> None:
+    """Both the finished request and the `Stopped` record show the loop."""
+    harness = restore_harness()
+    reported: list[str] = []
+    for instance in range(1, 5):
+        harness.pods = []
+        harness.pod("web", uses="2Gi", uid=uid_of(f"web {instance}"))
+        harness.observe("8Gi", after=5)
+        assert harness.observe("100Mi", after=SKIP_SECONDS + 1).victims == ["web"]
+        harness.gone("web")
+        steps = [
+            partial(harness.record_stop, "web", instance=instance),
+            partial(harness.answer, "web"),
+        ]
+        for step in steps if is_record_first else reversed(steps):
+            reported += step().events
+    assert reported.count("EvictionLoop") == 2
 
 
 def test_skip_survives_evictor_restart() -> None:

@@ -208,8 +208,7 @@ def test_hold_is_acknowledged_and_expires() -> None:
     result = harness.command("Hold", until=START + timedelta(seconds=60))
     (reported,) = result.event_messages
     assert reported == (
-        "Hold command acme.io/ann/mine: every workload is on hold until 2026-01-01T00:01:00Z, "
-        "except for hard evictions"
+        "every workload is on hold until 2026-01-01T00:01:00Z, except for hard evictions"
     )
     assert harness.command("Hold", until=START + timedelta(seconds=60)).events == []
     harness.observe_healthy()
@@ -217,7 +216,7 @@ def test_hold_is_acknowledged_and_expires() -> None:
     assert state is not None
     assert state[0] == "InForce"
     assert harness.observe_healthy(after=60).events == ["WishAnswered"]
-    assert answer(harness) == ("Expired", "the command has expired")
+    assert answer(harness) == ("Expired", "the hold command for every workload has expired")
     harness.command(None)
     harness.observe_healthy()
     assert answer(harness) is None
@@ -230,7 +229,7 @@ def test_expired_command_has_no_effect(verb: str) -> None:
     harness.command(verb, "shop/web", until=START)
     results = [harness.observe_healthy() for _ in range(5)]
     assert not any(result.orders for result in results)
-    assert answer(harness) == ("Expired", "the command has expired")
+    assert answer(harness) == ("Expired", f"the {verb.lower()} command for shop/web has expired")
 
 
 @pytest.mark.parametrize("verb", ["Restore", "Forget"])

@@ -91,7 +91,7 @@ def test_suggested_priority_has_stated_effect(
         (False, {"uses": "1Gi"}, {"uses": None}, "shop/a is measured, shop/b is not"),
         (False, {"uses": "2Gi"}, {"uses": "1Gi"},
          "stopping shop/a would free 2Gi, shop/b 1Gi"),
-        (False, {}, {}, "shop/a ties with shop/b and is listed first"),
+        (False, {}, {}, "shop/a and shop/b rank equally, so the listing order decides"),
     ],
 )  # fmt: skip
 def test_explanation_names_deciding_comparison(

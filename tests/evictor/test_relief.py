@@ -91,7 +91,10 @@ def test_at_most_two_lower_priorities_yield_to_an_exempt_leak(leaker, fields, pr
     host.add("vault", 100, **fields)
     host.harness.rules = structs.replace(host.harness.rules, candidates=Candidates.LABELLED)
     assert host.run(70 + 100 * len(victims), leaker, 20) == [*victims]
-    assert ("already been evicted" if victims else "only a lower priority") in host.reports[-1]
+    reason = host.harness.state.decision.reason
+    assert ("already been evicted" if victims else "only a lower priority") in reason
+    assert " grew from " in host.reports[-1].partition(", and available memory fell to ")[0]
+    assert "; nothing else is evicted for it. " in host.reports[-1]
 
 
 def test_limit_of_two_survives_a_restart():

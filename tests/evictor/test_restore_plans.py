@@ -88,7 +88,7 @@ def test_cause_is_restored_after_half_a_minute(restart):
     if restart:
         host.harness.restart_with_records()
     host.run(10)
-    assert host.why() == "confirming that the stop ended the pressure; 20 s left"
+    assert host.why() == "the pressure ended only recently; 20 s left"
     host.run(60)
     assert host.downtime("app") == 30
     assert not host.harness.state.failed, "the restore was taken for an external restart"

@@ -112,7 +112,8 @@ def test_a_node_on_the_bus_is_ranked_explained_and_recorded(
     ]
     explained = evictd(tmp_path, "explain", "web", *flags)
     assert (
-        "shop/web is evicted first for memory.available (shop/batch is exempt)." in explained.stdout
+        "shop/web is evicted first for memory.available. shop/batch would go before it"
+        in explained.stdout
     )
     recorded = evictd(tmp_path, "record", "r.jsonl", *flags, "--seconds", "0.1")
     assert recorded.returncode == 0, recorded.stderr

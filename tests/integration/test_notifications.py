@@ -21,7 +21,7 @@ def test_eviction_is_delivered_although_another_url_fails(tmp_path):
         ("warning", "evictd on edge-7: pods/job was stopped"),
         ("info", "evictd on edge-7: test"),
     ]
-    assert "low memory; pods/job grew from " in messages[0]["message"]
+    assert "and memory ran low; pods/job was evicted" in messages[0]["message"]
     assert result.returncode == 5
     assert "notifications.urls[0] (nosuchservice): failed: Apprise does not accept" in result.stdout
     assert "notifications.urls[1] (json): sent" in result.stdout

@@ -106,7 +106,7 @@ def test_score_is_restored_when_the_pressure_ends(host, tmp_path):
         node.until("the score is restored", lambda: node.subscriber.events("OOMScoreRestored"))
         assert score_of(pid) == 0
         assert leaker.is_running
-        node.until("it is reported", lambda: "OOMScoreRaised" in node.call("report").stdout)
+        node.until("it is reported", lambda: "OOM score raised" in node.call("report").stdout)
         assert_healthy(node, healthy)
 
 

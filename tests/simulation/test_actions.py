@@ -91,8 +91,8 @@ async def test_restart_action_evicts_once_and_leaves_no_stopped_record() -> None
         assert not machine.workloads[0].stopped
         assert event_log.reasons(Role.CONTROLLER).count("Evicted") == 1
         messages = [event.data["message"] for event in event_log.events()]
-        expected = "Restarting shop/leak: low memory; shop/leak grew from 100Mi to 3.4Gi in "
-        assert any(message.startswith(expected) for message in messages)
+        expected = "and memory ran low; shop/leak is being restarted"
+        assert any(message.endswith(expected) for message in messages)
         assert not [topic for topic in router.retained if "/stopped/" in topic]
 
 

@@ -28,7 +28,7 @@ def test_eviction_shows_chain_deadline_and_conditions() -> None:
     fields = parse_fields(lines)
     assert fields["Target"] == f"shop/web ({WEB})"
     assert fields["Requesters"] == "evictd.io/cli (Eviction)"
-    assert fields["Reason"] == "memory.available: node maintenance"
+    assert fields["Reason"] == "node maintenance"
     assert fields["Deadline"] == "2026-11-30 08:10:30 UTC (in 30s)"
     assert fields["Round"] == "2 (the previous responder chain did not evict it)"
     (drain,) = (line for line in lines if DRAIN in line)

@@ -142,7 +142,7 @@ def test_finished_eviction_has_no_deadline() -> None:
     (row,) = rows(bus, "evictions")
     assert (row["STATE"], row["DEADLINE"]) == ("Evicted", "-")
     bus.evict(conditions=failed("NoFurtherResponder", "no responders remain"))
-    assert rows(bus, "evictions")[0]["STATE"] == "Failed: NoFurtherResponder"
+    assert rows(bus, "evictions")[0]["STATE"] == "Failed: no responder stopped it"
 
 
 def test_request_state_follows_its_status() -> None:
@@ -158,7 +158,7 @@ def test_request_state_follows_its_status() -> None:
     bus.publish_status(*EVICTED, eviction=REFERENCE)
     assert rows(bus, "requests")[0]["STATE"] == "Evicted"
     bus.publish_status(*failed("EvictionInvalid", "critical"))
-    assert rows(bus, "requests")[0]["STATE"] == "Failed: EvictionInvalid"
+    assert rows(bus, "requests")[0]["STATE"] == "Failed: invalid request"
     (item,) = evictions.list_requests(bus.cache, NOW)
     assert item.document["status"]["uid"] == "1d9f6a52-3a52-4f0e-9a43-1c8f6f2f2a11"
     assert item.document["spec"]["requester"] == "evictd.io/cli"
@@ -255,7 +255,7 @@ def test_withdrawal_and_dry_run_are_not_shown_as_failures() -> None:
     bus = FakeBus()
     for reason, state in {
         "CanceledDueToNoRequesters": "Canceled",
-        "DryRun": "DryRunFinished",
+        "DryRun": "Dry run finished",
     }.items():
         bus.evict(conditions=failed(reason, ""))
         assert rows(bus, "evictions")[0]["STATE"] == state

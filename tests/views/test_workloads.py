@@ -31,7 +31,7 @@ def restore_state(why: str = "", *, uid: str = UID, **fields: Any) -> PendingRes
     [
         (stopped(), None, "when there is enough headroom"),
         (stopped(), restore_state(), "immediately"),
-        (stopped(), restore_state("shop/db is not ready"), "when unblocked: shop/db is not ready"),
+        (stopped(), restore_state("shop/db is not ready"), "later (shop/db is not ready)"),
         (
             stopped(),
             restore_state("shop/db is not ready", uid="earlier"),

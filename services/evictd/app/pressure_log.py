@@ -10,7 +10,7 @@ demo node can displace this host's episodes.
 
 from collections.abc import Hashable, Sequence
 from contextlib import suppress
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TypeAlias
 
@@ -22,6 +22,7 @@ from evictd.app.event_log import RotatingLog, read_records, rotated_path
 from evictd.core.bounded import store_recent
 from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name
+from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.names import ConditionType, condition_of
 from evictd.core.time import in_utc
 from evictd.infra.bus import Delivery, RetainedSnapshot
@@ -42,6 +43,8 @@ pressure.
 
 WOULD_EVICT, SYSTEM_OOM = "WouldEvict", "SystemOOM"
 REQUESTED, EVICTED, RESTORED = "EvictionRequested", "Evicted", "Restored"
+REMOVED = "Removed"
+"""The status that is logged for the conditions of a node whose Pressure message was deleted."""
 OUTCOMES = frozenset({EVICTED, "EvictionFailed", "EvictionCanceled", RESTORED, "Forgotten"})
 """Reasons of the events that follow an eviction request, possibly after the pressure has ended."""
 
@@ -72,15 +75,16 @@ class Activity(Struct, frozen=True, kw_only=True, rename="camel", tag=True):
     hard: bool | None = None
     freed_bytes: int = 0
     killed: int = 0
+    at_own_limit: bool = False
 
     @property
     def condition(self) -> str | None:
         """The node condition that this entry relates to, such as MemoryPressure.
 
-        None if the cause was a workload exceeding its own storage limit.
+        None if the cause was a workload exceeding its own storage or memory limit.
         """
         if self.reason == SYSTEM_OOM:
-            return ConditionType.MEMORY
+            return None if self.at_own_limit else ConditionType.MEMORY
         return condition_of(self.signal or "")
 
     @property
@@ -106,6 +110,7 @@ class _EventData(Struct, frozen=True, kw_only=True, rename="camel"):
     freed_bytes: int = 0
     killed: int = 0
     victims: tuple[PodReference, ...] = ()
+    limit: str | int | None = None
 
 
 class _ConditionState(Struct):
@@ -132,7 +137,9 @@ class PressureLog:
         if parsed_topic is None:
             return
         with suppress(*DECODE_ERRORS):
-            if parsed_topic.kind is topics.PRESSURE:
+            if parsed_topic.kind is topics.PRESSURE and not payload:
+                self._record_removal(parsed_topic.node)
+            elif parsed_topic.kind is topics.PRESSURE:
                 self._record_pressure(
                     parsed_topic.node, msgspec.json.decode(payload, type=Pressure)
                 )
@@ -176,6 +183,14 @@ class PressureLog:
             )
             self._append(CONDITIONS, change)
 
+    def _record_removal(self, node: str) -> None:
+        for condition in ConditionType:
+            state = self._conditions.pop((node, condition), None)
+            if state is not None and state.status != ConditionStatus.FALSE:
+                time = datetime.now(UTC)
+                change = ConditionChange(time=time, node=node, condition=condition, status=REMOVED)
+                self._append(CONDITIONS, change)
+
     def _record_decision(self, node: str, decision: Decision) -> None:
         if decision.mode != Mode.OBSERVE or decision.action != "Evict":
             return
@@ -211,6 +226,7 @@ class PressureLog:
                 hard=data.hard,
                 freed_bytes=data.freed_bytes,
                 killed=data.killed,
+                at_own_limit=data.limit == "workload",
             )
         )
 

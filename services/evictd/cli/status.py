@@ -59,7 +59,7 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
     observed = "never" if status.observed is None else f"{format_age(status.observed, now)} ago"
     yield f"{status.node}: mode {status.mode}, observed {observed}"
     yield from _format_conditions(status, now)
-    yield from format_relief(status.signal, status.shortfall, status.reliefs)
+    yield from format_relief(status.signal, status.shortfall, status.reliefs, now)
     yield from (f"leak:        {describe_leak(leak, now)}" for leak in status.leaks)
     for cause in status.steered:
         growth = sanitize_text(describe_cause(MEMORY_AVAILABLE, cause))

@@ -10,7 +10,12 @@ from datetime import datetime
 import msgspec
 
 from evictd.controller.state import ReceivedRequest, TargetState
-from evictd.core.causes import CAUSE_ANNOTATION, GROWTH_ANNOTATION, cause_annotations
+from evictd.core.causes import (
+    CAUSE_ANNOTATION,
+    GROWTH_ANNOTATION,
+    NOTE_ANNOTATION,
+    cause_annotations,
+)
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import (
     ControllerEffect,
@@ -21,6 +26,13 @@ from evictd.core.effects import (
     SaveToHistory,
     emit,
 )
+from evictd.core.plain_words import (
+    describe_evicted,
+    describe_interruption,
+    describe_pressure,
+    name_participant,
+    name_participants,
+)
 from evictd.core.protocol import responders
 from evictd.core.protocol.conditions import (
     failure_reason,
@@ -30,6 +42,7 @@ from evictd.core.protocol.conditions import (
     transition_time,
 )
 from evictd.core.protocol.constants import (
+    PRESSURE_REQUESTERS,
     ConditionReason,
     Intent,
     RequestConditionType,
@@ -38,9 +51,9 @@ from evictd.core.protocol.constants import (
 from evictd.core.protocol.metadata import eviction_topic, report_topic
 from evictd.core.protocol.responders import failed_responders, failure_suffix, responder_status
 from evictd.core.restart_level import RESTART_SIGNAL
-from evictd.core.signals.names import SIGNALS, Resource
+from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import Now
-from evictd_schemas import Eviction, EvictionRequest, ResponderStatus, topics
+from evictd_schemas import Eviction, EvictionRequest, Reason, ResponderStatus, topics
 
 _EVICTED = RequestConditionType.TARGET_EVICTED
 FAILURE_EVENT_REASONS = {
@@ -165,14 +178,10 @@ def _has_eviction_intent(tracked: ReceivedRequest) -> bool:
 
 def _requested_event(rules: ControllerRules, tracked: ReceivedRequest, now: Now) -> Emit:
     spec, metadata = tracked.request.spec, tracked.request.metadata
-    explanation = (
-        "" if spec.reason is None else spec.reason.message.strip()[:EXPLANATION_LENGTH_MAX]
-    )
-    message = f"{spec.requester} requested the eviction of {_subject(tracked.request)}"
     return _event(
         rules,
         "EvictionRequested",
-        f"{message}: {explanation}" if explanation else message,
+        _describe_request(tracked.request),
         now,
         about=metadata.uid,
         transition=str(tracked.status.generation),
@@ -185,6 +194,21 @@ def _requested_event(rules: ControllerRules, tracked: ReceivedRequest, now: Now)
             "signal": spec.reason.signal if spec.reason is not None else None,
         },
     )
+
+
+def _describe_request(request: EvictionRequest) -> str:
+    spec, subject = request.spec, _subject(request)
+    reason = spec.reason or Reason()
+    if spec.requester in PRESSURE_REQUESTERS:
+        action = f"{'Would evict' if spec.dry_run else 'Evicting'} {subject}"
+        if pressure := describe_pressure(reason):
+            return f"{pressure[:EXPLANATION_LENGTH_MAX]} {action}."
+    elif (requester := name_participant(spec.requester)) != spec.requester:
+        action = f"the {requester} requested the eviction of {subject}"
+    else:
+        action = f"{requester} requested the eviction of {subject}"
+    explanation = reason.message.strip()[:EXPLANATION_LENGTH_MAX]
+    return f"{action}: {explanation}" if explanation else action
 
 
 def _refusal_events(
@@ -220,10 +244,13 @@ def _responder_event(
         ResponderState.INTERRUPTED: "was interrupted during the eviction of",
         ResponderState.COMPLETED: "completed its part in the eviction of",
     }
-    message = f"{name} {phrases[state]} {_subject(eviction)}"
+    shown = name_participant(name)
+    message = f"{shown} {phrases[state]} {_subject(eviction)}"
+    if entry.interrupted_reason is not None:
+        message += f": {describe_interruption(entry.interrupted_reason)}"
     if entry.failed:
         error = responders.responder_error(entry)[:EXPLANATION_LENGTH_MAX]
-        message = f"{name} failed for {_subject(eviction)}: {error}"
+        message = f"{shown} failed for {_subject(eviction)}: {error}"
     return _eviction_event(
         rules,
         eviction,
@@ -251,8 +278,8 @@ def _evicted_event(rules: ControllerRules, eviction: Eviction, now: Now) -> Emit
     responder = last_started_responder(eviction)
     restarting = any(entry.restarting for entry in status.responders)
     cause = cause_annotations(status.reason).get(CAUSE_ANNOTATION)
-    action = "Restarting" if restarting else "Evicted"
-    details = f"{_cause_suffix(eviction, requesters)}{failure_suffix(status)}"
+    message = _describe_eviction(eviction, requesters, is_restart=restarting)
+    details = failure_suffix(status)
     if was_oom_killed(eviction):
         details += " (the kernel OOM killer killed it first)"
     if rules.simulated:
@@ -261,7 +288,7 @@ def _evicted_event(rules: ControllerRules, eviction: Eviction, now: Now) -> Emit
         rules,
         eviction,
         "Evicted",
-        f"{action} {_subject(eviction)}{details}",
+        message + details,
         now,
         transition="Evicted",
         details={
@@ -280,16 +307,21 @@ def _evicted_event(rules: ControllerRules, eviction: Eviction, now: Now) -> Emit
     )
 
 
-def _cause_suffix(eviction: Eviction, requesters: list[str]) -> str:
-    """Return the cause shown in an `Evicted` event: the resource and growth, or the requesters."""
-    reason = eviction.status.reason
-    signal = None if reason is None else SIGNALS.get(reason.signal or "")
-    growth = cause_annotations(reason).get(GROWTH_ANNOTATION, "")[:EXPLANATION_LENGTH_MAX]
-    if growth and reason is not None and reason.signal == RESTART_SIGNAL:
-        return f": {growth}"
-    if signal is not None and signal.resource is not None:
-        return f": {PRESSURE_CAUSES[signal.resource]}{'; ' if growth else ''}{growth}"
-    return f": requested by {', '.join(requesters)}"[:EXPLANATION_LENGTH_MAX] if requesters else ""
+def _describe_eviction(eviction: Eviction, requesters: list[str], *, is_restart: bool) -> str:
+    """Say what happened and why: the growth, or else the resource, or else the requesters."""
+    subject, reason = _subject(eviction), eviction.status.reason or Reason()
+    annotations = {key: text[:EXPLANATION_LENGTH_MAX] for key, text in reason.annotations.items()}
+    reason = msgspec.structs.replace(reason, annotations=annotations)
+    if text := describe_evicted(subject, reason, is_restart=is_restart):
+        return text
+    action = f"{'Restarting' if is_restart else 'Evicted'} {subject}"
+    if reason.signal == RESTART_SIGNAL and GROWTH_ANNOTATION in annotations:
+        clauses = (annotations[GROWTH_ANNOTATION], annotations.get(NOTE_ANNOTATION))
+        return f"{action}: {'; '.join(filter(None, clauses))}"
+    if (resource := resource_of(reason.signal or "")) is not None:
+        return f"{action}: {PRESSURE_CAUSES[resource]}"
+    names = name_participants(requesters)[:EXPLANATION_LENGTH_MAX]
+    return f"{action}: requested by {names}" if names else action
 
 
 def _failed_event(rules: ControllerRules, eviction: Eviction, cause: str, now: Now) -> Emit:
@@ -321,7 +353,7 @@ def _stale_events(rules: ControllerRules, state: TargetState, now: Now) -> Itera
         rules,
         eviction,
         "ResponderStale",
-        f"{name} has sent no heartbeat since {_format_time(last)}",
+        f"{name_participant(name)} has sent no heartbeat since {last:%Y-%m-%dT%H:%M:%SZ}",
         now,
         transition=f"{name}|{_format_time(last)}",
         details={"responder": name, "lastSignTime": _format_time(last)},

@@ -170,7 +170,7 @@ def _check_protection(
     if pod.protected and pod.protected_reason:
         return f"{name} is exempt from eviction: {pod.protected_reason}."
     if is_stop_forbidden(pod) if spec.requester == RESTART_ABOVE else pod.protected:
-        return f"{name} is protected by its owner and is never evicted."
+        return f"{name} is protected by a label or setting and is never evicted."
     pod_grace, requested_grace = pod.termination_grace_period_seconds, spec.grace_period_seconds
     if (
         pod_grace is None

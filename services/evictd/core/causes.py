@@ -12,6 +12,10 @@ CAUSE_ANNOTATION = "cause"
 """In a request's reason: the `namespace/name` of the workload whose growth caused the pressure."""
 GROWTH_ANNOTATION = "cause_growth"
 """In a request's reason: the cause's growth in words, also if the cause is not a workload."""
+SECONDS_ANNOTATION = "cause_seconds"
+"""In a request's reason: how long that growth took."""
+NOTE_ANNOTATION = "note"
+"""In a request's reason: a clause to add, such as why the victim is not the cause itself."""
 OUTSIDE_NAME = "usage outside all workloads"
 _UNITS = ((86_400, "days"), (3_600, "h"), (60, "min"))
 
@@ -36,7 +40,7 @@ class Rule(StrEnum):
 def cause_annotations(reason: Reason | None) -> dict[str, str]:
     """Return those of a request's annotations that name the cause of the pressure."""
     annotations = {} if reason is None else reason.annotations
-    keys = (CAUSE_ANNOTATION, GROWTH_ANNOTATION)
+    keys = (CAUSE_ANNOTATION, GROWTH_ANNOTATION, SECONDS_ANNOTATION)
     return {key: annotations[key] for key in keys if key in annotations}
 
 

@@ -111,6 +111,10 @@ class Profile(Struct, frozen=True, kw_only=True):
     """Emit `EvictionThresholdMet` once per breach instead of in every pass, to keep events
     readable.
     """
+    plain_words: bool = False
+    """Annotate requests with the figures that `core.plain_words` describes, and leave the kubelet's
+    phrases out of events. The request's own message has the kubelet's wording in every profile.
+    """
     warns_before_first_act: bool = False
     """If a threshold is already met when act mode first starts, warn and wait `hard_grace_seconds`.
     Enabling evictd should not cost a workload in the same second.
@@ -150,6 +154,7 @@ HOST = Profile(
     goes_on_to_next_shortage=True,
     stop_one_growing_writer=True,
     one_event_a_crossing=True,
+    plain_words=True,
     warns_before_first_act=True,
     slope_cuts_grace=True,
     verifies_readings=True,

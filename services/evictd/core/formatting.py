@@ -1,5 +1,6 @@
 """Format workload names, thresholds and untrusted text consistently across messages."""
 
+from evictd.core.signals.names import STALL_SIGNALS
 from evictd.core.signals.quantities import (
     QuantityError,
     format_bytes,
@@ -8,7 +9,7 @@ from evictd.core.signals.quantities import (
     is_expression,
     parse_quantity,
 )
-from evictd_schemas import Pod, PodReference, ThresholdStatus, ThresholdTerm
+from evictd_schemas import Number, Pod, PodReference, ThresholdStatus, ThresholdTerm
 
 
 def qualified_name(pod: Pod | PodReference) -> str:
@@ -37,10 +38,25 @@ def format_kubelet_threshold(threshold: ThresholdStatus) -> str:
 def describe_breach(threshold: ThresholdStatus) -> str:
     """Describe a met threshold in one sentence, without a final period."""
     if threshold.available is None:
-        return f"{threshold.signal} is below {format_kubelet_threshold(threshold)}"
+        return f"{threshold.signal} is below {format_threshold(threshold)}"
     available = format_reading(threshold.signal, threshold.available)
     limit = f"{threshold_kind(threshold)} threshold {format_threshold(threshold)}"
-    return f"{threshold.signal} is {available}, below the {limit}"
+    if threshold.quantity is None:
+        return f"{threshold.signal} is {available}, below the {limit}"
+    if threshold.signal in STALL_SIGNALS:
+        available += f" (stalled {100 - threshold.available:.3g}% of the time)"
+    comparison = describe_comparison(threshold.signal, threshold.available, threshold.quantity)
+    return f"{threshold.signal} is {available}, {comparison} the {limit}"
+
+
+def describe_comparison(signal: str, available: Number, threshold: Number) -> str:
+    """Say how a reading relates to a met threshold, so that rounded amounts make sense.
+
+    A threshold stays met above its amount until the minimum reclaim is reached.
+    """
+    if format_reading(signal, available) == format_reading(signal, threshold):
+        return "just below" if available < threshold else "at"
+    return "below" if available < threshold else "still too close to"
 
 
 def threshold_kind(threshold: ThresholdStatus) -> str:

@@ -42,12 +42,13 @@ SampleHistory = dict[str, tuple[Sample, ...]]
 
 
 class Forecast(Struct, frozen=True, kw_only=True):
-    """A prediction that the threshold `hard` will trigger in `seconds` at the current rate.
+    """A prediction that the threshold `hard`, of `quantity`, triggers in `seconds` at this rate.
 
     `remaining_seconds` is the part of the soft grace period that is skipped as a result.
     """
 
     hard: Threshold
+    quantity: float
     fall_per_second: float
     seconds: float
     remaining_seconds: float
@@ -114,6 +115,7 @@ def forecast_hard_breach(
     forecasts = (
         Forecast(
             hard=threshold,
+            quantity=float(comparator.absolute(threshold.value, reading.capacity)),
             fall_per_second=rate,
             seconds=seconds,
             remaining_seconds=remaining_seconds,

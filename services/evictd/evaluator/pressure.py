@@ -243,7 +243,7 @@ def _describe_forecast(forecast: Forecast) -> str:
     rate = format_reading(hard.signal, forecast.fall_per_second)
     return (
         f"falling by {rate} per second, it would reach the hard threshold "
-        f"{value_text(hard.value, hard.signal)} in {forecast.seconds:.0f} s, so the "
+        f"{format_reading(hard.signal, forecast.quantity)} in {forecast.seconds:.0f} s, so the "
         f"remaining {forecast.remaining_seconds:.0f} s of the grace period are skipped"
     )
 

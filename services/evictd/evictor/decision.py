@@ -9,7 +9,7 @@ from evictd.core.compiled_config import Rules
 from evictd.core.effects import Publish
 from evictd.core.formatting import describe_breach, format_limit
 from evictd.core.observations import active_conditions, all_conditions_unknown
-from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
+from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.time import Now, elapsed_seconds
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
@@ -89,16 +89,17 @@ def _truncate_loss(decline: DiskDecline) -> DiskDecline:
 
 
 def describe_memory_views(rules: Rules, update: PressureUpdate, signal: str | None) -> str:
-    """Report both measures of available memory if they differ, and which one evictd uses.
+    """Report both measures of available memory if evictd's differs from that of `free`.
 
-    Operators compare the value with tools such as `free`, which may use the other measure.
+    Operators compare the value with that tool, which shows the kernel's MemAvailable.
     """
     if signal is not None and resource_of(signal) is not Resource.MEMORY:
         return ""
     reading = update.observation.signals.get(MEMORY_AVAILABLE)
     if reading is None or len(set(reading.views.values())) != 2:
         return ""
-    view = rules.profile.memory_view
+    if (view := rules.profile.memory_view) == "mem_available":
+        return ""
     effective = reading.available if view is None else reading.views.get(view, reading.available)
     texts = [
         f"{format_rounded(MEMORY_AVAILABLE, amount)} ({name})"
@@ -136,8 +137,8 @@ def _describe_grace_progress(threshold: ThresholdStatus, seconds: float) -> str:
     The Pressure message carries neither, so no total is shown for it.
     """
     if is_hard_threshold(threshold):
-        return f"{seconds:g} s, not due yet"
-    return f"{seconds:g} of {threshold.grace_period_seconds:g} s"
+        return f"{seconds:.0f} s, not due yet"
+    return f"{int(seconds)} s of its {threshold.grace_period_seconds:g} s grace period"
 
 
 def _describe_partial_breach(threshold: ThresholdStatus) -> str | None:
@@ -148,23 +149,18 @@ def _describe_partial_breach(threshold: ThresholdStatus) -> str | None:
     available, quantity = threshold.available, threshold.quantity
     if available is None or quantity is None or available >= quantity:
         return None
-    missing = [f"not {_format_term(term)}" for term in threshold.all_of or () if not term.met]
+    missing = [_describe_unmet(term) for term in threshold.all_of or () if not term.met]
     if threshold.any_of and not any(term.met for term in threshold.any_of):
-        missing.append(_describe_unmet_terms(threshold.any_of))
+        missing += map(_describe_unmet, threshold.any_of)
     if threshold.met or not missing:
         return None
-    total = 1 + len(threshold.all_of or ()) + bool(threshold.any_of)
-    count = total - len(missing)
-    verb = "is" if count == 1 else "are"
-    share = f"only {count} of {total} conditions {verb} met"
-    return f"{describe_breach(threshold)}, but {share}: {', '.join(missing)}"
+    return f"{describe_breach(threshold)}, but {' and '.join(missing)}"
 
 
-def _describe_unmet_terms(terms: Sequence[ThresholdTerm]) -> str:
-    texts = [_format_term(term) for term in terms]
-    return f"neither {' nor '.join(texts)}" if len(texts) > 1 else f"not {texts[0]}"
-
-
-def _format_term(term: ThresholdTerm) -> str:
-    within = f" within {term.within_seconds:g} s" if term.within_seconds else ""
-    return f"{term.signal}<{format_limit(term)}{within}"
+def _describe_unmet(term: ThresholdTerm) -> str:
+    if term.within_seconds:
+        limit = f"{format_limit(term)} within {term.within_seconds:g} s"
+        return f"{term.signal} is not expected to reach {limit}"
+    if term.signal in STALL_SIGNALS and term.quantity is not None:
+        return f"stalls ({term.signal}) do not exceed {100 - term.quantity}%"
+    return f"{term.signal} is not below {format_limit(term)}"

@@ -5,10 +5,11 @@ from enum import StrEnum
 
 from msgspec import structs, to_builtins
 
-from evictd.core.causes import describe_leak
+from evictd.core.causes import Rule, describe_cause, describe_leak, format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Emit, EventDetails, emit
 from evictd.core.formatting import describe_breach, qualified_name, threshold_kind
+from evictd.core.plain_words import describe_cause_first
 from evictd.core.pods import pod_reference
 from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed
 from evictd.core.restart_level import RESTART_SIGNAL
@@ -22,6 +23,7 @@ from evictd_schemas import (
     Pod,
     PodReference,
     RankedPod,
+    Shortfall,
     Stopped,
     SuspectedLeak,
     ThresholdStatus,
@@ -71,6 +73,9 @@ def threshold_met(
 
 def _describe_attempt(rules: Rules, threshold: ThresholdStatus) -> str:
     resource = resource_of(threshold.signal)
+    if rules.profile.plain_words:
+        mode = "" if rules.mode is Mode.ACT else f"; mode is {rules.mode}, so nothing is stopped"
+        return describe_breach(threshold) + mode
     if rules.mode is Mode.ACT:
         return f"Attempting to reclaim {resource}: {describe_breach(threshold)}"
     return f"Would reclaim {resource}: {describe_breach(threshold)}; mode is {rules.mode}"
@@ -84,6 +89,7 @@ def would_evict(
     *,
     running: Sequence[Pod],
     cause: str,
+    note: str,
     now: Now,
 ) -> tuple[EvictorState, tuple[Emit, ...]]:
     """Emit `WouldEvict` for what `observe` mode leaves running, once while the condition lasts.
@@ -97,13 +103,15 @@ def would_evict(
     if len(unit) > CONSUMERS_MAX:
         names += f" and {len(unit) - CONSUMERS_MAX} more"
     began = now.utc if threshold.first_observed is None else threshold.first_observed.time
+    message = f"Would evict {names}: {describe_breach(threshold)}"
+    if cause:
+        clauses = (describe_cause_first(cause, threshold), f"{names} would be evicted", note)
+        message = "; ".join(filter(None, clauses))
     event = _build_event(
         rules,
         now,
         reason=EventReason.WOULD_EVICT,
-        message="; ".join(
-            filter(None, (f"Would evict {names}: {describe_breach(threshold)}", cause))
-        ),
+        message=message,
         about=unit[0].uid,
         transition=f"{key}|{began.isoformat()}",
         subject=qualified_name(unit[0]),
@@ -176,6 +184,7 @@ def nothing_left_to_evict(
     ranking: Sequence[RankedPod],
     *,
     why: str,
+    shortfall: Shortfall | None,
     details: EventDetails,
     now: Now,
 ) -> Emit:
@@ -188,11 +197,15 @@ def nothing_left_to_evict(
         {"pod": qualified_name(row.pod), "usage": row.usage, "verdict": str(row.verdict)}
         for row in largest
     ]
+    message = f"{describe_breach(threshold)}, and {why}"
+    if shortfall is not None and shortfall.cause is not None and shortfall.rule == Rule.EXEMPT:
+        cause = describe_cause_first(describe_cause(threshold.signal, shortfall.cause), threshold)
+        message = f"{cause}; nothing else is evicted for it. {shortfall.consumer}"
     return _build_event(
         rules,
         now,
         reason=EventReason.NOTHING_LEFT,
-        message=f"{describe_breach(threshold)}, and {why}",
+        message=message,
         transition=f"{threshold.signal}|{update.pressure.epoch}|{update.pressure.sequence}",
         details={**_threshold_details(threshold), "consumers": consumers, **details},
     )
@@ -203,9 +216,10 @@ def eviction_loop(
 ) -> Emit:
     """Build the `EvictionLoop` event for a workload that keeps being evicted and restarted."""
     name = qualified_name(pod)
-    message = f"{name} was evicted {evictions} times in {seconds:.0f} s and started again"
+    period = format_period(seconds)
+    message = f"{name} was evicted {evictions} times in {period}"
     if owner:
-        message = f"{evictions} pods of {pod.namespace}/{owner} were evicted in {seconds:.0f} s"
+        message = f"{evictions} pods of {pod.namespace}/{owner} were evicted in {period}"
     return _build_event(
         rules,
         now,
@@ -264,7 +278,7 @@ def restored(
         name=name,
         stopped=stopped,
         reason=EventReason.RESTORED,
-        message=f"{name} {how}, {seconds:.0f} s after it was stopped",
+        message=f"{name} {how}, {format_period(seconds)} after it was stopped",
         details={"seconds": seconds, "ordered": ordered},
     )
 
@@ -316,7 +330,7 @@ def command_answered(rules: Rules, topic: str, answer: OperatorCommandStatus, no
         rules,
         now,
         reason=EventReason.COMMAND_ANSWERED,
-        message=f"{answer.verb} command {answer.wish}: {answer.message}",
+        message=answer.message,
         about=topic,
         transition=f"{answer.verb}|{answer.target}|{until}|{answer.state}",
         subject=answer.target,

@@ -12,10 +12,12 @@ from itertools import filterfalse
 
 from msgspec import structs
 
+from evictd.core.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import BusEffect, WakeAt
 from evictd.core.formatting import describe_breach, qualified_name
 from evictd.core.observations import active_conditions
+from evictd.core.plain_words import threshold_annotations
 from evictd.core.pods import pod_reference, priority
 from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import Resource, resource_of
@@ -252,7 +254,8 @@ def evict(
             threshold,
             choice.unit,
             running=(*context.active_pods, *context.host_processes),
-            cause=choice.cause,
+            cause=choice.annotations.get(GROWTH_ANNOTATION, ""),
+            note=choice.annotations.get(NOTE_ANNOTATION, ""),
             now=context.now,
         )
         state, effects = _publish_decision(
@@ -415,6 +418,7 @@ def _report_nothing_left(
         threshold,
         choice.ranking,
         why=result.why,
+        shortfall=choice.shortfall,
         details=result.details,
         now=context.now,
     )
@@ -433,6 +437,8 @@ def _build_request(
     assert resource is not None  # noqa: S101 - an acting threshold has a resource
     reason = pressure_reason(threshold.signal, resource, context.fresh, pod)
     annotations = {**reason.annotations, **choice.annotations}
+    if context.rules.profile.plain_words:
+        annotations |= threshold_annotations(threshold)
     if loops.has_exhausted_restarts(state.history, pod, context.now):
         annotations[ACTION_ANNOTATION] = EvictionAction.STOP
     reason = structs.replace(

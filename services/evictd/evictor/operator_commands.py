@@ -150,7 +150,8 @@ def _compute_answer(
     if before is not None and before.state in FINAL_COMMAND_STATES:
         return before
     if command.until is not None and command.until <= now.utc:
-        return _build_answer(topic, command, CommandState.EXPIRED, "the command has expired")
+        name = f"{command.verb.lower()} command for {command.target or 'every workload'}"
+        return _build_answer(topic, command, CommandState.EXPIRED, f"the {name} has expired")
     if command.verb == CommandVerb.HOLD:
         return _build_answer(topic, command, CommandState.IN_FORCE, describe_hold(command))
     stopped = _stopped_targets(state, command)

@@ -247,6 +247,8 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     gone: Instant | None = None
     exhausted: dict[str, float] = {}
     announced: dict[str, str] = {}
+    reported_loops: dict[str, str] = {}
+    """By workload name, the UID of the last instance that had an `EvictionLoop` event."""
     clear_since: dict[str, Moment] = {}
     spent: dict[str, str] = {}
     writing: GrowthTracker | None = None

@@ -35,7 +35,7 @@ from evictd.evictor.inputs import (
     observation_times,
 )
 from evictd.evictor.relief import last_resort, leaks, verification
-from evictd.evictor.requests import evicted_instances, progress
+from evictd.evictor.requests import evicted_instances, loops, progress
 from evictd.evictor.requests.progress import reconcile_requests
 from evictd.evictor.restarts.requests import check_restart_levels
 from evictd.evictor.restore import orders as restore_orders
@@ -167,6 +167,7 @@ def decide(rules: Rules, state: EvictorState, update: EvictorInput | Tick, now: 
     if not isinstance(update, Tick | EvictionUpdate | RequestStatusUpdate | NodeRemoved):
         state, more = _apply_commands(rules, state, update, now)
         effects = (*effects, *more)
+    state, effects = loops.report_once(rules, state, effects, now)
     return recovery.attach_state(state, effects, now)
 
 

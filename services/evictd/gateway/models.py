@@ -141,6 +141,8 @@ class NodeDetail(Output, frozen=True, kw_only=True):
 
     `evictions` has the running and recently finished Evictions. If `causeGoesFirst`, a workload
     whose growth causes memory pressure is evicted before those that rank ahead of it.
+    `evictionReasons` says in words why each of `evictions` was requested, by its UID, and
+    `interruptionReasons` what each `interruptedReason` of a responder means.
     """
 
     summary: NodeSummary
@@ -150,6 +152,8 @@ class NodeDetail(Output, frozen=True, kw_only=True):
     ranking: Ranking
     evictions: tuple[Eviction, ...]
     cause_goes_first: bool
+    eviction_reasons: dict[str, str]
+    interruption_reasons: dict[str, str]
 
 
 class EvictionList(Output, frozen=True, kw_only=True):
@@ -208,6 +212,8 @@ class ResponderResult(Output, frozen=True, kw_only=True):
 class FinishedEviction(Output, frozen=True, kw_only=True):
     """A row of `evictd history`. `time` is when the eviction ended.
 
+    - `result`, `why`, `requestedBy`: the outcome, the reason and the requesters in words.
+    - `growthSeconds`: how long the cause had been growing, if that is known.
     - `restarted`: the workload was stopped in order to start it again at once.
     - `oomKilled`: the kernel killed it first.
     - `cause`: the workload whose growth caused the pressure, if one is known.
@@ -229,6 +235,9 @@ class FinishedEviction(Output, frozen=True, kw_only=True):
     oom_killed: bool
     cause: str | None
     responders: tuple[ResponderResult, ...]
+    result: str
+    requested_by: str
+    growth_seconds: float | None
     relief: Relief | None = None
 
 
@@ -239,11 +248,12 @@ class History(Output, frozen=True, kw_only=True):
 
 
 class NodeEvent(Output, frozen=True, kw_only=True):
-    """An event and the MQTT topic on which it was published."""
+    """An event and the MQTT topic on which it was published. `title` is its reason in words."""
 
     node: str
     topic: str
     event: Event
+    title: str
 
 
 class EventList(Output, frozen=True, kw_only=True):

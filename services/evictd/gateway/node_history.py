@@ -14,6 +14,12 @@ from evictd.controller.events import was_oom_killed
 from evictd.core.bounded import drop_oldest
 from evictd.core.causes import CAUSE_ANNOTATION, cause_annotations
 from evictd.core.errors import EvictdError
+from evictd.core.plain_words import (
+    describe_interruption,
+    event_title,
+    growth_seconds,
+    name_participants,
+)
 from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import RequestConditionType
 from evictd.gateway.models import FinishedEviction, NodeEvent, ResponderResult
@@ -22,7 +28,7 @@ from evictd.infra.concurrency import in_thread
 from evictd.infra.journal.store import read_history
 from evictd.infra.snapshot_file import SnapshotFile
 from evictd.views import history
-from evictd.views.evictions import end_time
+from evictd.views.evictions import describe_state, end_time
 from evictd_schemas import Event, Eviction, Relief, topics
 
 T = TypeVar("T")
@@ -74,6 +80,9 @@ class NodeHistory:
             oom_killed=was_oom_killed(eviction),
             cause=cause[:MESSAGE_CHARACTERS_MAX] if cause else None,
             responders=tuple(_list_responders(eviction)),
+            result=describe_state(eviction.status.conditions, dry_run=eviction.status.dry_run),
+            requested_by=name_participants(history.list_requesters(eviction)),
+            growth_seconds=growth_seconds(reason),
         )
         # Later revisions lose their requesters as the finished requests are cleared.
         if row.uid not in self._evictions or self._evictions[row.uid].outcome != row.outcome:
@@ -100,7 +109,7 @@ class NodeHistory:
         """Record an event, and return False if it repeats a recent one."""
         if event.id in self._events:
             return False
-        encoded = msgspec.json.encode(NodeEvent(node=self._node, topic=topic, event=event))
+        encoded = msgspec.json.encode(build_node_event(self._node, topic, event))
         if len(encoded) <= EVENT_BYTES_MAX:
             self._store(self._events, event.id, encoded)
         return True
@@ -122,11 +131,17 @@ class NodeHistory:
         drop_oldest(items, self._items_max)
 
 
+def build_node_event(node: str, topic: str, event: Event) -> NodeEvent:
+    title = event_title(topic.rpartition("/")[2])
+    return NodeEvent(node=node, topic=topic, event=event, title=title)
+
+
 def _list_responders(eviction: Eviction) -> Iterator[ResponderResult]:
     states = {entry.name: entry.state for entry in eviction.status.target_responders}
     for entry in eviction.status.responders:
         if entry.start_time is not None:
-            message = "; ".join(filter(None, (entry.message, entry.interrupted_reason)))
+            interruption = describe_interruption(entry.interrupted_reason or "")
+            message = "; ".join(filter(None, (entry.message, interruption)))
             yield ResponderResult(
                 name=entry.name,
                 state=states.get(entry.name, ""),

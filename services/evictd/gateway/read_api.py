@@ -6,6 +6,7 @@ from itertools import pairwise
 
 from msgspec import structs
 
+from evictd.core.plain_words import INTERRUPTIONS, describe_reason
 from evictd.core.signals.names import SIGNALS
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.explanation import explain_ranking
@@ -82,13 +83,18 @@ async def get_node(call: Call) -> NodeDetail:
     """Return a node's status, signals, thresholds, ranking and Evictions."""
     state, node = call.state, call.node
     pressure = state.cache.get(topics.PRESSURE, node)
+    evictions = (await list_evictions(call)).items
     return NodeDetail(
         summary=state.summarize(node),
         status=_build_status(state, node),
         signals=state.list_signals(node),
         thresholds=() if pressure is None else pressure.thresholds,
         ranking=_build_ranking(state, node, None),
-        evictions=(await list_evictions(call)).items,
+        evictions=evictions,
+        interruption_reasons=INTERRUPTIONS,
+        eviction_reasons={
+            item.metadata.uid: describe_reason(item.status.reason) for item in evictions
+        },
         cause_goes_first=state.get_rules(node).profile.checks_relief,
     )
 

@@ -18,8 +18,8 @@ import msgspec
 from aiohttp import web
 
 from evictd.client import Change
-from evictd.gateway.models import NodeEvent, NodeList
-from evictd.gateway.node_history import EVENT_BYTES_MAX
+from evictd.gateway.models import NodeList
+from evictd.gateway.node_history import EVENT_BYTES_MAX, build_node_event
 from evictd.gateway.routing import ApiError, Call, Route
 from evictd.gateway.state import GatewayState
 from evictd.views.node_health import explain_unreachable
@@ -127,9 +127,7 @@ class Stream:
     def _handle_change(self, change: Change) -> None:
         node = change.place.node
         if change.place.kind is topics.EVENT and change.found is not None:
-            data = msgspec.json.encode(
-                NodeEvent(node=node, topic=change.topic, event=change.found.message)
-            )
+            data = msgspec.json.encode(build_node_event(node, change.topic, change.found.message))
             if len(data) <= EVENT_BYTES_MAX:
                 self._last_id += 1
                 frame = b"event: event\nid: %d\ndata: %b\n\n" % (self._last_id, data)

@@ -1,6 +1,7 @@
-"""Configure logging: readable text on a terminal, and JSON Lines otherwise."""
+"""Configure logging: by default text on a terminal, and JSON Lines otherwise."""
 
 import asyncio
+import json
 import logging
 import os
 import queue
@@ -8,17 +9,23 @@ import sys
 import threading
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from typing import TextIO
 
 import structlog
 from structlog.typing import EventDict, Processor
 
+from evictd.core.formatting import sanitize_text
+from evictd.core.plain_words import event_title, is_routine
 from evictd.core.redaction import redact
 
 QUEUE_BYTES_MAX = 1 << 20
 """Log output that may wait for a blocked reader. Further lines are dropped and counted."""
 FLUSH_MILLISECONDS = 500
 QUIET_STARTUP = "EVICTD_QUIET_STARTUP"
+LOG_FORMAT = "EVICTD_LOG_FORMAT"
+LEADING_KEYS = ("timestamp", "level", "worker", "node", "event")
+"""The first keys of a JSON line. The others follow in alphabetical order."""
 
 SHARED_PROCESSORS: tuple[Processor, ...] = (
     structlog.contextvars.merge_contextvars,
@@ -32,6 +39,8 @@ def configure(
 ) -> None:
     """Set up structlog and standard logging with the same format. Call once at process start."""
     stream = stream or sys.stderr
+    choice = os.environ.get(LOG_FORMAT, "")
+    is_text = {"text": True, "json": False}.get(choice.lower(), stream.isatty())
     structlog.configure(
         processors=[*SHARED_PROCESSORS, structlog.stdlib.ProcessorFormatter.wrap_for_formatter],
         wrapper_class=structlog.make_filtering_bound_logger(level),
@@ -43,10 +52,11 @@ def configure(
         structlog.stdlib.ProcessorFormatter(
             foreign_pre_chain=SHARED_PROCESSORS,
             processors=[
+                *([partial(_describe_event, node)] if is_text else []),
                 structlog.stdlib.ProcessorFormatter.remove_processors_meta,
                 structlog.processors.format_exc_info,
                 _redact_event,
-                _renderer(stream),
+                _render_text if is_text else _render_json,
             ],
         )
     )
@@ -54,7 +64,12 @@ def configure(
     root.handlers[:] = [handler]
     root.setLevel(level)
     logging.getLogger("evictd.mqtt").setLevel(max(level, logging.CRITICAL))  # MqttLink logs these
+    logging.getLogger("evictd.events").filters[:] = [_is_notable] if is_text else []
     structlog.contextvars.bind_contextvars(worker=worker, node=node)
+    if choice.lower() not in ("", "text", "json"):
+        logging.getLogger(__name__).warning(
+            "%s=%s is ignored; use text or json", LOG_FORMAT, choice[:80]
+        )
 
 
 def is_startup_quiet() -> bool:
@@ -129,10 +144,39 @@ class _BackgroundHandler(logging.Handler):
                     line = line[os.write(self._descriptor, line) :]
 
 
-def _renderer(stream: TextIO) -> Processor:
-    if stream.isatty():
-        return structlog.dev.ConsoleRenderer(exception_formatter=structlog.dev.plain_traceback)
-    return structlog.processors.JSONRenderer()
+def _is_notable(record: logging.LogRecord) -> bool:
+    event = getattr(record, "evictd_event", None)
+    return event is None or not is_routine(event)
+
+
+def _describe_event(own_node: str, _logger: object, _method: str, line: EventDict) -> EventDict:
+    """Give the line of an event its title, and name the node only if it is another one."""
+    record = line["_record"]
+    if (event := getattr(record, "evictd_event", None)) is not None:
+        place = "" if record.evictd_node == own_node else f" on {record.evictd_node}"
+        title = event_title(str(event.data.get("reason")))
+        line["event"] = f"{title}{place}: {event.data.get('message')}"
+    return line
+
+
+def _render_text(_logger: object, _method: str, line: EventDict) -> str:
+    """Render `TIME LEVEL message: problem (key: value)`. Only a traceback adds further lines."""
+    text, traceback = str(line["event"]), line.pop("exception", None)
+    if problem := line.pop("problem", None):
+        text += f": {problem}"
+    details = ", ".join(
+        f"{key.replace('_', ' ')}: {', '.join(map(str, value)) if type(value) is list else value}"
+        for key, value in line.items()
+        if key not in LEADING_KEYS and value not in (None, "", [])
+    )
+    text = sanitize_text(f"{text} ({details})" if details else text)
+    head = f"{line['timestamp'][:19]}Z {line['level'].upper():<7} {text}"
+    return f"{head}\n{traceback}" if traceback else head
+
+
+def _render_json(_logger: object, _method: str, line: EventDict) -> str:
+    leading = {key: line.pop(key) for key in LEADING_KEYS if key in line}
+    return json.dumps(leading | dict(sorted(line.items())))
 
 
 def _redact_event(_logger: object, _method: str, event: EventDict) -> EventDict:

@@ -277,19 +277,10 @@ def _format_term(part: Part) -> str:
 def _describe_state(
     threshold: Threshold, readings: Readings, comparator: ThresholdComparator
 ) -> str:
-    """Return `met` or `clear`, or for a combined threshold how many of its terms are met."""
-    reading = readings.get(threshold.signal)
-    if reading is None:
+    """Return `met` if all of a threshold's conditions are, or else `clear`."""
+    if threshold.signal not in readings:
         return "not observed"
-    if not threshold.all_of and not threshold.any_of:
-        return "met" if comparator.meets(threshold, readings, reclaim=False) else "clear"
-    conditions = [
-        comparator.below(threshold.value, reading),
-        *(comparator.part_met(part, readings) for part in threshold.all_of),
-    ]
-    if threshold.any_of:
-        conditions.append(any(comparator.part_met(part, readings) for part in threshold.any_of))
-    return f"{sum(conditions)} of {len(conditions)} met"
+    return "met" if comparator.meets(threshold, readings, reclaim=False) else "clear"
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -5,14 +5,15 @@ from datetime import datetime
 
 from evictd.client import Cache, CacheEntry
 from evictd.core.formatting import qualified_name, sanitize_text
+from evictd.core.plain_words import describe_reason, event_title
 from evictd.core.protocol.responders import active_responder
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import format_time
 from evictd.views.disk_usage import format_disk_usage, format_write_rates
 from evictd.views.evictions import (
     NO_STATUS,
+    describe_state,
     format_request_state,
-    format_state,
     format_type,
     get_request_status,
     next_deadline,
@@ -54,7 +55,7 @@ RESPONDER_LABELS = (
 )
 """Labels for the columns of `get responders -o wide`, in the same order."""
 CONDITION_COLUMNS = ("  CONDITION", "STATUS", "REASON", "SINCE", "MESSAGE")
-EVICTION_EVENT_COLUMNS = ("  AGE", "REASON", "MESSAGE")
+EVICTION_EVENT_COLUMNS = ("  AGE", "EVENT", "MESSAGE")
 
 
 def format_field(label: str, value: object) -> str:
@@ -70,7 +71,7 @@ def describe_eviction(eviction: CacheEntry[Eviction], now: datetime) -> Iterator
     yield format_field("Node", eviction.place.node)
     target = target_of(eviction)
     yield format_field("Target", f"{target} ({pod.uid})" if pod is not None else target)
-    yield format_field("State", format_state(status.conditions, dry_run=status.dry_run))
+    yield format_field("State", describe_state(status.conditions, dry_run=status.dry_run))
     yield format_field("Type", format_type(status))
     grace = status.grace_period_seconds
     yield format_field("Grace", "workload default" if grace is None else f"{grace} s")
@@ -105,8 +106,9 @@ def _format_requesters(status: EvictionStatus, now: datetime) -> Iterator[str]:
     requesters = [f"{item.name} ({item.intent})" for item in status.requesters]
     yield format_field("Requesters", format_list(requesters))
     if status.reason is not None:
-        signal = f"{status.reason.signal}: " if status.reason.signal else ""
-        yield format_field("Reason", f"{signal}{status.reason.message}".strip() or EMPTY_CELL)
+        yield format_field("Reason", describe_reason(status.reason) or EMPTY_CELL)
+        if status.reason.signal:
+            yield format_field("Signal", status.reason.signal)
     if status.forced is not None:
         yield format_field(
             "Forced", f"by {status.forced.by} {format_age(status.forced.time, now)} ago"
@@ -150,7 +152,7 @@ def describe_request(
     grace = spec.grace_period_seconds
     yield format_field("Grace", "workload default" if grace is None else f"{grace} s")
     if spec.reason is not None:
-        yield format_field("Reason", spec.reason.message or spec.reason.signal or EMPTY_CELL)
+        yield format_field("Reason", describe_reason(spec.reason) or EMPTY_CELL)
     yield format_field("State", format_request_state(spec.intent, status))
     yield format_field("Topic", request.topic)
     if status is None:
@@ -240,7 +242,11 @@ def format_events(events: Sequence[Event], now: datetime) -> Iterator[str]:
         yield from format_table(
             EVICTION_EVENT_COLUMNS,
             [
-                (f"  {format_age(event.time, now)}", event.data["reason"], event.data["message"])
+                (
+                    f"  {format_age(event.time, now)}",
+                    event_title(event.data["reason"]),
+                    event.data["message"],
+                )
                 for event in events
             ],
         )

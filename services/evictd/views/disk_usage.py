@@ -35,7 +35,8 @@ def describe_pressure(snapshot: NodeSnapshot, explanation: Explanation) -> Itera
 def _describe_pressure(snapshot: NodeSnapshot, explanation: Explanation) -> Iterator[str]:
     decision, now = snapshot.state.decision, snapshot.now.utc
     if decision is not None and decision.signal == explanation.signal:
-        yield f"decided {format_age(decision.time, now)} ago: {decision.action}: {decision.reason}"
+        action = "" if decision.action == "None" else f"{decision.action}: "
+        yield f"decided {format_age(decision.time, now)} ago: {action}{decision.reason}"
     yield from _describe_reclaim(explanation, now)
     errors = Counter(entry.pod.disk_usage_error for entry in explanation.entries)
     del errors[None]

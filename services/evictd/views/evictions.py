@@ -7,6 +7,7 @@ from typing import Any
 import msgspec
 
 from evictd.client import Cache, CacheEntry
+from evictd.core.plain_words import describe_failure, describe_reason
 from evictd.core.protocol.conditions import failure_reason, find_condition, is_condition_true
 from evictd.core.protocol.constants import (
     ConditionReason,
@@ -22,7 +23,6 @@ from evictd.views.formatting import (
     format_age,
     format_deadline,
     format_list,
-    round_amounts,
 )
 from evictd_schemas import (
     Condition,
@@ -74,6 +74,15 @@ def format_state(conditions: Iterable[Condition], *, dry_run: bool = False) -> s
     return "DryRun" if dry_run else "Running"
 
 
+def describe_state(conditions: Iterable[Condition], *, dry_run: bool = False) -> str:
+    """Like `format_state`, in plain words instead of the protocol's."""
+    known = tuple(conditions)
+    state, cause = format_state(known, dry_run=dry_run), failure_reason(known)
+    if cause is not None and state.startswith("Failed"):
+        return f"Failed: {describe_failure(cause)}"
+    return {"DryRunFinished": "Dry run finished", "DryRun": "Dry run"}.get(state, state)
+
+
 def end_time(status: EvictionStatus) -> datetime | None:
     """Return when an Eviction succeeded or failed, or None while it is running."""
     for kind in RequestConditionType:
@@ -110,7 +119,7 @@ def format_request_state(intent: str, status: RequestStatus | None) -> str:
     """Summarize an eviction request for the STATE column."""
     if status is None:
         return NO_STATUS
-    state = format_state(status.conditions)
+    state = describe_state(status.conditions)
     if state != "Running":
         return state
     if intent == Intent.WITHDRAWN:
@@ -128,7 +137,6 @@ def build_eviction_item(cached: CacheEntry[Eviction], now: datetime) -> Item:
     """Build the table row for an Eviction."""
     status, metadata = cached.message.status, cached.message.metadata
     entry = active_responder_status(status)
-    reason = status.reason
     return Item(
         name=cached.place.namespaced_name,
         cells=(
@@ -136,7 +144,7 @@ def build_eviction_item(cached: CacheEntry[Eviction], now: datetime) -> Item:
             cached.place.namespaced_name,
             target_of(cached),
             format_type(status),
-            format_state(status.conditions, dry_run=status.dry_run),
+            describe_state(status.conditions, dry_run=status.dry_run),
             EMPTY_CELL if entry is None else entry.name,
             EMPTY_CELL if entry is None else format_age(entry.heartbeat_time, now),
             format_deadline(next_deadline(status), now),
@@ -144,9 +152,7 @@ def build_eviction_item(cached: CacheEntry[Eviction], now: datetime) -> Item:
         ),
         wide=(
             format_list(item.name for item in status.requesters if item.intent == Intent.EVICTION),
-            EMPTY_CELL
-            if reason is None
-            else round_amounts(reason.signal, reason.message) or reason.signal or EMPTY_CELL,
+            describe_reason(status.reason) or EMPTY_CELL,
             EMPTY_CELL if entry is None else entry.message or EMPTY_CELL,
             metadata.uid,
         ),
@@ -185,9 +191,7 @@ def build_request_item(
             if spec.type == RequestType.SOFT_WITH_DEADLINE and spec.deadline_seconds is not None
             else EMPTY_CELL,
             "default" if grace is None else f"{grace}s",
-            EMPTY_CELL
-            if spec.reason is None
-            else round_amounts(spec.reason.signal, spec.reason.message) or EMPTY_CELL,
+            describe_reason(spec.reason) or EMPTY_CELL,
             EMPTY_CELL if status is None else status.uid,
         ),
         document=build_message_document(cached, **extra),

@@ -3,7 +3,6 @@
 Output is never coloured, so a pipe receives the same text as a terminal.
 """
 
-import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -14,14 +13,12 @@ import msgspec
 import msgspec.yaml
 
 from evictd.core.formatting import sanitize_text
-from evictd.core.signals.names import is_byte_signal
-from evictd.core.signals.quantities import format_reading, format_rounded, parse_quantity
+from evictd.core.signals.quantities import format_reading
 from evictd_schemas import Number
 
 if TYPE_CHECKING:
     from evictd.client import Cache
 
-EXACT_AMOUNT = re.compile(r"(quantity:|available:|was using) ([0-9]{4,18}(?:Ki|Mi)?)(?=[,.] |\.$)")
 EMPTY_CELL = "-"
 GAP = "  "
 MINUTE, HOUR, DAY = 60, 3_600, 86_400
@@ -159,18 +156,6 @@ def format_deadline(time: datetime | None, now: datetime) -> str:
 def format_amount(signal: str, amount: Number | None) -> str:
     """Format a resource amount as bytes, a count or a percentage, by signal; `-` for None."""
     return EMPTY_CELL if amount is None else format_reading(signal, amount)
-
-
-def round_amounts(signal: str | None, message: str) -> str:
-    """Round the exact byte counts in an eviction's reason, which has the kubelet's wording."""
-    if signal is None or not is_byte_signal(signal):
-        return message
-    return EXACT_AMOUNT.sub(
-        lambda match: (
-            f"{match[1]} {format_rounded(signal, parse_quantity(match[2]).exact.numerator)}"
-        ),
-        message,
-    )
 
 
 def format_list(texts: Iterable[str]) -> str:

@@ -4,24 +4,34 @@ Used by `evictd status`, `evictd rank` and `evictd explain`.
 """
 
 from collections.abc import Iterator, Sequence
+from datetime import datetime
 
 from evictd.core.causes import Rule, describe_cause, describe_shortfall
 from evictd.core.formatting import sanitize_text
 from evictd.evictor.relief.verification import describe_relief
+from evictd.views.formatting import format_age
 from evictd_schemas import Relief, Shortfall
 
 RELIEFS_SHOWN = 3
+RULES: dict[str, str] = {
+    Rule.CAUSE: "the cause is evicted",
+    Rule.HELD: "the cause is held",
+    Rule.EXEMPT: "the cause cannot be evicted",
+    Rule.SETTLED: "usage has stopped growing",
+    Rule.FULL: "no workload's growth explains it, so priority decides",
+    Rule.COVERING: "a pod that frees enough is evicted",
+}
 
 
 def format_relief(
-    signal: str | None, shortfall: Shortfall | None, reliefs: Sequence[Relief]
+    signal: str | None, shortfall: Shortfall | None, reliefs: Sequence[Relief], now: datetime
 ) -> Iterator[str]:
     """Yield lines on how much of a resource must be freed and how much recent evictions freed.
 
     Where relevant, also name the main consumer that cannot be evicted.
     """
     if signal is not None and shortfall is not None:
-        rule = f"; rule {sanitize_text(shortfall.rule)} applies" if shortfall.rule else ""
+        rule = f"; {RULES[shortfall.rule]}" if shortfall.rule in RULES else ""
         yield f"shortfall:   {describe_shortfall(signal, shortfall)}{rule}"
         if shortfall.cause is not None:
             yield f"cause:       {sanitize_text(describe_cause(signal, shortfall.cause))}"
@@ -29,4 +39,5 @@ def format_relief(
         if shortfall.rule != Rule.CAUSE and (is_unsolved or shortfall.exempt_growth_per_second):
             yield f"consumer:    {sanitize_text(shortfall.consumer)}"
     for relief in reliefs[-RELIEFS_SHOWN:]:
-        yield f"relief:      {sanitize_text(describe_relief(relief))}"
+        age = format_age(relief.observed.time, now)
+        yield f"relief:      {age} ago: {sanitize_text(describe_relief(relief))}"

@@ -17,6 +17,12 @@ from evictd.controller import demo_responder
 from evictd.controller.events import last_started_responder, was_oom_killed
 from evictd.controller.state import TargetState
 from evictd.core.errors import HostError, NotFoundError
+from evictd.core.plain_words import (
+    describe_reason,
+    event_title,
+    name_participant,
+    name_participants,
+)
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
 from evictd.core.protocol.responders import failure_suffix
 from evictd.core.workload_policy import RestorePolicy
@@ -24,21 +30,19 @@ from evictd.infra.files import find_quarantined
 from evictd.infra.journal.store import read_events as read_journal_events
 from evictd.infra.journal.store import read_history, read_states
 from evictd.responder.builtin.policy.state import StopState
-from evictd.views.evictions import end_time, format_state, format_target
+from evictd.views.evictions import describe_state, end_time, format_state, format_target
 from evictd.views.formatting import (
     EMPTY_CELL,
     Item,
     format_duration,
-    format_list,
     format_timestamp,
-    round_amounts,
 )
 from evictd_schemas import Event, Eviction, Pod, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ParsedTopic, Role
 
-EVENT_COLUMNS = ("TIME", "NODE", "WORKER", "REASON", "MESSAGE")
-EVENT_WIDE_COLUMNS = ("SUBJECT", "ID")
+EVENT_COLUMNS = ("TIME", "NODE", "WORKER", "EVENT", "MESSAGE")
+EVENT_WIDE_COLUMNS = ("REASON", "SUBJECT", "ID")
 
 HISTORY_COLUMNS = ("ENDED", "NODE", "WORKLOAD", "OUTCOME", "REQUESTERS", "RESPONDER", "TOOK", "WHY")
 HISTORY_WIDE_COLUMNS = ("TYPE", "FORCED BY", "ROUND", "EVICTION", "UID")
@@ -52,10 +56,10 @@ def build_event_item(topic: str, parsed_topic: ParsedTopic[Event], event: Event)
             format_timestamp(event.time),
             parsed_topic.node,
             parsed_topic.names["worker"],
-            parsed_topic.names["reason"],
+            event_title(parsed_topic.names["reason"]),
             str(event.data.get("message", EMPTY_CELL)),
         ),
-        wide=(event.subject or EMPTY_CELL, event.id),
+        wide=(parsed_topic.names["reason"], event.subject or EMPTY_CELL, event.id),
         document={"node": parsed_topic.node, "topic": topic, **msgspec.to_builtins(event)},
     )
 
@@ -158,7 +162,7 @@ def qualified_target(eviction: Eviction) -> str:
 
 
 def format_outcome(eviction: Eviction) -> str:
-    """Summarize a finished Eviction for the OUTCOME column."""
+    """Summarize a finished Eviction for programs, such as `Failed: NoFurtherResponder`."""
     return format_state(eviction.status.conditions, dry_run=eviction.status.dry_run)
 
 
@@ -176,11 +180,8 @@ def last_responder(eviction: Eviction) -> str | None:
 
 
 def format_reason(eviction: Eviction) -> str:
-    """Return an Eviction's reason message, falling back to its signal or an empty string."""
-    reason = eviction.status.reason
-    if reason is None:
-        return ""
-    return round_amounts(reason.signal, reason.message).strip() or reason.signal or ""
+    """Say why a workload was evicted; empty if no reason was given."""
+    return describe_reason(eviction.status.reason)
 
 
 def duration_seconds(eviction: Eviction) -> float | None:
@@ -207,12 +208,12 @@ def build_history_item(eviction: Eviction) -> Item:
             EMPTY_CELL if ended is None else format_timestamp(ended),
             status.node or EMPTY_CELL,
             qualified_target(eviction),
-            format_outcome(eviction)
+            describe_state(status.conditions, dry_run=status.dry_run)
             + (" (OOM-killed first)" if was_oom_killed(eviction) else "")
             + failure_suffix(status)
             + (" (simulated)" if is_simulated else ""),
-            format_list(list_requesters(eviction)),
-            last_responder(eviction) or EMPTY_CELL,
+            name_participants(list_requesters(eviction)) or EMPTY_CELL,
+            name_participant(last_responder(eviction) or EMPTY_CELL),
             EMPTY_CELL if seconds is None else format_duration(seconds),
             format_reason(eviction) or EMPTY_CELL,
         ),

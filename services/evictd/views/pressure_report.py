@@ -10,6 +10,7 @@ from msgspec import Struct
 from evictd.app.pressure_log import (
     EVICTED,
     OUTCOMES,
+    REMOVED,
     REQUESTED,
     RESTORED,
     WOULD_EVICT,
@@ -19,6 +20,7 @@ from evictd.app.pressure_log import (
 )
 from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.formatting import sanitize_text
+from evictd.core.plain_words import event_title
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.views.formatting import format_duration, format_list, format_table, format_timestamp
 
@@ -29,6 +31,8 @@ class Episode(Struct, kw_only=True, rename="camel"):
     """A period during which a node condition was True. `end` is None until it clears.
 
     `interrupted` means that evictd restarted or had no observations during that period.
+    `removed` means that it ended with the removal of the node. `unknown_since` is set while the
+    node has stopped reporting the condition.
     """
 
     node: str
@@ -37,6 +41,8 @@ class Episode(Struct, kw_only=True, rename="camel"):
     end: datetime | None = None
     cause: str
     interrupted: bool = False
+    removed: bool = False
+    unknown_since: datetime | None = None
     events: list[Activity] = []
 
 
@@ -76,7 +82,8 @@ def build_report(
     episodes = [
         episode
         for episode in episodes
-        if (episode.end or since) >= since or any(event.time >= since for event in episode.events)
+        if (episode.end or episode.unknown_since or since) >= since
+        or any(event.time >= since for event in episode.events)
     ]
     groups = [outside, *(episode.events for episode in episodes)]
     events = [event for group in groups for event in group]
@@ -110,7 +117,10 @@ def _find_episodes(changes: Iterable[ConditionChange]) -> list[Episode]:
         key = change.node, change.condition
         if (episode := active.get(key)) is not None:
             episode.interrupted |= change.initial or change.status == ConditionStatus.UNKNOWN
-            if change.status == ConditionStatus.FALSE:
+            is_unknown = change.status == ConditionStatus.UNKNOWN
+            episode.unknown_since = (episode.unknown_since or change.time) if is_unknown else None
+            if change.status in (ConditionStatus.FALSE, REMOVED):
+                episode.removed = change.status == REMOVED
                 active.pop(key).end = max(change.time, episode.start)
         elif change.status == ConditionStatus.TRUE:
             active[key] = Episode(
@@ -180,7 +190,10 @@ def format_report(report: PressureReport) -> Iterator[str]:
 def _format_episode(episode: Episode) -> Iterator[str]:
     state = "not cleared"
     if episode.end is not None:
-        state = f"cleared after {format_duration((episode.end - episode.start).total_seconds())}"
+        duration = format_duration((episode.end - episode.start).total_seconds())
+        state = f"{'the node was removed' if episode.removed else 'cleared'} after {duration}"
+    elif episode.unknown_since is not None:
+        state = f"the node stopped reporting at {format_timestamp(episode.unknown_since)}"
     yield f"{episode.condition} on {episode.node} at {format_timestamp(episode.start)}, {state}"
     yield f"  {episode.cause}"
     if episode.interrupted:
@@ -199,5 +212,5 @@ def _format_events(events: Iterable[Activity]) -> Iterator[str]:
         if repeats:
             message += f" ({len(repeats) + 1} times until {format_timestamp(repeats[-1].time)})"
         time = format_timestamp(first.time)
-        rows.append((time, first.reason, format_list(first.workloads), message))
+        rows.append((time, event_title(first.reason), format_list(first.workloads), message))
     return (f"  {line}" for line in format_table(COLUMNS, rows))

@@ -115,7 +115,9 @@ def format_ranking(
     """Yield the candidates in eviction order, then the workloads that cannot be evicted."""
     yield from format_node_summary(snapshot, explanation.signal)
     yield from disk_usage.describe_pressure(snapshot, explanation)
-    yield from format_relief(explanation.signal, explanation.shortfall, explanation.reliefs)
+    yield from format_relief(
+        explanation.signal, explanation.shortfall, explanation.reliefs, snapshot.now.utc
+    )
     is_disk = resource_of(explanation.signal) in DISK_RESOURCES
     if snapshot.rules.profile.checks_relief and explanation.shortfall is None and not is_disk:
         yield "this is the order on a full host; a workload whose growth causes pressure goes first"
@@ -331,8 +333,8 @@ def summarize_position(explanation: Explanation, index: int) -> str:
     ]
     if not exempt:
         return f"{sentence}."
-    names = ", ".join(exempt) if len(exempt) <= EXEMPT_NAMES_MAX else f"{len(exempt)} ahead of it"
-    return f"{sentence} ({names} {'is' if len(exempt) == 1 else 'are'} exempt)."
+    names = ", ".join(exempt) if len(exempt) <= EXEMPT_NAMES_MAX else f"{len(exempt)} workloads"
+    return f"{sentence}. {names} would go before it, but cannot be evicted."
 
 
 def format_explanation(
@@ -342,7 +344,9 @@ def format_explanation(
     row = explanation.ranking[index]
     yield from format_node_summary(snapshot, explanation.signal)
     yield from disk_usage.describe_pressure(snapshot, explanation)
-    yield from format_relief(explanation.signal, explanation.shortfall, explanation.reliefs)
+    yield from format_relief(
+        explanation.signal, explanation.shortfall, explanation.reliefs, snapshot.now.utc
+    )
     yield ""
     yield summarize_position(explanation, index)
     yield "  " + row.why.removeprefix(f"{ONLY_AS_CAUSE}: ")

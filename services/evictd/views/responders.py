@@ -5,6 +5,7 @@ from datetime import datetime
 
 from evictd.client import Cache, CacheEntry
 from evictd.core.formatting import qualified_name
+from evictd.core.plain_words import describe_interruption
 from evictd.core.protocol.constants import (
     DEFAULT_PRIORITY,
     DEFAULT_RESPONDER,
@@ -65,7 +66,9 @@ def _build_chain_row(
     item: TargetResponder, entry: ResponderStatus | None, now: datetime
 ) -> tuple[str, ...]:
     entry = entry or ResponderStatus(name=item.name)
-    reason = f" ({entry.interrupted_reason})" if entry.interrupted_reason else ""
+    reason = (
+        f" ({describe_interruption(entry.interrupted_reason)})" if entry.interrupted_reason else ""
+    )
     if entry.failed:
         reason = " (failed)"
     return (

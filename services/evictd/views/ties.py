@@ -27,9 +27,9 @@ def tie_warnings(configuration: Configuration, rules: Rules, pods: Sequence[Pod]
             listed += f" and {len(names) - NAMES_MAX} more"
         entry = find_entry(configuration, tie.holder)
         text = (
-            f"{listed} cannot be evicted, even as the cause of pressure, because "
-            f"{qualified_name(tie.holder)} is exempt and {tie.relation}; to change that, "
-            f"{tie.remedy}"
+            f"{listed} cannot be evicted, even as the cause of pressure: that would also stop "
+            f"{qualified_name(tie.holder)}, which cannot be evicted and {tie.relation}; "
+            f"to change that, {tie.remedy}"
         )
         yield ("workloads",) if entry is None else ("workloads", entry), sanitize_text(text)
 

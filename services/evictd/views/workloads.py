@@ -70,7 +70,7 @@ def describe_restore(stopped: Stopped, state: PendingRestore | None, now: dateti
         return f"{format_deadline(retry_time, now)} at the earliest{suffix}"
     if state is None:
         return RESTORE_AUTOMATIC
-    return f"when unblocked: {state.why}{suffix}" if state.why else f"immediately{suffix}"
+    return f"later{suffix} ({state.why})" if state.why else f"immediately{suffix}"
 
 
 def read_file_holds(state_directory: Path, now: datetime) -> tuple[OperatorCommand, ...]:

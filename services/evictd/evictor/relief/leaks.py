@@ -18,7 +18,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import MEBIBYTE
 from evictd.core.time import Now, add_seconds
 from evictd.core.usage_history import DAY_SECONDS
-from evictd.core.workload_kinds import is_build
+from evictd.core.workload_kinds import Kind, is_build
 from evictd.core.workload_policy import RestorePolicy
 from evictd.evictor import events
 from evictd.evictor.attribution.causes import NOTABLE_FRACTION, reserve_of
@@ -113,11 +113,19 @@ def _advise(leak: SuspectedLeak, update: PressureUpdate) -> str:
     if has_restart_level(pod):
         return f"its restartAbove is {pod.restart_above}"
     is_ample = leak.limit is not None and leak.usage < leak.limit * SUGGESTED_PERCENT / 100
-    value = f"{SUGGESTED_PERCENT}%" if is_ample else f"{max(1, leak.usage // MEBIBYTE)}Mi"
+    value = f"{SUGGESTED_PERCENT}%" if is_ample else _round_down(leak.usage)
     if not has_restart_level(structs.replace(pod, restart_above=value)):
         return ""
     verb = "stop" if pod.restore == RestorePolicy.NEVER else "restart"
+    verb = "have Swarm replace" if pod.kind == Kind.SWARM_TASK else verb
     return f"to {verb} it in time, set restartAbove: {value}"
+
+
+def _round_down(size: int) -> str:
+    """Return a size with two significant digits, as an operator would write it."""
+    mebibytes = max(1, size // MEBIBYTE)
+    amount, unit = (mebibytes // 1024, "Gi") if mebibytes >= 10 * 1024 else (mebibytes, "Mi")
+    return f"{amount - amount % 10 ** max(0, len(str(amount)) - 2)}{unit}"
 
 
 def _drop_exited(state: EvictorState, update: PressureUpdate) -> EvictorState:

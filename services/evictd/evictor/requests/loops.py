@@ -2,19 +2,23 @@
 
 Workloads are tracked by name, because each start creates a new UID, or by controller, because each
 replacement pod has a new name. A loop can be detected from finished requests or from `Stopped`
-records. Both produce the same event ID for the same eviction.
+records. `report_once` leaves one event for an eviction that
+both have seen.
 """
 
+from collections.abc import Sequence
 from datetime import datetime
+
+from msgspec import convert, structs
 
 from evictd.core.backoff import back_off_seconds
 from evictd.core.bounded import store_recent
 from evictd.core.compiled_config import Rules
-from evictd.core.effects import Emit
+from evictd.core.effects import BusEffect, Emit
 from evictd.core.formatting import qualified_name
 from evictd.core.time import Now
 from evictd.core.workload_policy import EvictionAction
-from evictd.evictor.events import eviction_loop
+from evictd.evictor.events import EventReason, eviction_loop
 from evictd.evictor.requests.history import (
     EvictionHistory,
     EvictionTime,
@@ -23,6 +27,7 @@ from evictd.evictor.requests.history import (
     recent_evictions,
 )
 from evictd.evictor.restore.state import RecentStops
+from evictd.evictor.state import EvictorState, Step
 from evictd_schemas import Pod, PodReference, Stopped
 
 LOOP_EVICTIONS = 3
@@ -108,6 +113,32 @@ def detect_stop_loop(
     return _emit_if_looping(
         rules, stops.published.pod, stops.published.count, stops.first_boot_seconds, now
     )
+
+
+def report_once(rules: Rules, state: EvictorState, effects: Sequence[BusEffect], now: Now) -> Step:
+    """Keep only the first `EvictionLoop` of each eviction, and give it the more complete count.
+
+    A restart in place leaves no `Stopped` record, and an operator's eviction no request of the
+    evictor, so either count can be too low.
+    """
+    kept: list[BusEffect] = []
+    for effect in effects:
+        if not isinstance(effect, Emit) or effect.event.data["reason"] != EventReason.LOOP:
+            kept.append(effect)
+            continue
+        pod = convert(effect.event.data["pod"], PodReference)
+        name, reported = qualified_name(pod), dict(state.reported_loops)
+        if reported.get(name) == pod.uid:
+            continue
+        store_recent(reported, name, pod.uid, NAMES_MAX)
+        state = structs.replace(state, reported_loops=reported)
+        ends = recent_evictions(state.history, name, now)
+        count = len(ends) + (state.history[name].pod.uid != pod.uid) if ends else 0
+        if count > effect.event.data["evictions"]:
+            kept += _emit_if_looping(rules, pod, count, ends[0].boot_seconds, now)
+        else:
+            kept.append(effect)
+    return state, tuple(kept)
 
 
 def _emit_if_looping(

@@ -7,7 +7,7 @@ period, only when the kernel is about to kill the workload.
 
 from msgspec import Struct, structs
 
-from evictd.core.causes import GROWTH_ANNOTATION, format_amount, format_period
+from evictd.core.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION, format_amount, format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
 from evictd.core.formatting import qualified_name
@@ -21,6 +21,7 @@ from evictd.core.restart_level import (
 )
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now
+from evictd.core.workload_kinds import Kind
 from evictd.core.workload_policy import ACTION_ANNOTATION, EvictionAction, RestorePolicy
 from evictd.evictor import events
 from evictd.evictor.events import EventReason
@@ -129,7 +130,10 @@ def _accept_size(rules: Rules, state: EvictorState, instance: _Instance, now: No
 def _build_reason(instance: _Instance) -> Reason:
     growth = _describe_excess(instance)
     message, annotations = f"The workload is restarted: {growth}. ", {GROWTH_ANNOTATION: growth}
-    if instance.pod.restore == RestorePolicy.NEVER:
+    if instance.pod.kind == Kind.SWARM_TASK:
+        message = f"The task is stopped, and Swarm replaces it: {growth}. "
+        annotations[NOTE_ANNOTATION] = "Swarm replaces the task"
+    elif instance.pod.restore == RestorePolicy.NEVER:
         message = f"The workload is stopped: {growth}. "
     elif instance.futile_restarts >= LOOP_EVICTIONS - 1:
         message = f"The workload is stopped, and starts again after a back-off: {growth}. "

@@ -222,14 +222,14 @@ def _list_waits(
         reason = f"{condition.type} is active until its transition period ends"
         yield _remaining_transition_seconds(context, condition), reason
     elif (seconds := workload.since_boot_seconds + CAUSE_WAIT_SECONDS - now) > 0:
-        yield seconds, "confirming that the stop ended the pressure"
+        yield seconds, "the pressure ended only recently"
 
 
 def _wait_for_cause(context: RestoreContext, yielded: YieldedTo) -> Iterator[tuple[float, str]]:
     seconds = remaining_wait_seconds(yielded, _observed(context), context.rules.transition_seconds)
     name = OUTSIDE_NAME if yielded.cause.pod is None else qualified_name(yielded.cause.pod)
     if seconds > 0 and yielded.has_ended:
-        yield seconds, f"confirming that the growth of {name} has ended"
+        yield seconds, f"the growth of {name} ended only recently"
     elif seconds > 0:
         yield seconds, f"it yielded to {name}, which must end or stop growing"
 

@@ -169,7 +169,7 @@ def find_exemption(rules: Rules, pod: Pod) -> tuple[Verdict, str] | None:
     if is_critical(pod):
         return Verdict.CRITICAL, "critical: never evicted"
     if pod.protected:
-        return Verdict.PROTECTED, pod.protected_reason or "protected by its owner"
+        return Verdict.PROTECTED, pod.protected_reason or "protected by a label or setting"
     if rules.candidates is Candidates.LABELLED and not pod.labelled:
         # `evictd.views.workloads` recognizes this reason by its first two words.
         if pod.restart_above:

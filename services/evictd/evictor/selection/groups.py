@@ -13,7 +13,7 @@ from typing import TypeAlias
 
 from msgspec import structs
 
-from evictd.core.causes import GROWTH_ANNOTATION, cause_annotations
+from evictd.core.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION, cause_annotations
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
 from evictd.core.formatting import qualified_name
@@ -141,7 +141,8 @@ def _follower_reason(
         message += f"{describe_disk_victim(following.signal, pod, growth)} "
     if GROWTH_ANNOTATION in following.cause:
         message += f"Cause: {following.cause[GROWTH_ANNOTATION]}. "
-    annotations = dict(following.cause)
+    note = f"it is evicted together with {qualified_name(following.after)}"
+    annotations = {**following.cause, NOTE_ANNOTATION: note}
     if has_exhausted_restarts(state.history, pod, now):
         annotations[ACTION_ANNOTATION] = EvictionAction.STOP
     return Reason(signal=following.signal, message=message, annotations=annotations)

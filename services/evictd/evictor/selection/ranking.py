@@ -207,7 +207,7 @@ def _explain_pair(
     for key in keys:
         if key(earlier) != key(later):
             return _EXPLAINERS[key](signal, earlier, later)
-    return f"{_name(earlier)} ties with {_name(later)} and is listed first"
+    return f"{_name(earlier)} and {_name(later)} rank equally, so the listing order decides"
 
 
 def _explain_exceeding(signal: str, earlier: RankingEntry, later: RankingEntry) -> str:
@@ -228,6 +228,8 @@ def _explain_excess(signal: str, earlier: RankingEntry, later: RankingEntry) -> 
     if earlier.usage is None:
         return _explain_unmeasured(earlier, later)
     one, other = (format_rounded(signal, entry.excess or 0) for entry in (earlier, later))
+    if one == other:
+        return f"{_name(earlier)} is slightly further above its request than {_name(later)}"
     return f"usage above request: {_name(earlier)} {one}, {_name(later)} {other}"
 
 
@@ -243,6 +245,8 @@ def _explain_statistics(_signal: str, earlier: RankingEntry, later: RankingEntry
 
 def _explain_freed(signal: str, earlier: RankingEntry, later: RankingEntry) -> str:
     one, other = (format_with_unit(signal, entry.freed or 0) for entry in (earlier, later))
+    if one == other:
+        return f"{_name(earlier)} uses slightly more than {_name(later)}, about {one} each"
     if resource_of(signal) in DISK_RESOURCES:  # stopping a pod frees no disk space
         return f"{_name(earlier)} uses {one}, {_name(later)} {other}"
     return f"stopping {_name(earlier)} would free {one}, {_name(later)} {other}"

@@ -3,16 +3,17 @@
 import { age, badge, button, countdown, note, panel } from "./components.js";
 import { GATEWAY } from "./commands.js";
 import { h } from "./dom.js";
-import { formatReason, qualifiedName } from "./format.js";
+import { qualifiedName } from "./format.js";
+import { state as pageState } from "./store.js";
 
 const BUILT_IN_RESPONDER = "imperative-eviction.k8s.io/evictor";
 const FINAL_CONDITIONS = ["TargetEvicted", "Failed"];
 const STATE_TONES = { Active: "info", Completed: "good", Interrupted: "warning", Failed: "critical" };
 
-export function runningPanel(evictions, canWrite, now) {
+export function runningPanel({ evictions, evictionReasons }, canWrite, now) {
   const running = evictions.filter(isRunning);
   return running.length > 0 && panel("Running evictions", null,
-    h("ul", { class: "entries" }, running.map((eviction) => runningEviction(eviction, canWrite, now))),
+    h("ul", { class: "entries" }, running.map((eviction) => runningEviction(eviction, evictionReasons, canWrite, now))),
   );
 }
 
@@ -20,14 +21,14 @@ export function isRunning({ status: { conditions = [] } = {} }) {
   return !conditions.some(({ type, status }) => status === "True" && FINAL_CONDITIONS.includes(type));
 }
 
-function runningEviction({ metadata = {}, spec, status = {} }, canWrite, now) {
-  const { type, reason, requesters = [] } = status;
+function runningEviction({ metadata = {}, spec, status = {} }, reasons, canWrite, now) {
+  const { type, requesters = [] } = status;
   const name = qualifiedName({ ...metadata, ...spec?.target?.pod });
   const active = requesters.filter(({ intent }) => intent === "Eviction").map(({ name }) => name);
   return h("li", { "data-key": metadata.uid },
     h("div", { class: "row" },
       h("strong", {}, name),
-      badge(type, type === "Hard" ? "critical" : "warning"),
+      badge(type === "SoftWithDeadline" ? "Soft" : type, type === "Hard" ? "critical" : "warning"),
       status.dryRun && badge("dry run"),
       h("span", { class: "note end" },
         metadata.creationTimestamp && ["Started ", age(metadata.creationTimestamp, now)],
@@ -35,7 +36,7 @@ function runningEviction({ metadata = {}, spec, status = {} }, canWrite, now) {
       ),
       canWrite && active.includes(GATEWAY) && button("Withdraw", "withdraw", name, { class: "small" }),
     ),
-    note(active.length > 0 && `Requested by ${active.join(", ")}. `, formatReason(reason?.signal, reason?.message)),
+    note(reasons[metadata.uid] || (active.length > 0 && `Requested by ${active.join(", ")}.`)),
     responderChain(listResponders(status), now),
   );
 }
@@ -52,6 +53,7 @@ export function responderChain(responders, now) {
 function responderStep(responder, now) {
   const { name, message, heartbeatTime, deadlineTime, interruptedReason } = responder;
   const state = responder.failed ? "Failed" : responder.state;
+  const interruption = pageState.node?.detail?.interruptionReasons[interruptedReason] ?? interruptedReason;
   const tone = STATE_TONES[state] ?? "neutral";
   return h("li", { class: tone, "data-key": name },
     h("div", { class: "row" },
@@ -62,7 +64,7 @@ function responderStep(responder, now) {
       heartbeatTime ? ["Heartbeat ", age(heartbeatTime, now)] : "No heartbeat yet",
       deadlineTime && [" · deadline ", countdown(deadlineTime, now)],
     ),
-    [message, interruptedReason].filter(Boolean).map((text) => note(text)),
+    [message, interruption].filter(Boolean).map((text) => note(text)),
   );
 }
 
@@ -75,7 +77,7 @@ export function stoppedPanel(workloads, canRestore, now) {
           h("span", { class: "note end" }, "Stopped ", age(workload.since, now)),
         ),
         h("div", { class: "row" },
-          note(`Restore: ${workload.returns}`),
+          note(`Restarts ${workload.returns}.`),
           canRestore && button("Restore", "restore", qualifiedName(workload), {
             class: "small end", "aria-label": `Restore ${qualifiedName(workload)}`,
           }),

@@ -2,10 +2,11 @@
 
 import { describeSignal } from "./signal-table.js";
 
-const BYTE_UNITS = [" bytes", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
+const BYTE_UNITS = [" bytes", "Ki", "Mi", "Gi", "Ti", "Pi"];
 
 const decimal = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
-const compact = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
+const scaled = new Intl.NumberFormat("en", { maximumFractionDigits: 1, roundingMode: "halfEven", useGrouping: false });
+const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0, roundingMode: "halfEven" });
 const minutes = new Intl.DateTimeFormat([], { timeStyle: "short", hourCycle: "h23" });
 const seconds = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23" });
 const day = new Intl.DateTimeFormat("en", { weekday: "long", month: "short", day: "numeric" });
@@ -24,26 +25,13 @@ export function formatBytes(amount) {
   return formatInUnit("bytes", amount);
 }
 
+/** Gives the same text as `format_rounded` in Python, which writes the amounts in messages. */
 function formatInUnit(unit, amount) {
   if (amount === null || amount === undefined) return "–";
   if (unit === "percent") return `${decimal.format(amount)}%`;
-  if (unit !== "bytes") return (amount < 1e5 ? decimal : compact).format(amount);
-  const power = Math.min(Math.floor(Math.log2(Math.max(amount, 1)) / 10), BYTE_UNITS.length - 1);
-  const scaled = amount / 1024 ** power;
-  return `${decimal.format(scaled < 100 ? scaled : Math.round(scaled))}${BYTE_UNITS[power]}`;
-}
-
-/** Round the exact byte counts in an eviction's reason, which uses the kubelet's wording. */
-export function formatReason(signal, message = "") {
-  if (describeSignal(signal).unit !== "bytes") return message;
-  return message.replace(/(quantity:|available:|was using) (\d+)(Ki)?(?=[,.])/g, (_, label, digits, unit) =>
-    `${label} ${formatAmount(signal, Number(digits) * (unit ? 1024 : 1))}`,
-  );
-}
-
-/** Replace a threshold's formula, as in "min(10%,20Gi) (8Gi)", with its result. */
-export function omitFormulas(message = "") {
-  return message.replace(/threshold (?:min|max)\(\S+ \(([^\s)]+)\)/g, "threshold of $1");
+  if (unit !== "bytes") return whole.format(amount);
+  const power = Math.min(Math.floor(Math.log2(Math.max(Math.abs(amount), 1)) / 10), BYTE_UNITS.length - 1);
+  return `${scaled.format(amount / 1024 ** power)}${BYTE_UNITS[power]}`;
 }
 
 export function formatDuration(milliseconds) {

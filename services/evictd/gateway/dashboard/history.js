@@ -2,7 +2,7 @@
 
 import { badge, button, disclosure, note, panel, placeholder, timeElement } from "./components.js";
 import { h } from "./dom.js";
-import { formatDay, formatDuration, formatMinute, formatReason, formatSecond, omitFormulas } from "./format.js";
+import { formatDay, formatDuration, formatMinute, formatSecond } from "./format.js";
 
 const VISIBLE_ENTRIES = 5;
 const PRESSURE_REASONS = [
@@ -18,7 +18,7 @@ export const eventReason = ({ topic }) => topic.split("/").at(-1);
 export const isPressureEvent = (entry) => PRESSURE_REASONS.includes(eventReason(entry));
 
 export function describeOutcome(eviction) {
-  if (!isEvicted(eviction)) return eviction.outcome;
+  if (!isEvicted(eviction)) return eviction.result;
   if (eviction.oomKilled) return "OOM-killed";
   return eviction.restarted ? "Restarted" : "Evicted";
 }
@@ -47,7 +47,7 @@ export function eventsPanel(events, now) {
 }
 
 function evictionEntry(eviction) {
-  const { uid, time, workload, signal, why, requesters, durationSeconds } = eviction;
+  const { uid, time, workload, why, requestedBy, durationSeconds } = eviction;
   return {
     key: uid,
     time,
@@ -56,14 +56,14 @@ function evictionEntry(eviction) {
       outcomeBadges(eviction),
       durationSeconds > 0 && h("span", { class: "note end" }, `took ${formatDuration(durationSeconds * 1000)}`),
     ],
-    text: formatReason(signal, why) || `Requested by ${requesters.join(", ")}.`,
+    text: why || `Requested by ${requestedBy}.`,
   };
 }
 
 export function eventEntry(entry) {
   const { id, time, data } = entry.event;
-  const text = typeof data.message === "string" ? omitFormulas(data.message) : "";
-  return { key: id, time, title: h("strong", {}, eventReason(entry)), text };
+  const text = typeof data.message === "string" ? data.message : "";
+  return { key: id, time, title: h("strong", {}, entry.title), text };
 }
 
 function foldedTimeline(id, items, toEntry, now) {

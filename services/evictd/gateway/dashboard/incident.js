@@ -6,7 +6,7 @@ import { badge, button, note, timeElement } from "./components.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { responderChain } from "./evictions.js";
-import { formatAmount, formatBytes, formatDay, formatReason, formatSecond, qualifiedName } from "./format.js";
+import { formatAmount, formatBytes, formatDay, formatSecond, qualifiedName } from "./format.js";
 import { eventReason, isEvicted, outcomeBadges } from "./history.js";
 import { canWrite } from "./session.js";
 import { describeSignal, signalTitle } from "./signal-table.js";
@@ -15,7 +15,6 @@ import { USAGE_SECONDS_MAX, chartOptions, listPoints } from "./usage.js";
 
 const LEAD_SECONDS_MIN = 600;
 const SIGNAL_SECONDS_MAX = 86_400;
-const DURATION_UNITS = { s: 1, min: 60, h: 3600, days: 86_400 };
 
 export async function openIncident(uid) {
   const find = () => state.node.history?.find((entry) => entry.uid === uid);
@@ -32,11 +31,10 @@ export async function openIncident(uid) {
   setState({});
 }
 
-/** Return a period up to now that includes the growth that the reason describes, in seconds. */
-function choosePeriod({ time, why }, now) {
+/** Return a period up to now that includes the growth of the cause, in seconds. */
+function choosePeriod({ time, growthSeconds }, now) {
   const age = Math.max(0, now - Date.parse(time)) / 1000;
-  const [, count = 0, unit = "s"] = why.match(/grew from \S+ to \S+ in ([\d.]+) (s|min|h|days)\b/) ?? [];
-  return Math.min(USAGE_SECONDS_MAX, Math.ceil(age + Math.max(LEAD_SECONDS_MIN, age, 1.5 * count * DURATION_UNITS[unit])));
+  return Math.min(USAGE_SECONDS_MAX, Math.ceil(age + Math.max(LEAD_SECONDS_MIN, age, 1.5 * (growthSeconds ?? 0))));
 }
 
 async function loadMemoryChart(path, eviction, end) {
@@ -71,14 +69,14 @@ function incidentChart(eviction, steps, values, end, options) {
 }
 
 function incident(eviction, chartContent, now) {
-  const { time, signal, why, requesters, responders } = eviction;
+  const { time, why, requestedBy, responders } = eviction;
   const section = (title, ...content) => h("section", { "data-key": title }, h("h3", {}, title), content);
   return [
     h("div", { class: "row" }, outcomeBadges(eviction), h("span", { class: "note" }, dayAndTime(time, now))),
     chartContent,
     section("Reason",
-      h("p", {}, formatReason(signal, why) || "None was given."),
-      requesters.length > 0 && note(`Requested by ${requesters.join(", ")}.`),
+      h("p", {}, why || "None was given."),
+      requestedBy !== "" && note(`Requested by: ${requestedBy}.`),
     ),
     section("Responders", responders.length > 0 ? responderChain(responders, now) : h("p", {}, "None had a turn.")),
     isEvicted(eviction) && [
@@ -116,7 +114,7 @@ function describeRestore(eviction, { history = [], events = [], detail }, now) {
   const stopped = !later && detail?.status.down.find((entry) => qualifiedName(entry) === eviction.workload);
   if (!stopped) return h("p", {}, "No restore is on record.");
   return h("div", { class: "row" },
-    h("p", {}, `Still stopped. Restore: ${stopped.returns}`),
+    h("p", {}, `Still stopped. It restarts ${stopped.returns}.`),
     canWrite(detail.summary) && detail.summary.configuredMode === "act" && button("Restore", "restore", eviction.workload, { class: "small end" }),
   );
 }

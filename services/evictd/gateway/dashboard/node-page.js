@@ -42,7 +42,7 @@ export function nodePage(state, name, now) {
     staleReason !== null && state.connection === "live" &&
       h("p", { class: "notice warning" }, h("strong", {}, "Stale data: "), staleReason),
     summaryPanels(summary, node, isStale(state, name), now),
-    runningPanel(node.detail.evictions, isWritable, now),
+    runningPanel(node.detail, isWritable, now),
     stoppedPanel(node.detail.status.down, isWritable && summary.configuredMode === "act", now),
     usagePanel(node, state, now),
     signalsPanel(node, state, now),

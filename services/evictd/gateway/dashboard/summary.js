@@ -2,8 +2,8 @@
 
 import { age, note, panel } from "./components.js";
 import { h } from "./dom.js";
-import { formatAmount, formatCount, formatDay, formatMinute, omitFormulas, qualifiedName } from "./format.js";
-import { eventReason, isEvicted, isFailed, isPressureEvent } from "./history.js";
+import { formatAmount, formatCount, formatDay, formatMinute, qualifiedName } from "./format.js";
+import { isEvicted, isFailed, isPressureEvent } from "./history.js";
 import { RECORDS_MAX } from "./store.js";
 
 const DAY_MS = 86400e3;
@@ -47,7 +47,7 @@ function health(summary, { status, thresholds }, now) {
     (status.leaks ?? []).map((leak) => leakNote(leak, now)),
     isRecovering
       ? note("Recovering: no threshold is met now. The condition clears after its transition period.")
-      : reported.map(({ message, since }) => note(omitFormulas(message), since && [" · began ", age(since, now)])),
+      : reported.map(({ message, since }) => note(message, since && [" · began ", age(since, now)])),
     unreported.length > 0 && note(`Not reported by this node: ${unreported.map(({ type }) => RESOURCES[type] ?? type).join(" and ")} signals.`),
     [summary.message, isUnrelieved && status.shortfall?.consumer, ...status.warnings].filter(Boolean).map((text) => note(text)),
   ];
@@ -103,7 +103,7 @@ function lastDay({ history, events, detail }, now) {
     headline(evicted.length > 0 ? count : "No evictions"),
     evicted.length > 0
       ? note(`Latest: ${evicted[0].workload}, ${when(evicted[0])}.`)
-      : note(pressure ? `Latest pressure event: ${eventReason(pressure)}, ${when(pressure.event)}.` : "No pressure events are on record."),
+      : note(pressure ? `Latest pressure event: ${pressure.title}, ${when(pressure.event)}.` : "No pressure events are on record."),
     failed.length > 0 && note(h("strong", {}, `${formatCount(failed.length, "attempt")} failed.`)),
     stopped > 0 && note(`${formatCount(stopped, "workload")} still stopped.`),
     [...(detail.status.oomKills ?? [])].reverse().map((kill) => killNote(kill, now)),

@@ -125,7 +125,8 @@ class Publisher:
         parsed_topic = topics.parse(topic)
         node = parsed_topic.node if parsed_topic is not None else event.source
         text = f"{event.data.get('reason')} on {node}: {event.data.get('message')}"
-        LOGGER.log(_log_level(event), "%s", sanitize_text(text))
+        extra = {"evictd_event": event, "evictd_node": node}  # for the text format
+        LOGGER.log(_log_level(event), "%s", sanitize_text(text), extra=extra)
         sequence = self._sequences.get(event.source, self._epoch.epoch) + 1
         self._sequences[event.source] = sequence
         numbered = msgspec.structs.replace(event, sequence=sequence)

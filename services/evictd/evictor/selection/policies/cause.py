@@ -9,7 +9,14 @@ from functools import partial
 
 from msgspec import structs
 
-from evictd.core.causes import CAUSE_ANNOTATION, GROWTH_ANNOTATION, Rule, describe_cause
+from evictd.core.causes import (
+    CAUSE_ANNOTATION,
+    GROWTH_ANNOTATION,
+    NOTE_ANNOTATION,
+    SECONDS_ANNOTATION,
+    Rule,
+    describe_cause,
+)
 from evictd.core.formatting import qualified_name
 from evictd.evictor.attribution.samples import expected_relief
 from evictd.evictor.inputs import is_hard_threshold
@@ -103,8 +110,11 @@ def _name_cause(signal: str, selection: Selection) -> Selection:
     if (shortfall := selection.shortfall) is None or (cause := shortfall.cause) is None:
         return selection
     growth = describe_cause(signal, cause)
-    text = "; ".join(filter(None, (growth, _describe_relation(shortfall, cause, selection.unit))))
-    annotations = {GROWTH_ANNOTATION: growth}
+    relation = _describe_relation(shortfall, cause, selection.unit)
+    text = "; ".join(filter(None, (growth, relation)))
+    annotations = {GROWTH_ANNOTATION: growth, SECONDS_ANNOTATION: f"{cause.seconds:.0f}"}
+    if relation:
+        annotations[NOTE_ANNOTATION] = relation
     if cause.pod is not None:
         annotations[CAUSE_ANNOTATION] = qualified_name(cause.pod)
     message = f"Cause: {text}. "

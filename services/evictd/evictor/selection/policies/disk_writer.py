@@ -2,6 +2,8 @@
 
 from msgspec import structs
 
+from evictd.core.causes import GROWTH_ANNOTATION
+from evictd.core.formatting import qualified_name
 from evictd.evictor.disk import selection as writers
 from evictd.evictor.selection import groups
 from evictd.evictor.selection.candidates import eligible_uids, mark_victim
@@ -27,12 +29,17 @@ def select(subject: Subject) -> Selection:
     if not unit:
         return Selection(ranking=rows)
     growth = writers.victim_growth(context.rules, context.layout, state, threshold.signal, unit[0])
+    annotations = {}
+    if growth:
+        writes = writers.format_writes(threshold.signal, growth)
+        annotations[GROWTH_ANNOTATION] = f"{qualified_name(unit[0])} {writes}"
     return Selection(
         ranking=mark_victim(rows, unit[0].uid),
         unit=unit,
         message=f"{writers.describe_disk_victim(threshold.signal, unit[0], growth)} "
         if growth
         else "",
+        annotations=annotations,
         is_writer=True,
     )
 

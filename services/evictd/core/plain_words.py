@@ -1,0 +1,214 @@
+"""Put events and evictions into words, for commands, the dashboard, notifications and logs.
+
+The text is built from structured fields, starts with the cause, and has rounded amounts. Names
+that only programs need, such as `WishAnswered` or `evictd.io/node-pressure`, get plain ones.
+"""
+
+import math
+from collections.abc import Iterable
+
+from evictd.core.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION, SECONDS_ANNOTATION
+from evictd.core.formatting import describe_comparison, threshold_kind
+from evictd.core.protocol.constants import (
+    DEFAULT_RESPONDER,
+    LOCAL_STORAGE,
+    NODE_PRESSURE,
+    RESTART_ABOVE,
+    ConditionReason,
+    InterruptionReason,
+)
+from evictd.core.signals.names import SIGNALS, STALL_SIGNALS, Resource, resource_of
+from evictd.core.signals.quantities import format_rounded
+from evictd_schemas import Event, Number, Reason, ThresholdStatus
+
+AVAILABLE_ANNOTATION, THRESHOLD_ANNOTATION, KIND_ANNOTATION = (
+    "available",
+    "threshold",
+    "threshold_kind",
+)
+"""In a request's reason: the signal's reading, the threshold's amount, and `hard` or `soft`."""
+KUBELET_OPENING = "The node was low on resource: "
+
+EVENT_TITLES = {
+    "DryRunFinished": "Dry run finished",
+    "Evicted": "Evicted",
+    "EvictionCanceled": "Eviction canceled",
+    "EvictionFailed": "Eviction failed",
+    "EvictionLoop": "Repeated evictions",
+    "EvictionRequested": "Eviction requested",
+    "EvictionThresholdMet": "Threshold met",
+    "Forgotten": "Restore canceled",
+    "ImageGCFinished": "Image cleanup",
+    "LeakSuspected": "Leak suspected",
+    "MessageIgnored": "Message ignored",
+    "MessageRejected": "Message rejected",
+    "NodeHasDiskPressure": "Disk pressure",
+    "NodeHasInsufficientMemory": "Memory pressure",
+    "NodeHasInsufficientPID": "PID pressure",
+    "NodeHasNoDiskPressure": "Disk pressure ended",
+    "NodeHasSufficientMemory": "Memory pressure ended",
+    "NodeHasSufficientPID": "PID pressure ended",
+    "NothingLeftToEvict": "Nothing to evict",
+    "OOMKillLoop": "Repeated kernel kills",
+    "OOMScoreRaised": "OOM score raised",
+    "OOMScoreRestored": "OOM score restored",
+    "ObservationStale": "Samples stopped",
+    "ProtectionDegraded": "Protection degraded",
+    "ReclaimFinished": "Disk cleanup",
+    "ResponderActive": "Responder started",
+    "ResponderCompleted": "Responder finished",
+    "ResponderInterrupted": "Responder interrupted",
+    "ResponderStale": "Responder silent",
+    "RestartAboveIgnored": "Restart level ignored",
+    "Restored": "Restored",
+    "SourceFailed": "Reading failed",
+    "SystemOOM": "Killed by the kernel",
+    "WishAnswered": "Operator command",
+    "WouldEvict": "Would evict",
+}
+PARTICIPANTS = {
+    NODE_PRESSURE: "resource pressure",
+    LOCAL_STORAGE: "storage limit",
+    RESTART_ABOVE: "restartAbove",
+    DEFAULT_RESPONDER: "built-in responder",
+    "evictd.io/cli": "command line",
+    "evictd.io/gateway": "dashboard or API",
+}
+FAILURES: dict[str, str] = {
+    ConditionReason.INVALID: "invalid request",
+    ConditionReason.NO_FURTHER_RESPONDER: "no responder stopped it",
+    ConditionReason.EVICTION_FAILED: "it was not stopped",
+    ConditionReason.EXPIRED: "the request expired",
+}
+INTERRUPTIONS: dict[str, str] = {
+    InterruptionReason.HARD: "the eviction could not wait any longer",
+    InterruptionReason.START_DEADLINE: "it did not start in time",
+    InterruptionReason.HEARTBEAT_DEADLINE: "its heartbeats stopped",
+    InterruptionReason.RESPONDER_LOST: "it disconnected",
+}
+SHORTAGES = {
+    Resource.MEMORY: "memory ran low",
+    Resource.EPHEMERAL_STORAGE: "disk space ran low",
+    Resource.INODES: "inodes ran low",
+    Resource.PIDS: "PIDs ran low",
+}
+
+
+def event_title(reason: str) -> str:
+    """Return the title of an event. A reason from another program or release keeps its name."""
+    return EVENT_TITLES.get(reason, reason)
+
+
+def is_routine(event: Event) -> bool:
+    """Return whether an event only says that the built-in responder began or ended its work."""
+    data = event.data
+    is_step = data.get("reason") in ("ResponderActive", "ResponderCompleted")
+    return is_step and data.get("responder") == DEFAULT_RESPONDER and not data.get("failed")
+
+
+def name_participant(name: str) -> str:
+    """Return a plain name for one of evictd's own requesters or responders, or else `name`."""
+    return PARTICIPANTS.get(name, name)
+
+
+def name_participants(names: Iterable[str]) -> str:
+    return ", ".join(map(name_participant, names))
+
+
+def describe_failure(reason: str) -> str:
+    """Explain the reason of an Eviction's Failed condition."""
+    return FAILURES.get(reason, reason)
+
+
+def describe_interruption(reason: str) -> str:
+    """Explain a responder's `interruptedReason`."""
+    return INTERRUPTIONS.get(reason, reason)
+
+
+def threshold_annotations(threshold: ThresholdStatus) -> dict[str, str]:
+    """Return the annotations from which `describe_reason` describes a met threshold."""
+    if threshold.available is None or threshold.quantity is None:
+        return {}
+    return {
+        AVAILABLE_ANNOTATION: str(threshold.available),
+        THRESHOLD_ANNOTATION: str(threshold.quantity),
+        KIND_ANNOTATION: threshold_kind(threshold),
+    }
+
+
+def describe_reason(reason: Reason | None) -> str:
+    """Say why a workload is evicted; empty if the request gave no reason.
+
+    For example: "shop/web grew from 84Mi to 790Mi in 40 s, and available memory fell to 98Mi, below
+    the hard threshold of 102.4Mi." Without the annotations for that, it is the requester's message.
+    """
+    if reason is None:
+        return ""
+    return describe_pressure(reason) or reason.message.strip() or reason.signal or ""
+
+
+def describe_pressure(reason: Reason) -> str:
+    """Describe an eviction for resource pressure; empty if its annotations do not suffice.
+
+    Requests of earlier releases have only the growth, and those of `profile: kubelet` have nothing.
+    """
+    signal, annotations = reason.signal or "", reason.annotations
+    if (resource := resource_of(signal)) is None:
+        return ""
+    growth, note = annotations.get(GROWTH_ANNOTATION), annotations.get(NOTE_ANNOTATION)
+    available, threshold = (
+        _read_number(reason, key) for key in (AVAILABLE_ANNOTATION, THRESHOLD_ANNOTATION)
+    )
+    if available is not None and threshold is not None:
+        kind = "soft" if annotations.get(KIND_ANNOTATION) == "soft" else "hard"
+        state = _describe_level(signal, available, threshold, kind)
+    elif note or (growth and reason.message.startswith(KUBELET_OPENING)):
+        state = SHORTAGES[resource]
+    else:
+        return ""
+    text = f"{growth}, and {state}" if growth else state[0].upper() + state[1:]
+    return f"{text}; {note}." if note else f"{text}."
+
+
+def describe_cause_first(cause: str, threshold: ThresholdStatus) -> str:
+    """Join the cause of pressure with the threshold that it has made the node meet."""
+    signal, available, quantity = threshold.signal, threshold.available, threshold.quantity
+    if available is None or quantity is None:
+        return cause
+    return f"{cause}, and {_describe_level(signal, available, quantity, threshold_kind(threshold))}"
+
+
+def describe_evicted(name: str, reason: Reason, *, is_restart: bool) -> str:
+    """Say that a workload was stopped because of some growth; empty if no growth is known."""
+    resource, growth = resource_of(reason.signal or ""), reason.annotations.get(GROWTH_ANNOTATION)
+    if resource is None or not growth:
+        return ""
+    outcome = "is being restarted" if is_restart else "was evicted"
+    return f"{growth}, and {SHORTAGES[resource]}; {name} {outcome}"
+
+
+def growth_seconds(reason: Reason | None) -> float | None:
+    """Return how long the cause of an eviction had been growing, or None if that is unknown."""
+    return None if reason is None else _read_number(reason, SECONDS_ANNOTATION)
+
+
+def _describe_level(signal: str, available: Number, threshold: Number, kind: str) -> str:
+    label = SIGNALS[signal].label
+    label = label if label[1].isupper() else label[0].lower() + label[1:]
+    if signal in STALL_SIGNALS:  # The reading is the share of time without stalls.
+        limit = f"the {kind} threshold of {100 - threshold:g}%"
+        return f"{label} rose to {100 - available:.3g}%, above {limit}"
+    if resource_of(signal) is Resource.EPHEMERAL_STORAGE:
+        label += " space"
+    amount, limit = format_rounded(signal, available), format_rounded(signal, threshold)
+    comparison = describe_comparison(signal, available, threshold)
+    return f"available {label} fell to {amount}, {comparison} the {kind} threshold of {limit}"
+
+
+def _read_number(reason: Reason, key: str) -> float | None:
+    """Return an annotation's number, or None. Any requester can write annotations."""
+    try:
+        number = float(reason.annotations.get(key, ""))
+    except ValueError:
+        return None
+    return number if math.isfinite(number) else None
