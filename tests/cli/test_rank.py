@@ -16,14 +16,14 @@ from evictd_schemas import Observation, Pod
 
 WEB = Pod(namespace="shop", name="web", uid="a")
 DATABASE = Pod(namespace="shop", name="db", uid="b", labelled=True, protected=True)
+PROTECTED = "protected by a label or setting"
 NO_STATISTICS = "has no usage statistics, so it ranks last; priority 0"
 NOT_OPTED_IN = "no candidate: it has no evictd label and no `workloads:` entry"
 BLOCK = [
     "# Eviction order on attic for memory.available.",
     "# Listed workloads can be evicted, lower priority first, unless protect is true.",
     "workloads:",
-    f'  "shop/db":  {{priority: 0, protect: true}}  '
-    f"# protected by a label or setting; {NO_STATISTICS}",
+    f'  "shop/db":  {{priority: 0, protect: true}}  # {PROTECTED}; {NO_STATISTICS}',
     f'  "shop/web": {{priority: 0}}  # {NOT_OPTED_IN}; {NO_STATISTICS}',
 ]
 
