@@ -63,10 +63,19 @@ class Cycle:
 @pytest.mark.parametrize("generation", [1, 2])
 async def test_cycles_are_freed_below_the_threshold(generation: int) -> None:
     gc.disable()
-    cycle = Cycle()
-    gc.collect(generation - 1)  # moves it to that generation
-    reference = weakref.ref(cycle)
-    del cycle
     with gc_tuning.collect_periodically():
-        await asyncio.sleep(gc_tuning.COLLECTION_SECONDS[generation] + 1)
+        await asyncio.sleep(gc_tuning.STARTUP_SECONDS + 1)
+        cycle = Cycle()
+        gc.collect(generation - 1)  # moves it to that generation
+        reference = weakref.ref(cycle)
+        del cycle
+        await asyncio.sleep(gc_tuning.COLLECTION_SECONDS[generation])
     assert reference() is None
+
+
+@pytest.mark.looptime
+async def test_objects_from_startup_are_not_scanned_again() -> None:
+    lasting = Cycle()
+    with gc_tuning.collect_periodically():
+        await asyncio.sleep(gc_tuning.STARTUP_SECONDS + 1)
+    assert not any(item is lasting for item in gc.get_objects())

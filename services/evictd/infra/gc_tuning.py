@@ -20,6 +20,7 @@ FREEZE_ROWS_MIN = 1_000
 """Journals with fewer rows than this are not worth a `gc.freeze`."""
 COLLECTION_SECONDS = {1: 20.0, 2: 300.0}
 """The shortest interval between collections of the young generations, and of all three."""
+STARTUP_SECONDS = 1.0
 CPU_SHARE_MAX = 0.002
 """Lengthens an interval if its collection, which blocks the event loop, is slow."""
 
@@ -33,11 +34,23 @@ def raise_gc_threshold() -> None:
 def collect_periodically() -> Iterator[None]:
     """Collect garbage in background tasks during the block."""
     tasks = [asyncio.create_task(_collect(*item)) for item in COLLECTION_SECONDS.items()]
+    tasks.append(asyncio.create_task(_freeze_after_startup()))
     try:
         yield
     finally:
         for task in tasks:
             task.cancel()
+
+
+async def _freeze_after_startup() -> None:
+    """Exclude modules, classes and the workers from later collections.
+
+    They last as long as the process. Scanning them again would block the event loop for longer
+    than a whole eviction takes.
+    """
+    await asyncio.sleep(STARTUP_SECONDS)
+    gc.collect()
+    gc.freeze()
 
 
 async def _collect(generation: int, interval_seconds: float) -> None:
