@@ -13,6 +13,7 @@ import pytest
 from evictd.collector.sampler import Sampler
 from evictd.collector.sources import kernel_files, memory
 from evictd.collector.sources.memory_gauge import MemoryGauge
+from evictd.core.errors import HostError
 from evictd.runtimes import Workload
 from evictd.runtimes.cgroup.mounts import locate
 from evictd_schemas import Observation, Pressure, ThresholdStatus, topics
@@ -243,6 +244,22 @@ def test_poll_agrees_with_a_sample(host: Any, scope: str | None) -> None:
     arguments = (host.proc, locate(host.cgroups), scope)
     gauge = MemoryGauge(*arguments, views=("working_set", "mem_available"))
     assert gauge.read() == memory.read(*arguments)[memory.MEMORY]
+    gauge.close()
+
+
+@pytest.mark.parametrize("available_kib", [0, 300_000, 10**12])
+def test_poll_of_the_kernel_estimate_agrees_with_a_sample(host: Any, available_kib: int) -> None:
+    meminfo = "MemTotal: 1000000 kB\nMemAvailable:  {} kB\nHugetlb: 4096 kB\n"
+    host.write("proc/meminfo", meminfo.format(1))
+    arguments = (host.proc, locate(host.cgroups), None)
+    gauge = MemoryGauge(*arguments, views=("mem_available",))
+    host.write("proc/meminfo", meminfo.format(available_kib))
+    polled, sampled = gauge.read(), memory.read(*arguments)[memory.MEMORY]
+    assert polled.views == {"mem_available": sampled.views["mem_available"]}
+    assert polled.capacity == sampled.capacity
+    host.write("proc/meminfo", meminfo.format(2**54 - 1))  # an underflow
+    with pytest.raises(HostError, match="implausible MemAvailable"):
+        gauge.read()
     gauge.close()
 
 

@@ -162,15 +162,19 @@ class MemoryWatcher:
         rate = self._update_trend(now_seconds)
         headroom = self._available - self._threshold_below(self._available)
         self.breach_expected_seconds = now_seconds + headroom / rate if rate > 0 else math.inf
-        exact = {name: view for name, view in polled.views.items() if name in self._views}
         sampled = self._sampled
         if self.breached is not None:
             loop.call_soon_threadsafe(self._on_breach)
-        elif sampled is not None and schedule.has_memory_dropped(
-            sampled, structs.replace(polled, views=exact)
-        ):
+        elif sampled is not None and schedule.has_memory_dropped(sampled, self._keep_exact(polled)):
             loop.call_soon_threadsafe(self._on_drop)
         return schedule.memory_poll_interval(headroom, rate)
+
+    def _keep_exact(self, polled: SignalReading) -> SignalReading:
+        """Drop the views that the gauge was not asked for."""
+        if polled.views.keys() <= self._views:
+            return polled
+        exact = {name: view for name, view in polled.views.items() if name in self._views}
+        return structs.replace(polled, views=exact)
 
     def _update_trend(self, now_seconds: float) -> float:
         """Record the latest poll and return the steepest recent decline in bytes per second."""

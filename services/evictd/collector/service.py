@@ -230,7 +230,10 @@ class Collector:
         else:
             self._processes.scan_if_due(tasks, self.sampler.workloads, sample.readings)
         self._publish_events(sample, self._publish(sample))
-        self._oom_kills.observe(sample, self.sampler.workloads, self._processes.tracked)
+        if partial is None:
+            self._oom_kills.observe(sample, self.sampler.workloads, self._processes.tracked)
+        else:
+            self._oom_kills.observe_memory(sample)
         end_seconds = clock.now().boot_seconds
         if self._watcher.is_memory_low:
             pause_seconds = schedule.pause_under_pressure(end_seconds - now_seconds)

@@ -67,13 +67,17 @@ class OomKillMonitor:
             has_ended = is_host_process(pod) or pod.uid in uids or sample.coverage.has_ended(pod)
             if has_ended and item.ended_seconds is None:
                 item.ended_seconds = now.boot_seconds
-        if (memory := sample.readings.signals.get(MEMORY_AVAILABLE)) is not None:
-            self._capacity = memory.capacity
-            available = memory.views.get("mem_available", memory.available)
-            self._used.add(memory.capacity - available, is_held=finder.has_kills)
+        self.observe_memory(sample)
         self._sample = sample
         if finder.has_kills or self._list_parents() != self._parents:
             self._sampled.set()
+
+    def observe_memory(self, sample: Sample) -> None:
+        """Add only the host's memory. A partial sample has no new kill counts or exits."""
+        if (memory := sample.readings.signals.get(MEMORY_AVAILABLE)) is not None:
+            self._capacity = memory.capacity
+            available = memory.views.get("mem_available", memory.available)
+            self._used.add(memory.capacity - available, is_held=self._finder.has_kills)
 
     def follow(self, steered: Iterable[Cause]) -> None:
         """Note what the evictor steers the kernel toward. That outlives a victim's last sample."""

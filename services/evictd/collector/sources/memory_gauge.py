@@ -4,6 +4,7 @@ The arithmetic is that of `memory.read`, so a poll and a sample agree on whether
 """
 
 import os
+import re
 from collections.abc import Collection
 from io import FileIO
 from pathlib import Path
@@ -15,6 +16,7 @@ from evictd.runtimes.cgroup.mounts import Hierarchies
 from evictd_schemas import SignalReading
 
 FILE_BYTES_MAX = 32 * 1024
+PLAUSIBLE_AVAILABLE = re.compile(r"\nMemAvailable: +([0-9]{1,13}) kB\n")
 
 
 class MemoryGauge:
@@ -34,6 +36,7 @@ class MemoryGauge:
         self._minimum_free_bytes = memory.read_minimum_free_bytes(proc)
         self._host = memory.read_host_memory(proc)
         self._is_scoped = scope is not None
+        self._needs_one_line = set(views) == {"mem_available"} and self._arcstats is None
         self.cgroup = memory.find_node_cgroup(proc, hierarchies, scope)
         """The cgroup that accounts for the node's memory, or None if it is not visible."""
         self._stat: Path | None = None
@@ -52,9 +55,12 @@ class MemoryGauge:
             if cgroup is None:
                 raise HostError(f"{self.cgroup} has no memory accounting")
             return memory.build_cgroup_signals(self._host, cgroup, None)[memory.MEMORY]
+        meminfo = self._read(self._meminfo)
+        if self._needs_one_line and (line := PLAUSIBLE_AVAILABLE.search(meminfo)):
+            return self._build_reading(int(line[1]) * memory.KIBIBYTE)
         arcstats = None if self._arcstats is None else self._read(self._arcstats)
         host = memory.compute_host_memory(
-            memory.parse_meminfo(self._read(self._meminfo)),
+            memory.parse_meminfo(meminfo),
             spare_arc_bytes=memory.spare_arc_bytes(arcstats),
             minimum_free_bytes=self._minimum_free_bytes,
         )
@@ -64,6 +70,13 @@ class MemoryGauge:
     def close(self) -> None:
         while self._files:
             self._files.popitem()[1].close()
+
+    def _build_reading(self, kernel_estimate: int) -> SignalReading:
+        total = self._host.total_bytes
+        available = min(total - self._host.huge_pages_bytes, kernel_estimate)
+        return SignalReading(
+            available=available, capacity=total, views={"mem_available": available}
+        )
 
     def _read_cgroup(self) -> memory.CgroupMemory | None:
         if self._stat is None:
