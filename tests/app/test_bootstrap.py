@@ -4,12 +4,16 @@ import subprocess
 import sys
 from socket import gethostname
 
+import msgspec
 import pytest
 
+from evictd.app.bootstrap import ROLES, _uses_only_plain_http
 from evictd.app.live_configuration import RULES_CACHE_MAX, LiveConfiguration
 from evictd.app.runtimes import broker_units
 from evictd_schemas.configuration import Configuration
+from evictd_schemas.topics import Role
 
+WEBHOOK = {"name": "acme.io/move", "webhook": "https://mover.acme.io/move"}
 SCRIPT = """
 import sys
 from evictd.app.bootstrap import Application
@@ -73,3 +77,24 @@ def test_rules_of_invented_node_names_are_not_kept() -> None:
     for number in range(RULES_CACHE_MAX):
         rules(f"node-{number}")
     assert rules("node-first") is not first
+
+
+@pytest.mark.parametrize(
+    ("roles", "engine", "settings", "is_plain"),
+    [
+        (ROLES, "unix:///run/docker.sock", {}, True),
+        (ROLES, "https://engine:2376", {}, False),
+        (ROLES, "unix:///run/docker.sock", {"responders": [WEBHOOK]}, False),
+        ((Role.GATEWAY,), "https://engine:2376", {"responders": [WEBHOOK]}, True),
+        ((Role.EVALUATOR,), "unix:///run/docker.sock", {}, False),
+    ],
+)
+def test_certificates_are_loaded_wherever_https_is_possible(
+    monkeypatch: pytest.MonkeyPatch,
+    roles: tuple[Role, ...],
+    engine: str,
+    settings: dict[str, object],
+    is_plain: bool,
+) -> None:
+    monkeypatch.setenv("DOCKER_HOST", engine)
+    assert _uses_only_plain_http(msgspec.convert(settings, Configuration), roles) is is_plain

@@ -38,3 +38,17 @@ def test_child_process_leaves_no_imports_but_passes_errors_on() -> None:
 
 def test_version_is_that_of_the_installed_package() -> None:
     assert run("print(read_version())") == [version("evictd")]
+
+
+def test_only_aiohttp_goes_without_certificates() -> None:
+    program = """
+        import gc, ssl
+        def count():
+            contexts = (item for item in gc.get_objects() if isinstance(item, ssl.SSLContext))
+            return sum(context.cert_store_stats()["x509"] for context in contexts)
+        import_aiohttp_without_certificates()
+        print("aiohttp" in sys.modules, count(), "SSL_CERT_FILE" in os.environ)
+        context = ssl.create_default_context()
+        print(count() > 0)
+    """
+    assert run(program) == ["True", "0", "False", "True"]

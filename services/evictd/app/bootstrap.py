@@ -24,7 +24,7 @@ from evictd.infra.allocator import use_single_arena
 from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import in_thread
 from evictd.infra.gc_tuning import collect_periodically
-from evictd.infra.lazy_imports import read_version
+from evictd.infra.lazy_imports import import_aiohttp_without_certificates, read_version
 from evictd.infra.process_protection import name_process, protect_process
 from evictd.infra.runtime_directory import runtime_directory
 from evictd.infra.worker.context import WorkerContext
@@ -216,10 +216,25 @@ def build_application(
     Raises `InputError` if the host has no stable node name.
     """
     use_single_arena()
+    if _uses_only_plain_http(configuration, roles):
+        import_aiohttp_without_certificates()
     live = LiveConfiguration(configuration, local_node_name(configuration))
     application = Application(live=live, roles=roles)
     logs.configure(worker=application.worker, node=application.node)
     return replace(application, reloader=ConfigReloader(live, startup, application.worker))
+
+
+def _uses_only_plain_http(configuration: Configuration, roles: Sequence[Role]) -> bool:
+    """Return whether the process needs aiohttp, but only to serve or to reach a local engine.
+
+    A reload changes neither the engine nor the responders, which may be webhooks.
+    """
+    engine = None if RUNTIME_ROLES.isdisjoint(roles) else engine_address(configuration)
+    if Role.RESPONDER in roles and configuration.responders:
+        return False
+    if engine is not None:
+        return engine.startswith("unix://")
+    return configuration.gateway.enabled and (Role.GATEWAY in roles or len(roles) > 1)
 
 
 def ensure_state_directory(configuration: Configuration) -> Path:

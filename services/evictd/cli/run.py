@@ -76,7 +76,7 @@ def up_command(file: Path | None, broker: str | None, node: str | None) -> None:
     """
     config, startup = load_startup_config(file, broker=broker, node=node)
     application = with_gateway(build_application(config.configuration, startup))
-    _check_host(config, application.node)
+    call_in_child_process(partial(_check_host, config, application.node))
     save_config_path(ensure_state_directory(config.configuration), file)
     if not is_startup_quiet():
         _log_mode(application)

@@ -11,6 +11,7 @@ from types import ModuleType
 
 UNUSED_MODULES = frozenset(("rich", "greenlet"))
 """structlog imports these if they are installed, which takes about 5 MiB per process."""
+CERTIFICATES_VARIABLE = "SSL_CERT_FILE"
 
 
 @contextmanager
@@ -46,6 +47,23 @@ def defer_import(name: str) -> None:
     package, _, child = name.rpartition(".")
     setattr(import_module(package), child, placeholder)
     sys.modules[name] = placeholder
+
+
+def import_aiohttp_without_certificates() -> None:
+    """Import aiohttp for a process that will make no HTTPS request with it. Call before threads.
+
+    Its import loads the system's certificate authorities twice, which takes 2 MiB. OpenSSL reads
+    the variable only while it loads them, so other TLS clients and child processes still do.
+    """
+    original = os.environ.get(CERTIFICATES_VARIABLE)
+    os.environ[CERTIFICATES_VARIABLE] = os.devnull
+    try:
+        import_module("aiohttp")
+    finally:
+        if original is None:
+            del os.environ[CERTIFICATES_VARIABLE]
+        else:
+            os.environ[CERTIFICATES_VARIABLE] = original
 
 
 def read_version() -> str:
