@@ -18,7 +18,7 @@ import msgspec
 from evictd.core import bridge_topics
 from evictd.core.errors import PeerError
 from evictd.core.protocol.constants import PresenceStatus
-from evictd.core.validation.decoding import decode
+from evictd.core.validation.decoding import Decoded, decode
 from evictd.infra.bus import Bus, Delivery, RetainedSnapshot, Router
 from evictd.infra.bus.address import Address, parse_address
 from evictd.infra.bus.mqtt import MqttLink
@@ -208,8 +208,11 @@ class Cache:
         self._revisions[delivery.topic] = max(revision, previous)
         return revision >= previous if parsed_topic.kind is topics.WORKER else revision > previous
 
+    def _decode(self, parsed_topic: ParsedTopic[Any], delivery: Delivery) -> Decoded:
+        return decode(parsed_topic.kind.message, delivery.payload, parsed_topic.node)
+
     def _store(self, parsed_topic: ParsedTopic[Any], delivery: Delivery) -> None:
-        decoded = decode(parsed_topic.kind.message, delivery.payload, parsed_topic.node)
+        decoded = self._decode(parsed_topic, delivery)
         if decoded.problems:
             if len(self.unreadable) < UNREADABLE_MAX:
                 reason = "; ".join(

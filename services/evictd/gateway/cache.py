@@ -13,6 +13,7 @@ import zlib
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from typing import Any
 
 import msgspec
 import structlog
@@ -20,7 +21,10 @@ from msgspec import structs
 
 from evictd.client import Bus, Cache, Change, Delivery, RetainedSnapshot
 from evictd.core import bridge_topics
+from evictd.core.validation.decoding import Decoded
+from evictd.infra.worker.decode_cache import SHARED_DECODER
 from evictd_schemas import Observation, topics
+from evictd_schemas.topics import ParsedTopic
 
 QUIET_SECONDS = 0.05
 QUIET_WAITS_MAX = 5
@@ -41,6 +45,8 @@ class DeferredCache(Cache):
         self._on_change = on_change
         self._pending: deque[Delivery | RetainedSnapshot] = deque()
         self._has_arrivals = asyncio.Event()
+        self._local: dict[type, tuple[bytes, Decoded]] = {}
+        """By type, the latest large message that this process has encoded and not yet applied."""
         self.workload_counts: dict[str, int] = {}
 
     @property
@@ -62,6 +68,9 @@ class DeferredCache(Cache):
         return self._complete.is_set()
 
     def deliver(self, delivery: Delivery) -> None:
+        payload, decoded = SHARED_DECODER.published
+        if delivery.payload is payload:
+            self._local[type(decoded.message)] = delivery.payload, decoded
         self._enqueue(delivery)
 
     def listed(self, listing: RetainedSnapshot) -> None:
@@ -105,6 +114,12 @@ class DeferredCache(Cache):
             super().deliver(item)
         except Exception:
             log.exception("the gateway failed to process a message", topic=item.topic)
+
+    def _decode(self, parsed_topic: ParsedTopic[Any], delivery: Delivery) -> Decoded:
+        local = self._local.get(parsed_topic.kind.message)
+        if local is not None and local[0] is delivery.payload:
+            return self._local.pop(parsed_topic.kind.message)[1]
+        return super()._decode(parsed_topic, delivery)
 
     def _dispatch(self, change: Change) -> None:
         if change.place.kind is topics.OBSERVATION:
