@@ -6,6 +6,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from msgspec import structs
 
 from evictd.collector.disk_usage import DiskScanner
 from evictd.collector.sources import disk
@@ -187,3 +188,12 @@ def test_read_only_image_has_no_signals_but_read_only_bind_mount_does(host: Host
     image = disk.read(str(host.root / "image"), host.proc)
     assert (image.device, disk.build_signals("nodefs", image)) == ("7:0", {})
     assert "nodefs.available" in disk.build_signals("nodefs", disk.read(str(host.root), host.proc))
+
+
+def test_mount_table_is_read_again_only_if_the_mount_may_have_changed(host: Host) -> None:
+    first = disk.read(str(host.root), host.proc)
+    renamed = structs.replace(first, device="known")
+    assert disk.read(str(host.root), host.proc, renamed).device == "known"
+    for changed in ({"device_number": -1}, {"read_only": True}):
+        outdated = structs.replace(renamed, **changed)
+        assert disk.read(str(host.root), host.proc, outdated).device == first.device

@@ -461,7 +461,7 @@ class Sampler:
 
     def _filesystem_reader(self, path: str) -> Callable[[], FileSystem]:
         def read() -> FileSystem:
-            return disk.read(path, self._proc)
+            return disk.read(path, self._proc, self._filesystems[path].value)
 
         return read
 

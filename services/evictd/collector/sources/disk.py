@@ -13,7 +13,7 @@ from pathlib import Path
 from msgspec import Struct, structs
 
 from evictd.collector.sources import kernel_files
-from evictd.collector.sources.mounts import find_mount, parse_mounts, read_mounts
+from evictd.collector.sources.mounts import Mount, find_mount, parse_mounts, read_mounts
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX
@@ -50,24 +50,37 @@ class FileSystem(Struct, frozen=True, kw_only=True):
     inodes_free: int
     inodes: int
     read_only: bool = False
+    device_number: int | None = None
+    """The directory's `st_dev`, which changes if another file system is mounted there."""
 
 
-def read(directory: str, proc: Path) -> FileSystem:
+def read(directory: str, proc: Path, previous: FileSystem | None = None) -> FileSystem:
     """Measure the file system that contains a directory. Blocks indefinitely on a hung mount.
+
+    With the `previous` result, a writable mount needs no lookup in the mount table, which is long
+    on a host with many containers.
 
     Raises `HostError` if the directory is missing or the reported capacity is zero or implausibly
     large.
     """
     try:
         stats = os.statvfs(directory)
-        path = os.path.realpath(directory)
         number = Path(directory).stat().st_dev
     except OSError as error:
         raise HostError(f"{directory}: {error.strerror}") from error
     except ValueError as error:  # invalid path
         raise HostError(f"{directory!r}: {error}") from error
     capacity_bytes = stats.f_blocks * stats.f_frsize
-    mount = find_mount(read_mounts(proc), path)
+    is_mount_read_only = stats.f_flag & os.ST_RDONLY
+    if (
+        previous is None
+        or previous.read_only
+        or previous.device_number != number
+        or is_mount_read_only
+    ):
+        mount = find_mount(read_mounts(proc), os.path.realpath(directory))
+    else:
+        mount = Mount(device=previous.device, read_only=False)
     read_only = mount is not None and mount.read_only
     if capacity_bytes <= 0 and not read_only:
         raise HostError(f"{directory} is on a file system with zero capacity")
@@ -77,6 +90,7 @@ def read(directory: str, proc: Path) -> FileSystem:
     return FileSystem(
         device=f"{os.major(number)}:{os.minor(number)}" if mount is None else mount.device,
         read_only=read_only,
+        device_number=number,
         available_bytes=min(stats.f_bavail, stats.f_blocks) * stats.f_frsize,
         capacity_bytes=capacity_bytes,
         inodes_free=min(stats.f_ffree, stats.f_files),
@@ -286,11 +300,13 @@ def _walk(directory: Path, excluded: Container[str]) -> Iterator["os.DirEntry[st
             continue
 
 
-def _find_log_files(file: Path) -> list[Path]:
+def _find_log_files(file: Path) -> list["os.DirEntry[str]"]:
     if not file.is_absolute() or not file.name:
         return []
     try:
-        return [path for path in file.parent.iterdir() if path.name.startswith(file.name)]
+        directory, name = os.path.split(file)
+        with os.scandir(directory) as entries:
+            return [entry for entry in entries if entry.name.startswith(name)]
     except (OSError, ValueError):  # ValueError means an invalid path.
         return []
 

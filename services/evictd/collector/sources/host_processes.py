@@ -68,9 +68,11 @@ def list_members(proc: Path, workloads: Iterable[WorkloadPaths]) -> set[int]:
 
 
 def _parse_status(pid: int, status: str) -> HostProcess | None:
+    lines = f"\n{status}\n"
+
     def find(key: str) -> str | None:
-        _, found, rest = f"\n{status}".partition(f"\n{key}:")
-        return rest.partition("\n")[0].strip() if found else None
+        start = lines.find(f"\n{key}:") + 1
+        return lines[start + len(key) + 1 : lines.find("\n", start)].strip() if start else None
 
     def parse(key: str, default: str) -> int:
         digits = (find(key) or default).removesuffix(" kB")

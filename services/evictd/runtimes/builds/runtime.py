@@ -49,6 +49,7 @@ class BuildRuntime:
         run_blocking: RunBlocking = in_thread,
     ) -> None:
         self._cgroup_root = cgroup_root
+        self._hierarchies = mounts.Hierarchies()
         self._scope = scope or ""
         self._settings_for = settings_for
         self._proc = proc
@@ -59,8 +60,9 @@ class BuildRuntime:
         return Listing(workloads=await self._run_blocking(self._list_workloads))
 
     def _list_workloads(self) -> tuple[Workload, ...]:
-        hierarchies = mounts.locate(self._cgroup_root)
-        if not hierarchies.roots:
+        if self._hierarchies.memory is None or self._hierarchies.pids is None:
+            self._hierarchies = mounts.locate(self._cgroup_root)
+        if not (hierarchies := self._hierarchies).roots:
             return ()
         workloads: dict[str, Workload] = {}
         for steps in _group_by_build(hierarchies.roots[0], self._scope):
