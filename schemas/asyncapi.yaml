@@ -1651,13 +1651,15 @@ components:
         latest 100 of each.\n- `losses`: how fast each file system is filling, if
         that affects the decision.\n- `shortfall`, `reliefs`: what memory or PID evictions
         must free, and what recent ones freed.\n- `leaks`: the workloads that are
-        on course to exhaust the host or their limit.\n- `steered`: the causes whose
-        OOM score is raised. Empty unless `mode` is set to `act`.\n- `restorePlans`:
-        the evicted workloads that need not wait for the transition period.\n- `reclaims`:
-        what was or would be reclaimed for each signal under pressure.\n- `relieved`:
-        for each disk signal, the latest workload stopped during the current threshold\n
-        \ breach.\n- `candidates`: the node's setting of that name, for clients without
-        its configuration."
+        on course to exhaust the host or their limit.\n- `forecasts`: what the present
+        growth will lead to, soonest first; at most 10.\n- `raisedRestartLevels`:
+        by UID, the level that replaces a `restartAbove` which is too low.\n- `steered`:
+        the causes whose OOM score is raised. Empty unless `mode` is set to `act`.\n-
+        `restorePlans`: the evicted workloads that need not wait for the transition
+        period.\n- `reclaims`: what was or would be reclaimed for each signal under
+        pressure.\n- `relieved`: for each disk signal, the latest workload stopped
+        during the current threshold\n  breach.\n- `candidates`: the node's setting
+        of that name, for clients without its configuration."
       type: object
       properties:
         node:
@@ -1777,6 +1779,16 @@ components:
           items:
             $ref: '#/components/schemas/Cause'
           default: []
+        forecasts:
+          type: array
+          items:
+            $ref: '#/components/schemas/GrowthForecast'
+          default: []
+        raisedRestartLevels:
+          type: object
+          additionalProperties:
+            type: integer
+          default: {}
         epoch:
           type: integer
           default: 0
@@ -2471,6 +2483,69 @@ components:
       required:
       - cause
       - changed
+    GrowthForecast:
+      title: GrowthForecast
+      description: "What happens at `expectedTime` if a workload or host process keeps
+        growing by `perSecond`.\n\nAmounts are in the unit of `signal`. For a disk,
+        `usage` is the sustained growth so far.\n\n- `boundary`: what it reaches:
+        a `Threshold` of the signal, or its own `Limit` or\n  `RestartAbove`. `level`
+        is the amount of that.\n- `outcome`: evictd's `Stop` or `Restart` of `victims`,
+        their eviction by `Webhook`, a `Kill`\n  by the kernel, or `None`.\n- `victims`:
+        the workloads that are evicted, in order. They need not include `pod`.\n-
+        `exemption`: why `pod` is not among them: `Held`, `Protected`, `NotOptedIn`,
+        `HostProcess`,\n  `Needed` by another workload, or `Failed` to stop. Empty
+        if it is eligible.\n- `hard`: the eviction is hard, so that only a hold with
+        `includeHard` prevents it.\n- `dryRun`: the node is not in `act` mode, so
+        evictd only reports the eviction.\n- `steered`: its OOM score is raised.\n-
+        `reclaimsFirst`: disk space is reclaimed first, which may avoid the eviction."
+      type: object
+      properties:
+        pod:
+          $ref: '#/components/schemas/PodReference'
+        signal:
+          type: string
+        usage:
+          type: integer
+        perSecond:
+          type: number
+        boundary:
+          type: string
+        level:
+          type: integer
+        expectedTime:
+          type: string
+          format: date-time
+        outcome:
+          type: string
+        victims:
+          type: array
+          items:
+            $ref: '#/components/schemas/PodReference'
+          default: []
+        exemption:
+          type: string
+          default: ''
+        hard:
+          type: boolean
+          default: false
+        dryRun:
+          type: boolean
+          default: false
+        steered:
+          type: boolean
+          default: false
+        reclaimsFirst:
+          type: boolean
+          default: false
+      required:
+      - pod
+      - signal
+      - usage
+      - perSecond
+      - boundary
+      - level
+      - expectedTime
+      - outcome
     EvictionRequest:
       title: EvictionRequest
       description: A request to evict one workload. `apiVersion`, `kind` and `metadata`

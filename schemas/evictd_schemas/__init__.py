@@ -47,6 +47,7 @@ from evictd_schemas.eviction import (
     Setback,
     TargetResponder,
 )
+from evictd_schemas.forecast import GrowthForecast
 from evictd_schemas.observation import (
     Container,
     ContainerStatistics,
@@ -145,6 +146,7 @@ __all__ = [
     "Cause",
     "Relief",
     "SuspectedLeak",
+    "GrowthForecast",
     "ReloadRequest",
     "Report",
     "RequestStatus",

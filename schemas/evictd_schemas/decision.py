@@ -4,6 +4,7 @@ from msgspec import Struct
 
 from evictd_schemas.common import Moment, Number, PodReference, Timestamp
 from evictd_schemas.disk import Loss, ReclaimOutcome
+from evictd_schemas.forecast import GrowthForecast
 from evictd_schemas.relief import Cause, Relief, Shortfall, SuspectedLeak
 
 
@@ -136,6 +137,8 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     - `losses`: how fast each file system is filling, if that affects the decision.
     - `shortfall`, `reliefs`: what memory or PID evictions must free, and what recent ones freed.
     - `leaks`: the workloads that are on course to exhaust the host or their limit.
+    - `forecasts`: what the present growth will lead to, soonest first; at most 10.
+    - `raised_restart_levels`: by UID, the level that replaces a `restartAbove` which is too low.
     - `steered`: the causes whose OOM score is raised. Empty unless `mode` is set to `act`.
     - `restore_plans`: the evicted workloads that need not wait for the transition period.
     - `reclaims`: what was or would be reclaimed for each signal under pressure.
@@ -171,5 +174,7 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     leaks: tuple[SuspectedLeak, ...] = ()
     restore_plans: tuple[RestorePlan, ...] = ()
     steered: tuple[Cause, ...] = ()
+    forecasts: tuple[GrowthForecast, ...] = ()
+    raised_restart_levels: dict[str, int] = {}
     epoch: int = 0
     rev: int = 0

@@ -13,7 +13,19 @@ import pytest
 from click.testing import Result
 from msgspec import structs
 from tests.cli.journals import evictions, journal_with
-from tests.views.bus import DRAIN, EVICTED, MIB, NODE, NOW, WEB, FakeBus, ago, pod
+from tests.views.bus import (
+    DRAIN,
+    EVICTED,
+    EVICTION,
+    FORECAST,
+    MIB,
+    NODE,
+    NOW,
+    WEB,
+    FakeBus,
+    ago,
+    pod,
+)
 
 from evictd.app.host_sample import HostSample
 from evictd.cli import offline_status, status
@@ -23,7 +35,7 @@ from evictd.infra.clock import SystemClock
 from evictd.infra.journal.store import Store
 from evictd.infra.worker.health import Liveness
 from evictd.responder.builtin.policy.state import StopState
-from evictd.views.status import NodeStatus, build_status
+from evictd.views.status import NodeStatus, build_status, list_other_nodes
 from evictd_schemas import Observation, Pod, topics
 from evictd_schemas.configuration import Configuration, Signals
 
@@ -65,6 +77,48 @@ def test_pressure_shows_condition_eviction_and_next_victim() -> None:
         "next:        shop/cache: uses least",
         "workers:     all in one process",
     ]
+
+
+def test_forecast_replaces_the_next_victim_until_its_eviction_begins() -> None:
+    bus = FakeBus()
+    bus.observe(pod("web"), memory_available=(400 * MIB, 4096 * MIB))
+    bus.publish_pressure("False")
+    bus.decide({"pod": pod("batch"), "verdict": "Candidate", "why": "low"}, forecasts=[FORECAST])
+    detail = "It uses 540Mi and adds 8Mi per second, which will leave the host less than 100Mi."
+    assert screen(bus)[1:5] == [
+        "forecast:    shop/web is growing; evictd will stop it in about 20 s.",
+        f"             {detail}",
+        "conditions:  no pressure",
+        "stopped:     none",
+    ]
+    assert "batch" not in "".join(screen(bus))
+    bus.evict()
+    assert node_status(bus).forecasts == ()
+
+
+def test_ignored_restart_level_is_a_warning() -> None:
+    bus = FakeBus()
+    bus.observe(pod("web", restartAbove="100Mi"), pod("api", EVICTION, restartAbove="80%"))
+    bus.decide(raisedRestartLevels={WEB: 220 * MIB})
+    web, api = (line for line in screen(bus) if line.startswith("warning:"))
+    assert "shop/web: restartAbove 100Mi is ignored: it needs more" in web
+    assert "may use 220Mi" in web
+    assert "shop/api: restartAbove 80% is ignored: it has no memory limit" in api
+
+
+def test_single_process_names_its_gateway() -> None:
+    bus = FakeBus()
+    worker = {"worker": "all", "status": "ready", "gateway": {"serving": True}}
+    bus.publish(topics.WORKER, worker, worker="all")
+    assert "workers:     all in one process, with the gateway" in screen(bus)
+
+
+def test_removed_node_is_not_listed_for_its_finished_evictions() -> None:
+    bus = FakeBus()
+    bus.evict()
+    assert [item.node for item in list_other_nodes(bus.cache, "local", NOW)] == [NODE]
+    bus.evict(conditions=EVICTED)
+    assert list(list_other_nodes(bus.cache, "local", NOW)) == []
 
 
 def test_ranking_is_computed_without_pressure() -> None:

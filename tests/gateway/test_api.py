@@ -3,13 +3,14 @@
 import asyncio
 from pathlib import Path
 from unittest.mock import Mock
+from uuid import uuid4
 
 import msgspec
 import pytest
 from structlog.testing import capture_logs
 from tests.gateway.conftest import BEARER, NODE_URL, TOKEN, RunningGateway, StartGateway
 from tests.infra.failing_disk import fail_reads
-from tests.views.bus import EVICTED, EVICTION, MIB, NODE, WEB, ago, pod
+from tests.views.bus import EVICTED, EVICTION, FORECAST, MIB, NODE, WEB, ago, pod
 from tests.waiting import until
 
 from evictd.core.signals.names import SIGNALS
@@ -28,6 +29,44 @@ async def test_node_has_a_ranking_without_pressure(gateway: RunningGateway) -> N
     assert node["signals"][0]["available"] == 800 * MIB
     rows = [(row["pod"]["name"], row["position"]) for row in node["ranking"]["items"]]
     assert rows == [("web", 1), ("db", None)]
+
+
+async def test_forecast_keeps_the_health_and_names_the_workload(gateway: RunningGateway) -> None:
+    gateway.bus.observe(pod("web"), memory_available=(800 * MIB, 4096 * MIB))
+    gateway.bus.decide(forecasts=[FORECAST])
+    _, node = await gateway.call(NODE_URL)
+    assert (node["summary"]["health"], node["summary"]["growing"]) == ("Healthy", ["shop/web"])
+    assert node["status"]["forecasts"][0]["summary"].startswith("shop/web is growing; evictd will")
+
+
+async def test_ranking_says_why_a_workload_may_not_be_evicted(gateway: RunningGateway) -> None:
+    uids = (str(uuid4()) for _ in range(4))
+    gateway.bus.observe(
+        pod("web", labelled=True, limits={"memory": 400 * MIB}),
+        pod("api", next(uids), labelled=True),
+        pod(
+            "db",
+            next(uids),
+            protected=True,
+            dependsOn=["shop/api"],
+            inferredDependencies=["shop/api"],
+        ),
+        pod("cron", next(uids)),
+        pod("evictd", next(uids), protected=True, managedBy="evictd"),
+        memory_available=(800 * MIB, 4096 * MIB),
+    )
+    gateway.bus.decide(candidates="labelled")
+    _, ranking = await gateway.call(f"{NODE_URL}/ranking")
+    rows = {row["pod"]["name"]: row for row in ranking["items"]}
+    assert {name: row["evictable"] for name, row in rows.items()} == {
+        "web": "Yes",
+        "api": "Only as the cause",
+        "db": "No",
+        "cron": "No",
+        "evictd": "No",
+    }
+    assert (rows["web"]["limit"], rows["cron"]["reason"]) == (400 * MIB, "not opted in")
+    assert [name for name, row in rows.items() if row["partOfEvictd"]] == ["evictd"]
 
 
 async def test_history_outlives_the_eviction(gateway: RunningGateway) -> None:

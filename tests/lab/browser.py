@@ -1,7 +1,9 @@
 """Fixtures and helpers that drive Chromium. A test module lists the fixtures in `__all__`."""
 
+import os
 import shutil
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 
 import pytest
 from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
@@ -25,9 +27,17 @@ def forbid_blocking_calls() -> None:
 def browser() -> Iterator[Browser]:
     executable = shutil.which("chromium") or shutil.which("chromium-browser")
     assert executable, "install the package chromium"
+    with launch_chromium(executable, os.environ) as chromium:
+        yield chromium
+
+
+@contextmanager
+def launch_chromium(executable: str, environment: Mapping[str, str]) -> Iterator[Browser]:
     expect.set_options(timeout=TIMEOUT_SECONDS * 1000)
     with sync_playwright() as playwright:
-        chromium = playwright.chromium.launch(executable_path=executable, args=CHROMIUM_FLAGS)
+        chromium = playwright.chromium.launch(
+            executable_path=executable, args=CHROMIUM_FLAGS, env={**environment}
+        )
         yield chromium
         chromium.close()
 

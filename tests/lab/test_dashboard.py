@@ -102,7 +102,7 @@ def observe(
 
 def test_try_it_evicts_and_so_does_the_shown_command(page: Page, evictd: WorkerProcesses) -> None:
     visit(page, evictd)
-    expect(panel(page, "Eviction order")).to_contain_text("No workloads found")
+    expect(panel(page, "Workloads")).to_contain_text("No workloads found")
     click(page, "Try it")
     command = publish_example(page, "Report low memory", "memory-pressure.json")
 
@@ -113,7 +113,7 @@ def test_try_it_evicts_and_so_does_the_shown_command(page: Page, evictd: WorkerP
     expect(panel(page, "Signals")).to_contain_text("hard 500Mi")
     expect(page.locator("svg .marker").first).to_contain_text("shop/web evicted")
     expect(panel(page, "Health")).not_to_contain_text("NoObservation")
-    expect(panel(page, "Eviction order")).not_to_contain_text("shop/web")
+    expect(panel(page, "Workloads")).not_to_contain_text("shop/web")
     expect(panel(page, "Next to be evicted")).not_to_contain_text("shop/web")
 
     subprocess.run(
@@ -197,28 +197,27 @@ def test_html_appears_as_text(page: Page, evictd: WorkerProcesses) -> None:
 
 
 def test_updates_keep_keyboard_focus_and_selection(page: Page, evictd: WorkerProcesses) -> None:
-    usage = {f"app-{number}": 100 - number for number in range(50)}
+    usage = {f"app-{number}": 100 - number for number in range(20)}
     observe(evictd, "demo-keys", usage)
     visit(page, evictd, "nodes")
     tab_to(page, page.get_by_role("link", name="demo-keys"))
     page.keyboard.press("Enter")
     expect(page.get_by_role("heading", name="demo-keys")).to_be_focused()
-    tab_to(page, page.get_by_role("img", name="Memory"))
+    ranking = panel(page, "Workloads")
+    tab_to(page, ranking.get_by_role("button", name="Chart shop/app-3", exact=True))
+    chart = page.get_by_role("img", name="Memory")
+    tab_to(page, chart)
     page.keyboard.press("End")
     expect(panel(page, "Signals")).to_contain_text("2Gi at")
 
-    ranking = panel(page, "Eviction order")
-    more = ranking.get_by_text("42 more candidates")
-    tab_to(page, more)
-    page.keyboard.press("Enter")
     ranking.get_by_text("shop/app-3", exact=True).evaluate(
         "e => getSelection().selectAllChildren(e)"
     )
     observe(evictd, "demo-keys", usage | {"app-3": 900})
 
     expect(ranking.locator("strong").first).to_have_text("shop/app-3")
-    expect(ranking.get_by_text("shop/app-49", exact=True)).to_be_visible()
-    expect(more).to_be_focused()
+    expect(ranking.get_by_text("shop/app-19", exact=True)).to_be_visible()
+    expect(chart).to_be_focused()
     assert page.evaluate("getSelection().toString()") == "shop/app-3"
 
 
@@ -238,21 +237,24 @@ def test_finished_jobs_do_not_displace_a_running_workload_from_the_chart(
     visit(page, evictd, "node=demo-jobs")
     expect(panel(page, "Memory by workload")).to_contain_text("shop/job-5")
     observe(evictd, "demo-jobs", {"db": 100})
-    expect(panel(page, "Eviction order")).to_contain_text("shop/db")
+    expect(panel(page, "Workloads")).to_contain_text("shop/db")
     page.reload()
     expect(panel(page, "Memory by workload")).to_contain_text("Showing 6 of 7")
     expect(panel(page, "Memory by workload")).to_contain_text("shop/db")
 
 
-def test_own_services_take_no_line_of_the_chart(page: Page, evictd: WorkerProcesses) -> None:
+def test_own_services_are_folded_away(page: Page, evictd: WorkerProcesses) -> None:
     pod = {"namespace": "shop", "stats": {"memory": {"workingSetBytes": "50Mi"}}}
     own = pod | {"name": "collector", "protected": True, "managedBy": "evictd"}
     signals = {"memory.available": {"available": "2Gi", "capacity": "4Gi"}}
     observation = {"signals": signals, "pods": [own, pod | {"name": "db"}]}
     evictd.send("evictd/v1/demo-own/observation", observation, retain=False)
     visit(page, evictd, "node=demo-own")
-    expect(panel(page, "Memory by workload")).to_contain_text("Showing 1 of 2")
-    expect(panel(page, "Memory by workload")).not_to_contain_text("shop/collector")
+    expect(panel(page, "Memory by workload")).to_contain_text("shop/db")
+    expect(page.get_by_role("main")).to_contain_text("1 workload ·")
+    expect(page.get_by_role("main")).not_to_contain_text("shop/collector")
+    page.get_by_text("evictd's own containers (1)").click()
+    expect(panel(page, "Workloads")).to_contain_text(re.compile("shop/collector.*part of evictd"))
 
 
 def test_incident_shows_a_restart_and_its_failed_responder(

@@ -28,6 +28,21 @@ def pod(name: str, uid: str = WEB, **fields: Any) -> dict[str, Any]:
     return {"namespace": "shop", "name": name, "uid": uid, **fields}
 
 
+FORECAST = {
+    "pod": pod("web"),
+    "signal": "memory.available",
+    "usage": 540 * MIB,
+    "perSecond": 8 * MIB,
+    "boundary": "Threshold",
+    "level": 100 * MIB,
+    "expectedTime": ago(-10),
+    "outcome": "Stop",
+    "victims": [pod("web")],
+    "hard": True,
+}
+"""Is due 20 s after the time of `FakeBus.observe`."""
+
+
 class FakeBus:
     """A router and client cache, with helpers that publish typical worker messages."""
 

@@ -58,9 +58,14 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
     """Yield the lines of `evictd status`, most urgent first."""
     observed = "never" if status.observed is None else f"{format_age(status.observed, now)} ago"
     yield f"{status.node}: mode {status.mode}, observed {observed}"
+    for item in status.forecasts:
+        yield f"forecast:    {sanitize_text(item.summary)}"
+        yield f"             {sanitize_text(item.detail)}"
     yield from _format_conditions(status, now)
     yield from format_relief(status.signal, status.shortfall, status.reliefs, now)
-    yield from (f"leak:        {describe_leak(leak, now)}" for leak in status.leaks)
+    covered = {(item.forecast.pod, item.forecast.signal) for item in status.forecasts}
+    leaks = (leak for leak in status.leaks if (leak.pod, leak.signal) not in covered)
+    yield from (f"leak:        {describe_leak(leak, now)}" for leak in leaks)
     for cause in status.steered:
         growth = sanitize_text(describe_cause(MEMORY_AVAILABLE, cause))
         yield f"steered:     {growth}; the kernel kills it first if memory runs out"
@@ -71,7 +76,8 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
     yield from (_format_running_eviction(entry, now) + source for entry in status.leaving)
     yield from _format_stopped(status, now)
     yield from (f"held:        {text}" for text in status.holds)
-    yield _format_next_victim(status)
+    if not status.forecasts:
+        yield _format_next_victim(status)
     yield from _format_recent_evictions(status, now)
     yield from format_workers(status)
     if status.bridge is not None:
@@ -80,6 +86,7 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
             hint = "; run `evictd doctor` on the node"
         yield f"bridge:      {status.bridge}{hint}"
     yield from (f"warning:     {text}" for text in status.warnings)
+    yield from (f"warning:     {sanitize_text(text)}" for text in status.ignored_restarts)
     yield from format_other_nodes(status.others)
 
 
@@ -153,6 +160,8 @@ def _summarize_workers(status: NodeStatus) -> str:
     if status.workers:
         is_single = status.workers == (ALL,)
         names = "all in one process" if is_single else ", ".join(status.workers)
+        if is_single and status.runs_gateway:
+            names += ", with the gateway"
         if status.unreachable:
             return f"{names} (as last reported)"
         return names if on_bus else f"{names} (alive)"

@@ -262,7 +262,7 @@ def evict(
             context, state, threshold, Action.EVICT, reason=reason, choice=choice
         )
         return state, (*announcements, *effects)
-    request = _build_request(context, state, choice, threshold)
+    request = build_request(context, state, choice, threshold)
     existing = state.request(request.topic)
     if existing is not None and _is_covered(existing, request):
         reason = f"eviction of {qualified_name(pod)} is already requested"
@@ -425,7 +425,7 @@ def _report_nothing_left(
     return state, (event, *effects)
 
 
-def _build_request(
+def build_request(
     context: PassContext,
     state: EvictorState,
     choice: Selection,

@@ -8,6 +8,7 @@ precedence.
 
 from msgspec import structs
 
+from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, WakeAt
 from evictd.core.formatting import qualified_name
@@ -111,6 +112,11 @@ def _with_persistent_state(state: EvictorState, decision: Decision, now: Now) ->
         evictions=export_evictions(state.history, now)[-ROWS_MAX:],
         passed_over=export_failures(state.failed, now)[-ROWS_MAX:],
         relieved=state.relieved,
+        forecasts=state.forecasts.published,
+        raised_restart_levels=keep_newest(
+            {uid: item.raised_level for uid, item in state.excesses.items() if item.raised_level},
+            ROWS_MAX,
+        ),
         steered=tuple(
             build_cause(cause.pod, cause.growth)
             for cause in state.steering.steered

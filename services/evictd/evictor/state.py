@@ -22,6 +22,7 @@ from evictd.evictor.attribution.causes import Consumer
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import UsageSample
 from evictd.evictor.disk.growth import GrowthTracker
+from evictd.evictor.forecast.state import ForecastState
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.requests.failures import Failure, Victim
 from evictd.evictor.requests.history import EvictionHistory
@@ -226,6 +227,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     - `leak_reports`: when the leaks of the last day were reported, by UID and signal.
     - `excesses`: the recent usage of the instances that have `restartAbove`, by UID.
     - `steering`: the causes that `lastResort` follows while memory is near a threshold.
+    - `forecasts`: what the present growth will lead to. No decision depends on it.
     - `returns`: stopped workloads and restore progress.
     - `wishes`, `answers`: operator commands and their statuses, by topic.
     """
@@ -265,6 +267,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     leak_reports: dict[tuple[str, str], float] = {}
     excesses: dict[str, Excess] = {}
     steering: SteeringState = SteeringState()
+    forecasts: ForecastState = ForecastState()
     responders: dict[str, Registration] = {}
     reliefs: tuple[Relief, ...] = ()
     warned: dict[str, float] = {}

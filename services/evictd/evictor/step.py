@@ -18,6 +18,7 @@ from evictd.evictor import eviction_pass, operator_commands, recovery
 from evictd.evictor import mode as mode_fallback
 from evictd.evictor.attribution import usage
 from evictd.evictor.disk import recheck, reclaim
+from evictd.evictor.forecast.update import update_forecasts
 from evictd.evictor.inputs import (
     CommandUpdate,
     EvictionUpdate,
@@ -72,6 +73,7 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     )
     handled = pressure_sort_key(update.pressure)
     state = structs.replace(state, handled=handled, layout=layout, told_to_act=configured_to_act)
+    earlier_requests = state.own
     state, request_effects = reconcile_requests(rules, state, update, layout, now)
     previous_memory = state.usage.get(MEMORY_AVAILABLE)
     state = verification.update_reliefs(state, usage.observe(rules, state, update))
@@ -92,6 +94,8 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     else:
         state, effects = recheck.handle_pressure(rules, state, reclaiming, update, now)
     state = last_resort.update_steering(context, state, previous_memory)
+    has_requested = any(request not in earlier_requests for request in state.own)
+    state = update_forecasts(context, state, has_requested=has_requested)
     state, restore_effects = apply_restore_step(
         state,
         restore_orders.reconcile_restores(rules, _build_restore_context(rules, state, update, now)),

@@ -60,6 +60,7 @@ class NodeSummary(Output, frozen=True, kw_only=True):
 
     `conditions` lists the active pressure conditions. `evictions` counts the running ones.
     `mode` is `observe` while no workload is opted in; requests follow `configuredMode` even then.
+    `growing` names the workloads that have a forecast or a suspected leak.
     """
 
     node: str
@@ -74,6 +75,7 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     workloads: int
     stopped: int
     evictions: int
+    growing: tuple[str, ...] = ()
 
 
 class NodeList(Output, frozen=True, kw_only=True):
@@ -121,12 +123,19 @@ class SignalList(Output, frozen=True, kw_only=True):
 class RankingRow(RankedPod, frozen=True, kw_only=True, rename="camel"):
     """A ranked workload. `position` starts at 1, and is null for an exempt workload.
 
-    `beforeNext` explains why it is evicted before the next candidate.
+    `beforeNext` explains why it is evicted before the next candidate. `limit` is its own limit of
+    the ranked resource. `evictable` is `Yes`, `No` or `Only as the cause`, with any `reason`.
+    `restart` describes its `restartAbove`.
     """
 
     status: str
     position: int | None
     before_next: str | None
+    limit: Number | None = None
+    evictable: str = ""
+    reason: str = ""
+    restart: str = ""
+    part_of_evictd: bool = False
 
 
 class Ranking(Output, frozen=True, kw_only=True):

@@ -7,7 +7,7 @@ from itertools import pairwise
 from msgspec import structs
 
 from evictd.core.plain_words import INTERRUPTIONS, describe_reason
-from evictd.core.signals.names import SIGNALS
+from evictd.core.signals.names import SIGNALS, resource_of
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.explanation import explain_ranking
 from evictd.gateway.models import (
@@ -29,6 +29,7 @@ from evictd.gateway.models import (
 from evictd.gateway.routing import NODE_PATH, Access, ApiError, Call, Route, field_errors
 from evictd.gateway.state import GatewayState
 from evictd.infra.clock import SystemClock
+from evictd.views.eligibility import describe_eligibility, describe_restart
 from evictd.views.node_snapshot import (
     SIGNAL_ALIASES,
     parse_signal,
@@ -36,6 +37,7 @@ from evictd.views.node_snapshot import (
     with_published_candidates,
 )
 from evictd.views.ranking import (
+    OWN_COMPONENTS,
     explain_order,
     format_rank_status,
     list_candidates,
@@ -43,7 +45,7 @@ from evictd.views.ranking import (
 )
 from evictd.views.status import NodeStatus, build_status, find_next_victim
 from evictd.views.status import get_ranking as get_published_ranking
-from evictd_schemas import topics
+from evictd_schemas import RankedPod, topics
 
 
 async def check_liveness(_call: Call) -> Probe:
@@ -158,16 +160,24 @@ def _build_ranking(state: GatewayState, node: str, signal: str | None) -> Rankin
     }
     pods = {entry.pod.uid: entry.pod for entry in explanation.entries}
     exempt = (row for row in explanation.ranking if row.pod.uid not in positions)
-    rows = (
-        RankingRow(
+    resource = resource_of(explanation.signal)
+
+    def build_row(row: RankedPod) -> RankingRow:
+        pod = pods[row.pod.uid]
+        evictable, reason = describe_eligibility(rules, pod, row)
+        return RankingRow(
             **structs.asdict(row),
-            status=format_rank_status(pods[row.pod.uid], row),
-            position=positions.get(row.pod.uid),
-            before_next=reasons.get(row.pod.uid),
+            status=format_rank_status(pod, row),
+            position=positions.get(pod.uid),
+            before_next=reasons.get(pod.uid),
+            limit=pod.limits.get(resource or "") or None,
+            evictable=evictable,
+            reason=reason,
+            restart=describe_restart(pod, snapshot.state.decision),
+            part_of_evictd=pod.managed_by in OWN_COMPONENTS,
         )
-        for row in (*candidates, *exempt)
-    )
-    return Ranking(signal=explanation.signal, items=tuple(rows))
+
+    return Ranking(signal=explanation.signal, items=tuple(map(build_row, (*candidates, *exempt))))
 
 
 ROUTES = (

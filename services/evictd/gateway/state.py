@@ -13,16 +13,18 @@ from evictd.app.live_configuration import LiveConfiguration
 from evictd.client import Bus, Change
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
+from evictd.core.formatting import qualified_name
 from evictd.core.observations import active_conditions
 from evictd.evictor.mode import find_configured_mode
 from evictd.gateway.cache import DeferredCache
 from evictd.gateway.models import NodeList, NodeSummary, Signal
 from evictd.gateway.node_history import LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX, NodeHistory
 from evictd.gateway.usage_recorder import UsageRecorder
+from evictd.views.forecasts import list_current_forecasts
 from evictd.views.node_health import SILENCE_SECONDS_MIN, NodeHealth, observation_age_seconds
 from evictd.views.nodes import assess_node, list_node_names
 from evictd.views.workloads import find_evicting_uids
-from evictd_schemas import Observation, topics
+from evictd_schemas import GrowthForecast, Observation, SuspectedLeak, topics
 from evictd_schemas.configuration import Configuration
 
 NODES_MAX = 10_000
@@ -106,6 +108,11 @@ class GatewayState:
         pressure = cache.get(topics.PRESSURE, node)
         decision = cache.get(topics.DECISION, node)
         health, message = assess_node(cache, node, now)
+        leaks = () if decision is None else decision.leaks
+        growing: list[GrowthForecast | SuspectedLeak] = [
+            *list_current_forecasts(cache, node, now),
+            *leaks,
+        ]
         return NodeSummary(
             node=node,
             health=health,
@@ -121,6 +128,7 @@ class GatewayState:
             workloads=cache.workload_counts.get(node, 0),
             stopped=len(cache.objects(topics.STOPPED, node)),
             evictions=len(find_evicting_uids(cache, node)),
+            growing=tuple(dict.fromkeys(qualified_name(item.pod) for item in growing)),
         )
 
     def list_nodes(self, names: Iterable[str] | None = None) -> NodeList:

@@ -11,7 +11,7 @@ from evictd.core.formatting import format_limit
 from evictd.core.observations import active_conditions, all_conditions_unknown
 from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
 from evictd.core.signals.names import SIGNALS as KNOWN_SIGNALS
-from evictd.views.evictions import build_message_document
+from evictd.views.evictions import build_message_document, end_time
 from evictd.views.formatting import (
     EMPTY_CELL,
     Item,
@@ -133,7 +133,8 @@ def list_nodes(cache: Cache, now: datetime) -> Iterator[Item]:
 def list_node_names(cache: Cache) -> Sequence[str]:
     """Return the sorted nodes that have an observation, pressure state, worker or Eviction.
 
-    A host that runs only a gateway is not a node, unless its configuration is invalid.
+    A host that runs only a gateway is not a node, unless its configuration is invalid. Finished
+    Evictions do not count, because they outlast a node that was removed.
     """
     kinds: tuple[Topic[Any], ...] = (
         topics.OBSERVATION,
@@ -146,6 +147,7 @@ def list_node_names(cache: Cache) -> Sequence[str]:
             cached.place.node
             for kind in kinds
             for cached in cache.objects(kind)
+            if kind is not topics.EVICTION or end_time(cached.message.status) is None
             if cached.place.names.get("worker") != Role.GATEWAY
             or (cached.message.configuration and cached.message.configuration.error)
         }

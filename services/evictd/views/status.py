@@ -21,7 +21,9 @@ from evictd.evictor.selection.candidates import Verdict
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.state import EvictorState
 from evictd.views import workloads
+from evictd.views.eligibility import list_ignored_restarts
 from evictd.views.evictions import end_time, next_deadline, target_name
+from evictd.views.forecasts import DescribedForecast, describe_forecasts
 from evictd.views.gateway_health import is_gateway_working
 from evictd.views.holds import describe_holds, list_all_holds
 from evictd.views.node_health import (
@@ -124,6 +126,9 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `served_by`: the nodes whose workers manage this one, if it has none of its own.
     - `shortfall`, `reliefs`: what evictions must free for `signal`, and what recent ones freed.
     - `leaks`: the suspected leaks.
+    - `forecasts`: what the present growth will lead to, soonest first. `next` ignores growth.
+    - `ignored_restarts`: a message for each `restartAbove` that has no effect.
+    - `runs_gateway`: whether a gateway works, in its own process or beside the other workers.
     - `steered`: the causes whose OOM score is raised.
     - `oom_kills`: the last day's latest kernel kill of each workload.
     - `bridge`: the state of the bridge to the central broker, or None without one.
@@ -156,6 +161,9 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     leaks: tuple[SuspectedLeak, ...] = ()
     steered: tuple[Cause, ...] = ()
     oom_kills: tuple[OomKill, ...] = ()
+    forecasts: tuple[DescribedForecast, ...] = ()
+    ignored_restarts: tuple[str, ...] = ()
+    runs_gateway: bool = False
 
 
 def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeStatus:
@@ -195,6 +203,9 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         leaks=() if decision is None else decision.leaks,
         steered=() if decision is None else decision.steered,
         oom_kills=() if observation is None else observation.oom_kills,
+        forecasts=tuple(describe_forecasts(cache, node, now)),
+        ignored_restarts=tuple(list_ignored_restarts(observation, decision)),
+        runs_gateway=bool(gateway) or any(map(is_gateway_working, statuses)),
     )
 
 

@@ -25,13 +25,21 @@ def is_premature(
     """Return whether the eviction for a due forecast threshold can still wait."""
     if threshold.lead_seconds is None:
         return False
+    needed_seconds = find_lead_seconds(rules, state, threshold, choice)
+    return not needed_seconds or threshold.lead_seconds > needed_seconds
+
+
+def find_lead_seconds(
+    rules: Rules, state: EvictorState, threshold: ThresholdStatus, choice: Selection
+) -> float:
+    """Return how long before the hard threshold a forecast threshold evicts; 0 if it does not."""
     if not choice.unit or choice.shortfall is None:
-        return True
+        return 0
     needed_seconds = sum(_needed_seconds(rules, state, pod) for pod in choice.unit)
     if any(term.signal == SWAP_AVAILABLE for term in threshold.all_of or ()):
         # A workload that is being swapped out has to read its pages back in order to stop.
         needed_seconds = max(needed_seconds, rules.profile.hard_grace_seconds)
-    return not needed_seconds or threshold.lead_seconds > needed_seconds
+    return needed_seconds
 
 
 def _needed_seconds(rules: Rules, state: EvictorState, pod: Pod) -> float:

@@ -70,6 +70,13 @@ class Excess(Struct, frozen=True, kw_only=True):
         """Whether the instance has stayed above its level, or is heading for its limit."""
         return self.seconds >= SUSTAINED_SECONDS or self.seconds_to_limit(use) <= HORIZON_SECONDS
 
+    def seconds_until_due(self, use: MemoryUse, per_second: float) -> float:
+        """Return when `is_due` will hold if the usage keeps growing at this rate."""
+        to_level = max(0, max(use.level, self.raised_level) - use.usage) / per_second
+        to_limit = math.inf if use.headroom is None else use.headroom / per_second
+        sustained = to_level + max(0, SUSTAINED_SECONDS - self.seconds)
+        return min(sustained, max(to_level, to_limit - HORIZON_SECONDS))
+
     def is_kill_imminent(self, use: MemoryUse) -> bool:
         """Whether the kernel is about to kill the instance, at its latest rate of growth."""
         gain, seconds = self._gain(RATE_SECONDS)

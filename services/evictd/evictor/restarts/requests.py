@@ -5,6 +5,8 @@ that responders run and the workload gets its own grace period. It becomes hard,
 period, only when the kernel is about to kill the workload.
 """
 
+from datetime import datetime
+
 from msgspec import Struct, structs
 
 from evictd.core.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION, format_amount, format_period
@@ -20,12 +22,12 @@ from evictd.core.restart_level import (
     measure_memory_use,
 )
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.time import Now
+from evictd.core.time import Now, add_seconds
 from evictd.core.workload_kinds import Kind
 from evictd.core.workload_policy import ACTION_ANNOTATION, EvictionAction, RestorePolicy
 from evictd.evictor import events
 from evictd.evictor.events import EventReason
-from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.inputs import PassContext, PressureUpdate
 from evictd.evictor.requests.builder import (
     build_restart_request,
     mark_withdrawn,
@@ -41,6 +43,7 @@ from evictd_schemas import Pod, Reason
 
 YOUNG_SECONDS = 600.0
 """A restart has helped if the instance runs this long, as with the kubelet's crash back-off."""
+PREVIEW_SECONDS_MAX = 30 * 86_400.0
 
 
 class _Instance(Struct, frozen=True, kw_only=True):
@@ -51,6 +54,15 @@ class _Instance(Struct, frozen=True, kw_only=True):
     excess: Excess
     futile_restarts: int
     """Its evictions in the last hour; 0 once this instance has run for `YOUNG_SECONDS`."""
+
+
+class RestartPreview(Struct, frozen=True, kw_only=True):
+    """A restart above `level` that is due in `seconds`. `reason` is None if it will be blocked."""
+
+    level: int
+    seconds: float
+    reason: Reason | None
+    is_hard: bool
 
 
 def check_restart_levels(
@@ -76,15 +88,42 @@ def check_restart_levels(
         if (why := describe_ignored_level(pod)) is not None:
             state, more = _report_ignored(rules, state, pod, why, now)
         elif use is not None and excess.is_due(use):
-            age = None if pod.start_time is None else observation.time - pod.start_time
-            is_young = age is not None and age.total_seconds() < YOUNG_SECONDS
-            earlier = recent_evictions(state.history, qualified_name(pod), now) if is_young else ()
-            instance = _Instance(pod=pod, use=use, excess=excess, futile_restarts=len(earlier))
+            futile = _count_futile_restarts(state, pod, observation.time, now)
+            instance = _Instance(pod=pod, use=use, excess=excess, futile_restarts=futile)
             state, more = _restart(rules, state, instance, now)
         effects.extend(more)
     running = {pod.uid for pod in observation.pods or () if is_active(pod)}
     state, withdrawals = _withdraw_unneeded(state, running, time, now)
     return state, (*effects, *withdrawals)
+
+
+def preview_restart(
+    context: PassContext, state: EvictorState, pod: Pod, per_second: float
+) -> RestartPreview | None:
+    """Return the restart that growth at this rate leads to; None without a level in effect."""
+    if (use := measure_memory_use(pod)) is None:
+        return None
+    rules, now, observed = context.rules, context.now, context.update.observation.time
+    excess = state.excesses.get(pod.uid, Excess())
+    seconds = min(excess.seconds_until_due(use, per_second), PREVIEW_SECONDS_MAX)
+    then = Now(boot_seconds=now.boot_seconds + seconds, utc=add_seconds(now.utc, seconds))
+    is_blocked = _is_blocked(state, pod, then, hard=False)
+    may_be_hard = use.headroom is not None and RESTART_ABOVE in rules.hard_requesters
+    is_hard = is_blocked and may_be_hard and not _is_blocked(state, pod, then, hard=True)
+    futile = _count_futile_restarts(state, pod, add_seconds(observed, seconds), then)
+    instance = _Instance(pod=pod, use=use, excess=excess, futile_restarts=futile)
+    return RestartPreview(
+        level=max(use.level, excess.raised_level),
+        seconds=(use.headroom or 0) / per_second if is_hard else seconds,
+        reason=None if is_blocked and not is_hard else _build_reason(instance),
+        is_hard=is_hard,
+    )
+
+
+def _count_futile_restarts(state: EvictorState, pod: Pod, observed: datetime, now: Now) -> int:
+    age = None if pod.start_time is None else observed - pod.start_time
+    is_young = age is not None and age.total_seconds() < YOUNG_SECONDS
+    return len(recent_evictions(state.history, qualified_name(pod), now)) if is_young else 0
 
 
 def _restart(rules: Rules, state: EvictorState, instance: _Instance, now: Now) -> Step:
@@ -144,7 +183,7 @@ def _build_reason(instance: _Instance) -> Reason:
 def _describe_excess(instance: _Instance) -> str:
     pod, use, excess = instance.pod, instance.use, instance.excess
     text = f"it uses {_format(use.usage)}, above restartAbove ({_format(use.level)})"
-    if excess.seconds >= SUSTAINED_SECONDS:
+    if excess.seconds >= SUSTAINED_SECONDS or use.headroom is None:
         return f"{text} for {format_period(excess.seconds)}"
     return f"{text}, and is about to reach its limit of {_format(pod.limits[MEMORY])}"
 

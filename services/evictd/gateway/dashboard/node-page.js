@@ -5,16 +5,21 @@ import { hasOwnHold } from "./commands.js";
 import { isStale } from "./connection.js";
 import { h } from "./dom.js";
 import { runningPanel, stoppedPanel } from "./evictions.js";
+import { forecastBanner } from "./forecasts.js";
 import { formatCount } from "./format.js";
 import { eventsPanel, historyPanel } from "./history.js";
-import { rankingPanel } from "./ranking.js";
 import { canWrite } from "./session.js";
 import { signalsPanel } from "./signals.js";
 import { summaryPanels } from "./summary.js";
 import { usagePanel } from "./usage.js";
+import { workloadsPanel } from "./workloads.js";
 
 function describeMode({ mode, configuredMode }) {
   return mode === configuredMode ? `${mode} mode` : `${configuredMode} mode, no candidates`;
+}
+
+function countApplications(summary, detail) {
+  return detail ? detail.ranking.items.filter((row) => !row.partOfEvictd).length : summary.workloads;
 }
 
 export function nodePage(state, name, now) {
@@ -26,7 +31,7 @@ export function nodePage(state, name, now) {
     summary?.mode && badge(describeMode(summary), summary.mode === "act" ? "neutral" : "info"),
     summary?.demo && badge("demo node", "info"),
     summary?.observed && h("p", { class: "note end" },
-      formatCount(summary.workloads, "workload"), " · sampled ", age(summary.observed, now),
+      formatCount(countApplications(summary, node.detail), "workload"), " · sampled ", age(summary.observed, now),
     ),
     isWritable && button("Hold", "askToHold", "", { class: "small", "aria-label": "Hold this node" }),
     isWritable && hasOwnHold(node.detail) && button("End holds", "endHolds", "", { class: "small" }),
@@ -41,17 +46,16 @@ export function nodePage(state, name, now) {
     heading,
     staleReason !== null && state.connection === "live" &&
       h("p", { class: "notice warning" }, h("strong", {}, "Stale data: "), staleReason),
+    !isStale(state, name) && forecastBanner(node.detail, isWritable),
     summaryPanels(summary, node, isStale(state, name), now),
     runningPanel(node.detail, isWritable, now),
     stoppedPanel(node.detail.status.down, isWritable && summary.configuredMode === "act", now),
     usagePanel(node, state, now),
+    workloadsPanel(node, isWritable, state, now),
     signalsPanel(node, state, now),
     h("div", { class: "columns" },
-      rankingPanel(node, isWritable, state, now),
-      h("div", { class: "stack" },
-        historyPanel(node.history, now),
-        eventsPanel(node.events, now),
-      ),
+      historyPanel(node.history, now),
+      eventsPanel(node.events, now),
     ),
   ];
 }

@@ -3,7 +3,7 @@
 import { age, badge, button, nodeLink, note, panel, placeholder, table } from "./components.js";
 import { h } from "./dom.js";
 import { formatCount } from "./format.js";
-import { describeHealth, HEALTH_TONES } from "./summary.js";
+import { describeHealth, displayedHealth, HEALTH_TONES } from "./summary.js";
 
 const PAGE_SIZE = 50;
 const HEALTH_ORDER = Object.keys(HEALTH_TONES);
@@ -19,7 +19,7 @@ const COLUMNS = {
 const collator = new Intl.Collator("en", { numeric: true });
 
 export function nodeTableLink(nodes) {
-  const unhealthy = [...nodes.values()].filter(({ health, demo }) => health !== "Healthy" && !demo).length;
+  const unhealthy = [...nodes.values()].filter((summary) => displayedHealth(summary) !== "Healthy" && !summary.demo).length;
   return h("a", { class: "row", href: "#nodes" },
     formatCount(nodes.size, "node"), unhealthy > 0 && badge(`${unhealthy} not healthy`, "warning"),
   );
@@ -30,7 +30,7 @@ export function nodeTable({ nodes, localNode, nodeFilter, nodePage }, now) {
   const heading = h("header", { class: "row" },
     h("h1", { tabindex: -1 }, "Nodes"),
     HEALTH_ORDER.map((value) => {
-      const count = all.filter(({ health }) => health === value).length;
+      const count = all.filter((summary) => displayedHealth(summary) === value).length;
       return count > 0 && badge(`${value}: ${count}`, HEALTH_TONES[value]);
     }),
   );
@@ -60,17 +60,17 @@ export function nodeTable({ nodes, localNode, nodeFilter, nodePage }, now) {
 
 function compareNodes(a, b) {
   return a.demo - b.demo
-    || HEALTH_ORDER.indexOf(a.health) - HEALTH_ORDER.indexOf(b.health)
+    || HEALTH_ORDER.indexOf(displayedHealth(a)) - HEALTH_ORDER.indexOf(displayedHealth(b))
     || collator.compare(a.node, b.node);
 }
 
 function nodeRow(summary, localNode, now) {
-  const { node, health, message, mode, demo, workloads, evictions, stopped, observed } = summary;
+  const { node, growing, message, mode, demo, workloads, evictions, stopped, observed } = summary;
   return {
     key: node,
     cells: [
       h("div", { class: "row" }, nodeLink(node), node === localNode && badge("local"), demo && badge("demo")),
-      [badge(describeHealth(summary), HEALTH_TONES[health]), note(message)],
+      [badge(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]), note(message), growing.length > 0 && note(`Growing: ${growing.join(", ")}`)],
       mode ?? "–",
       workloads,
       evictions,

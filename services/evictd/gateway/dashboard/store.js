@@ -8,6 +8,9 @@ import { loadSignalTable } from "./signal-table.js";
 
 const RECONNECT_MS = 2000;
 const REFRESH_PAUSE_MS = 500;
+/** The gateway words the time that a forecast leaves, so an imminent one is fetched this often. */
+const COUNTDOWN_MS = 2000;
+const COUNTDOWN_SECONDS_MAX = 150;
 const SERIES_MAX_AGE_MS = 10_000;
 export const RECORDS_MAX = 500;
 
@@ -45,6 +48,7 @@ export const notifications = new EventTarget();
 let clockOffset = 0;
 let stream = null;
 let reconnectTimer = null;
+let countdownTimer = null;
 let isRefreshing = false;
 let needsRefresh = false;
 let needsReload = false;
@@ -101,6 +105,7 @@ export async function connect() {
 
 export function disconnect() {
   clearTimeout(reconnectTimer);
+  clearTimeout(countdownTimer);
   stream?.abort();
   stream = null;
 }
@@ -141,6 +146,9 @@ async function refresh() {
     await new Promise((resolve) => setTimeout(resolve, REFRESH_PAUSE_MS));
   }
   isRefreshing = false;
+  clearTimeout(countdownTimer);
+  const isImminent = state.node?.detail?.status.forecasts[0]?.seconds < COUNTDOWN_SECONDS_MAX;
+  if (isImminent && stream && state.connection === "live") countdownTimer = setTimeout(refresh, COUNTDOWN_MS);
 }
 
 async function fetchNode(name) {

@@ -4,22 +4,28 @@ import { age, note, panel } from "./components.js";
 import { h } from "./dom.js";
 import { formatAmount, formatCount, formatDay, formatMinute, qualifiedName } from "./format.js";
 import { isEvicted, isFailed, isPressureEvent } from "./history.js";
+import { isStallSignal } from "./signal-table.js";
 import { RECORDS_MAX } from "./store.js";
 
 const DAY_MS = 86400e3;
 const RESOURCES = { MemoryPressure: "Memory", DiskPressure: "Disk", PIDPressure: "PID" };
 
 /** The tone of each health value, most urgent first. */
-export const HEALTH_TONES = { Pressure: "critical", Unknown: "warning", Degraded: "warning", Healthy: "good" };
+export const HEALTH_TONES = { Pressure: "critical", Unknown: "warning", Degraded: "warning", "At risk": "warning", Healthy: "good" };
 
-export function describeHealth({ health, conditions }) {
-  if (health !== "Pressure") return health;
-  return `${conditions.map((type) => RESOURCES[type] ?? type).join(" + ")} pressure`;
+/** Return the health to display. A node on which growth is heading for trouble is "At risk". */
+export function displayedHealth({ health, growing }) {
+  return health === "Healthy" && growing.length > 0 ? "At risk" : health;
+}
+
+export function describeHealth(summary) {
+  if (summary.health !== "Pressure") return displayedHealth(summary);
+  return `${summary.conditions.map((type) => RESOURCES[type] ?? type).join(" + ")} pressure`;
 }
 
 export function summaryPanels(summary, node, isStale, now) {
   return h("div", { class: "summary" },
-    panel("Health", null, isStale ? staleHealth(summary, now) : health(summary, node.detail, now)),
+    panel("Health", null, isStale ? staleHealth(summary, now) : health(node.detail, now)),
     panel("Next to be evicted", null, nextVictim(node.detail)),
     panel("Last 24 hours", null, lastDay(node, now)),
   );
@@ -36,17 +42,20 @@ function staleHealth({ observed }, now) {
   ];
 }
 
-function health(summary, { status, thresholds }, now) {
+function health({ summary, status, thresholds }, now) {
+  const isForecast = (leak) => status.forecasts.some(({ forecast }) => forecast.pod.uid === leak.pod.uid && forecast.signal === leak.signal);
   const isUnrelieved = !status.next && status.leaving.length === 0;
   const unreported = status.conditions.filter(({ message }) => message === "NoObservation");
   const reported = status.conditions.filter((condition) => !unreported.includes(condition));
   const isRecovering = summary.health === "Pressure" && !thresholds.some(({ met }) => met);
   return [
-    headline(describeHealth(summary), isRecovering ? "warning" : HEALTH_TONES[summary.health]),
-    summary.health === "Healthy" && note("No memory, disk or PID pressure."),
-    (status.leaks ?? []).map((leak) => leakNote(leak, now)),
+    isRecovering ? headline("Recovering", "warning") : headline(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]),
+    summary.health === "Healthy" && note(
+      status.forecasts.length > 0 ? `No pressure yet, but ${summary.growing[0]} keeps growing.` : "No memory, disk or PID pressure.",
+    ),
+    status.leaks.filter((leak) => !isForecast(leak)).map((leak) => leakNote(leak, now)),
     isRecovering
-      ? note("Recovering: no threshold is met now. The condition clears after its transition period.")
+      ? note(`${describeHealth(summary)} has ended. The condition clears after its transition period.`)
       : reported.map(({ message, since }) => note(message, since && [" · began ", age(since, now)])),
     unreported.length > 0 && note(`Not reported by this node: ${unreported.map(({ type }) => RESOURCES[type] ?? type).join(" and ")} signals.`),
     [summary.message, isUnrelieved && status.shortfall?.consumer, ...status.warnings].filter(Boolean).map((text) => note(text)),
@@ -63,7 +72,7 @@ function leakNote({ pod, signal, before, usage, limit, expectedTime }, now) {
   );
 }
 
-function nextVictim({ summary, status: { next, leaving, mode, holds }, ranking, thresholds, causeGoesFirst }) {
+function nextVictim({ summary, status: { next, leaving, mode, holds, forecasts }, ranking, thresholds, causeGoesFirst }) {
   const running = leaving.find(({ dryRun }) => !dryRun);
   const holdNotes = holds.map((hold) => note(h("strong", {}, "Hold: "), hold));
   if (running) {
@@ -72,9 +81,10 @@ function nextVictim({ summary, status: { next, leaving, mode, holds }, ranking, 
     const progress = note("Its eviction is running.", next && ` After it: ${qualifiedName(next)}.`);
     return [headline(name), note(row?.why), progress, holdNotes];
   }
+  if (forecasts.length > 0) return [forecastVictim(forecasts, mode), holdNotes];
   return [
     headline(next ? qualifiedName(next) : "None"),
-    note(next ? next.why : explainNoVictim(ranking.items)),
+    note(next ? describeCandidate(next, ranking) : explainNoVictim(ranking.items)),
     next && mode === "act" && !thresholds.some(({ met }) => met) && note("It keeps running unless a threshold is met."),
     next && causeGoesFirst && note("If a workload grows and causes the pressure, that one goes first."),
     mode !== summary.configuredMode && note("No workload is opted in, so only explicit requests stop one."),
@@ -83,10 +93,28 @@ function nextVictim({ summary, status: { next, leaving, mode, holds }, ranking, 
   ];
 }
 
+function describeCandidate(next, { signal, items }) {
+  const row = items.find(({ pod }) => qualifiedName(pod) === qualifiedName(next));
+  if (!row?.usage || row.request || isStallSignal(signal)) return next.why;
+  return `It has priority ${row.priority} and uses ${formatAmount(signal, row.usage)}.`;
+}
+
+function forecastVictim(forecasts, mode) {
+  const { pod, victims } = forecasts.find(({ forecast }) => forecast.victims)?.forecast ?? {};
+  if (!victims) return [headline("None"), note("The present growth leads to no eviction.")];
+  const isVictim = victims.some(({ uid }) => uid === pod.uid);
+  return [
+    headline(qualifiedName(isVictim ? pod : victims[0])),
+    note(`If ${isVictim ? "it" : qualifiedName(pod)} keeps growing at this rate.`),
+    victims.length > 1 && note(`Evicted together: ${victims.map(qualifiedName).join(", ")}.`),
+    mode !== "act" && note(`Nothing is stopped in ${mode} mode.`),
+  ];
+}
+
 function explainNoVictim(rows) {
   if (rows.length === 0) return "This node reports no workloads.";
   if (rows.some((row) => row.unhelpful)) return "No further eviction is expected to relieve the pressure.";
-  return "No workload is eligible now. The eviction order gives the reason for each.";
+  return "No workload is eligible now. The table of workloads gives the reason for each.";
 }
 
 function lastDay({ history, events, detail }, now) {

@@ -15,6 +15,7 @@ const LINES_MAX = 6;
 const SPAN_MS_MIN = 120_000;
 /** Smaller growth is noise, so such workloads are ordered by size. */
 const GROWTH_BYTES_MIN = 8 << 20;
+const STEADY_FRACTION = 0.05;
 
 export function usagePanel({ name, usage, history, detail }, state, now) {
   const ranges = rangeButtons("Usage period", RANGES, "setUsageRange", state.usageSeconds);
@@ -29,6 +30,7 @@ export function usagePanel({ name, usage, history, detail }, state, now) {
   const options = chartOptions(usage, lines.flatMap(({ points }) => points), evictions, state, now);
   const inspected = state.cursor !== null && lines.map(({ points }) => findAtCursor(points, options)).find(Boolean);
   const columns = { Workload: null, Growth: "number", [inspected ? formatPointTime(inspected, options) : "Latest"]: "number" };
+  const total = usage.items.filter((item) => !item.partOfEvictd).length + usage.omitted;
   const isRunning = selected && detail.ranking.items.some(({ pod }) => qualifiedName(pod) === selected.workload);
   return panel(TITLE, ranges,
     h("div", { class: selected ? "usage" : "usage several" },
@@ -42,8 +44,8 @@ export function usagePanel({ name, usage, history, detail }, state, now) {
       ),
     ),
     note(
-      !selected && usage.items.length > lines.length &&
-        `Showing ${lines.length} of ${formatCount(usage.items.length + usage.omitted, "workload")}, by growth and size. `,
+      !selected && total > lines.length &&
+        `Showing ${lines.length} of ${formatCount(total, "workload")}, by growth and size. `,
       describeCoverage(usage, name === state.localNode),
     ),
   );
@@ -72,6 +74,14 @@ export function describeCoverage({ since, start }, isLocal) {
 /** Return the rise from the first recorded value to the highest. */
 function measureGrowth({ values }) {
   return Math.max(...values) - values.find(Boolean);
+}
+
+/** Compare the latest usage with the median, which a start-up does not move. */
+export function describeTrend({ values, latest }) {
+  const sorted = values.filter(Boolean).sort((a, b) => a - b);
+  const median = sorted[Math.floor(sorted.length / 2)];
+  if (latest === 0 || Math.abs(latest - median) < Math.max(GROWTH_BYTES_MIN, median * STEADY_FRACTION)) return "steady";
+  return latest > median ? "rising" : "falling";
 }
 
 /**
@@ -120,10 +130,10 @@ export function leakBadge(item) {
 }
 
 /** Build a small chart that selects the workload in the panel. */
-export function sparkline(usage, item, state, now) {
+export function sparkline(usage, item, state, now, isGrowing) {
   const points = listPoints(usage, item);
   return button(drawLine(points, chartOptions(usage, points, [], state, now)), "chartWorkload", item.workload, {
-    class: item.leak ? "sparkline leaking" : "sparkline",
+    class: item.leak || isGrowing ? "sparkline leaking" : "sparkline",
     title: "Memory over time",
     "aria-label": `Chart ${item.workload}`,
   });

@@ -1,0 +1,97 @@
+"""Find the workloads and host processes whose growth will soon use up what is left for them."""
+
+import math
+from collections.abc import Iterator, Sequence
+
+from msgspec import Struct
+
+from evictd.core.formatting import qualified_name
+from evictd.core.pods import MEMORY
+from evictd.core.restart_level import measure_memory_use
+from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.usage_history import UsageHistory
+from evictd.evictor.attribution.usage import find_measurement, list_consumers
+from evictd.evictor.forecast import trend as trends
+from evictd.evictor.forecast.trend import Trend
+from evictd.evictor.inputs import PassContext
+from evictd.evictor.state import EvictorState
+from evictd_schemas import Pod, SuspectedLeak
+
+HORIZON_SECONDS = 3_600.0
+"""Growth that takes longer is forecast only once it is a suspected leak."""
+EVIDENCE_FRACTION = 0.5
+"""Growth must have reached this fraction of what is left, which a warm-up with room does not."""
+KEEP_FRACTION = 0.5
+"""A forecast stays while this fraction of the growth and the rate that it needed remain."""
+LEAK_WINDOW_FRACTION = 0.25
+"""A suspected leak has stopped if it was flat for this fraction of its duration."""
+
+
+class Grower(Struct, frozen=True, kw_only=True):
+    """A steadily growing workload or host process.
+
+    `growth` is the part of its usage above its baseline that has not settled. It is infinite for a
+    suspected leak, which needs no more evidence. `is_known` means that it already has a forecast.
+    """
+
+    pod: Pod
+    usage: int
+    growth: float
+    trend: Trend
+    is_known: bool
+
+
+def find_growers(
+    context: PassContext, state: EvictorState, signal: str, host_headroom: float
+) -> Iterator[Grower]:
+    """Yield the consumers of memory or PIDs that grow fast enough to matter.
+
+    One that has neither just risen nor is already followed costs a single comparison.
+    """
+    is_memory = signal == MEMORY_AVAILABLE
+    leaks = {leak.pod.uid: leak for leak in state.leaks if leak.signal == signal}
+    forecast_uids = {item.pod.uid for item in state.forecasts.published if item.signal == signal}
+    for pod in (*context.active_pods, *(context.host_processes if is_memory else ())):
+        name, known = qualified_name(pod), state.forecasts.trends.get((signal, pod.uid))
+        if (measurement := find_measurement(state, signal, pod)) is None:
+            continue
+        history, leak = measurement.history, leaks.get(pod.uid)
+        if not (known or leak or trends.has_just_risen(history, name)):
+            continue
+        usage = state.usage[signal].usage_by(pod.uid) or 0
+        own = min(measure_own_headroom(state, pod, usage)) if is_memory else math.inf
+        least = max(1.0, min(host_headroom, own)) / HORIZON_SECONDS
+        trend = known and trends.continue_trend(history, name, known, least * KEEP_FRACTION)
+        trend = trend or trends.find_trend(history, name, least)
+        if leak and (trend := trend or _follow_leak(history, leak)):
+            growth = math.inf
+        elif trend and (consumers := list_consumers(context.rules, measurement, (pod,))):
+            growth = consumers[0].unsettled
+        else:
+            continue
+        is_known = pod.uid in forecast_uids
+        yield Grower(pod=pod, usage=usage, growth=growth, trend=trend, is_known=is_known)
+
+
+def _follow_leak(history: UsageHistory, leak: SuspectedLeak) -> Trend | None:
+    """Return a suspected leak's average rate, unless it has almost stopped."""
+    rate = (leak.usage - leak.before) / max(1.0, leak.seconds)
+    window_seconds = max(trends.WINDOW_SECONDS_MIN, leak.seconds * LEAK_WINDOW_FRACTION)
+    recent = trends.measure_rate(history, qualified_name(leak.pod), window_seconds)
+    return Trend(rate, window_seconds) if 0 < rate * LEAK_WINDOW_FRACTION <= recent else None
+
+
+def measure_own_headroom(state: EvictorState, pod: Pod, usage: int) -> tuple[float, float]:
+    """Return the memory left below a workload's restart level and its limit; infinite if unset."""
+    limit = pod.limits.get(MEMORY)
+    to_limit = max(0, limit - usage) if limit else math.inf
+    if (use := measure_memory_use(pod)) is None:
+        return math.inf, to_limit
+    raised_level = excess.raised_level if (excess := state.excesses.get(pod.uid)) else 0
+    return max(0, max(use.level, raised_level) - usage), to_limit
+
+
+def is_heading_for(growers: Sequence[Grower], headroom: float) -> bool:
+    """Return whether these consumers have together grown enough to be expected to go on."""
+    fraction = EVIDENCE_FRACTION * (KEEP_FRACTION if any(item.is_known for item in growers) else 1)
+    return headroom < math.inf and sum(item.growth for item in growers) >= headroom * fraction

@@ -1,0 +1,81 @@
+"""Read from the usage history whether a consumer is growing steadily.
+
+This is the test that `evaluator/decline.py` applies to a signal, turned around: noise, garbage
+collection and a single allocation soon stop setting new highs, and a leak keeps setting them.
+"""
+
+from bisect import bisect_right
+from itertools import pairwise
+
+from msgspec import Struct
+
+from evictd.core.usage_history import UsageHistory
+
+SPACINGS_SECONDS = (4.0, 30.0, 300.0)
+"""Short intervals detect a fast leak, and long ones a slow leak in noise."""
+INTERVALS = 3
+"""Consecutive intervals that must each set a new high."""
+WINDOW_SECONDS_MIN = 15.0
+"""Longer than the default sampling interval, so that one flat sample does not end a trend."""
+
+
+class Trend(Struct, frozen=True):
+    """Steady growth. Its rate is measured over the last `window_seconds`."""
+
+    per_second: float
+    window_seconds: float
+
+
+def has_just_risen(history: UsageHistory, name: str) -> bool:
+    """Return whether a consumer's latest sample is above the one before. This is cheap."""
+    series = history.series.get(name)
+    return series is not None and len(series.usage) > 1 and series.usage[-1] > series.usage[-2]
+
+
+def find_trend(history: UsageHistory, name: str, least_per_second: float) -> Trend | None:
+    """Return a new trend if consecutive intervals, and the last few seconds, rose at this rate."""
+    if measure_rate(history, name, SPACINGS_SECONDS[0]) <= least_per_second:
+        return None
+    for spacing in reversed(SPACINGS_SECONDS):
+        if measure_rate(history, name, spacing, INTERVALS) > least_per_second:
+            trend = Trend(0, max(WINDOW_SECONDS_MIN, 2 * spacing))
+            return continue_trend(history, name, trend, least_per_second)
+    return None
+
+
+def continue_trend(
+    history: UsageHistory, name: str, trend: Trend, least_per_second: float
+) -> Trend | None:
+    """Return a known trend with its present rate, or None if that is no longer high enough.
+
+    The short intervals show at once that growth has become faster. The average over several
+    windows keeps noise from postponing the expected time.
+    """
+    rate = max(
+        measure_rate(history, name, trend.window_seconds),
+        measure_rate(history, name, SPACINGS_SECONDS[0], INTERVALS, trend.window_seconds),
+    )
+    if rate <= least_per_second:
+        return None
+    average = measure_rate(history, name, INTERVALS * trend.window_seconds)
+    return Trend(max(rate, average), trend.window_seconds)
+
+
+def measure_rate(
+    history: UsageHistory, name: str, spacing: float, intervals: int = 1, lookback: float = 0
+) -> float:
+    """Return the slowest rise per second of the peak usage, in the last intervals of `spacing`.
+
+    Intervals end at samples, so that a single step falls into only one. The first peak is that
+    of the interval before them, or of `lookback` seconds. A history that is too short gives 0.
+    """
+    usage = history.series[name].usage
+    times = history.times[-len(usage) :]
+    ends = [len(times) - 1]
+    for _ in range(intervals):
+        ends.insert(0, bisect_right(times, times[ends[0]] - spacing) - 1)
+        if ends[0] < 0:
+            return 0.0
+    first = bisect_right(times, times[ends[0]] - max(spacing, lookback))
+    peaks = [(times[end], max(usage[first : end + 1])) for end in ends]
+    return float(min((high - low) / (end - start) for (start, low), (end, high) in pairwise(peaks)))

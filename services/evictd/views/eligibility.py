@@ -1,0 +1,62 @@
+"""Say whether a workload may be evicted or restarted, and why not."""
+
+from collections.abc import Iterator
+
+from evictd.core.compiled_config import LastResort, Rules
+from evictd.core.formatting import qualified_name
+from evictd.core.pods import is_active
+from evictd.core.restart_level import describe_ignored_level, has_restart_level
+from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.signals.quantities import format_rounded
+from evictd.evictor.selection.candidates import Verdict, find_last_resort, is_evictable
+from evictd.evictor.selection.groups import ONLY_AS_CAUSE
+from evictd.views.ranking import OWN_COMPONENTS
+from evictd_schemas import Decision, Observation, Pod, RankedPod
+
+YES, NO, AS_CAUSE = "Yes", "No", "Only as the cause"
+
+
+def describe_eligibility(rules: Rules, pod: Pod, row: RankedPod) -> tuple[str, str]:
+    """Return whether pressure may evict a workload, and the reason, which may be empty."""
+    reason = row.why.partition("; ")[0].removesuffix(f" ({row.verdict})")
+    if row.verdict in (Verdict.VICTIM, Verdict.CANDIDATE):
+        return YES, f"skipped now: {row.unhelpful}" if row.unhelpful else ""
+    if row.verdict == Verdict.LEAVING:
+        return YES, reason
+    if row.why.startswith(ONLY_AS_CAUSE):
+        return AS_CAUSE, reason.removeprefix(f"{ONLY_AS_CAUSE}: ")
+    if row.verdict == Verdict.PROTECTED and not (pod.protected or is_evictable(rules, pod)):
+        is_reached = find_last_resort(rules, pod) is LastResort.EVICT
+        return (
+            (AS_CAUSE, "not opted in, but lastResort is evict")
+            if is_reached
+            else (NO, "not opted in")
+        )
+    if pod.protected and pod.managed_by in OWN_COMPONENTS:
+        return NO, "part of evictd"
+    return NO, reason
+
+
+def _explain_ignored_restart(pod: Pod, decision: Decision | None) -> str:
+    """Explain why a workload's `restartAbove` has no effect; empty if it has, or is unset."""
+    raised = None if decision is None else decision.raised_restart_levels.get(pod.uid)
+    if raised is not None:
+        level = format_rounded(MEMORY_AVAILABLE, raised)
+        return f"it needs more even after a restart, so it may use {level}; raise the setting"
+    return describe_ignored_level(pod) or ""
+
+
+def describe_restart(pod: Pod, decision: Decision | None) -> str:
+    """Describe a workload's `restartAbove`; empty if it has none."""
+    if why := _explain_ignored_restart(pod, decision):
+        return f"restartAbove {pod.restart_above} is ignored: {why}"
+    return f"restartAbove: {pod.restart_above}" if has_restart_level(pod) else ""
+
+
+def list_ignored_restarts(
+    observation: Observation | None, decision: Decision | None = None
+) -> Iterator[str]:
+    """Yield a message for each running workload whose `restartAbove` has no effect."""
+    for pod in (observation and observation.pods) or ():
+        if pod.restart_above and is_active(pod) and _explain_ignored_restart(pod, decision):
+            yield f"{qualified_name(pod)}: {describe_restart(pod, decision)}"
