@@ -168,3 +168,18 @@ async def test_quiet_engine_is_asked_only_for_its_newest_container(
     double.refused.add("GET containers/json")
     with pytest.raises(PeerError):
         await docker.list()
+
+
+async def test_engine_behind_tcp_is_always_asked_for_its_whole_list(
+    double: EngineDouble, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(docker_listing, "SUBSCRIBE_SECONDS", -1.0)
+    monkeypatch.setattr(docker_listing, "ENGINE_CHECK_SECONDS", 0.0)
+    double.add("1", "web")
+    docker = DockerRuntime(Engine(await double.port()))
+    docker._discovery.set_following(following=True)
+    await docker.list()
+    double.calls.clear()
+    await docker.list()
+    await docker.close()
+    assert double.calls == ["GET containers/json?all=1"]

@@ -88,6 +88,11 @@ class Engine:
         self._client: aiodocker.Docker | None = None
         self._stops = 0
 
+    @property
+    def is_local(self) -> bool:
+        """Whether the address is a Unix socket, whose connections cannot vanish unnoticed."""
+        return self.address.startswith("unix://")
+
     async def information(self) -> EngineInfo:
         """Return the engine's system information (`GET /info`)."""
         return await self._fetch("info", LIST_SECONDS, EngineInfo, self._get_client().system.info)
@@ -298,8 +303,7 @@ class Engine:
 
     async def _next_event(self, stream: Any) -> Any:
         """Return the next event, or None at the end. Only TCP streams need an idle timeout."""
-        is_local = self.address.startswith("unix://")
-        with anyio.move_on_after(None if is_local else EVENTS_IDLE_SECONDS):
+        with anyio.move_on_after(None if self.is_local else EVENTS_IDLE_SECONDS):
             return await stream.get()
         return None
 

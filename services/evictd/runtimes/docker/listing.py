@@ -34,7 +34,7 @@ ENGINE_CHECK_SECONDS = 10.0
 container. With 50 containers, the whole list takes the engine eight times as long.
 """
 LISTING_CACHE_SECONDS = 60.0
-"""Without events, the whole list is compared this often."""
+"""Without events, a local engine's whole list is compared this often."""
 INSPECTION_CACHE_SECONDS = 300.0
 """Containers are inspected this often even without events."""
 SUBSCRIBE_SECONDS = 1.0
@@ -237,7 +237,8 @@ class ContainerDiscovery:
             return False
         if self._is_fresh(self._checked_seconds, ENGINE_CHECK_SECONDS):
             return True
-        if any(self._unit_names.values()):  # Units change without an engine event.
+        # Units change without an engine event, and a TCP event stream can fail silently.
+        if any(self._unit_names.values()) or not self._engine.is_local:
             return False
         start_seconds = anyio.current_time()
         newest = await self._engine.containers(limit=1)
