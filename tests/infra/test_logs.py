@@ -55,6 +55,7 @@ def test_text_has_one_plain_line_per_event(monkeypatch: pytest.MonkeyPatch) -> N
     log_event("edge", "WishAnswered", "shop/web is on hold\nforged")
     log_event("edge", "ResponderActive", "routine", responder=DEFAULT_RESPONDER)
     log_event("demo-7", "SystemOOM", "killed")
+    log_event("demo-7", "OOMKillLoop", "killed")
     structlog.get_logger().warning("cannot connect", problem="refused", broker="mqtt://a:secret@b")
 
     lines = [line.split(" ", 1) for line in stream.getvalue().splitlines()]

@@ -114,6 +114,7 @@ class Profile(Struct, frozen=True, kw_only=True):
     plain_words: bool = False
     """Annotate requests with the figures that `core.plain_words` describes, and leave the kubelet's
     phrases out of events. The request's own message has the kubelet's wording in every profile.
+    Demo nodes get the annotations in either profile, since they are what a new user sees first.
     """
     warns_before_first_act: bool = False
     """If a threshold is already met when act mode first starts, warn and wait `hard_grace_seconds`.

@@ -42,6 +42,11 @@ REASONS: dict[ConditionType, tuple[str, str]] = {
     ConditionType.PID: ("NodeHasInsufficientPID", "NodeHasSufficientPID"),
 }
 """Each node condition's reason when True and when False. Events use the same names."""
+RESOURCE_NAMES = {
+    ConditionType.MEMORY: "memory",
+    ConditionType.DISK: "disk",
+    ConditionType.PID: "PID",
+}
 
 
 def build_pressure(
@@ -138,7 +143,7 @@ def condition_events(state: EvaluatorState, pressure: Pressure) -> Iterator[Emit
             node=pressure.node,
             worker=topics.Role.EVALUATOR,
             reason=condition.reason,
-            message=condition.message or f"{condition.type} has cleared",
+            message=condition.message or f"no {RESOURCE_NAMES[kind]} threshold is met any more",
             time=pressure.time,
             about=pressure.node,
             transition=condition.last_transition_time.isoformat(),

@@ -437,7 +437,7 @@ def build_request(
     assert resource is not None  # noqa: S101 - an acting threshold has a resource
     reason = pressure_reason(threshold.signal, resource, context.fresh, pod)
     annotations = {**reason.annotations, **choice.annotations}
-    if context.rules.profile.plain_words:
+    if context.rules.profile.plain_words or context.rules.simulated:
         annotations |= threshold_annotations(threshold)
     if loops.has_exhausted_restarts(state.history, pod, context.now):
         annotations[ACTION_ANNOTATION] = EvictionAction.STOP

@@ -64,7 +64,7 @@ def configure(
     root.handlers[:] = [handler]
     root.setLevel(level)
     logging.getLogger("evictd.mqtt").setLevel(max(level, logging.CRITICAL))  # MqttLink logs these
-    logging.getLogger("evictd.events").filters[:] = [_is_notable] if is_text else []
+    logging.getLogger("evictd.events").filters[:] = [_EventFilter()] if is_text else []
     structlog.contextvars.bind_contextvars(worker=worker, node=node)
     if choice.lower() not in ("", "text", "json"):
         logging.getLogger(__name__).warning(
@@ -144,9 +144,23 @@ class _BackgroundHandler(logging.Handler):
                     line = line[os.write(self._descriptor, line) :]
 
 
-def _is_notable(record: logging.LogRecord) -> bool:
-    event = getattr(record, "evictd_event", None)
-    return event is None or not is_routine(event)
+class _EventFilter(logging.Filter):
+    """Drops routine events, and one that only repeats the last message under another title.
+
+    The evaluator and the evictor both report a threshold that is met.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._last: tuple[object, object] = (None, None)
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        if (event := getattr(record, "evictd_event", None)) is None:
+            return True
+        last_type, last_text = self._last
+        text = (getattr(record, "evictd_node", None), event.data.get("message"))
+        self._last = (event.type, text)
+        return not is_routine(event) and (text != last_text or event.type == last_type)
 
 
 def _describe_event(own_node: str, _logger: object, _method: str, line: EventDict) -> EventDict:
@@ -162,8 +176,9 @@ def _describe_event(own_node: str, _logger: object, _method: str, line: EventDic
 def _render_text(_logger: object, _method: str, line: EventDict) -> str:
     """Render `TIME LEVEL message: problem (key: value)`. Only a traceback adds further lines."""
     text, traceback = str(line["event"]), line.pop("exception", None)
-    if problem := line.pop("problem", None):
-        text += f": {problem}"
+    for key in ("problem", "text"):
+        if clause := line.pop(key, None):
+            text += f": {clause}"
     details = ", ".join(
         f"{key.replace('_', ' ')}: {', '.join(map(str, value)) if type(value) is list else value}"
         for key, value in line.items()

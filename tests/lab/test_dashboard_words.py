@@ -1,0 +1,40 @@
+"""The dashboard's text for a real eviction of a demo node's workload, and its amounts."""
+
+import re
+
+import pytest
+from playwright.sync_api import Page, expect
+from tests.lab.browser import browser, expected_errors, forbid_blocking_calls, page, panel
+from tests.lab.test_dashboard import evictd, observe, visit
+from tests.worker_processes import WorkerProcesses
+
+from evictd.core.signals.quantities import format_rounded
+
+__all__ = ["browser", "evictd", "expected_errors", "forbid_blocking_calls", "page"]
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(180)]
+
+
+def test_eviction_is_described_in_plain_words(page: Page, evictd: WorkerProcesses) -> None:
+    visit(page, evictd, "node=demo-words")
+    observe(evictd, "demo-words", {"web": 900}, available="107374182")
+
+    reason = "vailable memory fell to 102.4Mi, below the hard threshold of 500Mi"
+    expect(panel(page, "History")).to_contain_text(reason)
+    expect(panel(page, "Events")).to_contain_text("Responder finished")
+    expect(panel(page, "Events")).not_to_contain_text(re.compile(r"ResponderC|k8s\.io|evictd\.io"))
+    panel(page, "History").get_by_role("button", name="shop/web").click()
+    expect(page.get_by_role("dialog")).to_contain_text(reason)
+
+
+def test_amounts_agree_with_those_in_messages(page: Page, evictd: WorkerProcesses) -> None:
+    amounts = [0, 1023, 1024, 1280, 1792, 107374182, (1 << 20) - 1, 1000 << 20, -(5 << 20), 1 << 61]
+    visit(page, evictd)
+    expect(panel(page, "Signals")).to_be_visible()
+    script = """async ([signal, amounts]) => {
+        const { formatAmount } = await import("./dashboard/format.js");
+        return amounts.map((amount) => formatAmount(signal, amount));
+    }"""
+    for signal, values in (("memory.available", amounts), ("pid.available", [7, 4194304])):
+        shown = page.evaluate(script, [signal, [float(value) for value in values]])
+        assert shown == [format_rounded(signal, value) for value in values]
