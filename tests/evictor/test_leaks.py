@@ -1,5 +1,6 @@
 """Warnings of leaks, long before a threshold is met."""
 
+import re
 from datetime import datetime
 
 import pytest
@@ -45,6 +46,14 @@ def test_dips_in_a_leak_do_not_repeat_its_warning():
     host = DefaultHost(HARD + 4000, {"app": lambda s: 100 if s % HOUR > 3000 else curve(s)})
     assert host.run(18.5 * HOUR, step=5 * MINUTE) == []
     assert len(warnings_of(host)) == 1
+
+
+@pytest.mark.parametrize(("size", "pattern"), [(900, r"\d\d0Mi"), (40_000, r"\d\dGi")])
+def test_suggested_restart_level_is_a_round_size(size, pattern):
+    host = DefaultHost(HARD + size, {"app": leak(100, size, 0, 20 * HOUR)})
+    host.run(18 * HOUR, step=5 * MINUTE)
+    ((_, data),) = warnings_of(host)
+    assert re.fullmatch(pattern, data["message"].rpartition("set restartAbove: ")[2])
 
 
 def test_leak_toward_the_workloads_own_limit_is_reported():

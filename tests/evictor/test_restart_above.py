@@ -164,6 +164,11 @@ def test_workload_that_evictd_cannot_start_is_only_stopped():
     assert host.requests[0].reason.message.startswith("The workload is stopped: it uses ")
 
 
+def test_swarm_task_is_said_to_be_replaced():
+    reason = Host(FAST, restore="never", kind="SwarmTask").run(100).requests[0].reason
+    assert reason.message.startswith("The task is stopped, and Swarm replaces it: it uses ")
+
+
 def test_setting_overrides_the_owners_protection():
     assert Host(FAST, protected=True).run(20).downtimes == [0]
 

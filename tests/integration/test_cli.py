@@ -151,7 +151,7 @@ def test_request_waits_for_eviction_and_appears_in_history(user: CliUser) -> Non
         user.observe(DB)
         out, err = process.communicate(timeout=TIMEOUT_SECONDS)
     assert (process.returncode, out) == (0, f"{user.request}\n")
-    assert "imperative-eviction.k8s.io/evictor is active" in err
+    assert "built-in responder is active" in err
     assert err.splitlines()[-1].startswith(f"shop/{user.name} was evicted after ")
     until("the request is cleared", lambda: not user.deployment.subscriber.latest(user.request))
     (record,) = user.run_json("history", "--node", DEMO, "--workload", user.name, "--evicted")

@@ -2,6 +2,7 @@
 
 import pytest
 
+from evictd.core.plain_words import event_title
 from evictd.infra.clock import LoopClock
 from evictd.simulation import demo
 
@@ -32,5 +33,5 @@ async def test_demo_prints_events_in_order_within_a_minute() -> None:
     assert clock.now().boot_seconds - began_seconds < 60
     rest = iter(output)
     for reason, text in EXPECTED_EVENTS:
-        assert any(f" {reason} " in line and text in line for line in rest), reason
+        assert any(f" {event_title(reason)} " in line and text in line for line in rest), reason
     assert sum(" Restored " in line for line in output) == 1

@@ -23,6 +23,7 @@ from evictd.core.causes import describe_cause, describe_leak
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError, PeerError
 from evictd.core.formatting import sanitize_text
+from evictd.core.plain_words import name_participant
 from evictd.core.protocol.constants import CENTRAL_NODE, ConditionStatus
 from evictd.core.restart_level import describe_stop_signal
 from evictd.core.signals.names import MEMORY_AVAILABLE
@@ -103,7 +104,8 @@ def _format_conditions(status: NodeStatus, now: datetime) -> Iterator[str]:
 
 
 def _format_running_eviction(entry: RunningEviction, now: datetime) -> str:
-    activity = "no active responder" if entry.responder is None else f"{entry.responder} is active"
+    responder = entry.responder and name_participant(entry.responder)
+    activity = f"{responder} is active" if responder else "no active responder"
     dry = " (dry run)" if entry.dry_run else ""
     text = f"evicting:    {entry.namespace}/{entry.name}{dry}: {activity}"
     until = entry.deadline_time

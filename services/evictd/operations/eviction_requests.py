@@ -12,6 +12,7 @@ from typing import Any
 from evictd.client import Cache, CacheEntry
 from evictd.core.errors import InputError
 from evictd.core.formatting import sanitize_text
+from evictd.core.plain_words import name_participant
 from evictd.core.protocol.conditions import (
     failure_reason,
     find_condition,
@@ -255,7 +256,8 @@ def summarize_progress(
     if entry is None:
         return _describe_idle(eviction.status), eviction.status
     report = f": {sanitize_text(entry.message)}" if entry.message else ""
-    return f"{entry.name} is active{report}{failure_suffix(eviction.status)}", eviction.status
+    name = name_participant(entry.name)
+    return f"{name} is active{report}{failure_suffix(eviction.status)}", eviction.status
 
 
 def _describe_idle(status: EvictionStatus) -> str:

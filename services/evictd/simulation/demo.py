@@ -12,6 +12,7 @@ import msgspec
 from anyio.abc import TaskGroup
 
 from evictd.core.compiled_config import KUBELET, Candidates, Mode, Rules
+from evictd.core.plain_words import event_title, name_participant
 from evictd.core.protocol.constants import ResponderState
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.thresholds import Amount, Threshold
@@ -215,10 +216,10 @@ class EventPrinter:
             case Observation():
                 self._record_memory(message)
             case Event():
-                self.print_row(str(message.data["reason"]), str(message.data["message"]))
+                self.print_row(event_title(message.data["reason"]), str(message.data["message"]))
             case _:
                 if message.message:
-                    self.print_row(parsed.participant, message.message)
+                    self.print_row(name_participant(parsed.participant), message.message)
 
     def listed(self, listing: RetainedSnapshot) -> None:
         """Do nothing once all retained messages have arrived: the demo starts without any."""
