@@ -112,8 +112,7 @@ def run_stack(
     try:
         stack.start()  # This returns once the other stacks are ready.
         if is_single:
-            wait = ("docker", *IN_SINGLE, "wait")  # fails at once until the broker has started
-            stack.until("evictd is ready", lambda: stack.attempt(*wait).returncode == 0)
+            engine.docker(*IN_SINGLE, "wait")
             engine.run("sh", "-c", engine.docker(*IN_SINGLE, "client-config", "-o", "script"))
         prefix = () if is_single else ("docker", "exec", stack.inspect("bus")["Id"])
         yield ComposeDeployment(

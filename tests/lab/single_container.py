@@ -32,9 +32,7 @@ class SingleContainer(ComposeStack):
         return str(self.engine.docker("exec", "evictd", "evictd", *arguments, seconds=120))
 
     def wait_until_healthy(self) -> None:
-        """Wait for the broker, without which `evictd wait` fails at once, then for the workers."""
-        wait = ("docker", "exec", "evictd", "evictd", "wait", "--timeout=20s")
-        self.until("evictd is ready", lambda: self.attempt(*wait).returncode == 0, seconds=120)
+        self.evictd("wait", "--timeout=110s")
 
     def retained(self, topic_filter: str) -> dict[str, Any] | None:
         text = run_on_host(self, f"mosquitto_sub -C 1 -W 2 -t '{topic_filter}' || true")

@@ -10,6 +10,7 @@ import click
 
 from evictd.app.config_examination import RejectedConfig, examine_config
 from evictd.app.config_files import ConfigText
+from evictd.app.credentials import broker_address
 from evictd.app.host_discovery import local_node_name
 from evictd.cli.config_loading import find_active_file
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
@@ -18,7 +19,7 @@ from evictd.client import Cache
 from evictd.config import rules_of
 from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core.compiled_config import Mode
-from evictd.core.errors import EvictdError
+from evictd.core.errors import EvictdError, PeerError
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.redaction import redact
@@ -90,6 +91,7 @@ async def _describe_when_ready(bus: BusOptions, node: str, *, warns: bool) -> st
     configuration = bus.configuration()
     seconds = WAIT_SECONDS if bus.timeout is None else bus.timeout
     deadline = anyio.current_time() + seconds
+    await _wait_for_login(configuration, deadline)
     async with bus.connect(seconds) as cache:
         while problem := _explain_delay(cache, node):
             if anyio.current_time() >= deadline:
@@ -102,6 +104,17 @@ async def _describe_when_ready(bus: BusOptions, node: str, *, warns: bool) -> st
     if mode == Mode.OBSERVE and rules_of(configuration, node).mode is not Mode.OBSERVE:
         mode = f"{mode}, until a workload is opted in"
     return f"on node {node} in mode {mode}{_describe(configuration.gateway) if has_gateway else ''}"
+
+
+async def _wait_for_login(configuration: Configuration, deadline: float) -> None:
+    """Wait until evictd's own broker has written its logins, which it does at its first start."""
+    while anyio.current_time() < deadline:
+        try:
+            await in_thread(partial(broker_address, configuration))
+        except PeerError:
+            await anyio.sleep(POLL_SECONDS)
+        else:
+            return
 
 
 async def _wait_for_gateway(
