@@ -7,7 +7,6 @@ make no eviction decisions, but as a final safeguard they refuse to stop protect
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from enum import StrEnum
-from functools import lru_cache
 from typing import Protocol, TypeAlias, runtime_checkable
 from uuid import UUID, uuid5
 
@@ -344,7 +343,6 @@ class LayerMeter(Protocol):
         ...
 
 
-@lru_cache(maxsize=64)  # The tracked host processes are identified in every sample.
 def instance_uid(runtime_id: str, start: str) -> str:
     """Derive a workload instance's UID from its runtime ID and start marker.
 

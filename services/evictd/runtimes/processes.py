@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from datetime import datetime, timedelta
+from functools import lru_cache
 from pathlib import Path
 
 from evictd.core.formatting import sanitize_text
@@ -30,6 +31,9 @@ TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 STATE_FIELD, THREADS_FIELD, START_FIELD = 0, 17, 19
 """Positions in `/proc/PID/stat`, counted from the end of the process's name."""
 PROCESS_ERRORS = (OSError, ValueError, IndexError)
+
+_cached_uid = lru_cache(maxsize=64)(instance_uid)
+"""The tracked processes are identified in every sample."""
 """A process has exited, cannot be accessed, or has a malformed file."""
 
 
@@ -71,7 +75,7 @@ class ProcessHandle:
     def identify(self, boot_id: str) -> tuple[str, str]:
         """Return the process's UID and current name. A zombie counts as exited."""
         name, fields = self._read_stat()
-        return instance_uid(f"{boot_id}/{self.pid}", fields[START_FIELD]), sanitize_text(name)
+        return _cached_uid(f"{boot_id}/{self.pid}", fields[START_FIELD]), sanitize_text(name)
 
     def read_start_ticks(self) -> int:
         """Return when the process started, in clock ticks since boot."""
