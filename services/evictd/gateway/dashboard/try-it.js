@@ -109,7 +109,8 @@ function commandBox() {
     h("pre", { id: "command", tabindex: 0 }, tryIt.command),
     note(
       "To give mosquitto_pub its login, run ", h("code", {}, "evictd client-config"), " once. Under Compose, run ",
-      h("code", {}, "docker compose run --rm -T cli client-config -o script | sh"), ".",
+      h("code", {}, "docker compose run --rm -T cli client-config -o script | sh"), ", or for one container ",
+      h("code", {}, "docker exec evictd evictd client-config -o script | sh"), ".",
     ),
   );
 }
