@@ -28,12 +28,12 @@ async def test_a_hung_mount_is_waited_for_once_and_read_by_one_thread_only(
     released, reads, answered = threading.Event(), [], []
     read = disk.read
 
-    def hanging(directory: str, proc: Any) -> disk.FileSystem:
+    def hanging(directory: str, proc: Any, previous: disk.FileSystem | None) -> disk.FileSystem:
         if directory == "/images":
             reads.append(directory)
             released.wait(30)
-            return read(str(host.root), proc)
-        return read(directory, proc)
+            return read(str(host.root), proc, previous)
+        return read(directory, proc, previous)
 
     monkeypatch.setattr(disk, "read", hanging)
     monkeypatch.setattr(sampler, "SOURCE_WAIT_SECONDS", WAIT_SECONDS)

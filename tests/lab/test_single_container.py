@@ -122,7 +122,11 @@ def test_has_the_protection_and_measurements_of_the_default_stack(shop: SingleCo
 
     shop.engine.docker("exec", "shop-app-1", "dd", "if=/dev/zero", "of=/big", "bs=1M", "count=30")
     ranking = ("rank", "--signal=nodefs.available")
-    shop.until("the layer is measured", lambda: re.search(r"app .* 30\S*Mi", shop.evictd(*ranking)))
+    shop.until(
+        "the next scan measures the layer",
+        lambda: re.search(r"app .* 30\S*Mi", shop.evictd(*ranking)),
+        seconds=180,
+    )
 
     viewer = shop.evictd("client-config", "--login=viewer", "-o", "url").strip()
     assert viewer.startswith("mqtt://viewer:")
@@ -137,6 +141,7 @@ def test_docker_run_creates_the_same_container(shop: SingleContainer) -> None:
         mounts = {(item["Source"], item["Destination"], item["RW"]) for item in container["Mounts"]}
         for key in ("Binds", "Mounts", "MemorySwappiness"):
             host.pop(key, None)
+        host["CapAdd"] = [name.removeprefix("CAP_") for name in host["CapAdd"]]
         return config | host | {"Env": set(container["Config"]["Env"]), "Mounts": mounts}
 
     expected = describe()
@@ -203,7 +208,7 @@ def test_moving_from_a_stack_keeps_history_stopped_workloads_and_logins(
             assert host_observation(single)["signals"], "the saved login still works"
             assert single.evictd("history", "-o", "json") == history
             assert re.search(r"^stopped: +_/stopped", single.evictd("status"), re.MULTILINE)
-            assert re.search(r"^hold", single.evictd("status"), re.MULTILINE)
+            assert re.search(r"^held", single.evictd("status"), re.MULTILINE)
             single.evictd("restore", "stopped")
             assert running_workloads(single) == {"stopped"}
     finally:

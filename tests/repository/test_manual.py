@@ -70,8 +70,8 @@ def test_index_and_navigation_group_every_page_alike() -> None:
     assert sorted(listed) == sorted(page.name for page in MANUAL.glob("*.md"))
 
 
-NOT_CONFIGURATION = ("title:", "rule_files:")
-"""The first keys of the scenario and of Prometheus's configuration."""
+NOT_CONFIGURATION = ("title:", "rule_files:", "services:", "    ports:")
+"""The first keys of the scenario, of Prometheus's configuration and of the Compose examples."""
 CONFIGURATIONS = [
     pytest.param(text, id=f"{page.stem}-{text.partition(':')[0]}")
     for page in sorted(MANUAL.glob("*.md"))

@@ -14,7 +14,7 @@ MANUAL = Path(__file__).parents[2] / "docs"
 PROFILES = (MANUAL / "profiles.md").read_text()
 RULES = (MANUAL / "eviction-rules.md").read_text()
 LEVELS = {
-    value: name for name, value in re.findall(r"^\| (\w+) \| `(min.*?)`", RULES, re.MULTILINE)
+    value: name for name, value in re.findall(r"^\| ([\w ]+) \| `(min.*?)`", RULES, re.MULTILINE)
 }
 FIELDS = [field.name for field in structs.fields(Profile)]
 

@@ -163,7 +163,7 @@ def test_what_reclaim_kept_is_shown_while_its_step_is_skipped() -> None:
         result = harness.observe(signals={"nodefs.available": "1Gi"}, after=1)
         events += [effect.event.data for effect in result.effects if isinstance(effect, Emit)]
     (event,) = (data for data in events if data["reason"] == "NothingLeftToEvict")
-    assert event["message"].endswith("to evict; reclaim kept up to 5Mi in cache (lower a)")
+    assert "to evict; reclaim kept up to 5Mi in cache (lower a);" in event["message"]
     assert event["kept"] == [msgspec.to_builtins(kept)]
     lines = [*ranking.format_ranking(*take_snapshot(harness))]
     assert "          kept up to 1Gi in 1 image in use" in lines

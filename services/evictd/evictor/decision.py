@@ -98,7 +98,8 @@ def describe_memory_views(rules: Rules, update: PressureUpdate, signal: str | No
     reading = update.observation.signals.get(MEMORY_AVAILABLE)
     if reading is None or len(set(reading.views.values())) != 2:
         return ""
-    if (view := rules.profile.memory_view) == "mem_available":
+    view = rules.profile.memory_view
+    if view == "mem_available":
         return ""
     effective = reading.available if view is None else reading.views.get(view, reading.available)
     texts = [

@@ -191,7 +191,11 @@ def test_known_mosquitto_mistakes_are_detected(
     "text",
     [
         CONFIGURATION.format(
-            port=1883, directory="/broker", database_directory="/broker", persistence="true"
+            port=1883,
+            interface="127.0.0.1",
+            directory="/broker",
+            database_directory="/broker",
+            persistence="true",
         ),
         (ROOT / "deploy" / "mosquitto" / "mosquitto.conf").read_text(),
     ],
