@@ -1,8 +1,4 @@
-"""Serve `/metrics`.
-
-prometheus_client is not used: it takes 1 MiB of memory, builds an object for every series, and
-needs seconds to encode those of a thousand nodes.
-"""
+"""Serve `/metrics`."""
 
 import asyncio
 from collections import defaultdict
@@ -11,20 +7,16 @@ from functools import lru_cache
 from itertools import chain
 
 from aiohttp import web
+from prometheus_client import CollectorRegistry, Gauge, Histogram, generate_latest
 
 from evictd.client import Change
 from evictd.gateway.metrics.counters import COUNTERS, EventCounts, ReactionTimer
 from evictd.gateway.metrics.gauges import GAUGES, read_gauges
-from evictd.gateway.metrics.histogram import Histogram
 from evictd.gateway.routing import Call, Route
 from evictd.gateway.state import GatewayState
 from evictd_schemas import Decision, Event
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
-CONNECTED_HEADER = """\
-# HELP evictd_broker_connected Whether the gateway is connected to the broker.
-# TYPE evictd_broker_connected gauge
-"""
 
 
 class Metrics:
@@ -34,9 +26,16 @@ class Metrics:
         self._state = state
         self._counts = defaultdict[str, EventCounts](EventCounts)
         self._timers = defaultdict[str, ReactionTimer](ReactionTimer)
+        self._registry = CollectorRegistry()
+        Gauge(
+            "evictd_broker_connected",
+            "Whether the gateway is connected to the broker.",
+            registry=self._registry,
+        ).set_function(lambda: state.is_ready)
         self._reaction = Histogram(
             "evictd_reaction_seconds",
             "Time from the sample that triggered an eviction to its first responder's activation.",
+            registry=self._registry,
         )
         self._scraping = asyncio.Lock()  # bounds the memory for encoding
         self.route = Route("GET", "/metrics", self.get_metrics, "text/plain")
@@ -45,13 +44,15 @@ class Metrics:
     async def get_metrics(self, _call: Call) -> web.Response:
         """Return metrics in the Prometheus text format."""
         async with self._scraping:
-            nodes = await self._encode_nodes()
-        connected = f"{CONNECTED_HEADER}evictd_broker_connected {float(self._state.is_ready)}\n"
-        body = _iterate([*nodes, connected.encode(), self._reaction.encode()])
+            body = _iterate([*await self._encode_nodes(), generate_latest(self._registry)])
         return web.Response(body=body, headers={"Content-Type": CONTENT_TYPE})
 
     async def _encode_nodes(self) -> Iterable[bytearray]:
-        """Return the text of each per-node metric."""
+        """Return the text of each per-node metric.
+
+        prometheus_client would build an object for every series, and then take seconds to encode
+        those of a thousand nodes.
+        """
         metrics = {
             name: bytearray(f"# HELP evictd_{name} {text}\n# TYPE evictd_{name} {kind}\n".encode())
             for kind, descriptions in (("gauge", GAUGES), ("counter", COUNTERS))
