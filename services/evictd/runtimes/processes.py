@@ -31,10 +31,10 @@ TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 STATE_FIELD, THREADS_FIELD, START_FIELD = 0, 17, 19
 """Positions in `/proc/PID/stat`, counted from the end of the process's name."""
 PROCESS_ERRORS = (OSError, ValueError, IndexError)
+"""A process has exited, cannot be accessed, or has a malformed file."""
 
 _cached_uid = lru_cache(maxsize=64)(instance_uid)
 """The tracked processes are identified in every sample."""
-"""A process has exited, cannot be accessed, or has a malformed file."""
 
 
 class ProcessHandle:
