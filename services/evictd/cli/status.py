@@ -64,9 +64,7 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
         yield f"             {sanitize_text(item.detail)}"
     yield from _format_conditions(status, now)
     yield from format_relief(status.signal, status.shortfall, status.reliefs, now)
-    covered = {(item.forecast.pod, item.forecast.signal) for item in status.forecasts}
-    leaks = (leak for leak in status.leaks if (leak.pod, leak.signal) not in covered)
-    yield from (f"leak:        {describe_leak(leak, now)}" for leak in leaks)
+    yield from (f"leak:        {describe_leak(leak, now)}" for leak in status.leaks)
     for cause in status.steered:
         growth = sanitize_text(describe_cause(MEMORY_AVAILABLE, cause))
         yield f"steered:     {growth}; the kernel kills it first if memory runs out"
