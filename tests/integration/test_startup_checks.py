@@ -73,7 +73,8 @@ def test_gateway_without_its_token_fails_the_checks_until_it_has_one(node, cgrou
 
         token.write_text("0123456789abcdef\n")
         assert "evictd is ready" in node.call("wait").stdout
-        names = "all in one process" if len(workers) == 1 else ", ".join(sorted(workers))
+        combined = "all in one process, with the gateway"
+        names = combined if len(workers) == 1 else ", ".join(sorted(workers))
         status = node.call("status").stdout
         assert (f"workers:     {names}\n" in status, "warning:" in status) == (True, False)
 

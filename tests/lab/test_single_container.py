@@ -209,6 +209,7 @@ def test_moving_from_a_stack_keeps_history_stopped_workloads_and_logins(
             assert single.evictd("history", "-o", "json") == history
             assert re.search(r"^stopped: +_/stopped", single.evictd("status"), re.MULTILINE)
             assert re.search(r"^held", single.evictd("status"), re.MULTILINE)
+            single.evictd("hold", "--end")
             single.evictd("restore", "stopped")
             assert running_workloads(single) == {"stopped"}
     finally:
