@@ -162,7 +162,7 @@ class Collector:
                 **(self._read_stalls() if incident.has_psi else {}),
             },
             pods=self._pods.pods(),
-            tracked_processes=(self._read_system(),),
+            tracked_processes=(self._read_system(),) if SYSTEM in host.usages else (),
         )
 
     def _read_system(self) -> TrackedProcess:

@@ -243,7 +243,9 @@ def test_implausible_filesystem_size_is_rejected(
 ) -> None:
     """Publishing it would get the whole observation rejected."""
     real = os.statvfs(host.root)
-    claims = SimpleNamespace(f_blocks=2**63, f_frsize=4096, f_bavail=5, f_ffree=5, f_files=9)
+    claims = SimpleNamespace(
+        f_blocks=2**63, f_frsize=4096, f_bavail=5, f_ffree=5, f_files=9, f_flag=0
+    )
     monkeypatch.setattr(os, "statvfs", lambda _: claims)
     with pytest.raises(
         HostError, match=f"^{host.root} is on a file system with an implausible size"
