@@ -51,12 +51,13 @@ ERRORS = {
         "f:1:14: text must not contain a NUL character or an unpaired surrogate"
     ),
     'node: "\\uD800"': ("f:1:7: text must not contain a NUL character or an unpaired surrogate"),
-    f"broker: owned:{'9' * 20}": (
-        f"f:1:9: broker: '{'9' * 20}' is not a valid port; did you mean owned:1883?"
-    ),
-    f"broker: owned:{'9' * 5_000}": (
-        f"f:1:9: broker: '{'9' * 5000}' is not a valid port; did you mean owned:1883?"
-    ),
+    **{
+        f"broker: 'owned:{rest}'": (
+            "f:1:9: broker: must be owned:PORT for the loopback interface or owned:0.0.0.0:PORT "
+            "for all interfaces, with a port of 1 to 65535"
+        )
+        for rest in ("x", "0", "9" * 20, "9" * 5_000, "10.0.0.1", "0.0.0.0:", "0.0.0.0:188300")
+    },
     "- a": "f:1:1: expected a mapping, got a list",
     "a: [": (
         "f:1:5: invalid YAML: while parsing a flow node, expected the node content, "
@@ -89,10 +90,13 @@ ERRORS = {
     "broker: 10.0.0.1:1883": (
         "f:1:9: broker: '10.0.0.1:1883' is not a URL; did you mean mqtt://10.0.0.1:1883?"
     ),
-    "broker: owned:10.0.0.1:1883": (
-        "f:1:9: broker: '10.0.0.1:1883' is not a valid port; did you mean owned:0.0.0.0:1883?"
-    ),
-    "broker: owned:x": "f:1:9: broker: 'x' is not a valid port; did you mean owned:1883?",
+    **{
+        f"broker: '{start}18830'": (
+            "f:1:9: broker: must be owned:18830 for the loopback interface or "
+            "owned:0.0.0.0:18830 for all interfaces"
+        )
+        for start in ("Owned:", " owned:", "owned: 0.0.0.0:", "owned:127.0.0.1:", "owned:[::]:")
+    },
     "broker: http://a": "f:1:9: broker: 'http' is not a supported scheme; did you mean mqtt?",
     "broker: mqtt://": (
         "f:1:9: broker: 'mqtt://' is not a valid broker URL; use one such as mqtt://host:1883"

@@ -294,14 +294,21 @@ def _validate_periods(settings: NodeSettings) -> Iterator[Note]:
 def _validate_broker(broker: str | None) -> Iterator[Note]:
     if broker is None:
         return
-    word, _, port = broker.partition(":")
-    if word == OWNED:
-        if port and not _is_port(port.removeprefix(f"{ALL_INTERFACES}:")):
-            example = f"owned:{ALL_INTERFACES}:1883" if "." in port else "owned:1883"
-            yield ("broker",), f"{redact_url(port)!r} is not a valid port; did you mean {example}?"
-        return
-    if (text := _address_problem(broker)) is not None:
+    is_meant_as_owned = broker.partition(":")[0].strip().lower() == OWNED
+    if text := (_owned_problem if is_meant_as_owned else _address_problem)(broker):
         yield ("broker",), text
+
+
+def _owned_problem(broker: str) -> str | None:
+    word, _, rest = broker.partition(":")
+    if word == OWNED and (not rest or _is_port(rest.removeprefix(f"{ALL_INTERFACES}:"))):
+        return None
+    port = rest.rpartition(":")[2].strip()
+    port, limits = (port, "") if _is_port(port) else ("PORT", f", with a port of 1 to {PORT_MAX}")
+    return (
+        f"must be {OWNED}:{port} for the loopback interface or {OWNED}:{ALL_INTERFACES}:{port} "
+        f"for all interfaces{limits}"
+    )
 
 
 def _address_problem(broker: str) -> str | None:
