@@ -35,13 +35,15 @@ def start(monkeypatch: pytest.MonkeyPatch, choice: str) -> io.StringIO:
     return stream
 
 
-def log_event(node: str, reason: str, message: str, **details: object) -> None:
+def log_event(
+    node: str, reason: str, message: str, time: datetime | None = None, **details: object
+) -> None:
     event = emit(
         node=node,
         worker=Role.CONTROLLER,
         reason=reason,
         message=message,
-        time=datetime.now(UTC),
+        time=time or datetime.now(UTC),
         about="",
         transition="",
         details=details,
@@ -79,6 +81,13 @@ def test_json_is_the_default_and_has_a_fixed_key_order(monkeypatch: pytest.Monke
     assert list(second) == [*first, "broker", "zone"]
 
 
+def test_repeated_event_has_its_own_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    stream = start(monkeypatch, "text")
+    log_event("edge", "Evicted", "low memory", datetime(2020, 1, 2, 3, 4, 5, tzinfo=UTC))
+    line = stream.getvalue()
+    assert line.endswith(" Evicted before this start, at 2020-01-02T03:04:05Z: low memory\n")
+
+
 def test_unknown_format_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
-    line = json.loads(start(monkeypatch, "pretty").getvalue())
-    assert line["event"] == "EVICTD_LOG_FORMAT=pretty is ignored; use text or json"
+    line = start(monkeypatch, "pretty").getvalue()
+    assert line.endswith("WARNING EVICTD_LOG_FORMAT=pretty is neither text nor json; using text\n")

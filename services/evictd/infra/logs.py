@@ -9,6 +9,7 @@ import sys
 import threading
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
+from datetime import UTC, datetime
 from functools import partial
 from typing import TextIO
 
@@ -40,7 +41,7 @@ def configure(
     """Set up structlog and standard logging with the same format. Call once at process start."""
     stream = stream or sys.stderr
     choice = os.environ.get(LOG_FORMAT, "")
-    is_text = {"text": True, "json": False}.get(choice.lower(), stream.isatty())
+    is_text = choice.lower() != "json" if choice else stream.isatty()
     structlog.configure(
         processors=[*SHARED_PROCESSORS, structlog.stdlib.ProcessorFormatter.wrap_for_formatter],
         wrapper_class=structlog.make_filtering_bound_logger(level),
@@ -52,7 +53,7 @@ def configure(
         structlog.stdlib.ProcessorFormatter(
             foreign_pre_chain=SHARED_PROCESSORS,
             processors=[
-                *([partial(_describe_event, node)] if is_text else []),
+                *([partial(_describe_event, node, datetime.now(UTC))] if is_text else []),
                 structlog.stdlib.ProcessorFormatter.remove_processors_meta,
                 structlog.processors.format_exc_info,
                 _redact_event,
@@ -68,7 +69,7 @@ def configure(
     structlog.contextvars.bind_contextvars(worker=worker, node=node)
     if choice.lower() not in ("", "text", "json"):
         logging.getLogger(__name__).warning(
-            "%s=%s is ignored; use text or json", LOG_FORMAT, choice[:80]
+            "%s=%s is neither text nor json; using text", LOG_FORMAT, choice[:80]
         )
 
 
@@ -163,11 +164,18 @@ class _EventFilter(logging.Filter):
         return not is_routine(event) and (text != last_text or event.type == last_type)
 
 
-def _describe_event(own_node: str, _logger: object, _method: str, line: EventDict) -> EventDict:
-    """Give the line of an event its title, and name the node only if it is another one."""
+def _describe_event(
+    own_node: str, start_time: datetime, _logger: object, _method: str, line: EventDict
+) -> EventDict:
+    """Give the line of an event its title, and name the node only if it is another one.
+
+    A restarted worker repeats its last events, which must not read as new ones.
+    """
     record = line["_record"]
     if (event := getattr(record, "evictd_event", None)) is not None:
         place = "" if record.evictd_node == own_node else f" on {record.evictd_node}"
+        if event.time < start_time:
+            place += f" before this start, at {event.time.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
         title = event_title(str(event.data.get("reason")))
         line["event"] = f"{title}{place}: {event.data.get('message')}"
     return line
