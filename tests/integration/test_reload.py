@@ -73,6 +73,15 @@ def test_reload_applies_the_mode_a_threshold_and_a_protection(node, cgroups, wor
         assert [node.status(worker)["epoch"] for worker in workers] == epochs
 
 
+def test_reload_warns_about_a_protection_that_matches_nothing(node):
+    with node.running("up"):
+        await_observation(node)
+        edit(node, workloads={"pods/bd": {"protect": True}})
+        assert "protects nothing; did you mean pods/db?" in node.call("reload").stderr
+        edit(node, workloads={"pods/db": {"protect": True}})
+        assert "protects nothing" not in node.call("reload").stderr
+
+
 def test_invalid_file_leaves_the_protection_in_place(node, cgroups):
     node.settings["mode"] = "act"
     with node.running("up"):

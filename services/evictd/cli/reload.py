@@ -10,11 +10,14 @@ from evictd.app.startup_requirements import find_startup_problems
 from evictd.cli.config_loading import find_active_file, load_config_quietly, print_warnings
 from evictd.cli.connection import BusOptions, bus_options, run_async
 from evictd.cli.output import output_option, print_notice, print_result
+from evictd.config.validation.patterns import match_warnings
+from evictd.config.validation.settings import locate_problem
 from evictd.core.errors import InputError
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.operations.reload import ReloadResult, reload_node
 from evictd.views.formatting import STRUCTURED, Output, format_list
+from evictd_schemas import Observation, topics
 
 RELOAD_SECONDS = 30.0
 
@@ -29,7 +32,7 @@ def reload_command(bus: BusOptions, output: str) -> None:
     as `broker`, `sources`, `reclaim`, `responders` and `gateway` need a restart. If the file is
     invalid, empty or missing, the running configuration stays and the exit code is 3.
     """
-    version = ""
+    version, loaded = "", None
     if (file := find_active_file(bus.file)) is None:
         configuration = load_config_quietly(None, broker=bus.broker)
     else:
@@ -45,14 +48,22 @@ def reload_command(bus: BusOptions, output: str) -> None:
         configuration, version = loaded.configuration, text.version
     if configuration.node == CENTRAL_NODE:
         raise InputError("a node's configuration is reloaded on that node, not through the fleet")
-    result = run_async(_reload(bus, bus.node or local_node_name(configuration), version))
+    result, observation = run_async(
+        _reload(bus, bus.node or local_node_name(configuration), version)
+    )
+    if loaded is not None and observation is not None:
+        notes = match_warnings(configuration, observation)
+        print_warnings(tuple(locate_problem(note, loaded.places) for note in notes))
     print_result(output, result, *map(sanitize_text, _format_result(result)))
 
 
-async def _reload(bus: BusOptions, node: str, version: str) -> ReloadResult:
+async def _reload(
+    bus: BusOptions, node: str, version: str
+) -> tuple[ReloadResult, Observation | None]:
     async with bus.connect(writable=True) as cache:
         seconds = RELOAD_SECONDS if bus.timeout is None else bus.timeout
-        return await reload_node(cache, node, version, seconds)
+        result = await reload_node(cache, node, version, seconds)
+        return result, cache.get(topics.OBSERVATION, node)
 
 
 def _format_result(result: ReloadResult) -> Iterator[str]:
