@@ -138,8 +138,9 @@ def test_update_only_adds_new_workloads(
     assert after.workloads["shop/api"] == Workload(priority="normal")
     assert after.workloads.items() >= before.workloads.items()
     assert all(comment in edited for comment in re.findall("#.*", text))
-    assert "with 0 new entries" in offline_run("init", flag).output
-    assert FILE.read_bytes().decode() == edited
+    written = FILE.stat().st_mtime_ns
+    assert "is unchanged" in offline_run("init", flag).output
+    assert (FILE.read_bytes().decode(), FILE.stat().st_mtime_ns) == (edited, written)
 
 
 def test_update_leaves_an_invalid_file_alone(offline_run: Run) -> None:

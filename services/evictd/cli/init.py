@@ -75,6 +75,9 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
             print_notice("warning: credentials are hidden on stdout; name a FILE to keep them")
         click.echo(format_starter_config(redacted, pods), nl=False)
         return
+    if continued == target and text == read_file(target):
+        click.echo(f"{target} is unchanged, because there are no new workloads")
+        return
     _write(target, text, file, is_replaced=exists and continued is None)
     click.echo(summary)
     start = f", or start `evictd up --config {shlex.quote(str(target))}`"

@@ -95,7 +95,11 @@ def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
     else:
         lines = [header, WORKLOADS_COMMENT, "workloads:", *(f"  {line}" for line in entries)]
     if kept:
-        lines += ["", "# Settings from the previous configuration.", format_yaml(kept)]
+        lines += [
+            "",
+            "# Other settings that were in effect when this file was written.",
+            format_yaml(kept),
+        ]
     return "\n".join(lines) + "\n"
 
 
