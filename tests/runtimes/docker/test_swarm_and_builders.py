@@ -62,6 +62,19 @@ async def test_task_is_an_unlisted_workload_named_after_its_service(double, fiel
     )
 
 
+async def test_container_of_a_compose_image_is_not_a_replica_of_its_service(double):
+    image = {
+        "com_docker_compose_project": "shop",
+        "com_docker_compose_service": "db",
+        "com_docker_compose_version": "2.26.1",
+    }
+    double.add("1", "psql", **image)
+    service = double.add("2", "shop-db-1", com_docker_compose_oneoff="False", **image)
+    pods = await list_pods(double, "workloads: {shop/db: {protect: true}}")
+    assert (pods["shop/db"].runtime_id, pods["shop/db"].protected) == (service, True)
+    assert (pods["_/psql"].aliases, pods["_/psql"].protected) == (("shop/psql", "shop/db"), True)
+
+
 async def test_oldest_running_task_has_the_name(double):
     exited, old, new = (add_task(double, number) for number in "132")
     double.listing[-1]["State"] = "exited"

@@ -19,6 +19,7 @@ PROJECT = "com.docker.compose.project"
 SERVICE = COMPOSE_SERVICE_LABEL
 NUMBER = "com.docker.compose.container-number"
 ONE_OFF = "com.docker.compose.oneoff"
+VERSION = "com.docker.compose.version"
 DEPENDS_ON = "com.docker.compose.depends_on"
 STACK = "com.docker.stack.namespace"
 TASK_NAME = "com.docker.swarm.task.name"
@@ -87,17 +88,17 @@ def find_kind(container: ContainerDetails) -> Kind | None:
 
 
 def list_aliases(container: ContainerDetails, name: WorkloadName) -> tuple[str, ...]:
-    """Return the other names of a Swarm task or a build: its service's and its container's."""
-    if (kind := find_kind(container)) is None:
-        return ()
+    """Return a container's other names: its own, its service's and that of its image's service."""
     labels = container.labels
+    if (kind := find_kind(container)) is None and not _has_only_image_labels(labels):
+        return ()
     names = [(labels.get(PROJECT) or NO_PROJECT, container.name.lstrip("/"))]
     if kind is Kind.SWARM_TASK:
         names += [_swarm_service(labels), (NO_PROJECT, labels[SWARM_SERVICE_LABEL])]
-        if labels.get(PROJECT) and labels.get(SERVICE):  # from an image that Compose has built
-            names.append((labels[PROJECT], labels[SERVICE]))
-    elif container.is_build_step:
+    if container.is_build_step and kind is Kind.BUILD:
         names.append(LEGACY_BUILD.key)
+    elif kind is not Kind.BUILD and labels.get(PROJECT) and labels.get(SERVICE):
+        names.append((labels[PROJECT], labels[SERVICE]))  # from an image that Compose has built
     return tuple("/".join(key) for key in dict.fromkeys(names) if key != name.key)
 
 
@@ -143,13 +144,13 @@ def _derive_name(
         return WorkloadName(namespace=BUILD_NAMESPACE, name=f"buildx-{builder}")
     service = _compose_service(labels)
     if service is None:
-        namespace = labels.get(PROJECT) or NO_PROJECT
-        return WorkloadName(namespace=namespace, name=own_name)
-    project, name = service
+        project = None if _has_only_image_labels(labels) else labels.get(PROJECT)
+        return WorkloadName(namespace=project or NO_PROJECT, name=own_name)
+    namespace, name = service
     number = labels.get(NUMBER, "1")
     if number == "1" and replicas[service] == 1:
-        return WorkloadName(namespace=project, name=name)
-    return WorkloadName(namespace=project, name=f"{name}-{number}")
+        return WorkloadName(namespace=namespace, name=name)
+    return WorkloadName(namespace=namespace, name=f"{name}-{number}")
 
 
 def _swarm_service(labels: Mapping[str, str]) -> tuple[str, str]:
@@ -163,7 +164,12 @@ def _compose_service(labels: Mapping[str, str]) -> tuple[str, str] | None:
     project, name = labels.get(PROJECT), labels.get(SERVICE)
     if not project or not name or is_one_off(labels) or SWARM_SERVICE_LABEL in labels:
         return None
-    return project, name
+    return None if _has_only_image_labels(labels) else (project, name)
+
+
+def _has_only_image_labels(labels: Mapping[str, str]) -> bool:
+    """Return whether Compose built the container's image, but did not create the container."""
+    return VERSION in labels and NUMBER not in labels and ONE_OFF not in labels
 
 
 def is_one_off(labels: Mapping[str, str]) -> bool:
