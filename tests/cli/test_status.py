@@ -84,7 +84,9 @@ def test_forecast_replaces_the_next_victim_until_its_eviction_begins() -> None:
     bus.observe(pod("web"), memory_available=(400 * MIB, 4096 * MIB))
     bus.publish_pressure("False")
     bus.decide({"pod": pod("batch"), "verdict": "Candidate", "why": "low"}, forecasts=[FORECAST])
-    detail = "It uses 540Mi and adds 8Mi per second, which will leave the host less than 100Mi."
+    detail = (
+        "It uses 540Mi and adds 8Mi per second, which will leave the host with less than 100Mi."
+    )
     assert screen(bus)[1:5] == [
         "forecast:    shop/web is growing; evictd will stop it in about 20 s.",
         f"             {detail}",
@@ -145,10 +147,10 @@ def test_stopped_workloads_show_when_they_restart() -> None:
     bus.publish(topics.STOPPED, requested, namespace="shop", name="moved")
     stopped_lines = [line for line in screen(bus) if line.startswith("stopped:")]
     assert stopped_lines == [
-        f"stopped:     shop/batch for 5m, low memory.available; restarts {LATER}",
-        "stopped:     shop/moved for 5m; restarts only manually",
-        f"stopped:     shop/once for 5m, low memory.available; restarts {MANUAL}",
-        f"stopped:     shop/web for 5m, low memory.available; restarts {AUTOMATIC}",
+        f"stopped:     shop/batch for 5m, low memory.available; will be restored {LATER}",
+        "stopped:     shop/moved for 5m; will be restored only manually",
+        f"stopped:     shop/once for 5m, low memory.available; will be restored {MANUAL}",
+        f"stopped:     shop/web for 5m, low memory.available; will be restored {AUTOMATIC}",
     ]
 
 
@@ -227,7 +229,7 @@ def test_offline_status_uses_journal_heartbeats_and_sample(host_root: Path) -> N
     assert lines[0] == f"{NODE}: mode observe, observed 0s ago"
     assert lines[-6:-1] == [
         f"evicting:    shop/web: {DRAIN} is active, deadline in 115s (from the journal)",
-        f"stopped:     shop/web for 20s, low memory.available; restarts {AUTOMATIC}",
+        f"stopped:     shop/web for 20s, low memory.available; will be restored {AUTOMATIC}",
         lines[-4],
         f"evicted:     shop/web on {NODE}, 20s ago: node maintenance",
         "workers:     controller (alive)",
@@ -246,10 +248,10 @@ def test_offline_restore_policy_comes_from_the_responder_journal(
     store.write([("shop/web", msgspec.json.encode(StopState(pod=web)), b"[]")], {}, None)
     store.close()
     (stopped_lines,) = (line for line in offline_screen(path) if line.startswith("stopped:"))
-    assert stopped_lines.endswith(f"restarts {MANUAL}")
+    assert stopped_lines.endswith(f"will be restored {MANUAL}")
     (host_root / "state" / "responder.journal").write_text("no database " * 100)
     (stopped_lines,) = (line for line in offline_screen(path) if line.startswith("stopped:"))
-    assert stopped_lines.endswith(f"restarts {AUTOMATIC}")
+    assert stopped_lines.endswith(f"will be restored {AUTOMATIC}")
 
 
 def test_offline_conditions_come_from_the_sample(host_root: Path) -> None:

@@ -5,6 +5,7 @@ from datetime import timedelta
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec import structs
 from tests.evaluator.harness import GI, MEMORY, START, Node, make_threshold, threshold_status
 
 from evictd.core.compiled_config import HOST, KUBELET, Profile
@@ -174,3 +175,14 @@ def test_history_and_decline_rate_are_bounded(
             assert len(samples) >= 3
             assert 0 < rate <= samples[0].available - samples[-1].available + 8 * GI
             assert samples[-1].available <= samples[-2].available
+
+
+def test_condition_message_leaves_the_timing_of_a_forecast_threshold_to_the_evictor() -> None:
+    hard = make_threshold(MEMORY, HARD)
+    decline = Part(signal=MEMORY, value=hard.value, within_seconds=90)
+    soft = structs.replace(make_threshold(MEMORY, SOFT, 15), all_of=(decline,))
+    node = Node(soft, hard, profile=HOST)
+    for quarters in range(40, 17, -1):
+        pressure = node.observe(2, memory=quarters / 4)
+    assert threshold_status(pressure).due
+    assert pressure.conditions[0].message.endswith("below the soft threshold 5Gi")

@@ -117,7 +117,7 @@ def _format_stopped(status: NodeStatus, now: datetime) -> Iterator[str]:
         cause = f", {describe_stop_signal(entry.signal)}" if entry.signal else ""
         yield (
             f"stopped:     {entry.namespace}/{entry.name} "
-            f"for {format_age(entry.since, now)}{cause}; restarts {entry.returns}"
+            f"for {format_age(entry.since, now)}{cause}; will be restored {entry.returns}"
         )
 
 

@@ -237,7 +237,8 @@ def _describe_first_breach(
     if met and all(key in evaluation.subsided for key, _ in met):
         return f"{_describe_met_threshold(met[0][1])}, but the stalls have subsided"
     for key, status in met:
-        if (forecast := evaluation.forecasts.get(key)) is not None:
+        # With a lead time, the evictor decides when to evict, and the grace period does not.
+        if (forecast := evaluation.forecasts.get(key)) is not None and status.lead_seconds is None:
             return f"{_describe_met_threshold(status)}; {_describe_forecast(forecast)}"
     return _describe_met_threshold(met[0][1]) if met else ""
 

@@ -145,7 +145,7 @@ def _describe_figures(item: GrowthForecast) -> str:
         text = f"It uses {usage}"
     text += f" and adds {_format_rate(item)}"
     if item.boundary == Boundary.THRESHOLD:
-        return f"{text}, which will leave the host less than {level}."
+        return f"{text}, which will leave the host with less than {level}."
     return (
         f"{text}." if item.boundary == Boundary.LIMIT else f"{text}. Its restartAbove is {level}."
     )

@@ -14,12 +14,12 @@ from evictd_schemas import Relief, Shortfall
 
 RELIEFS_SHOWN = 3
 RULES: dict[str, str] = {
-    Rule.CAUSE: "the cause is evicted",
+    Rule.CAUSE: "evictd chooses the cause",
     Rule.HELD: "the cause is held",
     Rule.EXEMPT: "the cause cannot be evicted",
     Rule.SETTLED: "usage has stopped growing",
     Rule.FULL: "no workload's growth explains it, so priority decides",
-    Rule.COVERING: "a pod that frees enough is evicted",
+    Rule.COVERING: "evictd chooses a workload that frees enough",
 }
 
 
