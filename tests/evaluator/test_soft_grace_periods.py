@@ -180,7 +180,7 @@ def test_history_and_decline_rate_are_bounded(
 def test_condition_message_leaves_the_timing_of_a_forecast_threshold_to_the_evictor() -> None:
     hard = make_threshold(MEMORY, HARD)
     decline = Part(signal=MEMORY, value=hard.value, within_seconds=90)
-    soft = structs.replace(make_threshold(MEMORY, SOFT, 15), all_of=(decline,))
+    soft = structs.replace(make_threshold(MEMORY, SOFT, 15), all_of=(decline,), is_forecast=True)
     node = Node(soft, hard, profile=HOST)
     for quarters in range(40, 17, -1):
         pressure = node.observe(2, memory=quarters / 4)
