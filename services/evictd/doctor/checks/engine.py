@@ -168,12 +168,10 @@ def check_duplicate_instances(
         yield problem(
             "second evictd",
             (
-                f"{len(instances)} evictd instances stop workloads on this host: "
+                f"{len(instances)} evictd instances are running on this host: "
                 f"{', '.join(instances[:NAMES_MAX])}"
             ),
-            means=(
-                "each instance evicts independently, so more workloads are stopped than necessary"
-            ),
+            means=("in act mode, each evicts independently, so too many workloads are stopped"),
             remedy="stop all but one evictd instance",
         )
     else:

@@ -80,7 +80,8 @@ def _check_workers(facts: StackFacts) -> Iterator[Finding]:
             remedy=f"{START_REMEDY}; {LOGS_REMEDY}",
         )
     else:
-        yield ok("workers", f"running on {facts.node}: {', '.join(names)}")
+        listed = ", ".join("all workers in one process" if name == ALL else name for name in names)
+        yield ok("workers", f"running on {facts.node}: {listed}")
     if failure := explain_gateway_failure(facts.workers):
         yield problem(
             "gateway",
