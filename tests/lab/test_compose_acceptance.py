@@ -117,7 +117,7 @@ def test_container_that_fills_its_layer_is_named_and_stopped(
 
         assert evicted_names(events) == ["writer"]
         wait_until_running(stack, {"large"})
-        assert re.search(r"writer .*ephemeral-storage", run_cli(stack, "history"))
+        assert re.search(r"writer wrote .* available disk space fell", run_cli(stack, "history"))
 
 
 def test_memory_pressure_evicts_two_of_fifty_workloads(stack: ComposeStack, tmp_path: Path) -> None:
@@ -254,7 +254,7 @@ def test_cli_reads_and_writes_files_in_the_checkout(stack: ComposeStack) -> None
 def test_workers_get_oom_protection_where_the_engine_permits_it(stack: ComposeStack) -> None:
     probe = ("docker", "run", "--rm", "--network=none", "--oom-score-adj=-900", stack.engine.image)
     is_permitted = stack.attempt(*probe, "cat", "/proc/self/oom_score_adj").stdout == "-900\n"
-    outcome = "have oom_score_adj -900" if is_permitted else "run without OOM protection"
+    outcome = "has oom_score_adj -900" if is_permitted else "runs without OOM protection"
     stack.until(
         "the guard reports the outcome",
         lambda: outcome in stack.compose("logs", "oom-guard"),
