@@ -221,7 +221,7 @@ def _check_candidates(rules: Rules, observation: Observation) -> Iterator[Note]:
         if rules.candidates is Candidates.LABELLED
         else "each is protected, critical or part of evictd"
     )
-    text = f"is act, but none of the {len(pods)} workloads can be evicted: {remedy}"
+    text = f"is act, but no workload can be evicted: {remedy}"
     yield ("mode",), text
 
 
