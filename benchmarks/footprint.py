@@ -22,6 +22,8 @@ MEMORY_FIELDS = ("Pss", "Rss", "Anonymous", "Locked")
 DAEMONS = ("dockerd", "containerd")
 SHIM = "containerd-shim"
 PROXY = "docker-proxy"
+HELPERS = "shims and proxies"
+ENGINE = "engine daemons"
 
 
 @dataclass(frozen=True)
@@ -78,10 +80,6 @@ def sum_cpu_seconds(pids: Iterable[int]) -> float:
     return sum(read_cpu_seconds(pid) + read_process(pid).children_seconds for pid in pids)
 
 
-def sum_pss_mib(pids: Iterable[int]) -> float:
-    return sum(read_memory_mib(pid)["Pss"] for pid in pids)
-
-
 def measure(groups: Mapping[str, list[int]], seconds: float) -> dict[str, Usage]:
     """Print and return the usage of named groups of processes."""
     time.sleep(SETTLE_SECONDS)
@@ -93,56 +91,50 @@ def measure(groups: Mapping[str, list[int]], seconds: float) -> dict[str, Usage]
         readings = [read_memory_mib(pid) for pid in pids]
         memory = {field: sum(item[field] for item in readings) for field in MEMORY_FIELDS}
         sizes = ", ".join(f"{field} {size:.1f}" for field, size in memory.items())
-        print(f"{name:22}{share:.3%} of a core; MiB: {sizes}")
+        print(f"{name:24}{share:.3%} of a core; MiB: {sizes}")
         usage[name] = Usage(share, memory["Pss"])
     return usage
 
 
 def print_sum(name: str, parts: Iterable[Usage]) -> None:
     shares, sizes = zip(*((part.share, part.mebibytes) for part in parts), strict=True)
-    print(f"{name:22}{sum(shares):.2%} of a core; Pss {sum(sizes):.1f} MiB")
+    print(f"{name:24}{sum(shares):.2%} of a core; Pss {sum(sizes):.1f} MiB")
 
 
-def measure_with_engine(
-    services: Mapping[str, list[int]], helpers: list[int], daemons_mib: float, seconds: float
-) -> None:
-    """Measure evictd's processes, the engine's `helpers` for them, and the engine's daemons.
+def measure_stack(launcher: Launcher, options: argparse.Namespace) -> dict[str, Usage]:
+    """Measure the services, the engine's helper processes for them, and the engine's daemons.
 
-    The daemons use almost no CPU without evictd, so all of it counts. Of their memory, the growth
-    from `daemons_mib` counts. The shims of other containers do nothing for evictd, and are left
-    out: their periodic garbage collections would outweigh all the rest.
+    The shims of other containers do nothing for evictd, and are left out: their periodic garbage
+    collections would outweigh all the rest.
     """
-    engine = {"shims and proxies": helpers, "engine daemons": find_pids(*DAEMONS)}
-    usage = measure({**services, **engine}, seconds)
-    daemons = usage["engine daemons"]
-    print(f"the daemons' Pss changed by {daemons.mebibytes - daemons_mib:+.1f} MiB")
-    usage["engine daemons"] = Usage(daemons.share, max(0.0, daemons.mebibytes - daemons_mib))
-    print_sum("services", (usage[name] for name in services))
-    print_sum("total", usage.values())
-
-
-def measure_stack(launcher: Launcher, options: argparse.Namespace) -> None:
     engine = compose.load_images(launcher)
-    other_helpers, daemons_mib = find_pids(SHIM, PROXY), sum_pss_mib(find_pids(*DAEMONS))
+    other_helpers = find_pids(SHIM, PROXY)
     with compose.run_stack(engine, options, options.settings) as deployment:
-        services: dict[str, list[int]] = {}
+        groups: dict[str, list[int]] = {}
         for service, state in sorted(deployment.stack.containers().items()):
             if state.startswith("Up"):
                 listing = engine.docker("top", state.split()[-1], "-o", "pid,args")
                 for pid, *command in map(str.split, listing.splitlines()[1:]):
                     if "health" not in " ".join(command):
                         is_broker = service != "bus" and command[0].endswith("mosquitto")
-                        services.setdefault("broker" if is_broker else service, []).append(int(pid))
-        helpers = [pid for pid in find_pids(SHIM, PROXY) if pid not in other_helpers]
-        measure_with_engine(services, helpers, daemons_mib, options.seconds)
+                        groups.setdefault("broker" if is_broker else service, []).append(int(pid))
+        groups[HELPERS] = [pid for pid in find_pids(SHIM, PROXY) if pid not in other_helpers]
+        return measure({**groups, ENGINE: find_pids(*DAEMONS)}, options.seconds)
 
 
-def measure_processes(launcher: Launcher, options: argparse.Namespace) -> None:
-    daemons_mib = sum_pss_mib(find_pids(*DAEMONS))
+def measure_processes(launcher: Launcher, options: argparse.Namespace) -> dict[str, Usage]:
     with run_evictd(launcher, options) as evictd:
-        services = {name: [item.pid] for name, item in evictd.processes.items()}
-        services["broker"] = find_pids("mosquitto")
-        measure_with_engine(services, [], daemons_mib, options.seconds)
+        groups = {name: [item.pid] for name, item in evictd.processes.items()}
+        groups |= {"broker": find_pids("mosquitto"), ENGINE: find_pids(*DAEMONS)}
+        return measure(groups, options.seconds)
+
+
+def subtract_idle_engine(usage: Usage, seconds: float) -> Usage:
+    """Return what the engine's daemons used beyond their usage now that evictd has stopped."""
+    if not (daemons := find_pids(*DAEMONS)):
+        return usage
+    (idle,) = measure({"daemons without evictd": daemons}, seconds).values()
+    return Usage(max(0.0, usage.share - idle.share), max(0.0, usage.mebibytes - idle.mebibytes))
 
 
 def main() -> None:
@@ -154,7 +146,11 @@ def main() -> None:
         help="duration; whole minutes cover scans and health checks evenly (default 120)",
     )
     options = compose.parse_options(parser)
-    (measure_stack if options.compose else measure_processes)(prepare_host(options), options)
+    measure_deployment = measure_stack if options.compose else measure_processes
+    usage = measure_deployment(prepare_host(options), options)
+    usage[ENGINE] = subtract_idle_engine(usage[ENGINE], options.seconds)
+    print_sum("services", (part for name, part in usage.items() if name not in (HELPERS, ENGINE)))
+    print_sum("total", usage.values())
 
 
 if __name__ == "__main__":
