@@ -72,7 +72,22 @@ async def test_container_of_a_compose_image_is_not_a_replica_of_its_service(doub
     service = double.add("2", "shop-db-1", com_docker_compose_oneoff="False", **image)
     pods = await list_pods(double, "workloads: {shop/db: {protect: true}}")
     assert (pods["shop/db"].runtime_id, pods["shop/db"].protected) == (service, True)
-    assert (pods["_/psql"].aliases, pods["_/psql"].protected) == (("shop/psql", "shop/db"), True)
+    assert (pods["_/psql"].aliases, pods["_/psql"].protected) == (("shop/db",), True)
+
+
+async def test_entry_of_a_compose_service_covers_its_replicas_but_no_one_off_command(double):
+    service = {"com_docker_compose_project": "shop", "com_docker_compose_service": "db"}
+    for number in "12":
+        double.add(number, f"shop-db-{number}", **service)
+        for labels in (double.listing[-1], double.inspections[number * 64]["Config"]):
+            labels["Labels"]["com.docker.compose.container-number"] = number
+    double.add("3", "shop-db-run", com_docker_compose_oneoff="True", **service)
+    pods = await list_pods(double, "workloads: {shop/db: {protect: true}}")
+    assert {name: pod.protected for name, pod in pods.items()} == {
+        "shop/db-1": True,
+        "shop/db-2": True,
+        "shop/shop-db-run": False,
+    }
 
 
 async def test_oldest_running_task_has_the_name(double):

@@ -88,17 +88,16 @@ def find_kind(container: ContainerDetails) -> Kind | None:
 
 
 def list_aliases(container: ContainerDetails, name: WorkloadName) -> tuple[str, ...]:
-    """Return a container's other names: its own, its service's and that of its image's service."""
-    labels = container.labels
-    if (kind := find_kind(container)) is None and not _has_only_image_labels(labels):
-        return ()
-    names = [(labels.get(PROJECT) or NO_PROJECT, container.name.lstrip("/"))]
+    """Return a container's other names, so that a service's entry covers all of its containers."""
+    labels, kind = container.labels, find_kind(container)
+    project, service = labels.get(PROJECT), labels.get(SERVICE)
+    names = [] if kind is None else [(project or NO_PROJECT, container.name.lstrip("/"))]
     if kind is Kind.SWARM_TASK:
         names += [_swarm_service(labels), (NO_PROJECT, labels[SWARM_SERVICE_LABEL])]
-    if container.is_build_step and kind is Kind.BUILD:
+    elif container.is_build_step:
         names.append(LEGACY_BUILD.key)
-    elif kind is not Kind.BUILD and labels.get(PROJECT) and labels.get(SERVICE):
-        names.append((labels[PROJECT], labels[SERVICE]))  # from an image that Compose has built
+    if project and service and kind is not Kind.BUILD and not is_one_off(labels):
+        names.append((project, service))
     return tuple("/".join(key) for key in dict.fromkeys(names) if key != name.key)
 
 
