@@ -75,9 +75,7 @@ def _detect_loss(text: ConfigText) -> RejectedConfig | None:
     if saved is None:
         return None
     if Path(saved.file) == absent:
-        is_beside = file.absolute().parent == Path(saved.file).parent
-        source = f"as a copy of {file.name}" if is_beside else "without them with `evictd init`"
-        remedy = f"restore it with its settings, or create it {source}"
+        remedy = "restore it, or run `evictd reload` to return to the default file"
         problem = _locate(Path(saved.file), f"is missing, but evictd last used it; {remedy}")
     elif text.is_blank:
         problem = _locate(file, BLANK_ERROR)

@@ -294,8 +294,9 @@ def _validate_periods(settings: NodeSettings) -> Iterator[Note]:
 def _validate_broker(broker: str | None) -> Iterator[Note]:
     if broker is None:
         return
-    is_meant_as_owned = broker.partition(":")[0].strip().lower() == OWNED
-    if text := (_owned_problem if is_meant_as_owned else _address_problem)(broker):
+    is_url = broker.partition(":")[0].strip().lower() != OWNED
+    text = _address_problem(broker) if is_url else _owned_problem(broker)
+    if text is not None:
         yield ("broker",), text
 
 

@@ -171,7 +171,7 @@ def check_duplicate_instances(
                 f"{len(instances)} evictd instances are running on this host: "
                 f"{', '.join(instances[:NAMES_MAX])}"
             ),
-            means=("in act mode, each evicts independently, so too many workloads are stopped"),
+            means="in act mode, each evicts independently, so too many workloads are stopped",
             remedy="stop all but one evictd instance",
         )
     else:
