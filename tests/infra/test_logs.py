@@ -85,7 +85,7 @@ def test_repeated_event_has_its_own_time(monkeypatch: pytest.MonkeyPatch) -> Non
     stream = start(monkeypatch, "text")
     log_event("edge", "Evicted", "low memory", datetime(2020, 1, 2, 3, 4, 5, tzinfo=UTC))
     line = stream.getvalue()
-    assert line.endswith(" Evicted before this start, at 2020-01-02T03:04:05Z: low memory\n")
+    assert line.endswith(" Evicted at 2020-01-02T03:04:05Z, before evictd started: low memory\n")
 
 
 def test_unknown_format_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -175,7 +175,7 @@ def _describe_event(
     if (event := getattr(record, "evictd_event", None)) is not None:
         place = "" if record.evictd_node == own_node else f" on {record.evictd_node}"
         if event.time < start_time:
-            place += f" before this start, at {event.time.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
+            place += f" at {event.time.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}, before evictd started"
         title = event_title(str(event.data.get("reason")))
         line["event"] = f"{title}{place}: {event.data.get('message')}"
     return line

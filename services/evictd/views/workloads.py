@@ -52,7 +52,7 @@ def get_restore_states(cache: Cache, node: str) -> dict[str, PendingRestore]:
 
 
 def describe_restore(stopped: Stopped, state: PendingRestore | None, now: datetime) -> str:
-    """Describe when a stopped workload will restart.
+    """Describe when a stopped workload will be restored.
 
     evictd restores automatically only if restarting would not immediately bring the pressure back.
     `state` comes from the evictor and is ignored if it refers to another UID.

@@ -77,7 +77,7 @@ export function stoppedPanel(workloads, canRestore, now) {
           h("span", { class: "note end" }, "Stopped ", age(workload.since, now)),
         ),
         h("div", { class: "row" },
-          note(`Restarts ${workload.returns}.`),
+          note(`Will be restored ${workload.returns}.`),
           canRestore && button("Restore", "restore", qualifiedName(workload), {
             class: "small end", "aria-label": `Restore ${qualifiedName(workload)}`,
           }),
