@@ -17,7 +17,7 @@ from evictd.evictor.service import Evictor
 from evictd.evictor.state import EvictorState
 from evictd.infra.bus import Delivery, RetainedSnapshot, Router
 from evictd.infra.concurrency import RunBlocking, inline
-from evictd_schemas import AcceptedHolds, OperatorCommand, topics
+from evictd_schemas import AcceptedHolds, Decision, OperatorCommand, topics
 
 pytestmark = pytest.mark.looptime
 
@@ -58,6 +58,9 @@ class Broker(Router):
 
     def put(self, topic: str, message: object) -> None:
         self.relay(topic, b"" if message is None else msgspec.json.encode(message), retain=True)
+
+    def read_decision(self) -> Decision:
+        return msgspec.json.decode(self.retained[topics.DECISION.at("edge")], type=Decision)
 
     async def does_breach_evict(self) -> bool:
         self.publish(topics.OBSERVATION.at("edge"), observation(1, 0.5), retain=True)
@@ -209,6 +212,31 @@ async def test_holds_beyond_the_limit_apply_and_are_reported(
         assert "hold-2" not in await inline(path.read_text)
         [warning] = broker.warnings
         assert warning.endswith("edge already has 1 holds")
+
+
+async def test_decision_lists_a_hold_without_another_sample(path: Path) -> None:
+    broker = Broker()
+    async with serving(broker, path):
+        await broker.does_breach_evict()
+        broker.publish(topics.OBSERVATION.at("edge"), observation(2, 0.5), retain=True)
+        broker.publish(topics.PRESSURE.at("edge"), pressure(2), retain=True)
+        for hold, expected in ((SOFT, [NAME]), (None, [])):  # the first shares the sample's batch
+            broker.put(TOPIC, hold)
+            await asyncio.sleep(0.01)
+            decision = broker.read_decision()
+            assert (decision.sequence, [item.wish for item in decision.wishes]) == (2, expected)
+
+
+async def test_hold_does_not_repeat_the_decision_of_an_earlier_process(path: Path) -> None:
+    broker = Broker()
+    async with serving(broker, path):
+        await broker.does_breach_evict()
+    before = broker.read_decision()
+    async with serving(broker, path):
+        broker.put(TOPIC, SOFT)
+        await asyncio.sleep(0.01)
+    assert "WishAnswered" in broker.events
+    assert broker.read_decision() == before
 
 
 async def test_interrupted_snapshot_is_not_taken_for_the_next_one(path: Path) -> None:

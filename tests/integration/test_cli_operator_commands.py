@@ -177,6 +177,20 @@ def test_workload_hold_can_be_set_and_removed(operator: Operator) -> None:
     assert operator.run("hold", "--end", operator.name).returncode == 4
 
 
+def test_hold_and_its_end_are_confirmed_without_a_sample(operator: Operator) -> None:
+    def list_held() -> list[str]:
+        decision = operator.deployment.subscriber.latest(f"{ROOT}/decision")
+        return [entry.get("target") for entry in decision.get("wishes", ())]
+
+    operator.observe(operator.web, DB)
+    assert operator.run("hold", "1h", operator.name).returncode == 0
+    until("the Decision lists the hold", lambda: f"shop/{operator.name}" in list_held())
+    assert "not confirmed" not in operator.run("status", "--node", DEMO).stdout
+    ended = operator.run("hold", "--end", operator.name)
+    assert (ended.stdout, ended.stderr) == (f"Hold on shop/{operator.name} removed.\n", "")
+    assert operator.run("hold", "--end", operator.name, "--node", DEMO).returncode == 4
+
+
 def test_local_hold_file_works_without_broker(operator: Operator, unreachable_url: str) -> None:
     """`hold --end` removes both the retained message and the hold file."""
     (journal,) = operator.deployment.directory.rglob("responder.journal")

@@ -3,7 +3,7 @@
 A Hold applies until it is cleared or expires. Restore and Forget are carried out once.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from enum import StrEnum
 
@@ -11,10 +11,11 @@ from msgspec import structs
 
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
-from evictd.core.effects import BusEffect
+from evictd.core.effects import BusEffect, Publish
 from evictd.core.holds import CommandVerb, format_hold_expiry
 from evictd.core.time import Now, in_utc
 from evictd.evictor import events
+from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.restore.conditions import RestoreOverrides, depends_on
 from evictd.evictor.restore.state import StoppedWorkload
 from evictd.evictor.state import ENTRIES_MAX, EvictorState, Step
@@ -124,6 +125,30 @@ def update_answers(rules: Rules, state: EvictorState, now: Now, *, observed: boo
     return structs.replace(state, answers=answers) if answers != state.answers else state, tuple(
         effects
     )
+
+
+def list_answers(state: EvictorState) -> tuple[OperatorCommandStatus, ...]:
+    """Return the statuses that a Decision lists: those of the newest commands."""
+    newest = list(state.wishes)[-ROWS_MAX:]
+    return tuple(state.answers[topic] for topic in newest if topic in state.answers)
+
+
+def announce_holds(state: EvictorState) -> Step:
+    """Publish the last Decision again if its holds have changed, without waiting for a sample.
+
+    A recovered Decision, which unlike a new one has an epoch, is not published again: the
+    responder would act on it as if it were current.
+    """
+    decision, answers = state.decision, list_answers(state)
+    if decision is None or decision.epoch or _in_force(answers) == _in_force(decision.wishes):
+        return state, ()
+    decision = structs.replace(decision, wishes=answers)
+    publish = Publish(topic=topics.DECISION.at(decision.node), message=decision)
+    return structs.replace(state, decision=decision), (publish,)
+
+
+def _in_force(answers: Iterable[OperatorCommandStatus]) -> list[OperatorCommandStatus]:
+    return [answer for answer in answers if answer.state == CommandState.IN_FORCE]
 
 
 def _pending_commands(

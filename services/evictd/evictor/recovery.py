@@ -122,11 +122,7 @@ def _with_persistent_state(state: EvictorState, decision: Decision, now: Now) ->
             for cause in state.steering.steered
             if state.told_to_act
         ),
-        wishes=tuple(
-            state.answers[topic]
-            for topic in list(state.wishes)[-ROWS_MAX:]
-            if topic in state.answers
-        ),
+        wishes=operator_commands.list_answers(state),
     )
 
 

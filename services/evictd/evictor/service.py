@@ -41,7 +41,7 @@ from evictd.evictor.inputs import (
     StoppedUpdate,
 )
 from evictd.evictor.message_validation import validate_message
-from evictd.evictor.operator_commands import CommandState
+from evictd.evictor.operator_commands import CommandState, announce_holds
 from evictd.evictor.requests.outages import WorkerOutages
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
@@ -468,4 +468,8 @@ class Evictor:
             is_connected = self._context.is_connected()
             outage = self._outages.last_outage(now.boot_seconds, is_connected=is_connected)
             update = structs.replace(update, outage_boot_seconds=outage)
-        return (EvictorState(), ()) if rules is None else decide(rules, state, update, now)
+        if rules is None:
+            return EvictorState(), ()
+        state, effects = decide(rules, state, update, now)
+        state, announcements = announce_holds(state)
+        return state, (*announcements, *effects)

@@ -63,7 +63,7 @@ def clear_holds(cache: Cache, holds: Sequence[AddressedCommand]) -> None:
 def find_sampling_seconds(cache: Cache, holds: Sequence[AddressedCommand]) -> float:
     """Return the longest sampling interval of the holds' working nodes.
 
-    A node confirms the end of a hold in the Decision for its next sample.
+    An evictor that has just started confirms the end of a hold only after its first sample.
     """
     now = datetime.now(UTC)
     intervals = (

@@ -227,7 +227,7 @@ class _NodeReplay:
             if self._recovery is not None:
                 self._recovery.decision(message)
             return
-        if previous is not None and without_revision(previous) == without_revision(message):
+        if previous is not None and _is_same_pass(previous, message):
             return
         now = _creation_time(line, message.time)
         if previous is not None and message.epoch > previous.epoch:
@@ -381,6 +381,12 @@ def _creation_time(line: RecordedMessage, time: datetime) -> Now:
     if not 0 <= delay_seconds <= DELAY_SECONDS_MAX:
         delay_seconds = 0.0
     return Now(boot_seconds=line.boot_seconds - delay_seconds, utc=time)
+
+
+def _is_same_pass(previous: Decision, decision: Decision) -> bool:
+    """Return whether a Decision was only published again, as it is after a hold has changed."""
+    updated = structs.replace(previous, wishes=decision.wishes)
+    return without_revision(updated) == without_revision(decision)
 
 
 def _decisions(effects: tuple[BusEffect, ...]) -> Iterator[Decision]:

@@ -20,7 +20,7 @@ DB = pod("db", usage_mib=2048, request_mib=256, critical=True)
 
 
 def run_scenario(deployment: Deployment) -> None:
-    """Simulate memory pressure, one eviction and the recovery."""
+    """Simulate memory pressure, one eviction, the recovery and a hold."""
     factory = ObservationFactory()
     deployment.publish(factory.topic, factory.observation(0, 400, WEB, DB))
     until("a responder is Active", lambda: deployment.subscriber.events(DEMO, "ResponderActive"))
@@ -36,6 +36,7 @@ def run_scenario(deployment: Deployment) -> None:
         lambda: deployment.subscriber.events(DEMO, "NodeHasSufficientMemory"),
     )
     until("observation 4 has a Decision", lambda: decision_sequence(deployment) == 4)
+    deployment.publish(f"{ROOT}/wishes/acme.io/deploy/hold", {"verb": "Hold"}, retain=True)
 
 
 def decision_sequence(deployment: Deployment) -> int:
@@ -44,9 +45,9 @@ def decision_sequence(deployment: Deployment) -> int:
 
 
 def has_last_decision(file: Path) -> bool:
-    """Return whether the recording contains the Decision on the scenario's last observation."""
+    """Return whether the recording contains the Decision that lists the scenario's hold."""
     return any(
-        line.topic == f"{ROOT}/decision" and json.loads(line.content)["sequence"] == 4
+        line.topic == f"{ROOT}/decision" and json.loads(line.content).get("wishes")
         for line in read_recording(file).lines
     )
 
