@@ -76,10 +76,10 @@ function measureGrowth({ values }) {
   return Math.max(...values) - values.find(Boolean);
 }
 
-/** Compare the latest usage with the median, which a start-up does not move. */
+/** Compare the latest usage with the median since the last stop. A start-up does not move a median. */
 export function describeTrend({ values, latest }) {
-  const sorted = values.filter(Boolean).sort((a, b) => a - b);
-  const median = sorted[Math.floor(sorted.length / 2)];
+  const sorted = values.slice(values.lastIndexOf(0) + 1).filter(Boolean).sort((a, b) => a - b);
+  const median = sorted[Math.floor(sorted.length / 2)] ?? latest;
   if (latest === 0 || Math.abs(latest - median) < Math.max(GROWTH_BYTES_MIN, median * STEADY_FRACTION)) return "steady";
   return latest > median ? "rising" : "falling";
 }
