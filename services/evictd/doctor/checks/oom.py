@@ -364,8 +364,8 @@ def _check_memory_lock(processes: tuple[EssentialProcess, ...]) -> Iterator[Find
             f"{_format_pids(unlocked)}: memory is not locked",
             means="evictions are delayed when the host thrashes",
             remedy=(
-                "grant CAP_IPC_LOCK, as deploy/evictd.service does; under Compose, see "
-                "`docker compose logs oom-guard`"
+                "grant CAP_IPC_LOCK, as deploy/evictd.service and deploy/compose.single.yml do; "
+                "with separate containers, see `docker compose logs oom-guard`"
             ),
         )
 
