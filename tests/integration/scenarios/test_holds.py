@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from tests.integration.deployment import LOCAL_NODE, Deployment, until
+from tests.integration.deployment import LOCAL_NODE, ROLES, Deployment, until
 from tests.integration.fake_cgroups import PARENT, FakeCgroups
 
 ROOT = f"evictd/v1/{LOCAL_NODE}"
@@ -39,13 +39,23 @@ def test_empty_hold_file_postpones_eviction(
         assert not greedy.is_running
 
 
-def test_end_of_a_hold_is_confirmed_at_the_default_sampling_interval(combined, act_settings):
-    combined.settings = act_settings()
-    del combined.settings["sources"]["intervalSeconds"]
-    with combined.running("up"):
-        combined.call("hold", "1h")
+def test_end_of_a_hold_waits_for_the_first_sample_after_a_restart(separate, act_settings):
+    """At the default interval, that sample comes later than the reply to a command would."""
+    separate.settings = act_settings()
+    del separate.settings["sources"]["intervalSeconds"]
+    with separate.running(*ROLES):
+        separate.call("hold", "1h")
         until(
-            "a sample has confirmed the hold",
-            lambda: (combined.subscriber.latest(f"{ROOT}/decision") or {}).get("wishes"),
+            "the Decision lists the hold",
+            lambda: (separate.subscriber.latest(f"{ROOT}/decision") or {}).get("wishes"),
         )
-        assert "not confirmed" not in combined.call("hold", "--end").stdout
+        sequence = separate.subscriber.latest(f"{ROOT}/decision")["sequence"]
+        until(
+            "a new interval has begun",
+            lambda: separate.subscriber.latest(f"{ROOT}/decision")["sequence"] > sequence,
+        )
+        epoch = separate.status("evictor")["epoch"]
+        separate.kill("evictor")
+        separate.start("evictor")
+        separate.await_ready("evictor", after_epoch=epoch)
+        assert "not confirmed" not in separate.call("hold", "--end").stdout
