@@ -188,8 +188,8 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     runtime_name: str = ""
     """The container's name in its engine, such as `shop-web-1`. Empty if unknown."""
     inferred_dependencies: tuple[str, ...] = ()
-    """The entries of `depends_on` that come only from Compose. If one of these causes pressure, it
-    is evicted while this workload keeps running.
+    """The entries of `depends_on` that come only from Compose. This workload keeps running if
+    one of them is evicted.
     """
     attached_to: tuple[str, ...] = ()
     """The entries of `depends_on` whose network, PID or IPC namespace this workload uses. No

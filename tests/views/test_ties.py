@@ -85,3 +85,17 @@ def test_file_alone_shows_the_exemption_of_workloads_that_do_not_run(profile, is
     entries = "{blog/proxy: {protect: true, dependsOn: [web]}, blog/web: {priority: low}}"
     warnings = describe([pod_of("app")], settings=f"profile: {profile}\nworkloads: {entries}")[0]
     assert ("blog/web cannot be evicted" in warnings) == is_reported
+
+
+@pytest.mark.parametrize(
+    ("relation", "stops_too"),
+    [
+        (INFERRED, False),
+        ({"depends_on": APP}, True),
+        ({"depends_on": APP, "attached_to": APP}, True),
+        ({"group": "front", **INFERRED}, True),
+    ],
+)
+def test_ranking_names_all_that_would_stop(relation, stops_too):
+    pods = [pod_of("app", uses="1Gi", group="front"), pod_of("web", **relation)]
+    assert ("      also stops shop/web" in describe(pods)[1].splitlines()) == stops_too

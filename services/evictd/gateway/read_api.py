@@ -167,7 +167,7 @@ def _build_ranking(state: GatewayState, node: str, signal: str | None) -> Rankin
         evictable, reason = describe_eligibility(rules, pod, row)
         return RankingRow(
             **structs.asdict(row),
-            status=format_rank_status(pod, row),
+            status=format_rank_status(explanation, pod, row),
             position=positions.get(pod.uid),
             before_next=reasons.get(pod.uid),
             limit=pod.limits.get(resource or "") or None,

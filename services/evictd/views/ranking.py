@@ -2,12 +2,12 @@
 
 import glob
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import filterfalse, pairwise
+from itertools import filterfalse, islice, pairwise
 from typing import Any
 
 import msgspec
 
-from evictd.core.causes import format_amount
+from evictd.core.causes import describe_cause, format_amount
 from evictd.core.compiled_config import LastResort
 from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.restart_level import describe_ignored_level
@@ -16,7 +16,7 @@ from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.workload_kinds import BUILD_ENTRY, is_build
 from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict, find_last_resort
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
-from evictd.evictor.selection.groups import ONLY_AS_CAUSE
+from evictd.evictor.selection.groups import ONLY_AS_CAUSE, SMALL_UNIT_MAX
 from evictd.evictor.selection.ranking import explain_order as ranking_explain_order
 from evictd.views import disk_usage
 from evictd.views.formatting import EMPTY_CELL, format_table
@@ -44,7 +44,9 @@ def list_candidates(explanation: Explanation) -> list[RankedPod]:
     rows = (
         row for row in explanation.ranking if row.verdict in (Verdict.VICTIM, *ELIGIBLE_VERDICTS)
     )
-    return sorted(rows, key=lambda row: (row.verdict != Verdict.VICTIM, bool(row.unhelpful)))
+    return sorted(
+        rows, key=lambda row: (row.pod.uid != explanation.chosen_uid, bool(row.unhelpful))
+    )
 
 
 def number_candidates(explanation: Explanation) -> dict[str, int]:
@@ -52,14 +54,26 @@ def number_candidates(explanation: Explanation) -> dict[str, int]:
     return {row.pod.uid: number for number, row in enumerate(list_candidates(explanation), 1)}
 
 
-def format_rank_status(pod: Pod, row: RankedPod) -> str:
+def format_rank_status(explanation: Explanation, pod: Pod, row: RankedPod) -> str:
     """Return a workload's STATUS cell in `evictd rank`, such as `Next`, `Skipped` or `Protected`.
 
     The first workload to evict is shown as `Next`, not as a victim, since there may be no pressure.
     """
     if row.unhelpful:
         return "Skipped"
-    return "Next" if row.verdict == Verdict.VICTIM else format_verdict(pod, row)
+    if pod.uid == explanation.chosen_uid:
+        return "Next"
+    return Verdict.CANDIDATE.value if row.verdict == Verdict.VICTIM else format_verdict(pod, row)
+
+
+def _describe_unit(explanation: Explanation, pod: Pod) -> str:
+    """Name the other workloads that stop if this one is evicted; empty if there are none."""
+    relations = explanation.relations
+    members = relations.members.get(pod.uid, 0)
+    others = (other for other in relations.select(members) if other.uid != pod.uid)
+    names = ", ".join(map(qualified_name, islice(others, SMALL_UNIT_MAX)))
+    more = members.bit_count() - 1 - SMALL_UNIT_MAX
+    return f"{names} and {more} more" if more > 0 else names
 
 
 def explain_order(
@@ -73,6 +87,11 @@ def explain_order(
         reason = (
             "its growth accounts for the drop in free space" if explanation.spared else first.why
         )
+        cause = explanation.shortfall and explanation.shortfall.cause
+        if cause and cause.pod == first.pod:
+            reason = describe_cause(explanation.signal, cause)
+        elif not explanation.spared and second.pod.uid in explanation.relations.members:
+            reason = f"{qualified_name(second.pod)} would not stop alone"
         return f"{qualified_name(first.pod)} is selected regardless of rank: {reason}"
     signal = explanation.threshold.rank_by or explanation.signal
     return "".join(
@@ -178,7 +197,7 @@ def format_candidates(
         (
             f"{numbers[row.pod.uid]}.",
             qualified_name(row.pod),
-            format_rank_status(pods[row.pod.uid], row),
+            format_rank_status(explanation, pods[row.pod.uid], row),
             str(row.priority),
             _format_usage(signal, row.usage, UNKNOWN),
             _format_usage(signal, row.request or None, EMPTY_CELL),
@@ -192,6 +211,8 @@ def format_candidates(
     yield head
     for line, row, following in zip(lines, rows, (*rows[1:], None), strict=True):
         yield line
+        if others := _describe_unit(explanation, pods[row.pod.uid]):
+            yield f"      also stops {sanitize_text(others)}"
         if following is not None:
             yield f"      {sanitize_text(explain_order(snapshot, explanation, row, following))}"
 
@@ -206,7 +227,7 @@ def format_exempt(
     cells = [
         (
             qualified_name(row.pod),
-            format_rank_status(pod, row),
+            format_rank_status(explanation, pod, row),
             _format_usage(explanation.signal, row.usage, UNKNOWN),
             _describe_exemption(pod, row),
         )
@@ -249,7 +270,7 @@ def build_ranking_document(
                 **msgspec.to_builtins(row),
                 "beforeNext": why,
                 "position": numbers.get(row.pod.uid),
-                "status": format_rank_status(pods[row.pod.uid], row),
+                "status": format_rank_status(explanation, pods[row.pod.uid], row),
             }
             for row, why in zip(explanation.ranking, (*explanation.between, None), strict=False)
             if namespace in (None, row.pod.namespace)
@@ -321,10 +342,10 @@ def summarize_position(explanation: Explanation, index: int) -> str:
     if _is_shielded(row):
         return f"{name} is {ONLY_AS_CAUSE}."
     if row.pod.uid not in numbers:
-        status = format_rank_status(explanation.entries[index].pod, row)
+        status = format_rank_status(explanation, explanation.entries[index].pod, row)
         return f"{name} is exempt from pressure evictions: {status.lower()}."
     sentence = f"{name} is candidate {numbers[row.pod.uid]} of {len(numbers)} for {signal}"
-    if row.verdict == Verdict.VICTIM:
+    if row.pod.uid == explanation.chosen_uid:
         sentence = f"{name} is evicted first for {signal}"
     exempt = [
         qualified_name(other.pod)

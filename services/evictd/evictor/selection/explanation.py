@@ -20,8 +20,8 @@ from evictd.core.workload_kinds import BUILD_ENTRY, is_build
 from evictd.evictor.disk import reclaim
 from evictd.evictor.disk.selection import find_loss, stops_only_writer
 from evictd.evictor.inputs import PassContext, PressureUpdate, sort_by_urgency
-from evictd.evictor.selection.candidates import Verdict, is_evictable, next_victim
-from evictd.evictor.selection.groups import Relations
+from evictd.evictor.selection.candidates import Verdict, is_evictable
+from evictd.evictor.selection.groups import Relations, detach_inferred, find_relations
 from evictd.evictor.selection.ranking import RankingEntry, explain_order, rank
 from evictd.evictor.selection.ties import find_ties
 from evictd.evictor.selection.victim import select_victim
@@ -85,6 +85,9 @@ class Explanation(Struct, frozen=True, kw_only=True):
     - `steps`: the reclaim steps that run before any eviction.
     - `reclaimed`: their real or dry-run result during the current pressure, if any.
     - `shortfall`, `reliefs`: what memory or PID evictions must free, and what recent ones freed.
+    - `chosen_uid`: the workload that is selected. The ranking's victim may be one of its
+      dependents, which stop before it.
+    - `relations`: which workloads stop together.
     """
 
     signal: str
@@ -98,6 +101,8 @@ class Explanation(Struct, frozen=True, kw_only=True):
     reclaimed: ReclaimOutcome | None = None
     shortfall: Shortfall | None = None
     reliefs: tuple[Relief, ...] = ()
+    chosen_uid: str | None = None
+    relations: Relations = Relations()
 
     def index_of(self, uid: str) -> int:
         """Return the pod's index in the ranking."""
@@ -118,7 +123,10 @@ def explain_ranking(snapshot: NodeSnapshot, signal: str | None = None) -> Explan
     subject = threshold.rank_by or threshold.signal
     entries = rank(rules.profile, subject, context.layout, context.active_pods)
     choice = select_victim(context, snapshot.state, threshold, described_max=None)
+    related = [entry.pod for entry in entries if rules.profile.goes_together]
     return Explanation(
+        chosen_uid=None if (chosen := choice.chosen) is None else chosen.uid,
+        relations=find_relations(detach_inferred(related)),
         signal=threshold.signal,
         threshold=threshold,
         ranking=choice.ranking,
@@ -270,9 +278,8 @@ class _RankingTrial:
 
     def _first_uid(self, pod: Pod) -> str | None:
         trial = self._snapshot.with_pod(pod)
-        order = select_victim(trial.context, trial.state, self._explanation.threshold).ranking
-        chosen = next_victim(order)
-        return None if chosen is None else chosen.pod.uid
+        chosen = select_victim(trial.context, trial.state, self._explanation.threshold).chosen
+        return None if chosen is None else chosen.uid
 
 
 def _request_key(signal: str) -> str | None:

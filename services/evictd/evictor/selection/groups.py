@@ -4,6 +4,9 @@ A workload, the other members of its group and everything that depends on them f
 unit. If one member cannot be evicted, the unit is not selected. Members are evicted one at a time,
 each by its own request. The rest (the followers) are requested even if the first eviction relieved
 the pressure, because a partial group is useless.
+
+A dependency that is inferred from Compose's `depends_on` only orders a start, so it adds nothing to
+a unit. If the dependent cannot be evicted, it still shields a dependency that is not a cause.
 """
 
 from collections import Counter
@@ -187,10 +190,16 @@ def find_relations(pods: Sequence[Pod]) -> Relations:
     return Relations(pods if any(pod.group or pod.depends_on for pod in pods) else ())
 
 
+def list_leaders(unit: EvictionUnit) -> list[Pod]:
+    """Return the members whose eviction stops the whole unit, unlike that of their dependents."""
+    members = Relations(unit).members
+    return [pod for pod in unit if members.get(pod.uid, 1).bit_count() == len(unit)]
+
+
 def detach_causes(pods: Sequence[Pod], cause_uids: Collection[str]) -> Sequence[Pod]:
     """Drop the inferred dependencies on the causes of pressure, and on what must stop with them.
 
-    Compose's `depends_on` only orders a start, so it must not shield a leak or widen its outage.
+    Compose's `depends_on` only orders a start, so it must not shield a leak.
     """
     if not cause_uids or not any(pod.inferred_dependencies for pod in pods):
         return pods
@@ -239,35 +248,33 @@ def apply_relations(
     pods: Mapping[str, Pod],
     order: Sequence[RankedPod],
     *,
+    shields: Relations | None = None,
     non_blocking: frozenset[Verdict] = frozenset(),
 ) -> tuple[RankedPod, ...]:
     """Update the ranking so that a pod is ineligible if one that must be evicted with it is.
 
-    Pods with a verdict in `non_blocking` stay running without blocking the others.
+    `shields` adds the inferred dependents, which also make it ineligible. Pods with a verdict in
+    `non_blocking` stay running without blocking the others.
     """
-    if not relations.members:
+    shields = shields or relations
+    if not shields.members:
         return tuple(order)
     rows = {row.pod.uid: row for row in order}
     allowed = {*ELIGIBLE_VERDICTS, *non_blocking}
     blocking = sum(
-        1 << index
-        for index, pod in enumerate(relations.pods)
-        if rows[pod.uid].verdict not in allowed
+        1 << index for index, pod in enumerate(shields.pods) if rows[pod.uid].verdict not in allowed
     )
-    explicit = relations
-    if blocking and any(pod.inferred_dependencies for pod in relations.pods):
-        explicit = _find_explicit_relations(relations.pods)
 
     def apply(row: RankedPod) -> RankedPod:
-        pod, members = pods[row.pod.uid], relations.members.get(row.pod.uid)
+        pod, members = pods[row.pod.uid], shields.members.get(row.pod.uid)
         if members is None or row.verdict not in ELIGIBLE_VERDICTS:
             return row
         if not members & blocking:
             return structs.replace(
                 row, why="; ".join((row.why, *_describe_members(relations, pod)))
             )
-        tied = explicit.members.get(pod.uid, 0) & blocking
-        blocker = next(relations.select(tied or members & blocking))
+        tied = relations.members.get(pod.uid, 0) & blocking
+        blocker = next(shields.select(tied or members & blocking))
         verdict = rows[blocker.uid].verdict
         why = f"{_describe_relation(pod, blocker)} and cannot be evicted ({verdict}); {row.why}"
         return structs.replace(row, verdict=verdict, why=why if tied else f"{ONLY_AS_CAUSE}: {why}")
@@ -307,7 +314,7 @@ def rank_units(
 
 def _describe_members(relations: Relations, pod: Pod) -> Iterable[str]:
     """Name the dependents and group members that would be evicted with the pod."""
-    if (size := relations.members[pod.uid].bit_count()) > SMALL_UNIT_MAX:
+    if (size := relations.members.get(pod.uid, 0).bit_count()) > SMALL_UNIT_MAX:
         yield f"together with {size - 1} other workloads"
         return
     others = [other for other in relations.unit(pod) if other.uid != pod.uid]

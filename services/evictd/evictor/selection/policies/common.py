@@ -70,6 +70,13 @@ class Selection(Struct, frozen=True, kw_only=True):
     annotations: dict[str, str] = {}
     is_writer: bool = False
 
+    @property
+    def chosen(self) -> Pod | None:
+        """The member of `unit` for whose sake it is evicted; None without a victim."""
+        cause = self.shortfall and self.shortfall.cause
+        grown = (pod for pod in self.unit if cause and cause.pod and cause.pod.uid == pod.uid)
+        return next(iter((*grown, *groups.list_leaders(self.unit), *self.unit)), None)
+
 
 class NoVictim(Struct, frozen=True, kw_only=True):
     """Why a selection has no victim, with the `details` for a `NothingLeftToEvict` event.
@@ -128,10 +135,15 @@ def build_ranking(
         retry_failed=retry_failed,
         described_max=subject.described_max,
     )
-    pods = {pod.uid: pod for pod in detach([entry.pod for entry in entries])}
-    relations = groups.find_relations(tuple(pods.values()) if rules.profile.goes_together else ())
+    ranked = [entry.pod for entry in entries]
+    pods = {pod.uid: pod for pod in groups.detach_inferred(ranked)}
+    relations = shields = Relations()
+    if rules.profile.goes_together:
+        relations = shields = groups.find_relations(tuple(pods.values()))
+        if any(pod.inferred_dependencies for pod in ranked):
+            shields = groups.find_relations(detach(ranked))
     non_blocking = frozenset({Verdict.FAILED} if retry_failed else ())
-    rows = groups.apply_relations(relations, pods, rows, non_blocking=non_blocking)
+    rows = groups.apply_relations(relations, pods, rows, shields=shields, non_blocking=non_blocking)
     return Ranking(entries=entries, rows=rows, pods=pods, relations=relations)
 
 
