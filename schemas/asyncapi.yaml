@@ -934,6 +934,9 @@ components:
           items:
             type: string
           default: []
+        lacksRestartPolicy:
+          type: boolean
+          default: false
       required:
       - namespace
       - name
@@ -1655,11 +1658,12 @@ components:
         growth will lead to, soonest first; at most 10.\n- `raisedRestartLevels`:
         by UID, the level that replaces a `restartAbove` which is too low.\n- `steered`:
         the causes whose OOM score is raised. Empty unless `mode` is set to `act`.\n-
-        `restorePlans`: the evicted workloads that need not wait for the transition
-        period.\n- `reclaims`: what was or would be reclaimed for each signal under
-        pressure.\n- `relieved`: for each disk signal, the latest workload stopped
-        during the current threshold\n  breach.\n- `candidates`: the node's setting
-        of that name, for clients without its configuration."
+        `restorePlans`: when evicted workloads start again; kept for ten minutes after
+        that.\n- `nextObservationSeconds`: how soon a restore needs another sample;
+        None if none does.\n- `reclaims`: what was or would be reclaimed for each
+        signal under pressure.\n- `relieved`: for each disk signal, the latest workload
+        stopped during the current threshold\n  breach.\n- `candidates`: the node's
+        setting of that name, for clients without its configuration."
       type: object
       properties:
         node:
@@ -1789,6 +1793,11 @@ components:
           additionalProperties:
             type: integer
           default: {}
+        nextObservationSeconds:
+          anyOf:
+          - type: number
+          - type: 'null'
+          default: null
         epoch:
           type: integer
           default: 0
@@ -1902,7 +1911,9 @@ components:
         is the
 
         headroom that its restore needs, in bytes or PIDs according to the signal;
-        None if unknown.'
+        None if unknown.
+
+        `reported` means that this instance has had its `StillStopped` event.'
       type: object
       properties:
         pod:
@@ -1927,6 +1938,9 @@ components:
           - type: number
           - type: 'null'
           default: null
+        reported:
+          type: boolean
+          default: false
       required:
       - pod
       - count
@@ -2424,21 +2438,18 @@ components:
       - expectedTime
     RestorePlan:
       title: RestorePlan
-      description: 'Why an evicted workload may be restored early, published so that
-        this survives a restart.
-
-
-        `pod` is evicted together with `leader`, or is the leader itself. The leader
-        is the cause of the
-
-        pressure if `isCause` is set, and otherwise has `action: restart`. `usageBefore`
-        is the
-
-        cause''s level before its growth, in bytes or PIDs; it is None for the other
-        workloads. With
-
-        `yieldedTo`, the leader is that cause, unless it is unnamed, and was not evicted
-        with `pod`.'
+      description: "When an evicted workload starts again, published so that this
+        survives a restart.\n\n- `leader`: the workload for whose sake `pod` is evicted,
+        usually itself. With `isCause`, the\n  leader caused the pressure or exceeded
+        its `restartAbove`.\n- `yieldedTo`: the cause in whose place the leader is
+        evicted, if any.\n- `usageBefore`, `medianUsage`: a cause's level before its
+        growth, and the median of any other\n  victim, in bytes or PIDs. None if unknown.\n-
+        `waitSeconds`: a cause's back-off (see `why`), or how long another victim
+        must fit.\n- `previousWaitSeconds`: the leader's last wait. None if this is
+        its first eviction since it\n  last ran for ten minutes.\n- `lastDownTime`:
+        when the workload was last seen stopping or stopped.\n- `optionalDependencies`:
+        Compose dependencies that were not stopped with it. A cause does not\n  wait
+        for them."
       type: object
       properties:
         pod:
@@ -2458,6 +2469,33 @@ components:
           - $ref: '#/components/schemas/YieldedTo'
           - type: 'null'
           default: null
+        medianUsage:
+          anyOf:
+          - type: integer
+          - type: 'null'
+          default: null
+        waitSeconds:
+          type: number
+          default: 0
+        previousWaitSeconds:
+          anyOf:
+          - type: number
+          - type: 'null'
+          default: null
+        why:
+          type: string
+          default: ''
+        lastDownTime:
+          anyOf:
+          - type: string
+            format: date-time
+          - type: 'null'
+          default: null
+        optionalDependencies:
+          type: array
+          items:
+            type: string
+          default: []
       required:
       - pod
       - leader
@@ -2467,10 +2505,8 @@ components:
         stopped.
 
 
-        Its `usage` follows its peak. `hasEnded` means that it has exited or freed
-        its growth.
-
-        `changed` is when that last changed, or when the cause last grew.'
+        `changed` is when the workload was selected. `hasEnded` is set only by release
+        0.3.0.'
       type: object
       properties:
         cause:

@@ -43,8 +43,7 @@ class AbsentPod(Struct, frozen=True, kw_only=True, rename="camel"):
 class YieldedTo(Struct, frozen=True, kw_only=True, rename="camel"):
     """The cause of pressure for which a workload of lower priority was stopped.
 
-    Its `usage` follows its peak. `has_ended` means that it has exited or freed its growth.
-    `changed` is when that last changed, or when the cause last grew.
+    `changed` is when the workload was selected. `has_ended` is set only by release 0.3.0.
     """
 
     cause: Cause
@@ -53,12 +52,19 @@ class YieldedTo(Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
-    """Why an evicted workload may be restored early, published so that this survives a restart.
+    """When an evicted workload starts again, published so that this survives a restart.
 
-    `pod` is evicted together with `leader`, or is the leader itself. The leader is the cause of the
-    pressure if `is_cause` is set, and otherwise has `action: restart`. `usage_before` is the
-    cause's level before its growth, in bytes or PIDs; it is None for the other workloads. With
-    `yielded_to`, the leader is that cause, unless it is unnamed, and was not evicted with `pod`.
+    - `leader`: the workload for whose sake `pod` is evicted, usually itself. With `is_cause`, the
+      leader caused the pressure or exceeded its `restartAbove`.
+    - `yielded_to`: the cause in whose place the leader is evicted, if any.
+    - `usage_before`, `median_usage`: a cause's level before its growth, and the median of any other
+      victim, in bytes or PIDs. None if unknown.
+    - `wait_seconds`: a cause's back-off (see `why`), or how long another victim must fit.
+    - `previous_wait_seconds`: the leader's last wait. None if this is its first eviction since it
+      last ran for ten minutes.
+    - `last_down_time`: when the workload was last seen stopping or stopped.
+    - `optional_dependencies`: Compose dependencies that were not stopped with it. A cause does not
+      wait for them.
     """
 
     pod: PodReference
@@ -66,6 +72,12 @@ class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
     is_cause: bool = False
     usage_before: int | None = None
     yielded_to: YieldedTo | None = None
+    median_usage: int | None = None
+    wait_seconds: float = 0
+    previous_wait_seconds: float | None = None
+    why: str = ""
+    last_down_time: Timestamp | None = None
+    optional_dependencies: tuple[str, ...] = ()
 
 
 class Fall(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -74,6 +86,7 @@ class Fall(Struct, frozen=True, kw_only=True, rename="camel"):
     `pod` is the instance stopped last. `returned` means that evictd has since restored it.
     `forgotten` means that an operator asked never to restore this instance. `normal_usage` is the
     headroom that its restore needs, in bytes or PIDs according to the signal; None if unknown.
+    `reported` means that this instance has had its `StillStopped` event.
     """
 
     pod: PodReference
@@ -83,6 +96,7 @@ class Fall(Struct, frozen=True, kw_only=True, rename="camel"):
     returned: bool = False
     forgotten: bool = False
     normal_usage: Number | None = None
+    reported: bool = False
 
 
 class PastEvictions(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -140,7 +154,8 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     - `forecasts`: what the present growth will lead to, soonest first; at most 10.
     - `raised_restart_levels`: by UID, the level that replaces a `restartAbove` which is too low.
     - `steered`: the causes whose OOM score is raised. Empty unless `mode` is set to `act`.
-    - `restore_plans`: the evicted workloads that need not wait for the transition period.
+    - `restore_plans`: when evicted workloads start again; kept for ten minutes after that.
+    - `next_observation_seconds`: how soon a restore needs another sample; None if none does.
     - `reclaims`: what was or would be reclaimed for each signal under pressure.
     - `relieved`: for each disk signal, the latest workload stopped during the current threshold
       breach.
@@ -176,5 +191,6 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     steered: tuple[Cause, ...] = ()
     forecasts: tuple[GrowthForecast, ...] = ()
     raised_restart_levels: dict[str, int] = {}
+    next_observation_seconds: float | None = None
     epoch: int = 0
     rev: int = 0

@@ -203,6 +203,8 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """`Build` or `SwarmTask` for these two kinds of workload, which evictd never starts again."""
     aliases: tuple[str, ...] = ()
     """Further `namespace/name`s that the configuration's patterns match."""
+    lacks_restart_policy: bool = False
+    """True if its runtime is known not to start it again after a crash."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -337,7 +337,7 @@ def test_stop_count_and_backoff_survive_restart() -> None:
     assert decision is not None
     (absent,) = decision.absent
     assert absent.falls == 2
-    assert absent.why == "backing off after repeated evictions or failed starts; 40 s left"
+    assert absent.why == "backing off because it was evicted again; 40 s left"
     assert absent.next_try_time is not None
     harness.restart_with_records()
     assert not harness.observe_healthy(after=39).orders

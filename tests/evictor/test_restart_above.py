@@ -68,7 +68,7 @@ class Host:
         harness, (pod,), reason = self.harness, self.harness.pods, self.requests[-1].reason
         self.lifetimes.append(harness.seconds - self.started)
         self.started, self.exit_seconds, self._stopped = None, None, harness.seconds
-        harness.answer("app")
+        self.events += harness.answer("app").event_data
         if is_restarted(pod, reason):
             self._start()
         else:
@@ -130,9 +130,16 @@ def test_request_stays_soft_unless_hard_requesters_allows_otherwise():
     assert [spec.type for spec in Host(FAST, settings, stop_seconds=9).run(20).requests] == ["Soft"]
 
 
+@pytest.mark.parametrize("lacks_restart_policy", [False, True])
+def test_recurring_leak_is_restarted_at_once_every_time(lacks_restart_policy):
+    host = Host(FAST, lacks_restart_policy=lacks_restart_policy).run(200)
+    assert host.downtimes[:10] == [0] * 10
+    assert host.messages("EvictionLoop")
+
+
 def test_back_off_delays_the_start_and_never_the_stop():
-    host = Host(FAST).run(1_500)
-    assert [seconds // 60 for seconds in host.downtimes[:8]] == [0, 0, 0, 1, 2, 4, 5, 5]
+    host = Host(leak(220, 25, 0, 1)).run(1_100)
+    assert [seconds // 10 for seconds in host.downtimes[:7]] == [1, 2, 4, 8, 16, 30, 30]
     assert host.peak < 400
 
 

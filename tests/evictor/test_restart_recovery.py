@@ -161,7 +161,7 @@ def test_third_stop_during_evictor_downtime_emits_loop_event() -> None:
     for instance in (1, 2):
         harness.record_stop("web", instance=instance)
         harness.pod("web", uid=uid_of(f"web {instance + 1}"))
-        harness.observe_healthy(after=4000)
+        harness.observe_healthy(after=1000)
     decision = harness.state.decision
     harness.state = EvictorState()
     assert harness.record_stop("web", instance=3).events == []

@@ -17,6 +17,7 @@ from tests.evictor.restore_harness import (
 
 from evictd.core.compiled_config import Mode
 from evictd.evictor.inputs import EvictionUpdate, NodeRemoved
+from evictd.evictor.requests.loops import STOP_COUNT_RESET_SECONDS
 from evictd.evictor.restore import orders as restore_orders
 from evictd_schemas import Eviction, EvictionSpec, Metadata, Order, PodTarget, Target
 
@@ -245,7 +246,7 @@ def test_repeated_stops_double_backoff_and_emit_loop_event() -> None:
         assert not harness.observe_healthy(after=pause - 1).orders
         harness.status(only_order(harness.observe_healthy(after=1)), "Finished")
     harness.pod("web", uid=uid_of("web 5"))
-    harness.observe_healthy(after=restore_orders.STOP_COUNT_RESET_SECONDS + 1)
+    harness.observe_healthy(after=STOP_COUNT_RESET_SECONDS + 1)
     assert harness.record_stop("web", instance=5).events == []
     assert restored_names(harness.observe_healthy(after=1)) == ["web"]
 
@@ -369,3 +370,48 @@ def test_restore_order_follows_record_time_not_arrival() -> None:
     harness.record_stop("late", time=START + timedelta(seconds=100))
     harness.record_stop("early", time=START)
     assert restored_names(harness.observe_healthy()) == ["late"]
+
+
+def test_pressure_does_not_cancel_a_start_that_has_begun() -> None:
+    harness = restore_harness()
+    harness.record_stop("web")
+    order = only_order(harness.observe_healthy())
+    harness.status(order, "Running")
+    assert not harness.observe("512Mi", after=1).retracted
+    assert harness.status(order, "Finished").event_data[0]["ordered"]
+
+
+@pytest.mark.parametrize(
+    ("fields", "why"),
+    [
+        ({"signal": "nodefs.available", "restore": "manual"}, "not stopped for memory or PID"),
+        ({"restore": "manual"}, "restore: manual"),
+        ({"used": "900Gi"}, "not enough headroom"),
+    ],
+)
+def test_workload_that_stays_stopped_is_reported_after_an_hour(fields, why) -> None:
+    harness = restore_harness()
+    harness.record_stop("web", **fields)
+    assert not harness.observe_healthy(after=3_599).events
+    (event,) = harness.observe_healthy(after=1).event_data
+    assert event["reason"] == "StillStopped"
+    assert why in event["message"]
+    assert "`evictd restore shop/web`" in event["message"]
+
+
+@pytest.mark.parametrize("seconds", [3_600, 86_400])
+def test_long_stop_is_reported_once_across_restarts(seconds) -> None:
+    harness = restore_harness()
+    harness.record_stop("web", restore="manual")
+    assert harness.observe_healthy(after=seconds).events == ["StillStopped"]
+    assert not harness.observe_healthy().events
+    harness.restart_with_records()
+    assert not harness.observe_healthy().events
+
+
+def test_stop_that_an_operator_wanted_is_not_reported() -> None:
+    harness = restore_harness()
+    harness.record_stop("requested", signal=None)
+    harness.record_stop("forgotten", restore="manual")
+    harness.command("Forget", "shop/forgotten")
+    assert "StillStopped" not in harness.observe_healthy(after=7_200).events

@@ -1,11 +1,12 @@
-"""When a stopped cause, and what was stopped with a cause or a restart, is started again."""
+"""The restore rule: when a cause and other victims start again. Samples are 5 s apart."""
 
 import pytest
 from tests.evictor.harness import NODE, uid_of
 from tests.evictor.restore_harness import RestoreHarness, only_order, restored_names
 
 from evictd.config import load_text, rules_of
-from evictd_schemas import TrackedProcess
+from evictd_schemas import PodReference, TrackedProcess
+from evictd_schemas.oom_kills import OomKill
 
 MIB = 1 << 20
 SPARE_MIB = 3_000
@@ -23,6 +24,7 @@ class Host:
         self.total = SPARE_MIB + sum(self.usage.values())
         self.instances = dict.fromkeys(self.fields, 1)
         self.stops, self.starts, self.processes = [], [], ()
+        self.kills, self.events, self.annotations = (), [], {}
         self.run(60)
 
     def run(self, seconds):
@@ -39,6 +41,20 @@ class Host:
         while self.harness.state.following:
             self._sample()
 
+    def spike(self, name="app"):
+        """Let a workload exhaust memory in one sample, and return how long it then stays down."""
+        count = len(self.stops)
+        self.usage[name] += 2_500
+        self._sample()
+        assert len(self.stops) > count, "nothing was evicted"
+        return self.wait_for(name)
+
+    def wait_for(self, name):
+        while name not in self.usage:
+            assert self.harness.seconds - dict(self.stops)[name] < 3_600, self.why()
+            self._sample()
+        return self.downtime(name)
+
     def downtime(self, name):
         """Return how long the workload's last stop lasted."""
         return dict(self.starts)[name] - dict(self.stops)[name]
@@ -53,7 +69,9 @@ class Host:
             uid = uid_of(f"{name} {self.instances[name]}")
             harness.pod(name, uid=uid, uses=f"{usage}Mi", **self.fields[name])
         free = self.total - sum(self.usage.values())
-        result = harness.observe(f"{free}Mi", after=5, tracked_processes=self.processes)
+        result = harness.observe(
+            f"{free}Mi", after=5, tracked_processes=self.processes, oom_kills=self.kills
+        )
         for request in result.requests:
             self._evict(request.spec.target.pod.name, request.spec.reason.annotations)
         for name in restored_names(result):
@@ -63,13 +81,16 @@ class Host:
     def _evict(self, name, annotations):
         usage, fields = self.usage.pop(name), self.fields[name]
         self.stops.append((name, self.harness.seconds))
-        self.harness.answer(name)
+        self.annotations = annotations
+        self.events += self.harness.answer(name).events
         if annotations.get("action", fields.get("action")) == "restart":
             self._start(name)
             return
         relations = {key: fields[key] for key in fields.keys() & {"depends_on", "group"}}
         instance = self.instances[name]
-        self.harness.record_stop(name, instance=instance, last_usage=usage * MIB, **relations)
+        self.events += self.harness.record_stop(
+            name, instance=instance, last_usage=usage * MIB, **relations
+        ).events
 
     def _start(self, name):
         self.instances[name] += 1
@@ -82,17 +103,147 @@ GROUP = {"group": "shop"}
 
 
 @pytest.mark.parametrize("restart", [False, True])
-def test_cause_is_restored_after_half_a_minute(restart):
+def test_cause_is_restored_on_the_next_sample(restart):
     host = Host()
     host.leak()
     if restart:
         host.harness.restart_with_records()
-    host.run(10)
-    assert host.why() == "the pressure ended only recently; 20 s left"
     host.run(60)
-    assert host.downtime("app") == 30
+    assert host.downtime("app") == 5
     assert not host.harness.state.failed, "the restore was taken for an external restart"
+    host.run(600)
     assert not host.harness.state.decision.restore_plans
+
+
+@pytest.mark.parametrize(("action", "downtime"), [("stop", 5), ("restart", 0)])
+def test_recurring_leak_is_reported_but_never_backs_off(action, downtime):
+    host = Host(app={"action": action}, other={})
+    for _ in range(30):
+        host.leak()
+        assert host.wait_for("app") == downtime
+    assert host.events == ["EvictionLoop"] * 28
+
+
+def test_spikes_that_are_hours_apart_are_no_loop():
+    host = Host(app={"lacks_restart_policy": True})
+    for _ in range(8):
+        assert host.spike() == 5
+        for _ in range(18):
+            host.run(5)
+            host.harness.seconds += 595
+    assert not host.events
+
+
+@pytest.mark.parametrize("action", ["stop", "restart"])
+def test_short_runs_back_off_until_ten_healthy_minutes_have_passed(action):
+    host = Host(app={"action": action})
+    host.spike()
+    assert [host.spike() for _ in range(7)] == [10, 20, 40, 80, 160, 300, 300]
+    assert host.annotations["back_off"] == "it ran for only 5 s"
+    host.run(300)
+    assert host.spike() <= 5
+    assert host.spike() == 300
+    host.run(600)
+    assert host.spike() <= 5
+    assert host.spike() == 10
+
+
+def test_back_off_survives_a_restart_and_asks_for_a_sample_at_its_end():
+    host = Host()
+    assert [host.spike() for _ in range(3)] == [5, 10, 20]
+    host.usage["app"] += 2_500
+    host.run(10)
+    host.harness.restart_with_records()
+    host.run(5)
+    assert host.why() == "backing off because it ran for only 5 s; 30 s left"
+    assert host.harness.state.decision.next_observation_seconds == 30
+    assert host.wait_for("app") == 40
+    assert host.harness.state.decision.next_observation_seconds == 0.25
+    host.run(5)
+    assert host.harness.state.decision.next_observation_seconds is None
+
+
+def test_job_backs_off_when_it_is_evicted_again():
+    host = Host(app={"lacks_restart_policy": True})
+    for seconds in (5, 10, 20, 40):
+        host.leak()
+        assert host.wait_for("app") == seconds
+
+
+@pytest.mark.parametrize(
+    ("victim", "limit", "age", "downtime"),
+    [
+        ("db", "host", 0, 120),
+        ("db", "workload", 0, 5),
+        ("app", "host", 0, 5),
+        ("db", "host", 90, 5),
+    ],
+)
+def test_cause_backs_off_for_minutes_after_the_kernel_killed_another(victim, limit, age, downtime):
+    host = Host()
+    pod = PodReference(namespace="shop", name=victim, uid=uid_of(victim))
+    host.kills = (OomKill(pod=pod, time=host.harness.now.utc, limit=limit),)
+    host.run(age)
+    assert host.spike() == downtime
+
+
+@pytest.mark.parametrize(("inferred", "is_restored"), [(("shop/db",), True), ((), False)])
+def test_cause_waits_for_an_unready_dependency_only_if_that_is_explicit(inferred, is_restored):
+    needs = {"depends_on": ("shop/db",), "inferred_dependencies": inferred}
+    host = Host(app=needs, db={"ready": False})
+    host.leak()
+    host.run(5)
+    assert ("app" in host.usage) == is_restored
+
+
+def test_cause_does_not_wait_for_the_previous_restore():
+    host = Host(other={"ready": False})
+    assert (host.spike("other"), host.spike()) == (5, 5)
+
+
+def test_restart_with_a_manual_restore_becomes_a_stop_only_the_third_time():
+    host = Host(app={"action": "restart", "restore": "manual"})
+    assert [host.spike() > 0 for _ in range(3)] == [False, False, True]
+
+
+def full_host(**fields):
+    """Return a host without a cause, which has just evicted `app` for a lack of 10Mi."""
+    host = Host(app=fields)
+    host.total = 1_300
+    host.run(600)
+    host.total = 1_114
+    host.run(5)
+    assert [name for name, _ in host.stops] == ["app"]
+    return host
+
+
+def test_victim_of_a_full_host_returns_once_it_has_fitted_for_half_a_minute():
+    host = full_host()
+    for _ in range(60):
+        host.total = 1_300
+        host.run(25)
+        host.total = 1_200
+        host.run(15)
+    assert not host.starts
+    host.total = 1_300
+    host.run(35)
+    assert "app" in host.usage
+
+
+def test_victim_does_not_flap_with_a_host_that_is_full_every_two_minutes():
+    host = full_host()
+    for _ in range(30):
+        host.total = 1_300
+        host.run(100)
+        host.total = 1_114
+        host.run(20)
+    assert len(host.stops) == 3
+
+
+def test_restart_that_did_not_relieve_a_full_host_is_not_repeated():
+    host = full_host(action="restart")
+    host.run(600)
+    assert (len(host.stops), len(host.starts)) == (2, 1)
 
 
 @pytest.mark.parametrize(
@@ -126,14 +277,6 @@ def test_configured_transition_period_and_kubelet_profile_delay_the_cause(settin
     assert host.why() == "MemoryPressure is active until its transition period ends; 40 s left"
     host.run(60)
     assert host.downtime("app") == seconds
-
-
-def test_repeated_cause_backs_off():
-    host = Host()
-    for seconds in (30, 60, 120):
-        host.leak()
-        host.run(200)
-        assert host.downtime("app") == seconds
 
 
 def test_cause_waits_until_its_earlier_usage_fits():
@@ -175,7 +318,7 @@ def restart_cause(host):
 def test_workload_that_yielded_is_restored_soon_after_the_cause_ends(end, restart):
     host = yielding_host()
     host.run(20)
-    assert host.why() == "it yielded to shop/db, which must end or stop growing; 5 min left"
+    assert host.why() == "not enough headroom for the 1.5Gi that it is expected to use"
     if restart:
         host.harness.restart_with_records()
     end(host)
@@ -197,7 +340,7 @@ def test_workload_that_yields_repeatedly_does_not_back_off():
 
 def test_workload_that_yielded_to_a_candidate_is_restored_when_that_is_evicted():
     host = Host(batch={"priority": -10})
-    host.usage["batch"] = 1_900
+    host.usage["batch"] = 1_500
     host.run(4_000)
     while len(host.stops) < 2:
         host.usage["app"] += 10
@@ -205,7 +348,8 @@ def test_workload_that_yielded_to_a_candidate_is_restored_when_that_is_evicted()
     host.run(60)
     assert [name for name, _ in host.stops] == ["batch", "app"]
     assert dict(host.starts)["batch"] - dict(host.stops)["app"] <= 20
-    assert host.downtime("app") == 30
+    assert host.wait_for("app") == 120
+    assert host.annotations["back_off"] == "shop/batch was stopped in its place"
 
 
 @pytest.mark.parametrize(("total", "restored"), [(3_600, 2), (3_000, 1)])
@@ -218,10 +362,8 @@ def test_two_that_yielded_follow_each_other_if_both_fit(total, restored):
     assert len(host.starts) == restored
 
 
-@pytest.mark.parametrize(
-    ("is_tracked", "name"), [(True, "host/job-7"), (False, "usage outside all workloads")]
-)
-def test_workload_that_yielded_to_the_host_is_restored_when_that_growth_ends(is_tracked, name):
+@pytest.mark.parametrize("is_tracked", [True, False])
+def test_workload_that_yielded_to_the_host_is_restored_when_that_growth_ends(is_tracked):
     host = Host(app={"priority": -10})
     host.usage["app"] = 1_500
     host.run(600)
@@ -233,7 +375,7 @@ def test_workload_that_yielded_to_the_host_is_restored_when_that_growth_ends(is_
         host.processes = (process,) if is_tracked else ()
         host.run(5)
     host.run(20)
-    assert host.why().startswith(f"it yielded to {name}, ")
+    assert host.why().startswith("not enough headroom")
     host.total, host.processes = total, ()
     host.run(60)
     assert host.downtime("app") == 35
@@ -249,29 +391,12 @@ def test_dip_of_the_cause_is_not_its_end():
     assert not host.starts
 
 
-def test_workload_that_yielded_waits_until_the_cause_stops_growing():
+def test_workload_that_yielded_waits_for_room_while_the_cause_keeps_its_memory():
     host = yielding_host()
-    host.total += 8_000
-    for _ in range(10):
-        host.usage["db"] += 200
-        host.run(200)
+    host.run(3_000)
     assert not host.starts
-    host.run(110)
-    assert host.downtime("app") == 2_105
-
-
-def test_pause_of_a_slow_cause_is_not_the_end_of_its_growth():
-    host = Host(db={"protected": True})
-    host.usage["app"] = 1_500
-    host.run(600)
-    while not host.stops:
-        host.usage["db"] += 100
-        host.run(600)
     host.total += 8_000
-    for _ in range(3):
-        host.usage["db"] += 100
-        host.run(600)
-    assert not host.starts
+    assert host.wait_for("app") == 3_015
 
 
 @pytest.mark.parametrize("settings", ["evictionPressureTransitionPeriod: 5m", "profile: kubelet"])
@@ -280,25 +405,6 @@ def test_configured_transition_period_and_kubelet_profile_delay_a_bystander(sett
     free_growth(host)
     host.run(400)
     assert host.downtime("app") == 300
-
-
-def test_new_workload_that_is_too_large_is_not_restored_early():
-    host = Host()
-    host.fields["huge"], host.instances["huge"] = {"start_time": host.harness.now.utc}, 1
-    host.usage["huge"] = 2_500
-    host.run(400)
-    assert host.downtime("huge") == 300
-
-
-@pytest.mark.parametrize(("samples", "downtime"), [(1, 300), (6, 30)])
-def test_first_sample_of_a_starting_cause_is_not_its_normal_usage(samples, downtime):
-    host = Host()
-    host.fields["huge"], host.instances["huge"] = {"start_time": host.harness.now.utc}, 1
-    host.usage["huge"] = 4
-    host.run(5 * samples)
-    host.usage["huge"] = 2_500
-    host.run(400)
-    assert host.downtime("huge") == downtime
 
 
 @pytest.mark.parametrize("settings", ["", "evictionPressureTransitionPeriod: 10m"])
@@ -321,12 +427,13 @@ def test_dependents_follow_a_restarted_workload_that_was_not_the_cause():
     assert host.downtime("web") <= 20
 
 
-def test_third_restart_of_a_dependency_within_an_hour_becomes_a_stop():
-    host = Host(app={"action": "restart"}, web=DEPENDENT)
-    downtimes = []
-    for _ in range(3):
+@pytest.mark.parametrize(
+    ("action", "downtimes"), [("stop", [30, 60, 120, 240]), ("restart", [0, 0, 30, 60])]
+)
+@pytest.mark.parametrize("profile", ["host", "kubelet"])
+def test_with_a_transition_period_every_repeated_stop_backs_off(profile, action, downtimes):
+    settings = f"profile: {profile}\nevictionPressureTransitionPeriod: 30s"
+    host = Host(settings, app={"action": action})
+    for seconds in downtimes:
         host.leak()
-        host.run(200)
-        downtimes.append(host.downtime("app"))
-    assert downtimes == [0, 0, 30]
-    assert set(host.usage) == {"app", "web"}
+        assert host.wait_for("app") == seconds

@@ -6,14 +6,15 @@ from datetime import UTC, datetime
 
 import pytest
 
+from evictd.gateway.notifications.loops import LoopFilter
 from evictd.gateway.notifications.notices import RepeatFilter, compose, notice_for_event
 from evictd.gateway.notifications.outbox import NOTICES_MAX, Outbox
 from evictd.infra.concurrency import cancel_and_wait
 from evictd_schemas import Event
 
 
-def notice(reason="Evicted", event_id="1", subject="shop/web", **data):
-    event = Event(
+def event(reason="Evicted", event_id="1", subject="shop/web", **data):
+    return Event(
         id=event_id,
         source="test",
         type=f"evictd.{reason}.v1",
@@ -21,7 +22,10 @@ def notice(reason="Evicted", event_id="1", subject="shop/web", **data):
         subject=subject,
         data={"reason": reason, "message": f"event {event_id}", **data},
     )
-    return notice_for_event("edge-7", event)
+
+
+def notice(*arguments, **data):
+    return notice_for_event("edge-7", event(*arguments, **data))
 
 
 @asynccontextmanager
@@ -44,6 +48,8 @@ async def running_outbox(failures=0):
     ("reason", "data", "kind"),
     [
         ("Evicted", {}, "evicted"),
+        ("EvictionLoop", {}, "evicted"),
+        ("StillStopped", {}, "evicted"),
         ("Restored", {}, "restored"),
         ("NothingLeftToEvict", {}, "unrelieved"),
         ("WouldEvict", {}, "wouldEvict"),
@@ -120,3 +126,27 @@ async def test_notices_wait_for_an_unreachable_service_and_stay_bounded():
         "edge-7: event 499",
         "480 more; see `evictd get events`",
     ]
+
+
+def test_loop_notifies_once_an_hour_and_when_it_gets_worse():
+    loops, repeats = LoopFilter(), RepeatFilter(3_600)
+
+    def notify(seconds, restore="auto", reasons=("Evicted", "EvictionLoop", "Restored"), **fields):
+        events = [event(reason, str(seconds), restore=restore, **fields) for reason in reasons]
+        return [
+            item.data["reason"]
+            for item in events
+            if loops.accept("edge-7", item, seconds)
+            and repeats.accept(notice_for_event("edge-7", item), seconds)
+        ]
+
+    assert notify(0) == ["Evicted", "EvictionLoop", "Restored"]
+    assert not any(notify(seconds) for seconds in range(30, 3_600, 30))
+    assert notify(3_600) == ["EvictionLoop"]
+    assert notify(3_610, reasons=["Evicted"], subject="shop/db") == ["Evicted"]
+    assert notify(3_620, "backOff") == ["Evicted", "Restored"]
+    assert notify(3_640, "backOff") == []
+    assert notify(3_700, "manual") == ["Evicted", "Restored"]
+    assert notify(3_800, reasons=["Evicted"]) == []
+    assert notify(3_900, reasons=["StillStopped", "Restored"]) == ["StillStopped", "Restored"]
+    assert notify(9_000, reasons=["Evicted"]) == ["Evicted"]

@@ -149,8 +149,8 @@ class Collector:
                 self._sequence = max(self._sequence, (sequence or 0) + 1)
             case Pressure() as pressure if not decoded.listed:
                 self._on_pressure(pressure)
-            case Decision(steered=steered) if not decoded.listed:
-                self._oom_kills.follow(steered)
+            case Decision() as decision if not decoded.listed:
+                self._on_decision(decision)
             case OrderStatus(state=state) if not decoded.listed and state != OrderState.RUNNING:
                 self._request_sample("an order finished")
             case _ if decoded.parsed_topic.kind is topics.EVICTION and not decoded.listed:
@@ -330,6 +330,12 @@ class Collector:
         if self._last_seconds is not None:
             wait = schedule.delay_after_pressure(pressure, self._intervals)
             self._schedule_sample(self._last_seconds + wait)
+
+    def _on_decision(self, decision: Decision) -> None:
+        self._oom_kills.follow(decision.steered)
+        if (seconds := decision.next_observation_seconds) is not None:
+            wait = min(self._intervals.interval_seconds, max(0.0, seconds))
+            self._schedule_sample(self._context.clock.now().boot_seconds + wait)
 
     def _schedule_sample(self, boot_seconds: float) -> None:
         """Schedule a sample at the given boot time, unless an earlier one is already scheduled."""

@@ -42,18 +42,22 @@ from evictd.core.protocol.conditions import (
     transition_time,
 )
 from evictd.core.protocol.constants import (
+    DEFAULT_RESPONDER,
     PRESSURE_REQUESTERS,
     ConditionReason,
     Intent,
     RequestConditionType,
+    RequestType,
     ResponderState,
 )
 from evictd.core.protocol.metadata import eviction_topic, report_topic
 from evictd.core.protocol.responders import failed_responders, failure_suffix, responder_status
 from evictd.core.restart_level import RESTART_SIGNAL
+from evictd.core.restore_outlook import Outlook, describe_outlook
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import Now
-from evictd_schemas import Eviction, EvictionRequest, Reason, ResponderStatus, topics
+from evictd.core.workload_policy import EvictionAction
+from evictd_schemas import Eviction, EvictionRequest, Pod, Reason, ResponderStatus, topics
 
 _EVICTED = RequestConditionType.TARGET_EVICTED
 FAILURE_EVENT_REASONS = {
@@ -139,7 +143,7 @@ def _eviction_effects(
         if before == eviction:
             continue
         yield Publish(topic=eviction_topic(rules.node, eviction), message=eviction)
-        yield from _transition_events(rules, before, eviction, now)
+        yield from _transition_events(rules, before, eviction, old.pod or new.pod, now)
         if _is_finished(eviction) and (before is None or not _is_finished(before)):
             yield SaveToHistory(eviction=eviction)
     for eviction in previous.values():
@@ -149,7 +153,7 @@ def _eviction_effects(
 
 
 def _transition_events(
-    rules: ControllerRules, before: Eviction | None, eviction: Eviction, now: Now
+    rules: ControllerRules, before: Eviction | None, eviction: Eviction, pod: Pod | None, now: Now
 ) -> Iterator[Emit]:
     states = {} if before is None else _responder_states(before)
     for name, state in _responder_states(eviction).items():
@@ -158,7 +162,7 @@ def _transition_events(
     previous = () if before is None else before.status.conditions
     conditions = eviction.status.conditions
     if is_condition_true(conditions, _EVICTED) and not is_condition_true(previous, _EVICTED):
-        yield _evicted_event(rules, eviction, now)
+        yield _evicted_event(rules, eviction, pod, now)
     cause = failure_reason(conditions)
     if cause is not None and failure_reason(previous) is None:
         yield _failed_event(rules, eviction, cause, now)
@@ -268,7 +272,9 @@ def _responder_event(
     )
 
 
-def _evicted_event(rules: ControllerRules, eviction: Eviction, now: Now) -> Emit:
+def _evicted_event(
+    rules: ControllerRules, eviction: Eviction, workload: Pod | None, now: Now
+) -> Emit:
     """Build the `Evicted` event, emitted once per Eviction when its target has terminated."""
     status, pod = eviction.status, eviction.spec.target.pod
     assert pod is not None  # noqa: S101 - only a pod target can be evicted
@@ -284,6 +290,14 @@ def _evicted_event(rules: ControllerRules, eviction: Eviction, now: Now) -> Emit
         details += " (the kernel OOM killer killed it first)"
     if rules.simulated:
         details += " (simulated stop on a demo node)"
+    outlook = Outlook.AUTOMATIC if restarting else None
+    if workload is not None and not (restarting or rules.simulated):
+        is_own = responder == DEFAULT_RESPONDER and (
+            workload.action != EvictionAction.WEBHOOK or status.type == RequestType.HARD
+        )
+        reason = status.reason or Reason()
+        outlook, text = describe_outlook(workload, reason, is_stopped_by_evictd=is_own)
+        details += f"; {text[:EXPLANATION_LENGTH_MAX]}" if text else ""
     return _eviction_event(
         rules,
         eviction,
@@ -299,6 +313,7 @@ def _evicted_event(rules: ControllerRules, eviction: Eviction, now: Now) -> Emit
             "responder": responder,
             "failedResponders": [entry.name for entry in failed_responders(status)],
             "restarting": restarting,
+            **({"restore": str(outlook)} if outlook else {}),
             **({"oomKilled": True} if was_oom_killed(eviction) else {}),
             "forced": None if status.forced is None else msgspec.to_builtins(status.forced),
             "tookSeconds": max(0.0, duration.total_seconds()),

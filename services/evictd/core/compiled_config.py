@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from evictd.core.image_gc import ImageGCPolicy
 from evictd.core.protocol.constants import EVICTD, PRESSURE_REQUESTERS, Policy
+from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.thresholds import Threshold
 from evictd_schemas import Layout, Pod, Registration
 
@@ -234,7 +235,7 @@ class Rules(Struct, frozen=True, kw_only=True):
     """True for a demo node that exists only as published messages. Its stops are simulated, and a
     workload runs again, under the same UID, as soon as another observation lists it."""
     restores_causes_early: bool = False
-    """A stopped cause of pressure is restored without waiting for the transition period."""
+    """The operator has not set the transition period, so restores need not wait for it."""
     last_resort: LastResort = LastResort.NONE
     last_resort_exclude: tuple[str, ...] = ()
     image_gc: ImageGCPolicy | None = None
@@ -243,6 +244,11 @@ class Rules(Struct, frozen=True, kw_only=True):
     """The kubelet's ranking selects a victim only if its eviction can end the pressure."""
     soft_deadline_seconds: float = 0
     """How long a soft pressure eviction waits for responders; 0 means no limit."""
+
+    def restores_early(self, signal: str | None) -> bool:
+        """Whether a stop for this signal follows the restore rule, not the transition period."""
+        knows_causes = self.restores_causes_early and self.profile.checks_relief
+        return knows_causes or signal == RESTART_SIGNAL
 
     @property
     def reclaims_like_kubelet(self) -> bool:

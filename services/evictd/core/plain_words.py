@@ -62,6 +62,7 @@ EVENT_TITLES = {
     "RestartAboveIgnored": "Restart level ignored",
     "Restored": "Restored",
     "SourceFailed": "Reading failed",
+    "StillStopped": "Still stopped",
     "SystemOOM": "Killed by the kernel",
     "WishAnswered": "Operator command",
     "WouldEvict": "Would evict",

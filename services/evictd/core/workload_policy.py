@@ -53,8 +53,8 @@ class EvictionAction(StrEnum):
 def allows_restart(reason: Reason | None) -> bool:
     """Whether an eviction with this reason may restart the workload instead of stopping it.
 
-    A restart must free the starved resource, and the request must not demand a stop because an
-    earlier restart did not help.
+    A restart must free the starved resource, and the request must not demand a stop because the
+    workload has to wait.
     """
     if reason is None or reason.annotations.get(ACTION_ANNOTATION) == EvictionAction.STOP:
         return False
@@ -69,6 +69,12 @@ def is_restarted(pod: Pod, reason: Reason | None) -> bool:
     if reason is not None and reason.signal == RESTART_SIGNAL:
         return pod.restore != RestorePolicy.NEVER and allows_restart(reason)
     return pod.action == EvictionAction.RESTART and allows_restart(reason)
+
+
+def is_job(pod: Pod) -> bool:
+    """Whether neither its runtime nor its settings ask for the workload to be restarted."""
+    is_restarted_by_setting = pod.action == EvictionAction.RESTART or bool(pod.restart_above)
+    return pod.lacks_restart_policy and not is_restarted_by_setting
 
 
 def parse_priority(value: int | str) -> int:

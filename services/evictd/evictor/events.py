@@ -13,9 +13,11 @@ from evictd.core.plain_words import describe_cause_first
 from evictd.core.pods import pod_reference
 from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed
 from evictd.core.restart_level import RESTART_SIGNAL
+from evictd.core.restore_outlook import suggest_restore
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.time import Now
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
+from evictd.evictor.restore.state import StoppedWorkload
 from evictd.evictor.state import EvictorState
 from evictd_schemas import (
     OperatorCommandStatus,
@@ -45,6 +47,7 @@ class EventReason(StrEnum):
     LEAK_SUSPECTED = "LeakSuspected"
     RESTART_IGNORED = "RestartAboveIgnored"
     RESTORED = "Restored"
+    STILL_STOPPED = "StillStopped"
     FORGOTTEN = "Forgotten"
     COMMAND_ANSWERED = "WishAnswered"
 
@@ -230,7 +233,8 @@ def eviction_loop(
         about=pod.uid,
         transition="loop",
         subject=name,
-        details={"pod": to_builtins(pod), "evictions": evictions, "seconds": seconds},
+        details={"pod": to_builtins(pod), "evictions": evictions, "seconds": seconds}
+        | ({"owner": owner} if owner else {}),
     )
 
 
@@ -282,6 +286,21 @@ def restored(
         reason=EventReason.RESTORED,
         message=f"{name} {how}, {format_period(seconds)} after it was stopped",
         details={"seconds": seconds, "ordered": ordered},
+    )
+
+
+def still_stopped(rules: Rules, name: str, workload: StoppedWorkload, now: Now) -> Emit:
+    """Build the `StillStopped` event, which gives the reason and the remedy."""
+    seconds, why = now.boot_seconds - workload.since_boot_seconds, workload.why
+    remedy = "" if workload.refusal else f"; {suggest_restore(name)}"
+    return _build_stopped_event(
+        rules,
+        now,
+        name=name,
+        stopped=workload.stopped,
+        reason=EventReason.STILL_STOPPED,
+        message=f"{name} is still stopped after {format_period(seconds)}: {why}{remedy}",
+        details={"seconds": seconds, "why": why},
     )
 
 

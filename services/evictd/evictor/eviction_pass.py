@@ -21,7 +21,6 @@ from evictd.core.plain_words import threshold_annotations
 from evictd.core.pods import pod_reference, priority
 from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import Resource, resource_of
-from evictd.core.workload_policy import ACTION_ANNOTATION, EvictionAction
 from evictd.evictor import decision as decision_message
 from evictd.evictor import events
 from evictd.evictor.decision import Action
@@ -34,7 +33,7 @@ from evictd.evictor.inputs import (
     sort_by_urgency,
 )
 from evictd.evictor.relief import timing, verification
-from evictd.evictor.requests import loops
+from evictd.evictor.requests.annotations import restore_annotations
 from evictd.evictor.requests.builder import (
     build_limit_request,
     build_pressure_request,
@@ -43,6 +42,7 @@ from evictd.evictor.requests.builder import (
 )
 from evictd.evictor.requests.failures import clear_failures, find_failure
 from evictd.evictor.requests.progress import wait_reason
+from evictd.evictor.restore.plans import plan_restores
 from evictd.evictor.selection.candidates import Verdict, is_evictable, next_victim
 from evictd.evictor.selection.policies.common import NoVictim, Selection
 from evictd.evictor.selection.storage_limits import LimitViolation, find_violations
@@ -262,6 +262,7 @@ def evict(
             context, state, threshold, Action.EVICT, reason=reason, choice=choice
         )
         return state, (*announcements, *effects)
+    state = plan_restores(context, state, choice, threshold.signal)
     request = build_request(context, state, choice, threshold)
     existing = state.request(request.topic)
     if existing is not None and _is_covered(existing, request):
@@ -439,8 +440,7 @@ def build_request(
     annotations = {**reason.annotations, **choice.annotations}
     if context.rules.profile.plain_words or context.rules.simulated:
         annotations |= threshold_annotations(threshold)
-    if loops.has_exhausted_restarts(state.history, pod, context.now):
-        annotations[ACTION_ANNOTATION] = EvictionAction.STOP
+    annotations |= restore_annotations(context.rules, state, pod, threshold.signal, context.now)
     reason = structs.replace(
         reason, message=reason.message + choice.message, annotations=annotations
     )

@@ -8,6 +8,7 @@ precedence.
 
 from msgspec import structs
 
+from evictd.core.backoff import back_off_seconds
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, WakeAt
@@ -26,25 +27,29 @@ from evictd.evictor.requests.builder import recover_request
 from evictd.evictor.requests.failures import export_failures, recover_failures, recover_victims
 from evictd.evictor.requests.history import export_evictions, recover_evictions
 from evictd.evictor.requests.progress import is_from_other_mode, retract_matching
-from evictd.evictor.restore.conditions import restore_delay_seconds
-from evictd.evictor.restore.orders import STOP_COUNT_RESET_SECONDS, add_stop
+from evictd.evictor.restore.conditions import back_off_of
 from evictd.evictor.restore.state import RecentStops, RestoreState, instance_reference
+from evictd.evictor.sampling import next_observation_seconds
 from evictd.evictor.state import EvictorState, PendingReclaim, Step
 from evictd_schemas import Decision, PendingRestore, PodReference, StopHistory
 
 
-def attach_state(state: EvictorState, effects: tuple[BusEffect, ...], now: Now) -> Step:
+def attach_state(
+    rules: Rules, state: EvictorState, effects: tuple[BusEffect, ...], now: Now
+) -> Step:
     """Embed the evictor's history in outgoing retained Decision messages, to survive a restart."""
     decision = state.decision
     if decision is None or not any(_is_decision(effect) for effect in effects):
         return state, effects
     completed = tuple(
-        structs.replace(effect, message=_with_persistent_state(state, effect.message, now))
+        structs.replace(effect, message=_with_persistent_state(rules, state, effect.message, now))
         if isinstance(effect, Publish) and isinstance(effect.message, Decision)
         else effect
         for effect in effects
     )
-    return structs.replace(state, decision=_with_persistent_state(state, decision, now)), completed
+    return structs.replace(
+        state, decision=_with_persistent_state(rules, state, decision, now)
+    ), completed
 
 
 def _recover_stops_and_commands(
@@ -55,16 +60,20 @@ def _recover_stops_and_commands(
     They come from the retained Decision message. Stops that happened since then are added.
     """
     stops = {qualified_name(stop.pod): _import_stops(stop, now) for stop in decision.falls}
+    stopped = {entry.pod for entry in decision.absent}
     recent = {
         name: stop
         for name, stop in stops.items()
-        if now.boot_seconds - stop.boot_seconds <= STOP_COUNT_RESET_SECONDS
+        if now.boot_seconds - stop.boot_seconds <= loops.STOP_COUNT_RESET_SECONDS
+        or stop.published.pod in stopped
     }
     merged = {**recent, **state.returns.falls}
     effects: list[BusEffect] = []
     for name, stop in state.returns.falls.items():
         if name in recent:
-            merged[name] = _merge_stops(recent[name], stop)
+            merged[name] = loops.count_stop(
+                recent[name], stop.published.pod, stop.published.time, now
+            )
             if (workload := state.returns.absent.get(name)) is not None:
                 loop = loops.detect_stop_loop(
                     rules, workload.stopped, recent[name], merged[name], now
@@ -74,16 +83,6 @@ def _recover_stops_and_commands(
     restores = structs.replace(state.returns, falls=merged, plans=plans | state.returns.plans)
     state = structs.replace(state, returns=restores)
     return operator_commands.recover_answers(state, decision.wishes, decision.node), tuple(effects)
-
-
-def _merge_stops(earlier: RecentStops, current: RecentStops) -> RecentStops:
-    """Combine a workload's stop count from before an evictor restart with its latest stop.
-
-    That stop adds one only if it concerns a new pod UID.
-    """
-    if earlier.published.pod.uid == current.published.pod.uid:
-        return earlier
-    return add_stop(earlier, current.published.pod, current.boot_seconds, current.published.time)
 
 
 def _import_stops(stop: StopHistory, now: Now) -> RecentStops:
@@ -98,7 +97,9 @@ def _is_decision(effect: BusEffect) -> bool:
     return isinstance(effect, Publish) and isinstance(effect.message, Decision)
 
 
-def _with_persistent_state(state: EvictorState, decision: Decision, now: Now) -> Decision:
+def _with_persistent_state(
+    rules: Rules, state: EvictorState, decision: Decision, now: Now
+) -> Decision:
     """Add stopped workloads, eviction history and command statuses to a Decision message.
 
     A restarted evictor reads them back. Each list is limited to its newest `ROWS_MAX` entries.
@@ -106,12 +107,15 @@ def _with_persistent_state(state: EvictorState, decision: Decision, now: Now) ->
     restores = state.returns
     return structs.replace(
         decision,
-        absent=tuple(_export_stopped(restores, name) for name in list(restores.absent)[-ROWS_MAX:]),
+        absent=tuple(
+            _export_stopped(rules, restores, name) for name in list(restores.absent)[-ROWS_MAX:]
+        ),
         falls=tuple(stops.published for stops in list(restores.falls.values())[-ROWS_MAX:]),
         restore_plans=tuple(restores.plans.values())[-ROWS_MAX:],
         evictions=export_evictions(state.history, now)[-ROWS_MAX:],
         passed_over=export_failures(state.failed, now)[-ROWS_MAX:],
         relieved=state.relieved,
+        next_observation_seconds=next_observation_seconds(state, now),
         forecasts=state.forecasts.published,
         raised_restart_levels=keep_newest(
             {uid: item.raised_level for uid, item in state.excesses.items() if item.raised_level},
@@ -126,12 +130,13 @@ def _with_persistent_state(state: EvictorState, decision: Decision, now: Now) ->
     )
 
 
-def _export_stopped(restores: RestoreState, name: str) -> PendingRestore:
+def _export_stopped(rules: Rules, restores: RestoreState, name: str) -> PendingRestore:
     """Summarize a stopped workload for operators: what blocks its restore and the next attempt."""
     workload, stops = restores.absent[name], restores.falls.get(name)
     stopped = workload.stopped
     times = [] if stopped.next_try_time is None else [stopped.next_try_time]
-    if (pause := restore_delay_seconds(restores, name)) and not workload.failures:
+    pause = max(back_off_of(rules, restores, name), back_off_seconds(stopped.attempts))
+    if pause and not workload.failures:
         times.append(add_seconds(stopped.time, pause))
     return PendingRestore(
         pod=instance_reference(name, stopped.uid),

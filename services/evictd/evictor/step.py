@@ -41,7 +41,7 @@ from evictd.evictor.requests.progress import reconcile_requests
 from evictd.evictor.restarts.requests import check_restart_levels
 from evictd.evictor.restore import orders as restore_orders
 from evictd.evictor.restore.conditions import RestoreContext
-from evictd.evictor.restore.plans import follow_causes, plan_restores
+from evictd.evictor.restore.plans import age_plans
 from evictd.evictor.selection import groups
 from evictd.evictor.state import (
     ENTRIES_MAX,
@@ -77,20 +77,19 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     state, request_effects = reconcile_requests(rules, state, update, layout, now)
     previous_memory = state.usage.get(MEMORY_AVAILABLE)
     state = verification.update_reliefs(state, usage.observe(rules, state, update))
-    state = follow_causes(state)
+    state = age_plans(state, now)
     state, warnings = leaks.check_for_leaks(rules, state, update, now)
     state, group_effects = groups.evict_followers(rules, state, update, now)
     state = verification.track_requests(state)
-    state, restarts = check_restart_levels(rules, state, update, now)
+    context = build_context(rules, update, layout, state.judged, now)
+    state, restarts = check_restart_levels(context, state)
     state, cancellations = recheck.cancel_dry_run(rules, state)
     reclaiming = state.reclaiming
     if is_first_act:
         state = _delay_existing_breaches(rules, state, update, now)
-    context = build_context(rules, update, layout, state.judged, now)
     if reclaiming is None:
         state = structs.replace(state, judged=observation_times(update.pressure))
-        evicting, effects = eviction_pass.synchronize(context, state)
-        state = plan_restores(rules, state, evicting, update)
+        state, effects = eviction_pass.synchronize(context, state)
     else:
         state, effects = recheck.handle_pressure(rules, state, reclaiming, update, now)
     state = last_resort.update_steering(context, state, previous_memory)
@@ -114,14 +113,18 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
 def _build_restore_context(
     rules: Rules, state: EvictorState, update: PressureUpdate, now: Now
 ) -> RestoreContext:
+    unfinished = (
+        request
+        for request in state.own
+        if not request.withdrawn and (request.following or not request.gone)
+    )
     return RestoreContext(
         rules=rules,
         restores=state.returns,
         update=update,
         now=now,
-        evicting=frozenset(
-            request.signal for request in state.own if not request.withdrawn and not request.gone
-        ),
+        evicting=frozenset(request.signal for request in unfinished)
+        | {queue.signal for queue in state.following},
         terminating=frozenset(state.leaving.values()),
         overrides=operator_commands.restore_overrides(state, now),
     )
@@ -172,7 +175,7 @@ def decide(rules: Rules, state: EvictorState, update: EvictorInput | Tick, now: 
         state, more = _apply_commands(rules, state, update, now)
         effects = (*effects, *more)
     state, effects = loops.report_once(rules, state, effects, now)
-    return recovery.attach_state(state, effects, now)
+    return recovery.attach_state(rules, state, effects, now)
 
 
 def _dispatch(  # noqa: C901 - one case for each type of input

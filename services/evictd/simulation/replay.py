@@ -45,9 +45,11 @@ from evictd_schemas.topics import ParsedTopic
 
 OBSERVATIONS_MAX = 100
 """Observations kept per node. A healthy worker never lags further behind than this."""
-IGNORED_FIELDS = frozenset({"epoch", "rev", "losses", "reason"})
-"""Top-level fields that replay ignores. A Decision's `reason` is a sentence. `losses` may depend on
-a disk scan from before the recording; the decisions based on it are still compared."""
+IGNORED_FIELDS = frozenset(
+    {"epoch", "rev", "losses", "reason", "restorePlans", "nextObservationSeconds"}
+)
+"""Top-level fields that replay ignores. A Decision's `reason` is a sentence. The others may depend
+on samples from before the recording; the decisions based on them are still compared."""
 PROSE_FIELDS = frozenset({"message", "why", "error", "unhelpful"})
 """Human-readable fields at any depth. Their wording may change between releases."""
 DELAY_SECONDS_MAX = 60.0

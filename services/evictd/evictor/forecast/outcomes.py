@@ -21,6 +21,7 @@ from evictd.evictor.forecast.thresholds import list_due_times
 from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.relief import last_resort, timing
 from evictd.evictor.restarts.requests import preview_restart
+from evictd.evictor.restore.plans import plan_restores
 from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict, is_evictable
 from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.selection.victim import select_victim
@@ -120,7 +121,8 @@ class _Breach:
         grower = max(growers, key=lambda item: (item.pod.uid in victims, item.trend.per_second))
         pod, outcome, is_steered = grower.pod, Outcome.NONE, False
         if unit:
-            reason = build_request(context, state, self.choice, threshold).request.spec.reason
+            planned = plan_restores(context, state, self.choice, threshold.signal)
+            reason = build_request(context, planned, self.choice, threshold).request.spec.reason
             is_hard = is_hard_threshold(threshold)
             outcome = _find_outcome(victims.get(pod.uid, unit[0]), reason, is_hard=is_hard)
         is_dry_run = context.rules.mode is not Mode.ACT

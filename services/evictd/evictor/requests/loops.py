@@ -17,9 +17,9 @@ from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Emit
 from evictd.core.formatting import qualified_name
 from evictd.core.time import Now
-from evictd.core.workload_policy import EvictionAction
 from evictd.evictor.events import EventReason, eviction_loop
 from evictd.evictor.requests.history import (
+    EVICTION_WINDOW_SECONDS,
     EvictionHistory,
     EvictionTime,
     WorkloadEvictions,
@@ -28,10 +28,12 @@ from evictd.evictor.requests.history import (
 )
 from evictd.evictor.restore.state import RecentStops
 from evictd.evictor.state import EvictorState, Step
-from evictd_schemas import Pod, PodReference, Stopped
+from evictd_schemas import Pod, PodReference, StopHistory, Stopped
 
 LOOP_EVICTIONS = 3
 """Number of evictions of one workload that counts as a loop; two may be a coincidence."""
+STOP_COUNT_RESET_SECONDS = 21_600.0
+"""A stop count resets after this long without a stop; well above the longest back-off."""
 NAMES_MAX = 200
 """Maximum number of workload names tracked. The least recently evicted is dropped first."""
 
@@ -67,14 +69,19 @@ def record_eviction(
     return kept, _emit_if_looping(rules, pod, len(ends), ends[0].boot_seconds, now, owner=owner)
 
 
-def has_exhausted_restarts(history: EvictionHistory, pod: Pod, now: Now) -> bool:
-    """Return whether a pod with `action: restart` must be stopped instead.
-
-    That is the case on its third eviction within an hour, since restarting has not helped.
-    """
-    if pod.action != EvictionAction.RESTART:
-        return False
-    return len(recent_evictions(history, qualified_name(pod), now)) >= LOOP_EVICTIONS - 1
+def count_stop(
+    earlier: RecentStops | None, pod: PodReference, time: datetime, now: Now
+) -> RecentStops:
+    """Count a workload's stop, unless a restarted responder has only republished its record."""
+    seconds = now.boot_seconds
+    if earlier is not None and earlier.published.pod.uid == pod.uid:
+        return earlier
+    if earlier is None or seconds - earlier.boot_seconds > STOP_COUNT_RESET_SECONDS:
+        entry = StopHistory(pod=pod, count=1, first_time=time, time=time)
+        return RecentStops(published=entry, first_boot_seconds=seconds, boot_seconds=seconds)
+    before = earlier.published
+    entry = StopHistory(pod=pod, count=before.count + 1, first_time=before.first_time, time=time)
+    return structs.replace(earlier, published=entry, boot_seconds=seconds)
 
 
 def last_resort_delay_seconds(history: EvictionHistory, name: str, now: Now) -> float:
@@ -107,6 +114,8 @@ def detect_stop_loop(
     A workload that is evicted on request and then started manually is not looping.
     """
     if earlier is None or stops.published.count <= earlier.published.count:
+        return ()
+    if now.boot_seconds - stops.first_boot_seconds > EVICTION_WINDOW_SECONDS:
         return ()
     if stopped.signal is None and not earlier.published.returned:
         return ()

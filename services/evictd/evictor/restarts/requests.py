@@ -5,11 +5,9 @@ that responders run and the workload gets its own grace period. It becomes hard,
 period, only when the kernel is about to kill the workload.
 """
 
-from datetime import datetime
-
 from msgspec import Struct, structs
 
-from evictd.core.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION, format_amount, format_period
+from evictd.core.causes import GROWTH_ANNOTATION, format_amount, format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
 from evictd.core.formatting import qualified_name
@@ -24,10 +22,11 @@ from evictd.core.restart_level import (
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, add_seconds
 from evictd.core.workload_kinds import Kind
-from evictd.core.workload_policy import ACTION_ANNOTATION, EvictionAction, RestorePolicy
+from evictd.core.workload_policy import ACTION_ANNOTATION, RestorePolicy
 from evictd.evictor import events
 from evictd.evictor.events import EventReason
-from evictd.evictor.inputs import PassContext, PressureUpdate
+from evictd.evictor.inputs import PassContext
+from evictd.evictor.requests.annotations import restore_annotations
 from evictd.evictor.requests.builder import (
     build_restart_request,
     mark_withdrawn,
@@ -36,13 +35,13 @@ from evictd.evictor.requests.builder import (
 )
 from evictd.evictor.requests.failures import find_failure
 from evictd.evictor.requests.history import recent_evictions
-from evictd.evictor.requests.loops import LOOP_EVICTIONS
 from evictd.evictor.restarts.excess import SUSTAINED_SECONDS, Excess
+from evictd.evictor.restore.plans import plan_restores
+from evictd.evictor.restore.waits import HEALTHY_SECONDS
+from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.state import EvictorState, Step, TrackedRequest
 from evictd_schemas import Pod, Reason
 
-YOUNG_SECONDS = 600.0
-"""A restart has helped if the instance runs this long, as with the kubelet's crash back-off."""
 PREVIEW_SECONDS_MAX = 30 * 86_400.0
 
 
@@ -52,8 +51,6 @@ class _Instance(Struct, frozen=True, kw_only=True):
     pod: Pod
     use: MemoryUse
     excess: Excess
-    futile_restarts: int
-    """Its evictions in the last hour; 0 once this instance has run for `YOUNG_SECONDS`."""
 
 
 class RestartPreview(Struct, frozen=True, kw_only=True):
@@ -65,11 +62,9 @@ class RestartPreview(Struct, frozen=True, kw_only=True):
     is_hard: bool
 
 
-def check_restart_levels(
-    rules: Rules, state: EvictorState, update: PressureUpdate, now: Now
-) -> Step:
+def check_restart_levels(context: PassContext, state: EvictorState) -> Step:
     """Compare each workload that has `restartAbove` with its level, and update the requests."""
-    observation = update.observation
+    rules, observation, now = context.rules, context.update.observation, context.now
     pods = [pod for pod in observation.pods or () if pod.restart_above and is_active(pod)]
     known = state.excesses
     if not (pods or known or state.own):
@@ -88,9 +83,7 @@ def check_restart_levels(
         if (why := describe_ignored_level(pod)) is not None:
             state, more = _report_ignored(rules, state, pod, why, now)
         elif use is not None and excess.is_due(use):
-            futile = _count_futile_restarts(state, pod, observation.time, now)
-            instance = _Instance(pod=pod, use=use, excess=excess, futile_restarts=futile)
-            state, more = _restart(rules, state, instance, now)
+            state, more = _restart(context, state, _Instance(pod=pod, use=use, excess=excess))
         effects.extend(more)
     running = {pod.uid for pod in observation.pods or () if is_active(pod)}
     state, withdrawals = _withdraw_unneeded(state, running, time, now)
@@ -103,34 +96,35 @@ def preview_restart(
     """Return the restart that growth at this rate leads to; None without a level in effect."""
     if (use := measure_memory_use(pod)) is None:
         return None
-    rules, now, observed = context.rules, context.now, context.update.observation.time
+    rules, now = context.rules, context.now
     excess = state.excesses.get(pod.uid, Excess())
     seconds = min(excess.seconds_until_due(use, per_second), PREVIEW_SECONDS_MAX)
     then = Now(boot_seconds=now.boot_seconds + seconds, utc=add_seconds(now.utc, seconds))
     is_blocked = _is_blocked(state, pod, then, hard=False)
     may_be_hard = use.headroom is not None and RESTART_ABOVE in rules.hard_requesters
     is_hard = is_blocked and may_be_hard and not _is_blocked(state, pod, then, hard=True)
-    futile = _count_futile_restarts(state, pod, add_seconds(observed, seconds), then)
-    instance = _Instance(pod=pod, use=use, excess=excess, futile_restarts=futile)
+    instance = _Instance(pod=pod, use=use, excess=excess)
+    _, reason = _plan_restart(structs.replace(context, now=then), state, instance)
     return RestartPreview(
         level=max(use.level, excess.raised_level),
         seconds=(use.headroom or 0) / per_second if is_hard else seconds,
-        reason=None if is_blocked and not is_hard else _build_reason(instance),
+        reason=None if is_blocked and not is_hard else reason,
         is_hard=is_hard,
     )
 
 
-def _count_futile_restarts(state: EvictorState, pod: Pod, observed: datetime, now: Now) -> int:
-    age = None if pod.start_time is None else observed - pod.start_time
-    is_young = age is not None and age.total_seconds() < YOUNG_SECONDS
-    return len(recent_evictions(state.history, qualified_name(pod), now)) if is_young else 0
+def _was_just_restarted(context: PassContext, state: EvictorState, pod: Pod) -> bool:
+    age = None if pod.start_time is None else context.update.observation.time - pod.start_time
+    is_young = age is not None and age.total_seconds() < HEALTHY_SECONDS
+    return is_young and bool(recent_evictions(state.history, qualified_name(pod), context.now))
 
 
-def _restart(rules: Rules, state: EvictorState, instance: _Instance, now: Now) -> Step:
+def _restart(context: PassContext, state: EvictorState, instance: _Instance) -> Step:
     """Request the restart of an instance that is due, or make its request hard."""
     pod, use, excess = instance.pod, instance.use, instance.excess
+    rules, now = context.rules, context.now
     existing = state.request(request_topic(rules.node, RESTART_ABOVE, pod))
-    if existing is None and instance.futile_restarts and excess.is_steady(use):
+    if existing is None and _was_just_restarted(context, state, pod) and excess.is_steady(use):
         return _accept_size(rules, state, instance, now)
     is_hard = excess.is_kill_imminent(use) and RESTART_ABOVE in rules.hard_requesters
     if existing is None and not _is_blocked(state, pod, now, hard=False):
@@ -143,9 +137,9 @@ def _restart(rules: Rules, state: EvictorState, instance: _Instance, now: Now) -
         message = f"Would restart {qualified_name(pod)}: {_describe_excess(instance)}"
         return _report(rules, state, pod, now, reason=EventReason.WOULD_EVICT, message=message)
     reason = None if existing is None else existing.request.spec.reason
-    request = build_restart_request(
-        rules, pod, reason or _build_reason(instance), hard=is_hard, now=now
-    )
+    if reason is None:
+        state, reason = _plan_restart(context, state, instance)
+    request = build_restart_request(rules, pod, reason, hard=is_hard, now=now)
     return state.with_request(request), (publish_request(request),)
 
 
@@ -166,18 +160,21 @@ def _accept_size(rules: Rules, state: EvictorState, instance: _Instance, now: No
     return _report_ignored(rules, _store(state, pod, excess), pod, why, now)
 
 
-def _build_reason(instance: _Instance) -> Reason:
-    growth = _describe_excess(instance)
-    message, annotations = f"The workload is restarted: {growth}. ", {GROWTH_ANNOTATION: growth}
-    if instance.pod.kind == Kind.SWARM_TASK:
-        message = f"The task is stopped, and Swarm replaces it: {growth}. "
-        annotations[NOTE_ANNOTATION] = "Swarm replaces the task"
-    elif instance.pod.restore == RestorePolicy.NEVER:
-        message = f"The workload is stopped: {growth}. "
-    elif instance.futile_restarts >= LOOP_EVICTIONS - 1:
-        message = f"The workload is stopped, and starts again after a back-off: {growth}. "
-        annotations[ACTION_ANNOTATION] = EvictionAction.STOP
-    return Reason(signal=RESTART_SIGNAL, message=message, annotations=annotations)
+def _plan_restart(
+    context: PassContext, state: EvictorState, instance: _Instance
+) -> tuple[EvictorState, Reason]:
+    """Apply the restore rule to the instance, and build the reason of its request."""
+    pod, growth = instance.pod, _describe_excess(instance)
+    state = plan_restores(context, state, Selection(unit=(pod,)), RESTART_SIGNAL)
+    annotations = restore_annotations(context.rules, state, pod, RESTART_SIGNAL, context.now)
+    outcome = "The workload is restarted"
+    if pod.kind == Kind.SWARM_TASK:
+        outcome = "The task is stopped, and Swarm replaces it"
+    elif pod.restore == RestorePolicy.NEVER or ACTION_ANNOTATION in annotations:
+        outcome = "The workload is stopped"
+    annotations[GROWTH_ANNOTATION] = growth
+    message = f"{outcome}: {growth}. "
+    return state, Reason(signal=RESTART_SIGNAL, message=message, annotations=annotations)
 
 
 def _describe_excess(instance: _Instance) -> str:

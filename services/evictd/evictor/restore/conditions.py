@@ -1,24 +1,23 @@
 """Decide which stopped workloads may be restored, and in which order.
 
 An automatic restore needs headroom and no pressure on the resource that the workload was stopped
-for, ready dependencies and an expired back-off. Of these, a restore requested by an operator needs
-only that resource to be above its hard thresholds. A workload with a plan (see `plans`) does not
-wait for the transition period. `orders` publishes the resulting orders.
+for, ready dependencies and the end of its wait (see `waits`). Of these, a restore requested by an
+operator needs only that resource to be above its hard thresholds. `orders` publishes the result.
 """
 
 from collections.abc import Iterator
 from datetime import datetime
+from functools import cached_property
 
 from msgspec import Struct
 
 from evictd.core.backoff import BACK_OFF_SECONDS_MAX, back_off_seconds
-from evictd.core.causes import OUTSIDE_NAME, format_period
+from evictd.core.causes import format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.holds import find_hold, format_hold_expiry
 from evictd.core.pods import is_active, usage_of
 from evictd.core.protocol.constants import ConditionStatus
-from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import (
     DISK_RESOURCES,
     MEMORY_AVAILABLE,
@@ -32,27 +31,13 @@ from evictd.core.signals.quantities import format_rounded
 from evictd.core.time import Now, elapsed_seconds, observation_moment
 from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
-from evictd.evictor.restore.headroom import (
-    estimate_usage,
-    measure_headroom,
-    relevant_resource,
-)
+from evictd.evictor.restore.headroom import estimate_usage, measure_headroom, relevant_resource
 from evictd.evictor.restore.state import RestoreState
-from evictd.evictor.restore.yielding import remaining_wait_seconds
-from evictd_schemas import Moment, NodeCondition, Number, OperatorCommand, Pod, Stopped
-from evictd_schemas.decision import YieldedTo
+from evictd.evictor.restore.waits import FULL_HOST
+from evictd_schemas import NodeCondition, Number, OperatorCommand, Pod, Stopped
 
 PAUSE_SECONDS = 30.0
-"""Pause after each restore attempt, so that its usage shows up before the next automatic one.
-
-Equals three default sampling intervals.
-"""
-
-CAUSE_WAIT_SECONDS = 30.0
-"""How long a cause of pressure stays stopped, so that the samples show whether pressure ended."""
-
-RESTART_DELAY_SECONDS_MAX = 300.0
-"""Equals the kubelet's longest back-off for a container that keeps crashing."""
+"""How long a restored workload takes to show its usage: three default sampling intervals."""
 
 READY_SECONDS = 300.0
 """How long the next restore waits for the previously restored workload to become ready.
@@ -89,7 +74,7 @@ class RestoreOverrides(Struct, frozen=True, kw_only=True):
         return find_hold(self.holds, name, hard=False, utc=utc)
 
 
-class RestoreContext(Struct, frozen=True, kw_only=True):
+class RestoreContext(Struct, frozen=True, kw_only=True, dict=True):
     """The inputs for deciding which stopped workload to restore.
 
     `terminating` holds the UIDs of pods being evicted, and `evicting` the signals for which the
@@ -104,6 +89,12 @@ class RestoreContext(Struct, frozen=True, kw_only=True):
     overrides: RestoreOverrides = RestoreOverrides()
     evicting: frozenset[str] = frozenset()
 
+    @cached_property
+    def pods(self) -> dict[str, Pod]:
+        """The active pods by `namespace/name`."""
+        pods = self.update.observation.pods or ()
+        return {qualified_name(pod): pod for pod in pods if is_active(pod)}
+
 
 def restore_queue(context: RestoreContext) -> Iterator[tuple[str, str]]:
     """Yield each stopped workload in restore order, with what blocks it (empty if nothing does).
@@ -116,12 +107,11 @@ def restore_queue(context: RestoreContext) -> Iterator[tuple[str, str]]:
     def sort_key(name: str) -> tuple[bool, datetime, str]:
         return context.overrides.is_requested(name), stopped[name].stopped.time, name
 
-    pods = running_pods(context.update)
     for name in sorted(stopped, key=sort_key, reverse=True):
-        if pods is None:
+        if context.update.observation.pods is None:
             yield name, "the list of running workloads is unavailable"
         else:
-            yield name, next(_find_blockers(context, pods, name), "")
+            yield name, next(_find_blockers(context, name), "")
 
 
 def find_node_blockers(context: RestoreContext, name: str) -> Iterator[str]:
@@ -135,11 +125,11 @@ def find_node_blockers(context: RestoreContext, name: str) -> Iterator[str]:
             for item in filter(is_hard_threshold, met):
                 yield f"{item.signal} is below its hard threshold (override with --force)"
         return
-    kind, condition = _condition_type(stopped), _find_condition(context, name)
+    condition = _find_condition(context, name)
     if condition is None or condition.status == ConditionStatus.UNKNOWN:
-        yield f"{kind} status is unknown"
+        yield f"{_condition_type(stopped)} status is unknown"
     elif condition.status == ConditionStatus.TRUE and met:
-        yield f"{kind} is active"
+        yield f"{condition.type} is active"
     for item in met:
         yield f"{item.signal} is below its threshold"
     if any(_is_relevant(signal, stopped) for signal in context.evicting):
@@ -152,9 +142,15 @@ def _find_condition(context: RestoreContext, name: str) -> NodeCondition | None:
     return next((item for item in context.update.pressure.conditions if item.type == kind), None)
 
 
-def _condition_type(stopped: Stopped) -> ConditionType | None:
-    is_restart = stopped.signal == RESTART_SIGNAL
-    return ConditionType.MEMORY if is_restart else condition_of(stopped.signal or "")
+def _condition_type(stopped: Stopped) -> ConditionType:
+    return condition_of(stopped.signal or "") or ConditionType.MEMORY
+
+
+def has_room(context: RestoreContext, name: str) -> bool:
+    """Return whether the workload fits, and its resource is not under pressure."""
+    return not any(find_node_blockers(context, name)) and not any(
+        _find_headroom_blockers(context, name)
+    )
 
 
 def _is_relevant(signal: str, stopped: Stopped) -> bool:
@@ -168,7 +164,7 @@ def _is_relevant(signal: str, stopped: Stopped) -> bool:
     )
 
 
-def _find_blockers(context: RestoreContext, pods: dict[str, Pod], name: str) -> Iterator[str]:
+def _find_blockers(context: RestoreContext, name: str) -> Iterator[str]:
     """Yield the reasons why a workload cannot be restored now, longest-lasting first."""
     workload = context.restores.absent[name]
     stopped, requested = workload.stopped, context.overrides.is_requested(name)
@@ -176,103 +172,86 @@ def _find_blockers(context: RestoreContext, pods: dict[str, Pod], name: str) -> 
         yield "an operator asked evictd to forget it"
     if (hold := context.overrides.hold_for(name, context.now.utc)) is not None:
         yield f"held {format_hold_expiry(hold)}"
-    if name in pods or stopped.uid in context.terminating:
+    if name in context.pods or stopped.uid in context.terminating:
         yield "its eviction has not finished"
     if workload.refusal:
         yield workload.refusal
-    if not requested and stopped.restore != RestorePolicy.AUTO:
-        yield f"manual restore required (restore: {stopped.restore})"
     if not requested and not is_auto_restorable(stopped.signal):
         yield "manual restore required: it was not stopped for memory or PID pressure"
+    if not requested and stopped.restore != RestorePolicy.AUTO:
+        yield f"manual restore required (restore: {stopped.restore})"
     yield from find_node_blockers(context, name)
-    if not requested and (wait := max(_list_waits(context, pods, name), default=None)):
-        seconds, reason = wait
+    seconds, reason = find_wait(context, name)
+    if not requested and seconds > 0:
         yield f"{reason}; {format_period(seconds)} left"
-    if (dependency := _find_unready_dependency(context, pods, name)) is not None:
+    if (dependency := _find_unready_dependency(context, name)) is not None:
         yield f"its dependency {dependency} is not ready"
     if not requested:
         yield from _find_headroom_blockers(context, name)
-    yield from _find_pacing_blockers(context, pods, name)
+    yield from _find_pacing_blockers(context, name)
 
 
-def _list_waits(
-    context: RestoreContext, pods: dict[str, Pod], name: str
-) -> Iterator[tuple[float, str]]:
-    """Yield the remaining seconds and the reason of each delay of an automatic restore.
-
-    A workload whose leader runs again follows it at once, unless its own start has failed. So does
-    one that yielded, shortly after its cause has ended.
-    """
+def find_wait(context: RestoreContext, name: str) -> tuple[float, str]:
+    """Return the seconds until an automatic restore is due, negative once it is, and the reason."""
     restores, now = context.restores, context.now.boot_seconds
     workload, plan = restores.absent[name], restores.plan_of(name)
-    leader = None if plan is None else pods.get(qualified_name(plan.leader))
-    follows = plan is not None and leader is not None and leader.uid != plan.leader.uid
-    if (yielded := restores.yielded_to(name)) is not None:
-        follows = yielded.has_ended
-        yield from _wait_for_cause(context, yielded)
-    has_failed = workload.failures or workload.stopped.attempts
-    if (has_failed or not follows) and (seconds := _due_boot_seconds(restores, name) - now) > 0:
-        yield seconds, "backing off after repeated evictions or failed starts"
-    if follows or workload.stopped.signal == RESTART_SIGNAL:
-        return
-    condition = _find_condition(context, name)
-    if condition is None or condition.status != ConditionStatus.TRUE:
-        return
-    if not _is_restored_early(context, name):
-        reason = f"{condition.type} is active until its transition period ends"
-        yield _remaining_transition_seconds(context, condition), reason
-    elif (seconds := workload.since_boot_seconds + CAUSE_WAIT_SECONDS - now) > 0:
-        yield seconds, "the pressure ended only recently"
+    since = workload.failed_boot_seconds or workload.since_boot_seconds
+    delay = back_off_seconds(max(workload.failures, workload.stopped.attempts))
+    retry = max(workload.not_before_boot_seconds, since + delay)
+    waits = [(retry - now, "backing off after a failed start")]
+    leader = plan and context.pods.get(qualified_name(plan.leader))
+    if plan and leader and leader.uid != plan.leader.uid:  # It follows a leader that runs again.
+        return waits[0]
+    why = plan.why if plan and plan.why else "it was evicted again"
+    end = workload.since_boot_seconds + back_off_of(context.rules, restores, name)
+    waits.append((end - now, f"backing off because {why}"))
+    if not context.rules.restores_early(workload.stopped.signal):
+        condition = _find_condition(context, name)
+        if condition is not None and condition.status == ConditionStatus.TRUE:
+            observed = context.update.pressure.observed
+            observed = observed or observation_moment(context.update.observation)
+            elapsed = elapsed_seconds(condition.last_observed or observed, observed)
+            reason = f"{condition.type} is active until its transition period ends"
+            waits.append((max(0.1, context.rules.transition_seconds - elapsed), reason))
+    elif workload.fits_boot_seconds is not None and not is_cause(context.rules, restores, name):
+        seconds = (plan and plan.wait_seconds) or FULL_HOST.first_seconds
+        reason = f"there must be room for it for {format_period(seconds)}"
+        waits.append((workload.fits_boot_seconds + seconds - now, reason))
+    return max(waits)
 
 
-def _wait_for_cause(context: RestoreContext, yielded: YieldedTo) -> Iterator[tuple[float, str]]:
-    seconds = remaining_wait_seconds(yielded, _observed(context), context.rules.transition_seconds)
-    name = OUTSIDE_NAME if yielded.cause.pod is None else qualified_name(yielded.cause.pod)
-    if seconds > 0 and yielded.has_ended:
-        yield seconds, f"the growth of {name} ended only recently"
-    elif seconds > 0:
-        yield seconds, f"it yielded to {name}, which must end or stop growing"
+def back_off_of(rules: Rules, restores: RestoreState, name: str) -> float:
+    """Return the seconds for which a workload stays stopped, however much room there is.
 
-
-def _observed(context: RestoreContext) -> Moment:
-    return context.update.pressure.observed or observation_moment(context.update.observation)
-
-
-def _is_restored_early(context: RestoreContext, name: str) -> bool:
-    """Return whether the workload is, or was stopped with, a cause whose normal usage is known.
-
-    A new workload that grew from nothing may just be too large for the host.
+    Where restores wait for the transition period, every repeated stop doubles it.
     """
-    plan = context.restores.plan_of(name)
-    if plan is None or not plan.is_cause or not context.rules.restores_causes_early:
-        return False
-    return any(_find_known_usage(context.restores, qualified_name(plan.leader)))
+    if not rules.restores_early(restores.absent[name].stopped.signal):
+        return back_off_seconds(restores.falls[name].published.count - 1)
+    plan = restores.plan_of(name)
+    return plan.wait_seconds if plan and plan.is_cause else 0.0
 
 
-def _remaining_transition_seconds(context: RestoreContext, condition: NodeCondition) -> float:
-    observed = _observed(context)
-    elapsed = elapsed_seconds(condition.last_observed or observed, observed)
-    return max(0.0, context.rules.transition_seconds - elapsed)
+def is_cause(rules: Rules, restores: RestoreState, name: str) -> bool:
+    """Return whether the restore rule treats the workload as a cause, which waits for no other."""
+    plan, signal = restores.plan_of(name), restores.absent[name].stopped.signal
+    return plan is not None and plan.is_cause and rules.restores_early(signal)
 
 
-def _find_pacing_blockers(
-    context: RestoreContext, pods: dict[str, Pod], name: str
-) -> Iterator[str]:
+def _find_pacing_blockers(context: RestoreContext, name: str) -> Iterator[str]:
     """Yield the reasons why a restore must wait for the previous one."""
-    last, seconds = context.restores.last, context.now.boot_seconds
+    restores, last, seconds = context.restores, context.restores.last, context.now.boot_seconds
     if (pending := context.restores.returning) is not None:
         yield f"{pending.name} is being started"
     if seconds < context.restores.absent[name].retry_boot_seconds:
         yield f"pausing for {PAUSE_SECONDS:g} s after an unsuccessful attempt to restore it"
-    if context.overrides.is_requested(name):
+    is_urgent = context.overrides.is_requested(name) or is_cause(context.rules, restores, name)
+    if last is None or is_urgent:
         return
-    if last is not None and seconds - last.boot_seconds < READY_SECONDS:
-        pod = pods.get(last.name)
-        if pod is not None and not pod.ready:
-            yield f"the previously restored {last.name} is not ready yet"
-    plan = context.restores.plan_of(name)
-    is_same_unit = last is not None and plan is not None and last.leader == plan.leader
-    if seconds < context.restores.next_boot_seconds and not is_same_unit:
+    pod = context.pods.get(last.name)
+    if pod is not None and not pod.ready and seconds - last.boot_seconds < READY_SECONDS:
+        yield f"the previously restored {last.name} is not ready yet"
+    is_same_incident = last.incident is not None and last.incident == restores.incident_of(name)
+    if seconds < restores.next_boot_seconds and not is_same_incident:
         yield f"pausing for {PAUSE_SECONDS:g} s after the previous restore"
 
 
@@ -295,13 +274,12 @@ def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[str]
 
 def _unseen_usage(context: RestoreContext, name: str, signal: str) -> Number:
     """Return what the previous restore has yet to use, if this one follows it without a pause."""
-    restores, last = context.restores, context.restores.last
+    last = context.restores.last
     if last is None or context.now.boot_seconds - last.boot_seconds >= PAUSE_SECONDS:
         return 0
-    plan = restores.plan_of(name)
-    if plan is None or plan.leader != last.leader:
+    if last.name == name or last.incident != context.restores.incident_of(name):
         return 0
-    pod = (running_pods(context.update) or {}).get(last.name)
+    pod = context.pods.get(last.name)
     return max(0, last.usage - ((pod and usage_of(pod, signal)) or 0))
 
 
@@ -309,16 +287,8 @@ def expected_usage(restores: RestoreState, name: str, now: Now) -> Number:
     """Return the memory or PIDs that a stopped workload is expected to use once it runs again."""
     workload = restores.absent[name]
     seconds = now.boot_seconds - workload.since_boot_seconds
-    return estimate_usage(workload.stopped, *_find_known_usage(restores, name), seconds)
-
-
-def _find_known_usage(restores: RestoreState, name: str) -> tuple[int | None, Number | None]:
-    """Return a stopped workload's usage before its growth, and that derived from its baseline."""
-    plan, stops = restores.plan_of(name), restores.falls.get(name)
-    return (
-        None if plan is None else plan.usage_before,
-        None if stops is None else stops.published.normal_usage,
-    )
+    normal = restores.falls[name].published.normal_usage
+    return estimate_usage(workload.stopped, restores.plan_of(name), normal, seconds)
 
 
 def _restorable_group(context: RestoreContext, name: str) -> tuple[str, ...]:
@@ -350,19 +320,19 @@ def _restorable_group(context: RestoreContext, name: str) -> tuple[str, ...]:
     )
 
 
-def _find_unready_dependency(
-    context: RestoreContext, pods: dict[str, Pod], name: str
-) -> str | None:
+def _find_unready_dependency(context: RestoreContext, name: str) -> str | None:
     """Return a dependency that evictd has stopped, or that is running but not ready.
 
     Workloads in a dependency cycle are restored in any order. A requested restore waits only for
     dependencies whose restore is also requested.
     """
-    stopped = context.restores.absent
+    stopped, plan = context.restores.absent, context.restores.plan_of(name)
     for dependency in stopped[name].stopped.depends_on:
+        if plan is not None and plan.is_cause and dependency in plan.optional_dependencies:
+            continue
         if context.overrides.is_requested(name) and not context.overrides.is_requested(dependency):
             continue
-        pod = pods.get(dependency)
+        pod = context.pods.get(dependency)
         if pod is not None and not _is_ready(pod, context.update.observation.time):
             return dependency
         if (
@@ -399,41 +369,9 @@ def depends_on(restores: RestoreState, name: str, other: str) -> bool:
     return name == other
 
 
-def restore_delay_seconds(restores: RestoreState, name: str) -> float:
-    """Return the restore back-off, which doubles with each repeated stop or failed start.
-
-    It is zero after the first stop. Stops do not count once the cause that the workload yielded to
-    has ended, and delay one that `restartAbove` stopped by at most `RESTART_DELAY_SECONDS_MAX`.
-    """
-    workload, stops = restores.absent[name], restores.falls.get(name)
-    failures = max(workload.failures, workload.stopped.attempts)
-    if (yielded := restores.yielded_to(name)) is not None and yielded.has_ended:
-        return back_off_seconds(failures)
-    seconds = back_off_seconds(failures + (0 if stops is None else stops.published.count - 1))
-    is_capped = workload.stopped.signal == RESTART_SIGNAL and not failures
-    return min(seconds, RESTART_DELAY_SECONDS_MAX) if is_capped else seconds
-
-
-def _due_boot_seconds(restores: RestoreState, name: str) -> float:
-    """Return the earliest boot-clock time at which the workload may be restored automatically."""
-    workload = restores.absent[name]
-    since = workload.since_boot_seconds
-    if workload.failed_boot_seconds is not None:
-        since = workload.failed_boot_seconds
-    return max(workload.not_before_boot_seconds, since + restore_delay_seconds(restores, name))
-
-
 def next_try_boot_seconds(stopped: Stopped, now: Now) -> float:
     """Convert `nextTryTime` to the boot clock, at most one hour ahead; 0 if unset."""
     if stopped.next_try_time is None:
         return 0.0
     delay_seconds = (stopped.next_try_time - now.utc).total_seconds()
     return now.boot_seconds + min(BACK_OFF_SECONDS_MAX, delay_seconds)
-
-
-def running_pods(update: PressureUpdate) -> dict[str, Pod] | None:
-    """Return the active pods by `namespace/name`, or None if the pod list is unknown."""
-    pods = update.observation.pods
-    if pods is None:
-        return None
-    return {qualified_name(pod): pod for pod in pods if is_active(pod)}

@@ -1,8 +1,8 @@
 """Estimate how much memory or how many PIDs a stopped workload needs in order to run again.
 
 Its usage at eviction is a poor estimate: if that usage caused the pressure, it never fits again.
-A known cause needs what it used before its growth. For other workloads, and in the kubelet profile,
-which measures no growth, the normal usage is derived from a baseline taken while they were running.
+A cause needs what it used before its growth, and another victim its median. Where those are not
+known, as in the kubelet profile, the normal usage is derived from a baseline taken while it ran.
 """
 
 from collections.abc import Mapping
@@ -22,6 +22,7 @@ from evictd.core.signals.names import (
 )
 from evictd.evictor.inputs import PressureUpdate
 from evictd_schemas import Number, Pod, Pressure, Stopped, ThresholdStatus
+from evictd_schemas.decision import RestorePlan
 
 HEADROOM_MARGIN = 0.1
 """The fraction of a threshold kept free above it, because starting takes more than running."""
@@ -159,18 +160,22 @@ def derive_normal_usage(baselines: Baselines, stopped: Stopped) -> Number | None
 
 
 def estimate_usage(
-    stopped: Stopped, before: int | None, normal: Number | None, stopped_seconds: float
+    stopped: Stopped, plan: RestorePlan | None, normal: Number | None, stopped_seconds: float
 ) -> Number:
     """Return the memory or PIDs needed to restore a workload.
 
-    That is its level `before` the growth that caused the pressure, or else its `normal` usage, or
-    else half its usage at eviction. The last is a guess, and so is an earlier level that may
-    include part of a leak. A guess is halved for every `HALVING_SECONDS` since the stop.
+    A guess is halved for every `HALVING_SECONDS` since the stop. The usage at eviction is one, and
+    so is a cause's earlier level that may include part of a leak.
     """
-    halvings = int(max(0, stopped_seconds) // HALVING_SECONDS)
-    if before:
-        return before if 2 * before <= _last_usage(stopped) else before >> halvings
-    return int(_last_usage(stopped)) >> (1 + halvings) if normal is None else normal
+    halvings, last = int(max(0, stopped_seconds) // HALVING_SECONDS), int(_last_usage(stopped))
+    if plan is not None and (before := plan.usage_before):
+        return before if 2 * before <= last else before >> halvings
+    if plan is not None and plan.wait_seconds and not plan.is_cause:
+        # With less room than it has freed, a victim of lasting pressure would be evicted again.
+        median = min(plan.median_usage or 0, last)
+        is_lasting = plan.yielded_to is not None or bool(plan.previous_wait_seconds)
+        return median if median and not is_lasting else max(median, last >> halvings)
+    return last >> (1 + halvings) if normal is None else normal
 
 
 def _last_usage(stopped: Stopped) -> Number:

@@ -8,7 +8,6 @@ until the record is gone, across restarts of either worker.
 """
 
 from collections.abc import Collection
-from datetime import datetime
 from typing import TypeAlias
 from uuid import NAMESPACE_URL, uuid5
 
@@ -28,20 +27,21 @@ from evictd.evictor.restore.conditions import (
     RestoreOverrides,
     expected_usage,
     find_node_blockers,
+    find_wait,
+    has_room,
+    is_cause,
     next_try_boot_seconds,
     restore_queue,
-    running_pods,
 )
 from evictd.evictor.restore.headroom import derive_normal_usage, update_baselines
 from evictd.evictor.restore.state import (
     LastRestore,
-    RecentStops,
     RestoreInFlight,
     RestoreState,
     StoppedWorkload,
     instance_reference,
 )
-from evictd_schemas import Order, OrderStatus, PodReference, StopHistory, Stopped, topics
+from evictd_schemas import Order, OrderStatus, Stopped, topics
 
 FORGET_ORDER_NAME = "forget"
 """All forget orders share this topic name, so records are deleted one at a time."""
@@ -58,10 +58,7 @@ STATUS_TIMEOUT_SECONDS = 10.0
 SAMPLE_AGE_SECONDS_MAX = 30.0
 """A Restore command waits for the next sample if the latest is older than this."""
 
-STOP_COUNT_RESET_SECONDS = 21_600.0
-"""A workload's stop count resets after this long without a stop; well above the longest
-back-off.
-"""
+STILL_STOPPED_SECONDS = 3_600.0
 
 RestoreStep: TypeAlias = tuple[RestoreState, tuple[BusEffect, ...]]
 
@@ -71,7 +68,8 @@ def forget_workloads(rules: Rules, restores: RestoreState, names: Collection[str
 
     A record that the responder republishes after a restart is deleted again.
     """
-    restores = _mark_forgotten(restores, names)
+    for name in restores.absent.keys() & names:
+        restores = restores.with_history(name, forgotten=True)
     remaining = [
         name
         for name, workload in restores.absent.items()
@@ -107,15 +105,6 @@ def retract_stale_forget_order(
     return (Retract(topic=_forget_topic(rules)),)
 
 
-def _mark_forgotten(restores: RestoreState, names: Collection[str]) -> RestoreState:
-    marked = {
-        name: stops.changed(forgotten=True)
-        for name, stops in restores.falls.items()
-        if name in names and name in restores.absent and not stops.published.forgotten
-    }
-    return structs.replace(restores, falls={**restores.falls, **marked}) if marked else restores
-
-
 def _build_forget_order(rules: Rules, restores: RestoreState, name: str) -> Order:
     uid = restores.absent[name].stopped.uid
     return Order(
@@ -142,7 +131,7 @@ def handle_stopped_record(
         changes = {"stopped": stopped, "record_cleared": False, "not_before_boot_seconds": earliest}
         return restores.changed(name, **changes), ()
     earlier, since = restores.falls.get(name), past_boot_seconds(stopped.time, now)
-    stops = _count_stop(earlier, instance_reference(name, stopped.uid), stopped.time, now)
+    stops = loops.count_stop(earlier, instance_reference(name, stopped.uid), stopped.time, now)
     if stops.published.normal_usage is None:
         stops = stops.changed(normal_usage=derive_normal_usage(restores.baselines, stopped))
     workload = StoppedWorkload(
@@ -164,16 +153,18 @@ def handle_order_status(
         return restores, ()
     if pending is None:
         return restores, (_retract_order(rules),)
-    if status.order_uid != pending.order.uid or not is_order_done(status):
+    if status.order_uid != pending.order.uid:
         return restores, ()
+    if not is_order_done(status):
+        return structs.replace(restores, returning=structs.replace(pending, has_begun=True)), ()
     if status.unstartable and pending.name in restores.absent:
         restores = restores.changed(pending.name, refusal=status.message or "the runtime refused")
     if status.state == OrderState.REFUSED:  # no start was attempted, so no back-off
-        return _finish_order(rules, _delay_retry(restores, pending.name, now), now)
+        return _finish_order(rules, _delay_retry(restores, pending.name, now))
     if status.state != OrderState.FINISHED:
-        return _finish_order(rules, _record_failed_start(restores, pending.name, now), now)
+        return _finish_order(rules, _record_failed_start(restores, pending.name, now))
     restores, effects = _mark_restored(rules, restores, pending.name, now)
-    restores, cleared = _finish_order(rules, restores, now)
+    restores, cleared = _finish_order(rules, restores)
     return restores, (*effects, *cleared)
 
 
@@ -187,13 +178,23 @@ def reconcile_restores(rules: Rules, context: RestoreContext) -> RestoreStep:
         latest_boot_seconds=now.boot_seconds,
     )
     restores, swept = _clear_stale_order(rules, restores)
-    restores, seen = _detect_started_or_removed(rules, restores, update, now)
-    effects = (*swept, *seen)
-    context = structs.replace(context, restores=restores)
+    restores, seen = _detect_started_or_removed(rules, structs.replace(context, restores=restores))
+    context = _track_room(structs.replace(context, restores=restores))
     blockers = dict(restore_queue(context))
-    restores = _store_blockers(restores, blockers)
+    absent = {
+        name: structs.replace(
+            workload,
+            why=blockers[name],
+            due_boot_seconds=now.boot_seconds + find_wait(context, name)[0],
+        )
+        for name, workload in context.restores.absent.items()
+    }
+    restores, reports = _report_still_stopped(rules, structs.replace(restores, absent=absent), now)
+    effects = (*swept, *seen, *reports)
     if (pending := restores.returning) is not None:
-        blocked = pending.name in restores.absent and any(find_node_blockers(context, pending.name))
+        # Once a start has begun, new pressure may be the workload's own, and is left to evictions.
+        is_waiting = pending.name in restores.absent and not pending.has_begun
+        blocked = is_waiting and any(find_node_blockers(context, pending.name))
         allowed = not blocked and not _is_overridden(restores, pending, context.overrides, now)
         restores, more = _check_pending_order(rules, restores, pending, now, allowed=allowed)
         return restores, (*effects, *more)
@@ -229,7 +230,7 @@ def cancel_if_overridden(
     pending = restores.returning
     if pending is None or not _is_overridden(restores, pending, overrides, now):
         return restores, ()
-    return _finish_order(rules, restores, now)
+    return _finish_order(rules, restores)
 
 
 def retract_pending_order(rules: Rules, restores: RestoreState) -> tuple[Retract, ...]:
@@ -248,15 +249,27 @@ def _clear_stale_order(rules: Rules, restores: RestoreState) -> RestoreStep:
     return structs.replace(restores, swept=True), stale
 
 
-def _store_blockers(restores: RestoreState, blockers: dict[str, str]) -> RestoreState:
-    """Store why each workload is still stopped, for the Decision and `evictd status`."""
-    stopped = {
-        name: workload
-        if workload.why == blockers[name]
-        else structs.replace(workload, why=blockers[name])
-        for name, workload in restores.absent.items()
-    }
-    return structs.replace(restores, absent=stopped)
+def _track_room(context: RestoreContext) -> RestoreContext:
+    """Record since when the node has had room for each stopped workload."""
+    restores = context.restores
+    for name, workload in restores.absent.items():
+        if (fits := has_room(context, name)) != (workload.fits_boot_seconds is not None):
+            since = context.now.boot_seconds if fits else None
+            restores = restores.changed(name, fits_boot_seconds=since)
+    return structs.replace(context, restores=restores)
+
+
+def _report_still_stopped(rules: Rules, restores: RestoreState, now: Now) -> RestoreStep:
+    """Emit `StillStopped` once for each workload that evictd chose to stop an hour ago."""
+    effects = []
+    for name, workload in restores.absent.items():
+        history = restores.falls[name].published
+        is_late = now.boot_seconds - workload.since_boot_seconds >= STILL_STOPPED_SECONDS
+        is_known = history.reported or history.forgotten or workload.stopped.signal is None
+        if is_late and workload.why and not is_known and restores.returning is None:
+            restores = restores.with_history(name, reported=True)
+            effects.append(events.still_stopped(rules, name, workload, now))
+    return restores, tuple(effects)
 
 
 def _check_pending_order(
@@ -267,7 +280,7 @@ def _check_pending_order(
     if allowed and not late:
         return restores, ()
     return _finish_order(
-        rules, _record_failed_start(restores, pending.name, now) if late else restores, now
+        rules, _record_failed_start(restores, pending.name, now) if late else restores
     )
 
 
@@ -278,42 +291,18 @@ def _is_overridden(
     return held or restores.is_forgotten(pending.name)
 
 
-def _count_stop(
-    earlier: RecentStops | None, pod: PodReference, time: datetime, now: Now
-) -> RecentStops:
-    """Count a workload's stop, unless a restarted responder has only republished its record."""
-    seconds = now.boot_seconds
-    if earlier is None or seconds - earlier.boot_seconds > STOP_COUNT_RESET_SECONDS:
-        entry = StopHistory(pod=pod, count=1, first_time=time, time=time)
-        return RecentStops(published=entry, first_boot_seconds=seconds, boot_seconds=seconds)
-    return (
-        earlier if earlier.published.pod.uid == pod.uid else add_stop(earlier, pod, seconds, time)
-    )
-
-
-def add_stop(
-    earlier: RecentStops, pod: PodReference, boot_seconds: float, time: datetime
-) -> RecentStops:
-    """Increment a workload's stop count for a new instance."""
-    before = earlier.published
-    entry = StopHistory(pod=pod, count=before.count + 1, first_time=before.first_time, time=time)
-    return structs.replace(earlier, published=entry, boot_seconds=boot_seconds)
-
-
-def _detect_started_or_removed(
-    rules: Rules, restores: RestoreState, update: PressureUpdate, now: Now
-) -> RestoreStep:
+def _detect_started_or_removed(rules: Rules, context: RestoreContext) -> RestoreStep:
     """Drop stopped workloads that are running again or were removed, and emit their events.
 
     A cleared `Stopped` record is kept until this observation, which shows which case applies.
     """
-    pods = running_pods(update) if restores.absent or restores.plans else None
-    if pods is None:
+    restores, now = context.restores, context.now
+    if context.update.observation.pods is None:
         return restores, ()
     effects: list[BusEffect] = []
     awaited = None if restores.returning is None else restores.returning.name
     for name, workload in restores.absent.items():
-        if name in pods and pods[name].uid != workload.stopped.uid:
+        if name in context.pods and context.pods[name].uid != workload.stopped.uid:
             restores, emitted = _mark_restored(rules, restores, name, now)
             effects.extend(emitted)
         elif workload.record_cleared and name != awaited:
@@ -321,9 +310,6 @@ def _detect_started_or_removed(
             effects.append(
                 events.forgotten(rules, name, workload.stopped, by_operator=by_operator, now=now)
             )
-            restores = restores.without(name)
-    for name, plan in restores.plans.items():
-        if name in pods and pods[name].uid != plan.pod.uid:  # restarted, so it was never recorded
             restores = restores.without(name)
     return restores, tuple(effects)
 
@@ -334,16 +320,13 @@ def _mark_restored(rules: Rules, restores: RestoreState, name: str, now: Now) ->
     if workload is None:
         return restores, ()
     ordered = restores.returning is not None and restores.returning.name == name
-    stops = restores.falls.get(name)
     if ordered:
-        plan = restores.plan_of(name)
-        leader = None if plan is None else plan.leader
-        usage = expected_usage(restores, name, now)
-        last = LastRestore(name=name, boot_seconds=now.boot_seconds, leader=leader, usage=usage)
-        restores = structs.replace(restores, last=last)
-    if ordered and stops is not None:
-        stops = stops.changed(returned=True)
-        restores = structs.replace(restores, falls={**restores.falls, name: stops})
+        restores = restores.with_history(name, returned=True)
+    if ordered and not is_cause(rules, restores, name):
+        incident, usage = restores.incident_of(name), expected_usage(restores, name, now)
+        last = LastRestore(name=name, boot_seconds=now.boot_seconds, incident=incident, usage=usage)
+        resume = now.boot_seconds + PAUSE_SECONDS
+        restores = structs.replace(restores, last=last, next_boot_seconds=resume)
     seconds = now.boot_seconds - workload.since_boot_seconds
     event = events.restored(rules, name, workload.stopped, seconds, ordered=ordered, now=now)
     return restores.without(name), (event,)
@@ -368,13 +351,9 @@ def _publish_order(
     return restores, (Publish(topic=_order_topic(rules), message=order),)
 
 
-def _finish_order(rules: Rules, restores: RestoreState, now: Now) -> RestoreStep:
-    """Clear the request to start a workload, whatever its result, and delay the next restore."""
-    earliest = now.boot_seconds + PAUSE_SECONDS
-    return (
-        structs.replace(restores, returning=None, next_boot_seconds=earliest),
-        (_retract_order(rules),),
-    )
+def _finish_order(rules: Rules, restores: RestoreState) -> RestoreStep:
+    """Clear the request to start a workload, whatever its result."""
+    return structs.replace(restores, returning=None), (_retract_order(rules),)
 
 
 def _delay_retry(restores: RestoreState, name: str, now: Now) -> RestoreState:

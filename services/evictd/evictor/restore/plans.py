@@ -1,118 +1,153 @@
-"""Note at eviction which workloads need not wait for the transition period to be restored.
+"""Apply the restore rule (see `waits`) when an eviction is requested, and remember the result.
 
-That period keeps a workload from returning to pressure that may come back. It serves no purpose if
-the pressure ended because its cause was stopped, or if the victim is restarted anyway. A workload
-that yielded to a cause waits for that cause instead; see `yielding`.
+A plan outlives the restore by `HEALTHY_SECONDS`, so that the next eviction can double its wait.
 """
 
-from collections.abc import Iterator, Sequence
-from datetime import datetime
+import math
+from collections.abc import Iterator
 
 from msgspec import structs
 
 from evictd.core.bounded import keep_newest
 from evictd.core.causes import Rule
-from evictd.core.compiled_config import Rules
+from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import pod_reference
+from evictd.core.restart_level import RESTART_SIGNAL
+from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS
+from evictd.core.time import Now, observation_moment
 from evictd.core.workload_policy import EvictionAction, is_auto_restorable
 from evictd.evictor.attribution.samples import gauge_of
+from evictd.evictor.attribution.usage import find_measurement
 from evictd.evictor.decision import ROWS_MAX
-from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.restore.yielding import follow_cause
-from evictd.evictor.selection.groups import Relations
+from evictd.evictor.inputs import PassContext
+from evictd.evictor.restore import waits
+from evictd.evictor.restore.headroom import WARM_UP_SECONDS
+from evictd.evictor.selection.groups import list_leaders
+from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.state import EvictorState
-from evictd_schemas import Moment, Pod, Shortfall
+from evictd_schemas import Pod
 from evictd_schemas.decision import RestorePlan, YieldedTo
-from evictd_schemas.relief import Cause
 
-STARTING_SECONDS = 10.0
-"""Growth that begins this soon after a start has no earlier level.
-
-With the default sampling interval, this covers the first sample, which may catch a program at any
-point of loading.
-"""
+KILL_SECONDS = 60.0
+"""A kernel kill this shortly before an eviction is attributed to the same cause."""
 
 
 def plan_restores(
-    rules: Rules, before: EvictorState, state: EvictorState, update: PressureUpdate
+    context: PassContext, state: EvictorState, choice: Selection, signal: str
 ) -> EvictorState:
-    """Plan the restore of the victims that an eviction pass has added to the state `before` it."""
-    if not rules.profile.checks_relief or state.decision is None:
+    """Plan the restore of each selected workload, unless its eviction is already requested."""
+    rules = context.rules
+    is_planned = rules.profile.checks_relief or signal == RESTART_SIGNAL
+    if not (is_planned and is_auto_restorable(signal)) or rules.mode is not Mode.ACT:
         return state
-    known = {request.pod.uid for request in before.own if not request.withdrawn}
-    requests = [
-        request
-        for request in state.own
-        if not (request.pod.uid in known or request.withdrawn or request.dry_run)
-        and is_auto_restorable(request.signal)
-    ]
-    if not requests:
-        return state
-    pods = {pod.uid: pod for pod in update.observation.pods or ()}
-    plans = dict(state.returns.plans)
-    for request in requests:
-        unit = [pods[pod.uid] for pod in (request.pod, *request.following) if pod.uid in pods]
-        for pod in unit:
-            plans.pop(qualified_name(pod), None)
-        shortfall = state.decision.shortfall
-        planned = list(_plan_unit(unit, shortfall, update.observation.time))
-        if not planned and rules.restores_causes_early and shortfall and state.observed:
-            planned = list(_plan_yield(unit, shortfall, state.observed))
-        for plan in planned:
+    plans, requested = dict(state.returns.plans), _list_requested(state)
+    for plan in _plan_unit(context, state, choice, signal):
+        if plan.pod.uid not in requested:
+            plans.pop(qualified_name(plan.pod), None)
             plans[qualified_name(plan.pod)] = plan
-    newest = keep_newest(plans, ROWS_MAX)
-    return structs.replace(state, returns=structs.replace(state.returns, plans=newest))
+    return _with_plans(state, keep_newest(plans, ROWS_MAX))
 
 
-def follow_causes(state: EvictorState) -> EvictorState:
-    """Update what is known about the causes that the stopped workloads yielded to."""
-    restores, plans = state.returns, {}
-    for name, workload in restores.absent.items():
-        plan = restores.plan_of(name)
-        sample = state.usage.get(gauge_of(workload.stopped.signal or ""))
-        if plan is not None and plan.yielded_to is not None and sample is not None:
-            plans[name] = structs.replace(plan, yielded_to=follow_cause(plan.yielded_to, sample))
-    if not plans:
-        return state
-    return structs.replace(state, returns=structs.replace(restores, plans=restores.plans | plans))
-
-
-def _plan_yield(unit: Sequence[Pod], shortfall: Shortfall, now: Moment) -> Iterator[RestorePlan]:
-    """Yield the plans for workloads that are evicted in place of a cause, if there is one."""
-    if shortfall.cause is not None and shortfall.rule in (Rule.CAUSE, Rule.EXEMPT):
-        yielded_to = YieldedTo(cause=shortfall.cause, changed=now)
-        for pod in unit:
-            leader = shortfall.cause.pod or pod_reference(unit[0])
-            yield RestorePlan(pod=pod_reference(pod), leader=leader, yielded_to=yielded_to)
+def age_plans(state: EvictorState, now: Now) -> EvictorState:
+    """Note which workloads are still down, and forget the plans of those that stayed healthy."""
+    plans, requested = {}, _list_requested(state)
+    for name, plan in state.returns.plans.items():
+        if plan.pod.uid in requested or state.returns.plan_of(name) or plan.last_down_time is None:
+            plans[name] = structs.replace(plan, last_down_time=now.utc)
+        elif abs((now.utc - plan.last_down_time).total_seconds()) < waits.HEALTHY_SECONDS:
+            plans[name] = plan
+    return _with_plans(state, plans)
 
 
 def _plan_unit(
-    unit: Sequence[Pod], shortfall: Shortfall | None, observed: datetime
+    context: PassContext, state: EvictorState, choice: Selection, signal: str
 ) -> Iterator[RestorePlan]:
-    """Yield the plans for workloads that are evicted together; none if they are bystanders."""
-    members = [pod_reference(pod) for pod in unit]
-    cause = shortfall.cause if shortfall is not None and shortfall.rule == Rule.CAUSE else None
-    restarted = _find_restarted(unit)
-    if cause is not None and cause.pod is not None and cause.pod in members:
-        level = _find_earlier_level(unit[members.index(cause.pod)], cause, observed)
-        for pod in members:
-            before = level if pod == cause.pod else None
-            yield RestorePlan(pod=pod, leader=cause.pod, is_cause=True, usage_before=before)
-    elif restarted is not None:
-        yield from (RestorePlan(pod=pod, leader=pod_reference(restarted)) for pod in members)
+    """Yield the plans of workloads that are evicted together, which share their leader's wait."""
+    shortfall, leader = choice.shortfall, choice.chosen or choice.unit[0]
+    cause = shortfall.cause if shortfall and shortfall.rule != Rule.FULL else None
+    is_cause = signal == RESTART_SIGNAL or bool(cause and cause.pod == pod_reference(leader))
+    if not is_cause:
+        restarted = (p for p in list_leaders(choice.unit) if p.action == EvictionAction.RESTART)
+        leader = next(restarted, leader)
+    uptime_seconds, previous = _find_last_run(context, state, leader)
+    wait, why, yielded_to = waits.FULL_HOST, "", None
+    if not context.rules.restores_early(signal):
+        wait = waits.NO_WAIT
+    elif is_cause:
+        is_repeat = previous is not None
+        harm = next(_list_harm(context, state, leader, signal, is_repeat=is_repeat), "")
+        wait, why = waits.choose_back_off(leader, uptime_seconds, harm, is_repeat=is_repeat)
+    elif cause is not None:
+        observed = observation_moment(context.update.observation)
+        wait, yielded_to = waits.YIELDED, YieldedTo(cause=cause, changed=observed)
+    names = set(map(qualified_name, choice.unit))
+    for pod in choice.unit:
+        has_grown = is_cause and pod is leader
+        yield RestorePlan(
+            pod=pod_reference(pod),
+            leader=pod_reference(leader),
+            is_cause=is_cause,
+            usage_before=cause.before if cause and has_grown else None,
+            median_usage=None if is_cause else _find_median_usage(state, pod, signal),
+            yielded_to=yielded_to,
+            wait_seconds=wait.after(previous),
+            previous_wait_seconds=previous,
+            why=why,
+            last_down_time=context.now.utc,
+            optional_dependencies=tuple(sorted({*pod.inferred_dependencies} - names)),
+        )
 
 
-def _find_earlier_level(pod: Pod, cause: Cause, observed: datetime) -> int | None:
-    """Return the usage of a cause before its growth, or None if it was still starting then."""
-    if pod.start_time is None:
-        return cause.before
-    age_seconds = (observed - pod.start_time).total_seconds() - cause.seconds
-    return None if 0 <= age_seconds < STARTING_SECONDS else cause.before
+def _find_last_run(
+    context: PassContext, state: EvictorState, pod: Pod
+) -> tuple[float, float | None]:
+    """Return how long the instance has run, and the plan's `previous_wait_seconds`."""
+    earlier, starts, previous = state.returns.plans.get(qualified_name(pod)), [pod.start_time], None
+    if earlier is not None:
+        previous = earlier.previous_wait_seconds
+        if earlier.pod.uid != pod.uid:  # otherwise that eviction was withdrawn or failed
+            starts.append(earlier.last_down_time)
+            previous = earlier.wait_seconds or previous or 0.0
+    ages = ((context.now.utc - time).total_seconds() for time in starts if time)
+    seconds = min((age for age in ages if age >= 0), default=math.inf)
+    return seconds, previous if seconds < waits.HEALTHY_SECONDS else None
 
 
-def _find_restarted(unit: Sequence[Pod]) -> Pod | None:
-    """Return a workload with `action: restart` whose eviction stops all of the others."""
-    relations = Relations(unit)
-    restarting = (pod for pod in unit if pod.action == EvictionAction.RESTART)
-    return next((pod for pod in restarting if len(relations.unit(pod)) == len(unit)), None)
+def _list_harm(
+    context: PassContext, state: EvictorState, cause: Pod, signal: str, *, is_repeat: bool
+) -> Iterator[str]:
+    """Yield what other workloads have suffered because of this instance."""
+    if cause.protected:  # The operator has asked for others to yield to it.
+        return
+    running = {pod.uid for pod in context.active_pods}
+    for name, plan in state.returns.plans.items():
+        source = plan.yielded_to and plan.yielded_to.cause.pod
+        if source and source.uid == cause.uid and plan.pod.uid not in running:
+            yield f"{name} was stopped in its place"
+    observation = context.update.observation
+    for kill in observation.oom_kills if gauge_of(signal) == MEMORY_AVAILABLE else ():
+        is_recent = 0 <= (observation.time - kill.time).total_seconds() < KILL_SECONDS
+        is_other = kill.pod is not None and qualified_name(kill.pod) != qualified_name(cause)
+        if kill.pod and is_other and is_recent and kill.limit == "host" and not kill.likely:
+            yield f"the kernel killed a process in {qualified_name(kill.pod)}"
+    if is_repeat and signal in STALL_SIGNALS:
+        yield "it stalled the host again"
+
+
+def _find_median_usage(state: EvictorState, pod: Pod, signal: str) -> int | None:
+    if (measurement := find_measurement(state, gauge_of(signal), pod)) is None:
+        return None
+    timeline = measurement.timeline_of(qualified_name(pod))
+    is_known = timeline.times[-1] - timeline.times[0] >= WARM_UP_SECONDS
+    return int(timeline.usual) if is_known else None
+
+
+def _list_requested(state: EvictorState) -> set[str]:
+    """Return the UIDs of the instances whose eviction is requested or queued."""
+    units = [(item.pod, *item.following) for item in state.own if not item.withdrawn]
+    return {pod.uid for unit in (*units, *(item.pods for item in state.following)) for pod in unit}
+
+
+def _with_plans(state: EvictorState, plans: dict[str, RestorePlan]) -> EvictorState:
+    return structs.replace(state, returns=structs.replace(state.returns, plans=plans))

@@ -13,7 +13,7 @@ from evictd.core.bounded import keep_newest
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.restore.headroom import Baselines
 from evictd_schemas import Number, Order, PodReference, StopHistory, Stopped
-from evictd_schemas.decision import RestorePlan, YieldedTo
+from evictd_schemas.decision import RestorePlan
 
 V = TypeVar("V")
 
@@ -33,6 +33,8 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     - `failures`: failed restore attempts, the last at `failed_boot_seconds`.
     - `not_before_boot_seconds`: the earliest retry time set by the responder.
     - `retry_boot_seconds`: after a failed or refused order, when even a Restore command may retry.
+    - `due_boot_seconds`: when its wait ends, as of the last pass.
+    - `fits_boot_seconds`: since when the node has had room for it; None if it has none.
     - `record_cleared`: its `Stopped` record is gone; the next observation shows whether it runs.
     - `why`: what blocked its restore in the last pass; empty if nothing did.
     - `refusal`: why its runtime cannot start it, if known. A new Restore command tries again.
@@ -44,6 +46,8 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     failed_boot_seconds: float | None = None
     not_before_boot_seconds: float = 0.0
     retry_boot_seconds: float = 0.0
+    due_boot_seconds: float = 0.0
+    fits_boot_seconds: float | None = None
     record_cleared: bool = False
     why: str = ""
     refusal: str = ""
@@ -71,17 +75,15 @@ class RestoreInFlight(Struct, frozen=True, kw_only=True):
     name: str
     order: Order
     deadline_boot_seconds: float
+    has_begun: bool = False
 
 
 class LastRestore(Struct, frozen=True, kw_only=True):
-    """The workload that evictd restored most recently, when, and the `leader` of its plan.
-
-    `usage` is the memory or PIDs that it is expected to use.
-    """
+    """The latest restore that others wait for, with its expected `usage` and its `incident`."""
 
     name: str
     boot_seconds: float
-    leader: PodReference | None = None
+    incident: PodReference | None = None
     usage: Number = 0
 
 
@@ -89,10 +91,10 @@ class RestoreState(Struct, frozen=True, kw_only=True):
     """A node's stopped workloads and the progress of restoring them.
 
     - `absent`, `falls`: stopped workloads and stop counts, by `namespace/name`.
-    - `plans`: the evicted workloads that may be restored early, by `namespace/name`.
+    - `plans`: the restore plans of recently evicted workloads, by `namespace/name`.
     - `returning`: the restore order in progress.
     - `last`: the last workload restored; the next restore waits for it to be ready.
-    - `next_boot_seconds`: the earliest time of the next restore.
+    - `next_boot_seconds`: the end of the pause after that restore.
     - `forgetting`: the workload whose `Stopped` record is being deleted.
     - `swept`: any restore order left by a previous evictor process has been cleared.
     - `baselines`: the usage of running workloads, from which their normal usage is derived.
@@ -127,18 +129,22 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     def without(self, name: str) -> "RestoreState":
         """Return a copy in which the workload is no longer listed as stopped."""
-        return structs.replace(
-            self, absent=_without(self.absent, name), plans=_without(self.plans, name)
-        )
+        return structs.replace(self, absent=_without(self.absent, name))
+
+    def with_history(self, name: str, **changes: Any) -> "RestoreState":
+        """Return a copy with the given fields of one workload's stop history replaced."""
+        return structs.replace(self, falls=self.falls | {name: self.falls[name].changed(**changes)})
 
     def plan_of(self, name: str) -> RestorePlan | None:
-        """Return the plan for an early restore of a stopped workload's instance, if it has one."""
+        """Return the plan of a stopped workload's instance, if it has one."""
         plan, workload = self.plans.get(name), self.absent.get(name)
         return plan if plan and workload and plan.pod.uid == workload.stopped.uid else None
 
-    def yielded_to(self, name: str) -> YieldedTo | None:
-        """Return the cause that a stopped workload yielded to, if it did."""
-        return None if (plan := self.plan_of(name)) is None else plan.yielded_to
+    def incident_of(self, name: str) -> PodReference | None:
+        """Return the instance that a workload was stopped for, or else stopped with."""
+        if (plan := self.plan_of(name)) is None:
+            return None
+        return (plan.yielded_to.cause.pod if plan.yielded_to else None) or plan.leader
 
     def is_forgotten(self, name: str) -> bool:
         """Return whether an operator asked evictd never to restore this stopped workload."""

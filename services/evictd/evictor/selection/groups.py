@@ -22,12 +22,11 @@ from evictd.core.effects import BusEffect, Retract
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active
 from evictd.core.time import Now
-from evictd.core.workload_policy import ACTION_ANNOTATION, EvictionAction
 from evictd.evictor.disk.selection import describe_disk_victim, victim_growth
 from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.requests.annotations import restore_annotations
 from evictd.evictor.requests.builder import build_pressure_request, publish_request
 from evictd.evictor.requests.failures import find_failure
-from evictd.evictor.requests.loops import has_exhausted_restarts
 from evictd.evictor.selection.candidates import (
     ELIGIBLE_VERDICTS,
     Verdict,
@@ -146,8 +145,7 @@ def _follower_reason(
         message += f"Cause: {following.cause[GROWTH_ANNOTATION]}. "
     note = f"it is evicted together with {qualified_name(following.after)}"
     annotations = {**following.cause, NOTE_ANNOTATION: note}
-    if has_exhausted_restarts(state.history, pod, now):
-        annotations[ACTION_ANNOTATION] = EvictionAction.STOP
+    annotations |= restore_annotations(rules, state, pod, following.signal, now)
     return Reason(signal=following.signal, message=message, annotations=annotations)
 
 

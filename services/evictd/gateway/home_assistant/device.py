@@ -35,6 +35,7 @@ EVENT_TYPES = (
     "SystemOOM",
     "WouldEvict",
     "LeakSuspected",
+    "StillStopped",
 )
 TEXT_LENGTH_MAX = 1_000
 

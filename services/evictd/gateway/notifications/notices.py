@@ -40,10 +40,9 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
     subject = (event.subject or "a workload")[:TEXT_LENGTH_MAX]
     is_pressure_dry_run = signal is not None and event.data.get("dryRun") is True
     kind: NotificationKind
-    if reason == "Evicted":
-        verb = "restarted" if event.data.get("restarting") is True else "stopped"
-        kind, key, title = "evicted", event.id, f"{subject} was {verb}"
-    elif reason == "Restored":
+    if reason in ("Evicted", "EvictionLoop", "StillStopped"):
+        return _notice_for_stop(node, event, subject, text)
+    if reason == "Restored":
         kind, key, title = "restored", event.id, f"{subject} is running again"
     elif reason == "NothingLeftToEvict":
         kind, key, title = "unrelieved", str(signal), "eviction cannot relieve the pressure"
@@ -62,6 +61,17 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
     else:
         return None
     return Notice(node=node, kind=kind, key=key, title=title, text=text)
+
+
+def _notice_for_stop(node: str, event: Event, subject: str, text: str) -> Notice:
+    verb = "restarted" if event.data.get("restarting") is True else "stopped"
+    key, title = event.id, f"{subject} was {verb}"
+    if event.data.get("reason") == "StillStopped":
+        title = f"{subject} is still stopped"
+    elif event.data.get("reason") == "EvictionLoop":
+        key, title = f"loop {event.data.get('owner', subject)}", f"{subject} keeps being evicted"
+        text += "; see `evictd history` for further evictions"
+    return Notice(node=node, kind="evicted", key=key, title=title, text=text)
 
 
 def _name_kill(event: Event) -> str:

@@ -10,6 +10,7 @@ import structlog
 from evictd.client import Change
 from evictd.core.signals.quantities import parse_duration
 from evictd.gateway.notifications import apprise_process
+from evictd.gateway.notifications.loops import LoopFilter
 from evictd.gateway.notifications.notices import (
     TEXT_LENGTH_MAX,
     Notice,
@@ -36,6 +37,7 @@ class Notifier:
         self._state = state
         self._settings = settings = state.configuration.notifications
         self._repeats = RepeatFilter(parse_duration(settings.repeat_interval))
+        self._loops = LoopFilter()
         self._sending = anyio.Lock()  # one child process at a time, since memory may be scarce
         self._outboxes = [
             Outbox(apprise_process.describe_target(index, url), partial(self._deliver, url))
@@ -61,7 +63,9 @@ class Notifier:
     def _handle_change(self, change: Change) -> None:
         if change.place.kind is not topics.EVENT or change.found is None or change.listed:
             return
-        if (notice := notice_for_event(change.place.node, change.found.message)) is not None:
+        node, event = change.place.node, change.found.message
+        notice = notice_for_event(node, event)
+        if notice is not None and self._loops.accept(node, event, time.monotonic()):
             self._add(notice)
 
     async def _watch_health(self) -> None:

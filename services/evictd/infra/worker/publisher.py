@@ -50,6 +50,7 @@ EVENT_LOG_LEVELS = {
     "ResponderInterrupted": logging.WARNING,
     "ResponderStale": logging.WARNING,
     "RestartAboveIgnored": logging.WARNING,
+    "StillStopped": logging.WARNING,
 }
 """The log level of each event reason that reports a problem."""
 

@@ -302,6 +302,7 @@ def build_pod(
         limits=_build_limits(container.host_config),
         eviction_responders=label_settings.responders,
         aliases=aliases,
+        lacks_restart_policy=unit is None and container.host_config.lacks_restart_policy,
     )
     result = apply_kind(apply_settings(result, settings), naming.find_kind(container))
     result = structs.replace(

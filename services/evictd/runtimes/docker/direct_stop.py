@@ -29,8 +29,6 @@ ENGINE_RESPONSE_SECONDS = 0.25
 """How long the engine may take to verify the container. It normally needs milliseconds."""
 ENGINE_STOP_SECONDS = 2.0
 """How long after the grace period an engine that did respond may take to finish the stop."""
-NO_RESTART = ("", "no")
-"""The names of the restart policy that leaves a container stopped."""
 
 STOPPED_DIRECTLY = StopOutcome(
     result=StopResult.GONE, why="signalled directly because the engine did not respond"
@@ -105,8 +103,7 @@ class DirectStop:
         without a signal, if the engine must know of the stop first: to suspend a restart policy,
         or to resume a paused container.
         """
-        policy = container.host_config.restart_policy
-        if policy is None or policy.name not in NO_RESTART or container.state.paused:
+        if not container.host_config.lacks_restart_policy or container.state.paused:
             return False
         try:
             signal_pidfd(self._pidfd, parse_stop_signal(container.config.stop_signal))

@@ -118,6 +118,11 @@ class HostConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     auto_remove: bool | None = None
     restart_policy: RestartPolicy | None = None
 
+    @property
+    def lacks_restart_policy(self) -> bool:
+        """Whether the engine is known to leave the container stopped when it exits."""
+        return self.restart_policy is not None and self.restart_policy.name in ("", "no")
+
 
 class StorageDriver(Struct, frozen=True, kw_only=True, rename="pascal"):
     """Storage driver details. Overlay drivers report the writable layer as `UpperDir`."""

@@ -112,6 +112,7 @@ def build_pod(
         depends_on=tuple(f"{NAMESPACE}/{name}" for name in needs),
         requests=_memory_resources(max(unit.memory_min_bytes or 0, unit.memory_low_bytes or 0)),
         limits=_memory_resources(unit.memory_max_bytes or 0),
+        lacks_restart_policy=unit.lacks_restart_policy,
     )
     configured = apply_settings(pod, settings_for(NAMESPACE, unit.id))
     if unit.is_transient:  # a transient unit cannot be started again

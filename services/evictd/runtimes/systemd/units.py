@@ -55,6 +55,7 @@ PROPERTIES = (
     "RefuseManualStop",
     "RefuseManualStart",
     "Transient",
+    "Restart",
 )
 """Properties requested from `systemctl show`, which omits those that a unit type lacks."""
 
@@ -117,6 +118,7 @@ class Unit(Struct, frozen=True, kw_only=True):
     refuses_stop: bool = False
     refuses_start: bool = False
     is_transient: bool = False
+    lacks_restart_policy: bool = False
 
     @property
     def is_slice(self) -> bool:
@@ -195,6 +197,7 @@ def _build_unit(fields: dict[str, str]) -> Unit:
         needs=frozenset((*words.get("Requires", ()), *words.get("Wants", ()))),
         refuses_stop=fields.get("RefuseManualStop") == "yes",
         refuses_start=fields.get("RefuseManualStart") == "yes",
+        lacks_restart_policy=fields.get("Restart") == "no",
         is_transient=fields.get("Transient") == "yes" or fields["Id"].endswith(".scope"),
     )
 

@@ -1,0 +1,71 @@
+"""Say when an evicted workload runs again, or what the operator must do about it.
+
+The evictor writes its plan into the request's annotations, from which the controller completes the
+`Evicted` event.
+"""
+
+import shlex
+from enum import StrEnum
+
+from evictd.core.causes import format_period
+from evictd.core.formatting import qualified_name
+from evictd.core.host_processes import PROCESS_RUNTIME
+from evictd.core.pods import KUBERNETES_RUNTIME
+from evictd.core.workload_kinds import Kind
+from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
+from evictd_schemas import Pod, Reason
+from evictd_schemas.decision import RestorePlan
+
+RESTORE_ANNOTATION = "restore"
+"""In a request's reason: when the workload starts again, such as `as soon as it fits`."""
+BACK_OFF_ANNOTATION = "back_off"
+"""In a request's reason: why the cause backs off. Absent if it does not."""
+UNSTARTABLE_RUNTIMES = ("cgroup", PROCESS_RUNTIME)
+
+
+class Outlook(StrEnum):
+    """The values of `restore` in an `Evicted` event."""
+
+    AUTOMATIC = "auto"
+    BACK_OFF = "backOff"
+    MANUAL = "manual"
+    """The workload stays stopped until an operator acts."""
+    EXTERNAL = "external"
+    """Its next instance is up to an orchestrator or to whatever stopped it."""
+
+
+def annotate_plan(plan: RestorePlan) -> dict[str, str]:
+    """Return the annotations that put a plan into words."""
+    period = format_period(plan.wait_seconds)
+    if not plan.is_cause:
+        return {RESTORE_ANNOTATION: f"once there has been room for it for {period}"}
+    if plan.pod != plan.leader:
+        return {RESTORE_ANNOTATION: f"together with {qualified_name(plan.leader)}"}
+    if plan.wait_seconds:
+        return {RESTORE_ANNOTATION: f"in {period}", BACK_OFF_ANNOTATION: plan.why}
+    return {RESTORE_ANNOTATION: "right away, if it fits"}
+
+
+def describe_outlook(
+    pod: Pod, reason: Reason, *, is_stopped_by_evictd: bool
+) -> tuple[Outlook, str]:
+    """Return what becomes of a stopped workload, with a clause that says so; it may be empty."""
+    if pod.kind == Kind.SWARM_TASK:
+        return Outlook.EXTERNAL, "Swarm replaces the task"
+    if pod.runtime == KUBERNETES_RUNTIME:
+        return Outlook.EXTERNAL, ""
+    if pod.kind == Kind.BUILD or pod.runtime in UNSTARTABLE_RUNTIMES or not is_stopped_by_evictd:
+        return Outlook.EXTERNAL, "evictd does not start it again"
+    remedy = suggest_restore(qualified_name(pod))
+    if pod.restore == RestorePolicy.NEVER:  # as for a `--rm` container or a transient unit
+        return Outlook.MANUAL, f"it stays stopped; {remedy}, unless the stop has removed it"
+    if pod.restore != RestorePolicy.AUTO or not is_auto_restorable(reason.signal):
+        return Outlook.MANUAL, f"it stays stopped; {remedy}"
+    when = reason.annotations.get(RESTORE_ANNOTATION, "once the pressure has ended and it fits")
+    if why := reason.annotations.get(BACK_OFF_ANNOTATION):
+        return Outlook.BACK_OFF, f"it starts again {when}, because {why}"
+    return Outlook.AUTOMATIC, f"it starts again {when}"
+
+
+def suggest_restore(name: str) -> str:
+    return f"to start it, run `evictd restore {shlex.quote(name)}`"

@@ -1,0 +1,40 @@
+"""Write a workload's restore plan into its request, for the responder and the controller."""
+
+from evictd.core.compiled_config import Rules
+from evictd.core.formatting import qualified_name
+from evictd.core.restart_level import RESTART_SIGNAL
+from evictd.core.restore_outlook import annotate_plan
+from evictd.core.time import Now
+from evictd.core.workload_policy import (
+    ACTION_ANNOTATION,
+    EvictionAction,
+    RestorePolicy,
+    is_restarted,
+)
+from evictd.evictor.requests.history import recent_evictions
+from evictd.evictor.requests.loops import LOOP_EVICTIONS
+from evictd.evictor.state import EvictorState
+from evictd_schemas import Pod, Reason
+
+
+def restore_annotations(
+    rules: Rules, state: EvictorState, pod: Pod, signal: str, now: Now
+) -> dict[str, str]:
+    """Say when the workload starts again, and turn its restart into a stop if it has to wait.
+
+    A restart gets one chance to help if the workload is not the cause. Where the restore rule does
+    not apply, a stop lasts long, so only the third eviction within an hour becomes one.
+    """
+    name, annotations = qualified_name(pod), {}
+    plan = state.returns.plans.get(name)
+    must_wait = len(recent_evictions(state.history, name, now)) >= LOOP_EVICTIONS - 1
+    if plan is not None and plan.pod.uid == pod.uid and rules.restores_early(signal):
+        is_repeat = plan.previous_wait_seconds is not None
+        if pod.restore == RestorePolicy.AUTO:
+            annotations = annotate_plan(plan)
+            must_wait = plan.wait_seconds > 0 if plan.is_cause else is_repeat
+        elif signal == RESTART_SIGNAL:
+            must_wait &= is_repeat
+    if must_wait and is_restarted(pod, Reason(signal=signal)):
+        annotations[ACTION_ANNOTATION] = EvictionAction.STOP
+    return annotations

@@ -1,0 +1,47 @@
+"""The restore rule: how long an evicted workload waits before it starts again.
+
+A cause does not wait, unless running it again is useless or harmful. Any other victim waits until
+it has fitted for a short while. A wait doubles with each repetition, and is forgotten once the
+workload has run for `HEALTHY_SECONDS`.
+"""
+
+from msgspec import Struct
+
+from evictd.core.causes import format_period
+from evictd.core.workload_policy import is_job
+from evictd_schemas import Pod
+
+HEALTHY_SECONDS = 600.0
+"""As in the kubelet's back-off for a container that keeps crashing."""
+USEFUL_SECONDS = 10.0
+"""A shorter run is useless. Docker's restart policies draw the same limit."""
+
+
+class Wait(Struct, frozen=True):
+    first_seconds: float
+    longest_seconds: float
+
+    def after(self, previous_seconds: float | None) -> float:
+        """Return the wait that follows the previous one."""
+        return min(self.longest_seconds, max(self.first_seconds, 2 * (previous_seconds or 0)))
+
+
+NO_WAIT = Wait(0, 0)
+USELESS_RUN = Wait(10, 300)
+HARMFUL_RUN = Wait(120, 1_800)
+FULL_HOST = Wait(30, 1_800)
+YIELDED = Wait(10, 10)
+"""Does not grow, because repeated growth of another workload says nothing about this one."""
+
+
+def choose_back_off(
+    cause: Pod, uptime_seconds: float, harm: str, *, is_repeat: bool
+) -> tuple[Wait, str]:
+    """Return a cause's back-off with its reason. `harm` says what others suffered, if anything."""
+    if harm:
+        return HARMFUL_RUN, harm
+    if uptime_seconds < USEFUL_SECONDS:
+        return USELESS_RUN, f"it ran for only {format_period(uptime_seconds)}"
+    if is_repeat and is_job(cause):
+        return USELESS_RUN, "it has no restart policy and was evicted again"
+    return NO_WAIT, ""

@@ -1,0 +1,28 @@
+"""Ask the collector for the samples that restores need.
+
+A workload is restored only on a fresh sample, and a host without pressure is otherwise sampled
+every ten seconds.
+"""
+
+from evictd.core.time import Now
+from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
+from evictd.evictor.state import EvictorState
+
+INTERVAL_SECONDS = 0.25
+URGENT_SECONDS = 15.0
+"""How long a due restore is checked that often. It covers a stop, or the start of a dependency."""
+
+
+def next_observation_seconds(state: EvictorState, now: Now) -> float | None:
+    """Return the longest acceptable delay before the next sample, or None if any will do."""
+    restores = state.returns
+    causes = {plan.pod.uid for plan in restores.plans.values() if plan.is_cause}
+    times = [request.asked_boot_seconds for request in state.own if request.pod.uid in causes]
+    times += (
+        workload.due_boot_seconds
+        for workload in restores.absent.values()
+        if workload.stopped.restore == RestorePolicy.AUTO
+        and is_auto_restorable(workload.stopped.signal)
+    )
+    delays = [time - now.boot_seconds for time in times if now.boot_seconds < time + URGENT_SECONDS]
+    return max(INTERVAL_SECONDS, round(min(delays), 3)) if delays else None

@@ -1,0 +1,48 @@
+"""Keep an eviction loop from sending two notifications in every round."""
+
+from dataclasses import dataclass
+
+from evictd.core.bounded import store_recent
+from evictd.core.restore_outlook import Outlook
+from evictd_schemas import Event
+
+LOOP_SECONDS = 3_600.0
+"""A loop is over after this long without an `EvictionLoop` event."""
+LOOPS_MAX = 1_000
+
+
+@dataclass
+class _Loop:
+    end_seconds: float = 0.0
+    has_backed_off: bool = False
+    is_stop_reported: bool = True
+
+
+class LoopFilter:
+    """Drops the evictions and restores of a workload that `EvictionLoop` has reported.
+
+    Worse news passes: the first back-off, and a stop that needs an operator. A restore passes if
+    the stop before it did, so that the last message never wrongly says that a workload is down.
+    """
+
+    def __init__(self) -> None:
+        self._loops: dict[int, _Loop] = {}
+
+    def accept(self, node: str, event: Event, now_seconds: float) -> bool:
+        key, reason = hash((node, event.subject)), event.data.get("reason")
+        loop = self._loops.get(key)
+        if loop is None or now_seconds >= loop.end_seconds:
+            if reason != "EvictionLoop":
+                return True
+            loop = _Loop()
+        if reason == "EvictionLoop":
+            loop.end_seconds = now_seconds + LOOP_SECONDS
+            store_recent(self._loops, key, loop, LOOPS_MAX)
+        elif reason == "StillStopped":
+            loop.is_stop_reported = True
+        elif reason == "Evicted":
+            outlook = event.data.get("restore")
+            is_first_back_off = outlook == Outlook.BACK_OFF and not loop.has_backed_off
+            loop.has_backed_off |= is_first_back_off
+            loop.is_stop_reported = is_first_back_off or outlook == Outlook.MANUAL
+        return loop.is_stop_reported or reason not in ("Evicted", "Restored")
