@@ -233,7 +233,7 @@ class Workload(Section, frozen=True, kw_only=True):
     depends_on: tuple[str, ...] | None = None
     """The workload's dependencies, as `namespace/name` or as a name in its own namespace. It is
     stopped before them and restored after them. Default: the label's value, or Compose's
-    `depends_on`.
+    `depends_on`, which only orders restores.
     """
     restart_above: str | None = None
     """Restart the workload if its memory stays above this size (`500Mi`) or this percentage of its

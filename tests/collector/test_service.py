@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from evictd.runtimes import Workload
-from evictd_schemas import Observation, OrderStatus, Pressure, topics
+from evictd_schemas import Decision, Observation, OrderStatus, Pressure, topics
 
 pytestmark = pytest.mark.looptime
 NODE = "edge"
@@ -89,6 +89,17 @@ async def test_evaluator_can_request_one_earlier_sample(harness: Any) -> None:
         harness.publish(topics.PRESSURE.at(NODE), pressure(0.5))
         await asyncio.sleep(11)
     assert watcher.times == [0, 0.5, 10.5]
+
+
+@pytest.mark.parametrize(("delay", "times"), [(2, [0, 3]), (60, [0, 10]), (None, [0, 10])])
+async def test_evictor_can_request_a_sample_for_a_restore(harness: Any, delay, times) -> None:
+    fields = {"node": NODE, "time": pressure(None).time, "sequence": 1, "mode": "act"}
+    decision = Decision(**fields, action="Wait", reason="", next_observation_seconds=delay)
+    async with harness.running() as watcher:
+        await asyncio.sleep(1)
+        harness.publish(topics.DECISION.at(NODE), decision)
+        await asyncio.sleep(10)
+    assert watcher.times == times
 
 
 async def test_retained_pressure_does_not_trigger_a_sample(harness: Any) -> None:

@@ -143,7 +143,7 @@ def _eviction_effects(
         if before == eviction:
             continue
         yield Publish(topic=eviction_topic(rules.node, eviction), message=eviction)
-        yield from _transition_events(rules, before, eviction, old.pod or new.pod, now)
+        yield from _transition_events(rules, before, eviction, new.departed or new.pod, now)
         if _is_finished(eviction) and (before is None or not _is_finished(before)):
             yield SaveToHistory(eviction=eviction)
     for eviction in previous.values():

@@ -212,6 +212,7 @@ class TargetState(Struct, frozen=True, kw_only=True):
     """The controller's state for one workload instance whose eviction was requested.
 
     - `pod`: the pod last observed under the target's name.
+    - `departed`: the target as last observed, once it is absent.
     - `absent`: an observation proved that the target no longer exists.
     - `reported_gone`: the built-in responder confirmed that it terminated.
     - `ended`: when the termination was first seen, by Eviction UID.
@@ -221,6 +222,7 @@ class TargetState(Struct, frozen=True, kw_only=True):
     requests: tuple[ReceivedRequest, ...] = ()
     evictions: tuple[Eviction, ...] = ()
     pod: Pod | None = None
+    departed: Pod | None = None
     absent: bool = False
     reported_gone: bool = False
     ended: TerminalTimes = TerminalTimes()

@@ -200,7 +200,8 @@ def _apply_observation(
     if targets.is_gone(target_of(state), update.pod):
         if not conclusive:
             return state
-        state = structs.replace(state, pod=update.pod, absent=True)
+        departed = state.departed if state.absent else state.pod
+        state = structs.replace(state, pod=update.pod, departed=departed, absent=True)
     else:
         state = structs.replace(state, pod=update.pod, absent=False)
     return _mark_observed(rules, state, update.moment) if conclusive else state

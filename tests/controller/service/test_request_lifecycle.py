@@ -382,3 +382,36 @@ async def test_queue_priority_survives_restart_and_ends_with_pressure_request(
     assert len(harness.inbox.urgent_keys) == 1
     await harness.withdraw(requester="evictd.io/node-pressure")
     assert not harness.inbox.urgent_keys
+
+
+MEMORY = {"signal": "memory.available"}
+BACK_OFF = {**MEMORY, "annotations": {"restore": "in 10 s", "back_off": "it ran for only 2 s"}}
+COMMAND = "it stays stopped; to start it, run `evictd restore shop/web`"
+
+
+@pytest.mark.parametrize("is_observed_first", [False, True])
+@pytest.mark.parametrize(
+    ("fields", "reason", "restore", "text"),
+    [
+        ({}, MEMORY, "auto", "it starts again once the pressure has ended and it fits"),
+        ({}, BACK_OFF, "backOff", "it starts again in 10 s, because it ran for only 2 s"),
+        ({}, {"signal": "nodefs.available"}, "manual", COMMAND),
+        ({}, {}, "manual", COMMAND),
+        ({"restore": "manual"}, MEMORY, "manual", COMMAND),
+        ({"kind": "SwarmTask"}, MEMORY, "external", "Swarm replaces the task"),
+        ({"runtime": "cgroup"}, MEMORY, "external", "evictd does not start it again"),
+    ],
+)
+async def test_evicted_event_says_how_the_workload_returns(
+    harness, *, is_observed_first, fields, reason, restore, text
+):
+    await harness.start()
+    await harness.observe(web() | fields)
+    await harness.request(reason=reason)
+    await harness.report(heartbeatTime=harness.time(), pointOfNoReturn=True)
+    if is_observed_first:
+        await harness.observe(empty=True)
+    await harness.report(completionTime=harness.time(), targetGone=True)
+    data = harness.event("Evicted")["data"]
+    assert data["restore"] == restore
+    assert data["message"].endswith(f"; {text}")

@@ -295,3 +295,10 @@ async def test_stop_of_disabled_container_is_refused(double: EngineDouble, tmp_p
     await docker.close()
     assert (outcome.result, outcome.why) == (StopResult.REFUSED, "the container is protected")
     assert json.dumps(double.calls).count("POST") == 0
+
+
+@pytest.mark.parametrize("policy", ["", "no", "on-failure", "unless-stopped"])
+async def test_missing_restart_policy_is_reported(double, tmp_path, policy):
+    double.inspections[double.add("1", "web")]["HostConfig"]["RestartPolicy"] = {"Name": policy}
+    pod, _ = await list_single_pod(double, tmp_path)
+    assert pod.lacks_restart_policy == (policy in ("", "no"))

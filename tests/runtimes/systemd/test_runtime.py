@@ -144,6 +144,13 @@ async def test_scopes_and_transient_units_are_never_restored(host: SystemdDouble
     assert found == {"jobs.scope": "never", "run-u7.service": "never", "web.service": "auto"}
 
 
+@pytest.mark.parametrize("policy", ["no", "on-failure", "always"])
+async def test_missing_restart_policy_is_reported(host: SystemdDouble, policy: str) -> None:
+    await host.unit("web.service", Restart=policy)
+    (workload,) = (await make_runtime(host).list()).workloads
+    assert workload.pod.lacks_restart_policy == (policy == "no")
+
+
 async def test_too_many_units_make_listing_incomplete(
     host: SystemdDouble, monkeypatch: pytest.MonkeyPatch
 ) -> None:
