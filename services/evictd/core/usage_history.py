@@ -42,9 +42,9 @@ class Series(Struct, frozen=True, kw_only=True):
 
     - `uid`: the running instance, or None while the workload is not running.
     - `usage`: its highest usage in each of the history's latest intervals; 0 while not running.
-    - `since_seconds`: its baseline comes only from the usage from this time on.
-    - `initial`: its baseline before that time; 0 for a new workload. None if it was already running
-      when it was first measured.
+    - `since_seconds`: only the usage from this time on is measured.
+    - `initial`: the baseline that it inherited at that time; 0 for a new workload. None if it was
+      already running when it was first measured.
     """
 
     uid: str | None

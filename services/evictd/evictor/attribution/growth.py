@@ -113,10 +113,16 @@ class Timeline:
 
     @property
     def baseline(self) -> float:
-        """The lowest peak of the earlier periods in which the consumer was running."""
+        """The lowest peak of the earlier periods in which the consumer was running.
+
+        One that was inherited from an instance that was cut short applies until two days are known.
+        The start of the next instance is no guide, because it may be leaking already.
+        """
         start, end = self.times[0], self._fitted_until
         days = (end - number * DAY_SECONDS for number in range(1, BASELINE_DAYS + 1))
-        known = (day for day in days if day - start >= DAY_SECONDS / 2)
+        known = [day for day in days if day - start >= DAY_SECONDS / 2]
+        if self._initial and len(known) < 2:
+            return self._initial
         peaks = [peak for day in known if (peak := self._find_peak(day - DAY_SECONDS, day))]
         if len(peaks) >= 2:
             return min(peaks)

@@ -21,7 +21,7 @@ from evictd.core.usage_history import (
     find_next_time,
 )
 from evictd.evictor.attribution.growth import Measurement
-from evictd.evictor.attribution.samples import SIMILAR_FRACTION, UsageSample
+from evictd.evictor.attribution.samples import UsageSample
 from evictd_schemas import Observation, Pod
 
 TRACKED_SIGNALS = (MEMORY_AVAILABLE, PID_AVAILABLE)
@@ -112,7 +112,7 @@ def forget_growth(
 ) -> UsageHistory:
     """Keep the growth of those instances in `uids` that have just ended out of later baselines.
 
-    A restarted workload may return to its usual size, but a leak must be found again.
+    The next instance inherits the baseline and none of the peaks, so that a leak is found again.
     """
     reset = {}
     for name, earlier in before.history.series.items():
@@ -120,7 +120,7 @@ def forget_growth(
         if earlier.uid not in uids or series is None or series.uid == earlier.uid:
             continue
         timeline = before.timeline_of(name)
-        if (baseline := timeline.baseline) < timeline.final_peak * SIMILAR_FRACTION:
+        if (baseline := timeline.baseline) < timeline.final_peak:
             since = before.history.times[-1] + SPACING_SECONDS_MIN / 2
             reset[name] = structs.replace(series, since_seconds=since, initial=baseline)
     return structs.replace(history, series=history.series | reset) if reset else history

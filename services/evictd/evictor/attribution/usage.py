@@ -47,9 +47,10 @@ def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> Evicto
             endangered = sample.usage if is_breached else _list_endangered(state, gauge, sample)
             usage[gauge] = structs.replace(sample, endangered=frozenset(endangered))
     histories = {**record_samples(state.usage_history, usage, update.observation)}
-    for gauge in state.growth.keys() & TRACKED_SIGNALS:
+    for gauge in state.usage_history.keys() & TRACKED_SIGNALS:
         if uids := set(_list_cut_short(state, gauge)):
-            histories[gauge] = forget_growth(histories[gauge], state.growth[gauge], uids)
+            before = state.growth.get(gauge) or Measurement(history=state.usage_history[gauge])
+            histories[gauge] = forget_growth(histories[gauge], before, uids)
     for gauge in usage:
         if (history := histories.get(HISTORY_KEYS.get(gauge, gauge))) is not None:
             seconds = measure_shortage(thresholds[gauge], moment, _continue(state, gauge, moment))
@@ -77,7 +78,8 @@ def _list_endangered(state: EvictorState, gauge: str, sample: UsageSample) -> It
 
 def _list_cut_short(state: EvictorState, gauge: str) -> Iterator[str]:
     """Yield the instances that, if they end now, have probably been evicted or killed."""
-    yield from state.usage[gauge].endangered
+    if gauge in state.usage:
+        yield from state.usage[gauge].endangered
     yield from (relief.pod.uid for relief in state.reliefs)
     yield from (victim.pod.uid for victim in state.victims.values())
     yield from (request.pod.uid for request in state.own if not request.dry_run)
