@@ -152,6 +152,42 @@ def test_step_outside_the_workloads_that_fitted_does_not_excuse_a_later_leak_the
     assert run_fast_from(host, 2 * HOUR, 70, 10 * MINUTE) == []
 
 
+def build_host_with_a_jump(last_resort, kind="unlisted", gain=280):
+    """`import` takes 6,000Mi in 15 s, which just fits. A minute later, `web` gains a little."""
+    jump = {"import": ramp(100, 6000, HOUR, 15)}
+    curves = {"web": ramp(300, gain, HOUR + 65, 10)} | ({} if kind == "process" else jump)
+    fields = {
+        "web": {"labelled": True, "priority": 100},
+        "import": {"labelled": kind == "listed", "protected": kind == "protected"},
+    }
+    text = f"candidates: labelled\nlastResort: {last_resort}"
+    processes = jump if kind == "process" else None
+    return DefaultHost(HARD + 5990 + gain, curves, fields, text, processes=processes)
+
+
+@pytest.mark.parametrize("kind", ["listed", "unlisted", "process"])
+def test_settled_jump_outweighs_a_small_gain_whether_or_not_it_is_listed(kind):
+    (victim,) = run_fast_from(build_host_with_a_jump("evict", kind), HOUR, 90, MINUTE)
+    assert victim.startswith("import")
+
+
+def test_settled_jump_of_an_unlisted_workload_is_steered():
+    host = build_host_with_a_jump("steer")
+    assert run_fast_from(host, HOUR, 90, MINUTE) == []
+    assert [cause.pod.name for cause in host.harness.state.steering.steered] == ["import"]
+
+
+def test_leak_with_a_quarter_of_an_unlisted_jumps_weight_is_evicted():
+    host = build_host_with_a_jump("steer", gain=400)
+    assert run_fast_from(host, HOUR, 90, MINUTE) == ["web"]
+
+
+def test_settled_jump_of_a_protected_workload_shields_no_leak():
+    host = build_host_with_a_jump("evict", "protected")
+    assert run_fast_from(host, HOUR, 90, MINUTE) == ["web"]
+    assert rule_of(host) == "Cause"
+
+
 @pytest.mark.parametrize("duration", [MINUTE, 10 * MINUTE])
 def test_priority_decides_when_everything_grows_together(duration):
     sizes = {"search": 2600, "db": 1500, "api": 1200, "batch": 900, "wiki": 1100}

@@ -20,7 +20,7 @@ from evictd_schemas.relief import Cause
 RESERVE_FRACTION_MAX = 0.05
 """Caps the reserve, so that a threshold far above the default does not hide a cause."""
 SETTLED_WEIGHT = 0.2
-"""The weight of a candidate's settled growth. That of other consumers has none."""
+"""The weight of settled growth in a consumer that can be stopped."""
 RIVAL_FRACTION = 0.5
 """A consumer with this fraction of the largest weight is a cause too."""
 NOTABLE_FRACTION = 0.25
@@ -61,8 +61,13 @@ class Consumer(Struct, frozen=True):
 
     @property
     def weight(self) -> float:
-        """The amount by which consumers are compared."""
-        settled = 0 if self.exemption else self.amount - self.unsettled
+        """The amount by which consumers are compared.
+
+        Settled growth counts only if an eviction or `lastResort` could take it back. Otherwise it
+        would shield a smaller leak, and others would yield to a rise that has ended.
+        """
+        is_stoppable = self.pod is not None and self.exemption is not Exemption.PROTECTED
+        settled = self.amount - self.unsettled if is_stoppable else 0
         return self.unsettled + settled * SETTLED_WEIGHT
 
 
@@ -86,7 +91,7 @@ def find_causes(
     pool = _combine(processes) if processes else None
     consumers = [*_combine_groups(workloads), *([pool] if pool else [])]
     if outside is not None and not is_single_step(outside, unreleased):
-        unsettled = max(0, outside.unsettled - unreleased - (pool.weight if pool else 0))
+        unsettled = max(0, outside.unsettled - unreleased - (pool.unsettled if pool else 0))
         remainder = Consumer.of(None, outside, Exemption.UNLISTED)
         consumers.append(structs.replace(remainder, unsettled=unsettled))
     if not consumers or _is_growing_together(consumers):

@@ -183,8 +183,7 @@ def _find_settling_stop(breach: Breach) -> Relief | None:
     """
     if breach.signal in STALL_SIGNALS or breach.threshold.name is None:
         return None
-    least = breach.reserve * NOTABLE_FRACTION
-    if any(cause.exemption or cause.unsettled >= least for cause in breach.causes):
+    if sum(cause.unsettled for cause in breach.causes) >= breach.reserve * NOTABLE_FRACTION:
         return None
     causal = (stop for stop in reversed(breach.stops) if stop.rule in (Rule.CAUSE, Rule.EXEMPT))
     return next(filter(breach.is_unchanged_since, causal), None)
