@@ -910,6 +910,9 @@ components:
         runtimeName:
           type: string
           default: ''
+        image:
+          type: string
+          default: ''
         inferredDependencies:
           type: array
           items:

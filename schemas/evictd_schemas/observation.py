@@ -187,6 +187,8 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """Why part or all of the workload's disk usage is unknown."""
     runtime_name: str = ""
     """The container's name in its engine, such as `shop-web-1`. Empty if unknown."""
+    image: str = ""
+    """The image that a Docker or Podman container was created with, such as `redis:7`."""
     inferred_dependencies: tuple[str, ...] = ()
     """The entries of `depends_on` that come only from Compose. This workload keeps running if
     one of them is evicted.

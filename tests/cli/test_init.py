@@ -57,6 +57,33 @@ def test_suggests_an_entry_per_unconfigured_workload(offline_run: Run, pods: lis
     assert offline_run("init", "-").stdout == FILE.read_text()
 
 
+def test_protects_servers_by_their_image_and_says_why(offline_run: Run, pods: list[Pod]) -> None:
+    pods += [pod("job-queue", image="redis:7"), pod("edge", image="traefik:v3")]
+    pods += [pod("store", image="postgres:16"), pod("backup", image="postgres:16")]
+    pods += [pod("stats", image="prometheuscommunity/postgres-exporter")]
+    offline_run("init")
+    assert load(FILE).configuration.workloads == {
+        "shop/backup": Workload(priority="low"),
+        "shop/edge": Workload(protect=True),
+        "shop/job-queue": Workload(protect=True),
+        "shop/stats": Workload(priority="normal"),
+        "shop/store": Workload(protect=True),
+    }
+    assert re.search("shop/store.*# .*runs postgres, a data store", FILE.read_text())
+
+
+def test_image_overrides_no_entry_or_label(offline_run: Run, pods: list[Pod]) -> None:
+    pods += [pod(name, image="redis") for name in ("cache", "queue", "store")]
+    pods += [pod("sessions", image="redis", labelled=True)]
+    FILE.write_text('workloads:\n  shop/cache: {priority: low}\n  "q*": {}\n')
+    offline_run("init", "--update")
+    assert load(FILE).configuration.workloads == {
+        "shop/cache": Workload(priority="low"),
+        "q*": Workload(),
+        "shop/store": Workload(protect=True),
+    }
+
+
 def test_lists_each_swarm_service_once_and_no_build(offline_run: Run, pods: list[Pod]) -> None:
     pods += [pod("app", kind="SwarmTask"), pod("app-2", kind="SwarmTask", aliases=("shop/app",))]
     pods += [pod("buildkit", kind="Build")]

@@ -104,6 +104,14 @@ async def test_compose_container_keeps_its_own_name(
     assert (found.pod.name, found.pod.runtime_name) == ("web", "storefront")
 
 
+async def test_container_reports_the_name_of_its_image(
+    double: EngineDouble, docker: DockerRuntime
+) -> None:
+    double.add("1", "storefront")
+    (found,) = (await docker.list()).workloads
+    assert found.pod.image == "web:1"
+
+
 async def test_ownership_markers(double: EngineDouble, docker: DockerRuntime) -> None:
     double.information["BuildahVersion"] = "1.40.0"
     double.inspections[double.add("1", "infra")]["Config"]["Image"] = ""

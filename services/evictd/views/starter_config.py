@@ -16,6 +16,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.workload_kinds import is_build
 from evictd.views.formatting import format_yaml
+from evictd.views.image_roles import describe_image
 from evictd.views.ranking import OWN_COMPONENTS, format_workload_key
 from evictd.views.workloads import memory_used
 from evictd_schemas import Pod
@@ -43,7 +44,7 @@ WORKLOADS_COMMENT = """\
 #   restore: manual    keep it stopped until `evictd restore`
 #   restartAbove: 80%  restart it before it reaches its own memory limit
 # Image builds have priority low, and match "build/*".
-# Suggestions are based on names and dependencies only. Review each one."""
+# Suggestions are based on images, names and dependencies only. Review each one."""
 
 NAME_HINTS = (
     (
@@ -69,6 +70,8 @@ NAME_HINTS = (
 """Words in a name, the setting and the role that they suggest. The first match applies, so that
 `db-backup` is a background job.
 """
+CLIENT_WORDS = frozenset({"backup", "backups", "cron", "exporter"})
+"""A workload with such a name uses a server's image only for its client, such as `pg_dump`."""
 
 
 def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
@@ -154,11 +157,13 @@ def _format_entries(base: Loaded, pods: Sequence[Pod]) -> Iterator[str]:
 
 
 def _suggest_setting(pod: Pod, *, is_dependency: bool) -> tuple[str, str]:
-    """Suggest a priority or protection for a workload, based on its name and its dependents.
+    """Suggest a priority or protection for a workload, based on its image, name and dependents.
 
     Returns the YAML setting and the reason, which is empty if nothing special applies.
     """
     words = re.findall("[a-z]+", pod.name.lower())
+    if CLIENT_WORDS.isdisjoint(words) and (reason := describe_image(pod.image)):
+        return "protect: true", reason
     for pattern, setting, role in NAME_HINTS:
         if any(re.fullmatch(pattern, word) for word in words):
             return setting, f"named like {role}"

@@ -283,6 +283,7 @@ def build_pod(
         runtime=product,
         runtime_id=container.id,
         runtime_name=container.name.removeprefix("/"),
+        image=container.config.image,
         priority=label_settings.priority,
         protected=label_settings.protect or enable is False,
         action=label_settings.action,
