@@ -18,6 +18,7 @@ from evictd.config import ConfigurationError, load_text
 from evictd.core import usage_history
 from evictd.gateway import sessions
 from evictd.gateway.node_history import load_local_history, load_snapshots
+from evictd.infra import reserved_file
 from evictd.infra.broker.mosquitto import BrokerDirectory
 from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
@@ -50,6 +51,15 @@ def test_accepted_hold_still_applies(release, state):
     written = read_recording_time(release)
     (hold,) = read_stored_holds(state, "edge-7", written).values()
     assert (hold.include_hard, (hold.until - written).days) == (True, 20)
+
+
+@for_releases_with("state/accepted-holds.json.spare")
+def test_holds_are_written_to_the_reserved_space(release, state):
+    file = state / "accepted-holds.json"
+    reserved = (state / "accepted-holds.json.spare").stat()
+    reserved_file.write(file, b"{}")
+    assert (file.stat().st_ino, file.stat().st_size) == (reserved.st_ino, reserved.st_size)
+    assert read_stored_holds(state, "edge-7", read_recording_time(release)) == {}
 
 
 @for_releases_with("state/raised-oom-scores.json")

@@ -25,8 +25,7 @@ from tests.lab.conftest import (  # noqa: F401  # for the fixture
 
 pytestmark = pytest.mark.timeout(1800)
 
-RELEASES = {"20a3597": {"lastResort": "none"}, "dfc5592": {}}
-"""The settings that keep each release away from the test host's own processes."""
+RELEASES = ("35c1d20", "20a3597")
 RELEASED_IMAGE = "evictd:released"
 COMMENT = "# written by the operator"
 LEAK = "import time; held = b'x' * (250 << 20); time.sleep(600)"
@@ -47,12 +46,12 @@ def install_release(current, checkout, commit):
     return replace(current, checkout=checkout, variables=current.variables | variables)
 
 
-def enable_evictions(stack, **settings):
+def enable_evictions(stack):
     run_cli(stack, "init", "deploy/evictd.yaml", "--force")
     file = stack.checkout / "deploy/evictd.yaml"
     document = yaml.safe_load(file.read_text()) | {
         "mode": "act",
-        **settings,
+        "lastResort": "none",  # keeps evictd away from the test host's own processes
         "evictionHard": {"memory.available": "50Mi"},
         "sources": {"intervalSeconds": 2, "memory": {"cgroup": f"/{stack.engine.cgroup}"}},
         "workloads": {"db": {"protect": True}, "batch": {"priority": -100}},
@@ -78,13 +77,11 @@ def test_upgrade_keeps_settings_and_records_and_survives_a_typo(docker_engine, t
     for name in ("db", "batch"):
         start_workload(released, name)
     with released.up():
-        enable_evictions(released, **RELEASES[commit])
+        enable_evictions(released)
         wait_until_observed(released, "batch")
         run_cli(released, "request", "batch", "--wait")
 
         subprocess.run(["git", "-C", current.checkout, "pull", "-q", "--ff-only"], check=True)
-        if "lastResort" not in RELEASES[commit]:
-            tracked.write_text(tracked.read_text() + "lastResort: none\n")
         current.compose("up", "-d", "--no-build")
         current.wait_until_healthy()
         assert "batch" in run_cli(current, "history")
