@@ -182,6 +182,21 @@ def test_leak_with_a_quarter_of_an_unlisted_jumps_weight_is_evicted():
     assert run_fast_from(host, HOUR, 90, MINUTE) == ["web"]
 
 
+def test_settled_jump_costs_no_bystander_once_a_later_leak_is_stopped():
+    """The writer's files stay in a tmpfs, so the breach outlasts it."""
+    curves = {
+        "import": ramp(100, 2000, HOUR, 15),
+        "writer": ramp(10, 1000, 2 * HOUR, MINUTE),
+        "batch": flat(1000),
+    }
+    fields = {"writer": {"labelled": True}, "batch": {"labelled": True, "priority": -1}}
+    files = ramp(0, 1010, 2 * HOUR + MINUTE, 1)
+    host = DefaultHost(HARD + 2990, curves, fields, "candidates: labelled", files)
+    assert run_fast_from(host, 2 * HOUR, MINUTE, MINUTE) == ["writer"]
+    assert host.run(2 * HOUR + 4 * MINUTE, step=5) == ["writer"]
+    assert rule_of(host) == "Settled"
+
+
 def test_settled_jump_of_a_protected_workload_shields_no_leak():
     host = build_host_with_a_jump("evict", "protected")
     assert run_fast_from(host, HOUR, 90, MINUTE) == ["web"]
