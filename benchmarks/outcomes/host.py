@@ -24,6 +24,11 @@ def read_counters(path: Path) -> dict[str, int]:
     return {name: int(value) for name, value in map(str.split, path.read_text().splitlines())}
 
 
+def count_oom_kills() -> int:
+    """Return the whole machine's count, since a cgroup's disappears with its container."""
+    return read_counters(Path("/proc/vmstat"))["oom_kill"]
+
+
 def _cover_proc_file(name: str) -> None:
     Path("/run", name).touch()
     subprocess.run(["mount", "--bind", f"/run/{name}", f"/proc/{name}"], check=True)

@@ -2,11 +2,14 @@
 
 import argparse
 import shutil
+import subprocess
 import tempfile
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Protocol
+
+KEPT_FILES = ("*.log", "**/events.jsonl", "outages.json", "evictd.yaml")
 
 
 class Result(Protocol):
@@ -45,8 +48,23 @@ def run_directory(logs: Path | None, name: str) -> Iterator[Path]:
         finally:
             if logs is not None:
                 (logs / name).mkdir(parents=True, exist_ok=True)
-                for file in (*directory.glob("*.log"), *directory.rglob("events.jsonl")):
+                for file in (file for pattern in KEPT_FILES for file in directory.glob(pattern)):
                     shutil.copy(file, logs / name)
+
+
+@contextmanager
+def run_logged(
+    command: Sequence[str | Path], log: Path, environment: Mapping[str, str] | None = None
+) -> Iterator[subprocess.Popen[bytes]]:
+    """Run a program in the background with its output in `log`, and kill it on exit."""
+    with (
+        log.open("wb") as output,
+        subprocess.Popen(command, stdout=output, stderr=output, env=environment) as process,
+    ):
+        try:
+            yield process
+        finally:
+            process.kill()
 
 
 def print_summary(outcomes: Mapping[str, Sequence[Result]]) -> None:

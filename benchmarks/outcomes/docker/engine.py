@@ -2,14 +2,15 @@
 
 import os
 import subprocess
+import tempfile
 from pathlib import Path
 
 from tests.lab.compose_stack import ROOT
 from tests.lab.conftest import ENGINE_CACHE, PREPARATION_SECONDS, DockerEngine
 from tests.worker_processes import until
 
-from benchmarks.outcomes.host import Host
-from benchmarks.reaction.compose import ARCHIVE_VARIABLE
+from benchmarks.outcomes.host import Host, enter_host
+from benchmarks.reaction.compose import ARCHIVE_VARIABLE, build_images
 from benchmarks.workloads import EMPTY_TAR
 
 SOCKET = Path("/run/docker.sock")
@@ -21,6 +22,18 @@ SERVICE_DATA_MIB = 896
 """Redis takes about 950Mi to hold it."""
 WEB_MIB = 20
 HOST_PATHS = ("/usr", "/bin", "/lib", "/lib64", "/etc/ld.so.cache", PROGRAMS)
+
+
+def enter_docker_host(images: Path | None) -> tuple[Host, DockerEngine, Path]:
+    """Rerun this program in the sandbox, and there return its host, engine and scratch directory.
+
+    `images` is the archive of `build_images`.
+    """
+    build_images(images)
+    host = enter_host()
+    host.mount_shared_memory()
+    directory = Path(tempfile.mkdtemp())  # removed with the sandbox
+    return host, start_engine(host, directory), directory
 
 
 def start_engine(host: Host, directory: Path) -> DockerEngine:

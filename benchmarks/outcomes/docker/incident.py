@@ -1,7 +1,6 @@
 """Run one scenario under one policy on the Docker host, and judge what is left running."""
 
 import json
-import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -16,7 +15,8 @@ from benchmarks.outcomes.docker.engine import SERVICE, WEB, WORKER, Neighbors, i
 from benchmarks.outcomes.docker.leak import find_leaker, prepare_engine, run_leaker
 from benchmarks.outcomes.docker.scenarios import LEAKER, KernelKills, Scenario
 from benchmarks.outcomes.docker.stack import Stack
-from benchmarks.outcomes.host import Host, read_counters
+from benchmarks.outcomes.host import Host, count_oom_kills
+from benchmarks.outcomes.runs import run_logged
 
 EVICTD_POLICIES = {"evictd": {}, "evictd-evict": {"lastResort": "evict"}}
 """Each with the settings that differ from the defaults."""
@@ -63,11 +63,6 @@ class DockerHost:
         return Stack(self.engine, self._directory / "checkout")
 
 
-def count_oom_kills() -> int:
-    """Return the whole machine's count, since a cgroup's disappears with its container."""
-    return read_counters(Path("/proc/vmstat"))["oom_kill"]
-
-
 class Incident:
     """One run, with its files and logs in `directory`."""
 
@@ -112,14 +107,8 @@ class Incident:
             with self._shared.stack.run(settings, self._directory) as pids:
                 yield pids
         elif self._policy == "earlyoom":
-            with (
-                (self._directory / "earlyoom.log").open("wb") as log,
-                subprocess.Popen(["earlyoom"], stdout=log, stderr=log) as earlyoom,
-            ):
-                try:
-                    yield {"earlyoom": earlyoom.pid}
-                finally:
-                    earlyoom.kill()
+            with run_logged(["earlyoom"], self._directory / "earlyoom.log") as earlyoom:
+                yield {"earlyoom": earlyoom.pid}
         else:
             yield {}
 
