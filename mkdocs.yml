@@ -51,6 +51,7 @@ nav:
       - Python API: python-api.md
       - Brokers: brokers.md
       - Kubelet files: kubelet-files.md
+      - Downtime: downtime.md
       - Real programs: real-programs.md
       - Performance: performance.md
       - Glossary: glossary.md
