@@ -18,6 +18,8 @@ from benchmarks.outcomes.docker.engine import is_running
 from benchmarks.outcomes.host import Host, count_oom_kills
 
 IDLE_SECONDS = 1
+ESTABLISHED_SECONDS = 10
+"""Docker and evictd take a failure this soon after a start for a crash loop."""
 STEADY_SECONDS = 3
 """How long every service must answer after the fault's end before the run ends."""
 POLL_SECONDS = 0.05
@@ -28,11 +30,12 @@ def measure(host: Host, project: Project, scenario: Scenario, policy: Policy, lo
         stack.enter_context(project.run(scenario.services, policy, logs))
         client = stack.enter_context(run_client(scenario.services, logs))
         client.wait_until_steady(0)
+        established = time.monotonic() + ESTABLISHED_SECONDS
         # The ballast precedes the daemon, which would take it for growth.
         host.leave_available(scenario.available_mib + policy.daemon_mib)
         daemon = stack.enter_context(policy.run_daemon(project.engine, logs))
         stack.callback(host.remove_ballast)  # first, because the cleanup needs memory
-        client.wait_until_steady(IDLE_SECONDS)
+        client.wait_until_steady(max(IDLE_SECONDS, established - time.monotonic()))
         host.leave_available(scenario.available_mib)
 
         start = {"unix_time": time.time(), "available_mib": round(host.available_mib())}
