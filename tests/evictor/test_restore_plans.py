@@ -5,7 +5,11 @@ from tests.evictor.harness import NODE, uid_of
 from tests.evictor.restore_harness import RestoreHarness, only_order, restored_names
 
 from evictd.config import load_text, rules_of
-from evictd_schemas import PodReference, TrackedProcess
+from evictd.core.pods import pod_reference
+from evictd.evictor.inputs import build_context
+from evictd.evictor.restore.plans import plan_restores
+from evictd.evictor.selection.policies.common import Selection
+from evictd_schemas import Cause, PodReference, Shortfall, TrackedProcess
 from evictd_schemas.oom_kills import OomKill
 
 MIB = 1 << 20
@@ -161,6 +165,20 @@ def test_back_off_survives_a_restart_and_asks_for_a_sample_at_its_end():
     assert host.harness.state.decision.next_observation_seconds == 0.25
     host.run(5)
     assert host.harness.state.decision.next_observation_seconds is None
+
+
+@pytest.mark.parametrize(("healthy_seconds", "back_off"), [(60, 120), (700, 0)])
+def test_stalling_the_host_is_harm_if_the_cause_is_evicted_again(healthy_seconds, back_off):
+    host = Host()
+    host.spike()
+    host.run(healthy_seconds)
+    harness, (pod,) = host.harness, host.harness.pods
+    cause = Cause(pod=pod_reference(pod), before=1, usage=9, seconds=60)
+    shortfall = Shortfall(deficit=1, evictable=9, rule="Cause", cause=cause)
+    choice = Selection(unit=(pod,), shortfall=shortfall)
+    context = build_context(harness.rules, harness.evaluate("3Gi"), harness.layout, {}, harness.now)
+    state = plan_restores(context, harness.state, choice, "psi.memory.full.avg10")
+    assert state.returns.plans["shop/app"].wait_seconds == back_off
 
 
 def test_job_backs_off_when_it_is_evicted_again():

@@ -84,5 +84,7 @@ if __name__ == "__main__":
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     while not Path(os.environ.get("START_FILE", "/")).exists():
         time.sleep(0.2)
+    if "START_FILE" in os.environ:
+        Path(os.environ["START_FILE"]).unlink()  # so that a restored instance stays idle
     programs = {"serve": serve, "leak": leak, "thrash": thrash, "thrash-file": thrash_file}
     programs[sys.argv[1]](int(sys.argv[2]))

@@ -198,7 +198,7 @@ def container(
     *options: str,
     script: Path = MEMORY_USER,
 ) -> Iterator[int]:
-    """Like `start_container`, but remove it on exit, so that evictd cannot restore it.
+    """Like `start_container`, but remove it on exit.
 
     The program waits until evictd lists it. The emulated engine can take longer to report a start
     than the program takes to fill the machine, and evictd never touches an unknown container.

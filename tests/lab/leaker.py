@@ -95,6 +95,8 @@ if __name__ == "__main__":
     signal.signal(signal.SIGTERM, lambda *_: os._exit(128 + signal.SIGTERM))
     while not Path(os.environ.get("START_FILE", "/")).exists():
         time.sleep(0.2)
+    if "START_FILE" in os.environ:
+        Path(os.environ.pop("START_FILE")).unlink()  # so that a restored instance stays idle
     programs = {
         "single": run_single,
         "server": run_server,

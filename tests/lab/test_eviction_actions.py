@@ -16,16 +16,20 @@ from tests.lab.projects import (
     wait_for_allocation,
 )
 
+from evictd.evictor.restore.waits import USEFUL_SECONDS
+
 PROJECT = "ways"
 THRESHOLD_MIB = 1000  # of 1536 for all containers
 LEAK = f"""
-import pathlib, sys
+import pathlib, sys, time
 mark = pathlib.Path("/leaked")
 if mark.exists():
     sys.argv[1] = "20"
+else:
+    time.sleep({USEFUL_SECONDS})
 mark.touch()
 {HOLD}"""
-"""Allocates argv[1] MiB on the first run, and only 20 MiB after a restart."""
+"""Allocates argv[1] MiB late in the first run, and only 20 MiB after a restart."""
 
 
 def test_restart_action_frees_memory_without_a_stopped_record(
@@ -39,7 +43,7 @@ def test_restart_action_frees_memory_without_a_stopped_record(
         node.run_single_process(),
     ):
         project("up", "--detach")
-        node.until("the workload is evicted", lambda: node.subscriber.events("Evicted"))
+        node.until("the workload is evicted", lambda: node.subscriber.events("Evicted"), 60)
         node.until("memory recovers", lambda: node.available() >= THRESHOLD_MIB << 20)
         (evicted,) = node.subscriber.events("Evicted")
         first = evicted["data"]["pod"]["uid"]

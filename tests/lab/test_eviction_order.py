@@ -96,9 +96,9 @@ def labels(**values: str) -> dict[str, str]:
 
 SERVICES: dict[str, dict[str, Any]] = {
     "db": {"takes": (150,), "labels": labels(protect="true")},
-    "web": {"takes": (80,), "labels": labels(priority="high")},
+    "web": {"takes": (80,), "labels": labels(priority="high"), "depends_on": ["queue"]},
     "queue": {"takes": (110,), "labels": labels(priority="normal")},
-    "api": {"takes": (100,), "labels": labels(priority="0"), "depends_on": ["queue"]},
+    "api": {"takes": (100,), "labels": labels(priority="0") | {"evictd.depends-on": "queue"}},
     "batch": {"takes": (150,), "labels": labels(priority="low", restore="never")},
     "cache": {
         "takes": (100,),
@@ -111,7 +111,7 @@ SERVICES: dict[str, dict[str, Any]] = {
 """About 930 MiB initially. The host then shrinks, so it is full without any workload's growth."""
 ORDER = ("report", "batch", "cache", "api", "queue")
 """Expected order: lowest priority first, then usage above the reservation. Dependents precede their
-dependencies regardless of usage.
+dependencies regardless of usage, but Compose's `depends_on` does not stop `web`.
 """
 STEPS = ((256, ("report",)), (128, ("batch",)), (160, ("cache",)), (200, ("api", "queue")))
 """The MiB that the host loses in each step, and the services that are then evicted."""

@@ -26,7 +26,7 @@ while True:
 def test_fast_leaks_are_restarted_before_the_kernel_kills_them(
     docker_engine: Any, tmp_path: Path
 ) -> None:
-    """The third restart is a stop with a back-off, which the restart policy must not undo."""
+    """Each instance runs for over 10 s, so none backs off."""
     limits = {"mem_limit": "400m", "memswap_limit": "400m", "restart": "unless-stopped"}
     labels = {"evictd.restart-above": "80%"}
     services = {
@@ -50,9 +50,17 @@ def test_fast_leaks_are_restarted_before_the_kernel_kills_them(
     ):
         project("up", "--detach")
         node.until("each leak is stopped four times", has_looped, 150)
-        assert [restarts(name) for name in services] == [[True, True, False, False]] * 2
+        assert [restarts(name)[:4] for name in services] == [[True] * 4] * 2
         assert node.subscriber.oom_victims() == []
         for name, code in (("graceful", "0"), ("stubborn", "137")):
-            state = "--format={{.State.ExitCode}} {{.State.OOMKilled}} {{.RestartCount}}"
-            result = docker_engine.docker("inspect", state, f"{PROJECT}-{name}-1")
-            assert result.split() == [code, "false", "0"]
+            container = f"{PROJECT}-{name}-1"
+            exits = docker_engine.docker(
+                "events",
+                "--since=1h",
+                "--until=0s",
+                f"--filter=container={container}",
+                "--filter=event=die",
+                "--filter=event=oom",
+                '--format={{.Action}}:{{index .Actor.Attributes "exitCode"}}',
+            )
+            assert set(exits.split()) == {f"die:{code}"}

@@ -101,7 +101,8 @@ def test_upgrade_keeps_settings_and_records_and_survives_a_typo(docker_engine, t
         refused = current.attempt(*current.command, "run", "--rm", "-T", "cli", "reload")
         assert (refused.returncode, "priorty" in refused.stderr) == (3, True)
         current.engine.docker("exec", "--detach", "leak", "python3", "-c", LEAK)
-        current.until("the leak is stopped", lambda: running_workloads(current) == {"db"})
         current.until("it is recorded", lambda: "leak" in run_cli(current, "history"))
+        current.until("it is restored", lambda: "was restored" in run_cli(current, "get", "events"))
+        assert running_workloads(current) == {"db", "leak"}
         run_cli(current, "restore", "batch", "--force")
         assert "batch" in running_workloads(current)
