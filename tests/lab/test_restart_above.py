@@ -64,3 +64,26 @@ def test_fast_leaks_are_restarted_before_the_kernel_kills_them(
                 '--format={{.Action}}:{{index .Actor.Attributes "exitCode"}}',
             )
             assert set(exits.split()) == {f"die:{code}"}
+
+
+@pytest.mark.timeout(240, func_only=True)
+def test_restart_policy_does_not_undo_a_back_off(docker_engine: Any, tmp_path: Path) -> None:
+    """Each instance passes its level after about 4 s."""
+    limits = {"mem_limit": "250m", "memswap_limit": "250m", "restart": "unless-stopped"}
+    labels = {"evictd.restart-above": "40%"}
+    services = {"app": service(docker_engine, "graceful", program=LEAK, labels=labels, **limits)}
+    node = Node(directory=tmp_path, settings=act_mode_settings(docker_engine, 100))
+    with (
+        compose_project(docker_engine, PROJECT, tmp_path, services) as project,
+        node.run_separate_workers(),
+    ):
+        project("up", "--detach")
+        node.until("it is stopped twice", lambda: len(node.subscriber.events("Evicted")) >= 2, 90)
+        outlooks = [event["data"]["restore"] for event in node.subscriber.events("Evicted")]
+        assert outlooks == ["backOff"] * 2
+        (restored,) = node.subscriber.events("Restored")
+        assert restored["data"]["ordered"]
+        assert restored["data"]["seconds"] >= 10
+        state = "--format={{.State.Running}} {{.State.OOMKilled}} {{.RestartCount}}"
+        result = docker_engine.docker("inspect", state, f"{PROJECT}-app-1")
+        assert result.split() == ["false", "false", "0"]
