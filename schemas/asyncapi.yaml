@@ -940,6 +940,12 @@ components:
         lacksRestartPolicy:
           type: boolean
           default: false
+        service:
+          type: string
+          default: ''
+        replicaName:
+          type: string
+          default: ''
       required:
       - namespace
       - name

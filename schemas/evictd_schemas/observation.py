@@ -207,6 +207,12 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """Further `namespace/name`s that the configuration's patterns match."""
     lacks_restart_policy: bool = False
     """True if its runtime is known not to start it again after a crash."""
+    service: str = ""
+    """The name, within its namespace, of the service that it is a replica of. A Kubernetes pod has
+    an `owner` instead.
+    """
+    replica_name: str = ""
+    """For the only replica of a Compose service, its name while there are several: `web-1`."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

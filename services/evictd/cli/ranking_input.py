@@ -34,7 +34,7 @@ from evictd.evictor.selection.explanation import NodeSnapshot
 from evictd.evictor.state import EvictorState
 from evictd.infra import logs
 from evictd.infra.clock import SystemClock
-from evictd.runtimes.settings import apply_settings, build_settings_lookup
+from evictd.runtimes.settings import apply_settings, build_settings_lookup, find_settings
 from evictd.views.node_snapshot import recover_snapshot
 from evictd_schemas import Observation, Pod, Pressure, topics
 from evictd_schemas.configuration import Configuration
@@ -141,7 +141,7 @@ def apply_workload_settings(configuration: Configuration, observation: Observati
     settings_for = build_settings_lookup(configuration)
 
     def configure(pod: Pod) -> Pod:
-        changed = apply_settings(pod, settings_for(pod.namespace, pod.name))
+        changed = apply_settings(pod, find_settings(settings_for, pod))
         protected = pod.protected or changed.protected  # Keep protection set by the runtime.
         return msgspec.structs.replace(changed, protected=protected)
 

@@ -5,7 +5,7 @@ MQTT message can trigger them.
 """
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from fnmatch import fnmatchcase
 from typing import TypeAlias
 
@@ -13,6 +13,7 @@ import msgspec
 from msgspec import Struct, structs
 
 from evictd.config import bytes_of, seconds_of
+from evictd.core.identity import is_pattern, list_names, matches_name
 from evictd.core.protocol.responders import REGISTERED_PRIORITY
 from evictd.core.validation.messages import declared_responder_problems
 from evictd.core.workload_policy import EvictionAction, parse_priority, qualify_names
@@ -109,11 +110,13 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     `named` means that a `workloads:` entry matches, which marks the pod `labelled`, unless it sets
     only `restartAbove`. `enable=False` protects the workload. `requests` overrides each resource
     separately. `webhooks` lists the webhook responders that serve the workload's namespace.
-    `position` is the entry's index, or the number of entries if none matches.
+    `position` is the entry's index, or the number of entries if none matches. `is_pattern` means
+    that the entry's key has a wildcard.
     """
 
     named: bool = True
     position: int = 0
+    is_pattern: bool = False
     priority: int | None = None
     enable: bool | None = None
     protect: bool | None = None
@@ -136,9 +139,11 @@ def no_settings(namespace: str, name: str) -> None:
     del namespace, name
 
 
-def find_settings(settings_for: SettingsFor, names: Iterable[str]) -> WorkloadSettings | None:
-    """Return the first entry that matches any `namespace/name` of one workload."""
-    found = (settings_for(*name.split("/", 1)) for name in names)
+def find_settings(settings_for: SettingsFor, pod: Pod) -> WorkloadSettings | None:
+    """Return the first entry that matches the workload, its service or an alias."""
+    found = [settings_for(*name.split("/", 1)) for name in list_names(pod)]
+    if pod.replica_name and (entry := settings_for(pod.namespace, pod.replica_name)):
+        found.append(None if entry.is_pattern else entry)
     return min(filter(None, found), key=lambda item: item.position, default=None)
 
 
@@ -206,10 +211,9 @@ def build_settings_lookup(configuration: Configuration) -> SettingsFor:
     def settings_for(namespace: str, name: str) -> WorkloadSettings | None:
         webhooks = _find_webhooks(configuration, namespace)
         for position, (pattern, workload) in enumerate(configuration.workloads.items()):
-            subject = f"{namespace}/{name}" if "/" in pattern else name
-            if fnmatchcase(subject, pattern):
+            if matches_name(pattern, f"{namespace}/{name}"):
                 settings = _build_settings(workload, namespace, webhooks)
-                return structs.replace(settings, position=position)
+                return structs.replace(settings, position=position, is_pattern=is_pattern(pattern))
         if not webhooks:
             return None
         return WorkloadSettings(

@@ -6,7 +6,7 @@ from uuid import UUID, uuid5
 import msgspec
 
 from evictd.core.formatting import qualified_name
-from evictd.runtimes.settings import SettingsFor, apply_settings
+from evictd.runtimes.settings import SettingsFor, apply_settings, find_settings
 from evictd.simulation.scenario import PodEntry, PodForm
 from evictd_schemas import Pod, PodReference
 
@@ -94,7 +94,7 @@ class PodRegistry:
     def pod(self, name: Name) -> Pod:
         """Return a running pod with its configured workload settings applied."""
         pod = build_pod(self.entries[name], self._instances[name])
-        return apply_settings(pod, self._settings_for(pod.namespace, pod.name))
+        return apply_settings(pod, find_settings(self._settings_for, pod))
 
 
 def _name(entry: PodEntry) -> Name:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from evictd.config.errors import Note, did_you_mean
 from evictd.core.formatting import qualified_name
-from evictd.core.name_patterns import matches_workload
+from evictd.core.identity import matches_workload
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Configuration, Workload
 

@@ -7,8 +7,8 @@ from fnmatch import fnmatchcase
 from msgspec import structs
 
 from evictd.core.compiled_config import Candidates, LastResort, Rules
-from evictd.core.formatting import qualified_name
 from evictd.core.holds import format_hold_expiry
+from evictd.core.identity import list_names, matches_workload
 from evictd.core.pods import is_critical, pod_reference
 from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
@@ -41,11 +41,10 @@ def is_evictable(rules: Rules, pod: Pod) -> bool:
 
 def find_last_resort(rules: Rules, pod: Pod) -> LastResort:
     """Return what `lastResort` does if this pod causes pressure and is not held."""
-    names = (qualified_name(pod), *pod.aliases)
     is_excluded = any(
-        fnmatchcase(name, pattern) or fnmatchcase(name.partition("/")[2], pattern)
+        # Unlike in `workloads`, a wildcard here also spans the slash: `shop*` covers `shop/web`.
+        matches_workload(pattern, pod) or any(fnmatchcase(n, pattern) for n in list_names(pod))
         for pattern in rules.last_resort_exclude
-        for name in names
     )
     return (
         LastResort.NONE if pod.protected or is_critical(pod) or is_excluded else rules.last_resort

@@ -10,7 +10,6 @@ import anyio
 
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import HostError
-from evictd.core.formatting import qualified_name
 from evictd.core.workload_kinds import BUILD_NAMESPACE, BUILD_RUNTIME, Kind, apply_kind
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.runtimes.builds.steps import Step, find_steps, list_members, visit_members
@@ -85,7 +84,7 @@ class BuildRuntime:
             termination_grace_period_seconds=0,
             aliases=() if name == oldest.builder else (f"{BUILD_NAMESPACE}/{oldest.builder}",),
         )
-        settings = find_settings(self._settings_for, (qualified_name(pod), *pod.aliases))
+        settings = find_settings(self._settings_for, pod)
         return apply_kind(apply_settings(pod, settings), Kind.BUILD)
 
     async def watch(self) -> AsyncIterator[Change]:

@@ -268,18 +268,23 @@ def build_pod(
 
     Configuration overrides labels; built-in protection overrides both.
     """
-    aliases = naming.list_aliases(container, name)
-    settings = find_settings(settings_for, ("/".join(name.key), *aliases))
+    named = Pod(
+        namespace=name.namespace,
+        name=name.name,
+        uid=container_uid(container),
+        service=naming.find_service(container, name),
+        replica_name=naming.find_replica_name(name, replicas or {}),
+        aliases=naming.list_aliases(container, name),
+    )
+    settings = find_settings(settings_for, named)
     enable = (
         label_settings.enable if settings is None or settings.enable is None else settings.enable
     )
     inferred: tuple[str, ...] = ()
     if label_settings.depends_on is None:
         inferred = naming.parse_compose_dependencies(container.labels, name.namespace)
-    result = Pod(
-        namespace=name.namespace,
-        name=name.name,
-        uid=container_uid(container),
+    result = structs.replace(
+        named,
         runtime=product,
         runtime_id=container.id,
         runtime_name=container.name.removeprefix("/"),
@@ -302,7 +307,6 @@ def build_pod(
         requests=_build_requests(container.host_config),
         limits=_build_limits(container.host_config),
         eviction_responders=label_settings.responders,
-        aliases=aliases,
         lacks_restart_policy=unit is None and container.host_config.lacks_restart_policy,
     )
     result = apply_kind(apply_settings(result, settings), naming.find_kind(container))

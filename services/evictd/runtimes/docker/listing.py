@@ -407,7 +407,7 @@ class ContainerDiscovery:
                 item.container, context.information.cgroup_driver, hierarchies, self._paths.proc
             )
             workloads.append(Workload(pod=pod, whereabouts=paths))
-            settings = find_settings(self._settings_for, (qualified_name(pod), *pod.aliases))
+            settings = find_settings(self._settings_for, pod)
             messages = (
                 *label_settings.problems,
                 container_to_pod.check_webhook_action(pod, settings),

@@ -87,6 +87,22 @@ def find_kind(container: ContainerDetails) -> Kind | None:
     return Kind.BUILD if is_builder or container.is_build_step else None
 
 
+def find_service(container: ContainerDetails, name: WorkloadName) -> str:
+    """Return the container's Compose or Swarm service, or else the workload's own name."""
+    labels, kind = container.labels, find_kind(container)
+    if kind is Kind.SWARM_TASK:
+        return _swarm_service(labels)[1]
+    service = None if kind is Kind.BUILD else _compose_service(labels)
+    return name.name if service is None else service[1]
+
+
+def find_replica_name(name: WorkloadName, by_service: Replicas) -> str:
+    """Return the numbered name of a service's only replica, or an empty string."""
+    numbered = f"{name.name}-1"
+    is_only_replica = by_service.get(f"{name.namespace}/{numbered}") == ("/".join(name.key),)
+    return numbered if is_only_replica else ""
+
+
 def list_aliases(container: ContainerDetails, name: WorkloadName) -> tuple[str, ...]:
     """Return a container's other names, so that a service's entry covers all of its containers."""
     labels, kind = container.labels, find_kind(container)
@@ -104,17 +120,23 @@ def list_aliases(container: ContainerDetails, name: WorkloadName) -> tuple[str, 
 def group_replicas(
     workload_names: Iterable[WorkloadName], summaries: Iterable[ContainerSummary]
 ) -> Replicas:
-    """Map `project/service` to its replicas' workload names, if these differ from the service name.
+    """Map the names that scaling replaces to the present workload names.
 
-    `workload_names` must be in the same order as `summaries`.
+    `project/service` stands for its numbered replicas, and `project/service-1` for an only replica,
+    unless something else has that name. `workload_names` must be in the same order as `summaries`.
     """
-    by_service: dict[str, tuple[str, ...]] = {}
+    numbered: dict[str, tuple[str, ...]] = {}
+    single: dict[str, tuple[str, ...]] = {}
+    taken = set()
     for name, item in zip(workload_names, summaries, strict=True):
-        service = _compose_service(item.labels or {})
-        if service is not None and service[1] != name.name:
-            key = "/".join(service)
-            by_service[key] = (*by_service.get(key, ()), f"{name.namespace}/{name.name}")
-    return {service: tuple(sorted(names)) for service, names in by_service.items()}
+        taken.add(workload := "/".join(name.key))
+        if (service := _compose_service(item.labels or {})) is None:
+            continue
+        if (key := "/".join(service)) == workload:
+            single[f"{key}-1"] = (workload,)
+        else:
+            numbered[key] = tuple(sorted((*numbered.get(key, ()), workload)))
+    return {key: names for key, names in single.items() if key not in taken} | numbered
 
 
 def expand_replicas(dependencies: Iterable[str], by_service: Replicas) -> tuple[str, ...]:

@@ -1,0 +1,73 @@
+"""Define which service a workload belongs to, and which names refer to it.
+
+A *service* is a set of interchangeable replicas: the containers of a Compose service, the tasks of
+a Swarm service, or the pods of a Kubernetes controller. Any other workload is a service of its own.
+
+A workload's name changes when its service is scaled or redeployed. Its service does not, so state
+that must outlast an instance is keyed by `service_key`.
+"""
+
+from collections.abc import Iterable
+from fnmatch import fnmatchcase
+
+from evictd.core.formatting import qualified_name
+from evictd.core.pods import COMPOSE_SERVICE_LABEL
+from evictd.core.workload_kinds import SWARM_SERVICE_LABEL
+from evictd_schemas import Pod
+
+
+def service_key(pod: Pod) -> str:
+    """Return `namespace/service`, or `namespace/Kind/name` for a Kubernetes controller."""
+    return f"{pod.namespace}/{pod.owner or _service_name(pod)}"
+
+
+def list_names(pod: Pod) -> tuple[str, ...]:
+    """Return the `namespace/name`s that a pattern is matched against, starting with its own."""
+    service = f"{pod.namespace}/{_service_name(pod)}"
+    return tuple(dict.fromkeys((qualified_name(pod), service, *pod.aliases)))
+
+
+def list_exact_names(pod: Pod) -> tuple[str, ...]:
+    """Return every `namespace/name` that refers to the workload when it is written in full.
+
+    Patterns do not match the name of an only replica, `web-1`, because `web-*` may have been
+    written for other services, such as `web-assets`.
+    """
+    names = list_names(pod)
+    return (*names, f"{pod.namespace}/{pod.replica_name}") if pod.replica_name else names
+
+
+def is_pattern(text: str) -> bool:
+    """Whether the text has a wildcard."""
+    return any(character in text for character in "*?[")
+
+
+def matches_name(pattern: str, name: str) -> bool:
+    """Whether a pattern, whose namespace is optional, matches this `namespace/name`."""
+    return fnmatchcase(name if "/" in pattern else name.partition("/")[2], pattern)
+
+
+def matches_workload(pattern: str, pod: Pod) -> bool:
+    """Whether a pattern of the configuration, such as `shop/worker-*` or `db`, covers the pod."""
+    names = list_names(pod) if is_pattern(pattern) else list_exact_names(pod)
+    return any(matches_name(pattern, name) for name in names)
+
+
+def group_by_service(pods: Iterable[Pod]) -> dict[str, list[Pod]]:
+    """Return the replicas of each service by `service_key`, in the given order."""
+    services: dict[str, list[Pod]] = {}
+    for pod in pods:
+        services.setdefault(service_key(pod), []).append(pod)
+    return services
+
+
+def _service_name(pod: Pod) -> str:
+    """Return the service's name within the namespace.
+
+    The labels count only in observations without `service`, such as recordings of older releases.
+    """
+    if pod.service or not pod.labels:
+        return pod.service or pod.name
+    if swarm_service := pod.labels.get(SWARM_SERVICE_LABEL):
+        return swarm_service.removeprefix(f"{pod.namespace}_")
+    return pod.labels.get(COMPOSE_SERVICE_LABEL) or pod.name
