@@ -19,7 +19,7 @@ from evictd.evictor.attribution.causes import find_causes
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import UsageSample
 from evictd.evictor.attribution.tracking import record_samples
-from evictd.evictor.attribution.usage import list_consumers
+from evictd.evictor.usage.lookup import list_consumers
 from evictd.infra.snapshot_file import INTERVAL_SECONDS_MIN, WRITE_BYTES_PER_SECOND
 from evictd_schemas import Moment, Observation, Pod
 

@@ -8,7 +8,7 @@ from tests.evictor.harness import START, EvictorHarness, StepResult, amount, pod
 
 from evictd.core.compiled_config import Mode
 from evictd.core.pods import pod_reference
-from evictd.evictor.disk.forecast import find_writers
+from evictd.evictor.attribution.disk.forecast import find_writers
 from evictd.evictor.disk.selection import describe_growth
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd_schemas import (

@@ -14,9 +14,9 @@ from evictd.core.effects import Emit
 from evictd.core.time import Now
 from evictd.evictor.inputs import CommandUpdate, EvictionUpdate
 from evictd.evictor.requests.grace import pressure_grace_seconds
-from evictd.evictor.requests.history import EVICTION_WINDOW_SECONDS, EvictionTime, WorkloadEvictions
 from evictd.evictor.requests.loops import NAMES_MAX, record_eviction
-from evictd.evictor.restore.state import PAST_NAMES_MAX
+from evictd.evictor.state.history import EVICTION_WINDOW_SECONDS, EvictionTime, WorkloadEvictions
+from evictd.evictor.state.restores import PAST_NAMES_MAX
 from evictd_schemas import (
     Condition,
     Container,

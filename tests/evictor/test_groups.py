@@ -12,6 +12,7 @@ from tests.evictor.test_disk_victim_selection import DISK, observe_second_writer
 from evictd.core.compiled_config import Candidates, Mode
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import pod_reference
+from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict
 from evictd.evictor.inputs import (
     CommandUpdate,
     RecoveredState,
@@ -19,7 +20,6 @@ from evictd.evictor.inputs import (
     RetainedRequest,
     StoppedUpdate,
 )
-from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict
 from evictd.evictor.selection.groups import apply_relations, find_relations, rank_units
 from evictd_schemas import (
     Condition,

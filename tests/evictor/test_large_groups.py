@@ -3,8 +3,8 @@
 import pytest
 
 from evictd.core.pods import pod_reference
+from evictd.evictor.eligibility import Verdict
 from evictd.evictor.selection import groups
-from evictd.evictor.selection.candidates import Verdict
 from evictd_schemas import Pod, RankedPod
 
 COUNT = 2_000

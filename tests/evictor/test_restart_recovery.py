@@ -11,13 +11,14 @@ from tests.evictor.restore_harness import HARD, RestoreHarness, restore_harness
 from evictd.core.time import Now
 from evictd.core.workload_policy import ACTION_ANNOTATION
 from evictd.evictor.inputs import RecoveredState
-from evictd.evictor.requests.failures import (
+from evictd.evictor.state import EvictorState
+from evictd.evictor.state.failures import (
     SKIP_SECONDS,
     export_failures,
     record_failure,
     recover_failures,
 )
-from evictd.evictor.requests.history import (
+from evictd.evictor.state.history import (
     EVICTION_WINDOW_SECONDS,
     PUBLISHED_EVICTIONS_MAX,
     EvictionHistory,
@@ -27,7 +28,6 @@ from evictd.evictor.requests.history import (
     recent_evictions,
     recover_evictions,
 )
-from evictd.evictor.state import EvictorState
 from evictd_schemas import PodReference
 
 WEB = PodReference(namespace="shop", name="web", uid=uid_of("web"))

@@ -4,7 +4,7 @@ import pytest
 from tests.evictor.default_host import DefaultHost, bump, flat, leak, ramp
 from tests.evictor.test_last_resort import host_with, steered
 
-from evictd.evictor.relief.delays import DELAY_SECONDS_MAX
+from evictd.evictor.selection.policies.cause.delays import DELAY_SECONDS_MAX
 
 LOW = {"batch": {"priority": -100}}
 

@@ -158,13 +158,13 @@ ALIASES: dict[str, dict[str, str]] = {
         "decide": "evictd.evictor.step:decide",
     },
     "core.decision.failures": {
-        "Failure": "evictd.evictor.requests.failures:Failure",
-        "Victim": "evictd.evictor.requests.failures:Victim",
+        "Failure": "evictd.evictor.state.failures:Failure",
+        "Victim": "evictd.evictor.state.failures:Victim",
     },
-    "core.decision.growth": {"Writing": "evictd.evictor.disk.growth:GrowthTracker"},
+    "core.decision.growth": {"Writing": "evictd.evictor.attribution.disk.growth:GrowthTracker"},
     "core.decision.past": {
-        "History": "evictd.evictor.requests.history:EvictionHistory",
-        "Past": "evictd.evictor.requests.history:WorkloadEvictions",
+        "History": "evictd.evictor.state.history:EvictionHistory",
+        "Past": "evictd.evictor.state.history:WorkloadEvictions",
     },
     "core.decision.plan": {
         "Following": "evictd.evictor.state:FollowerQueue",
@@ -173,7 +173,7 @@ ALIASES: dict[str, dict[str, str]] = {
         "Reclaiming": "evictd.evictor.state:PendingReclaim",
         "Step": "evictd.evictor.state:Step",
     },
-    "core.decision.returns": {"Returns": "evictd.evictor.restore.state:RestoreState"},
+    "core.decision.returns": {"Returns": "evictd.evictor.state.restores:RestoreState"},
     "core.duty": {
         "Assigned": "evictd.core.effects:Assigned",
         "Duty": "evictd.responder.builtin.policy.state:StopState",

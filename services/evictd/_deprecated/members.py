@@ -42,7 +42,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "evaluate(state, update)": "evaluate(watch, given)",
         "is_node_expired(state)": "is_node_expired(watch)",
     },
-    "evictor.restore.state": {
+    "evictor.state.restores": {
         "RestoreState.with_stop(workload, stops)": "RestoreState.with_fall(absent, falls)"
     },
     "evictor.service": {

@@ -11,7 +11,7 @@ from evictd.cli.ranking_input import build_snapshot, load_snapshot, snapshot_opt
 from evictd.config import rules_of
 from evictd.core.errors import NotFoundError
 from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.evictor.selection.candidates import is_evictable
+from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.selection.explanation import Explanation, explain_ranking
 from evictd.operations.name_lookup import find_one, pod_names, resolve_container
 from evictd.views.config import requires_opt_in

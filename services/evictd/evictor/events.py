@@ -17,8 +17,8 @@ from evictd.core.restore_outlook import suggest_restore
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.time import Now
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
-from evictd.evictor.restore.state import StoppedWorkload
 from evictd.evictor.state import EvictorState
+from evictd.evictor.state.restores import StoppedWorkload
 from evictd_schemas import (
     OperatorCommandStatus,
     OrderStatus,

@@ -26,13 +26,13 @@ from evictd.evictor import events
 from evictd.evictor.decision import Action
 from evictd.evictor.disk import reclaim
 from evictd.evictor.disk import selection as disk_selection
+from evictd.evictor.eligibility import Verdict, is_evictable
 from evictd.evictor.inputs import (
     PassContext,
     acting_threshold,
     is_hard_threshold,
     sort_by_urgency,
 )
-from evictd.evictor.relief import timing, verification
 from evictd.evictor.requests.annotations import restore_annotations
 from evictd.evictor.requests.builder import (
     build_limit_request,
@@ -40,12 +40,12 @@ from evictd.evictor.requests.builder import (
     pressure_reason,
     publish_request,
 )
-from evictd.evictor.requests.failures import clear_failures, find_failure
 from evictd.evictor.requests.progress import wait_reason
+from evictd.evictor.requests.storage_limits import LimitViolation, find_violations
 from evictd.evictor.restore.plans import plan_restores
-from evictd.evictor.selection.candidates import Verdict, is_evictable, next_victim
+from evictd.evictor.selection import timing
+from evictd.evictor.selection.candidates import next_victim
 from evictd.evictor.selection.policies.common import NoVictim, Selection
-from evictd.evictor.selection.storage_limits import LimitViolation, find_violations
 from evictd.evictor.selection.victim import explain_no_victim, select_victim
 from evictd.evictor.state import (
     EvictorState,
@@ -53,6 +53,8 @@ from evictd.evictor.state import (
     Step,
     TrackedRequest,
 )
+from evictd.evictor.state.failures import clear_failures, find_failure
+from evictd.evictor.usage import verification
 from evictd_schemas import Pod, RankedPod, ThresholdStatus
 
 Select = Callable[[ThresholdStatus], Selection]

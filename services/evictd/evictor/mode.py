@@ -8,8 +8,8 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
 from evictd.core.restart_level import has_restart_level
+from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.selection.candidates import is_evictable
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Decision, Pod
 

@@ -17,8 +17,8 @@ from evictd.core.time import Now, in_utc
 from evictd.evictor import events
 from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.restore.conditions import RestoreOverrides, depends_on
-from evictd.evictor.restore.state import StoppedWorkload
 from evictd.evictor.state import ENTRIES_MAX, EvictorState, Step
+from evictd.evictor.state.restores import StoppedWorkload
 from evictd_schemas import OperatorCommand, OperatorCommandStatus, topics
 
 NAME_PARTS = 3

@@ -20,17 +20,17 @@ from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.disk import reclaim
 from evictd.evictor.disk import selection as disk_selection
 from evictd.evictor.inputs import RecoveredState
-from evictd.evictor.relief.leaks import LEAKS_MAX
-from evictd.evictor.relief.verification import RELIEFS_MAX
 from evictd.evictor.requests import loops
 from evictd.evictor.requests.builder import recover_request
-from evictd.evictor.requests.failures import export_failures, recover_failures, recover_victims
-from evictd.evictor.requests.history import export_evictions, recover_evictions
 from evictd.evictor.requests.progress import is_from_other_mode, retract_matching
 from evictd.evictor.restore.conditions import back_off_of
-from evictd.evictor.restore.state import RecentStops, RestoreState, instance_reference
 from evictd.evictor.sampling import next_observation_seconds
 from evictd.evictor.state import EvictorState, PendingReclaim, Step
+from evictd.evictor.state.failures import export_failures, recover_failures, recover_victims
+from evictd.evictor.state.history import export_evictions, recover_evictions
+from evictd.evictor.state.restores import RecentStops, RestoreState, instance_reference
+from evictd.evictor.usage.leaks import LEAKS_MAX
+from evictd.evictor.usage.verification import RELIEFS_MAX
 from evictd_schemas import Decision, PendingRestore, PodReference, StopHistory
 
 

@@ -14,10 +14,10 @@ from evictd.core.effects import Retract, Tick
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now
-from evictd.evictor import eviction_pass, operator_commands, recovery
+from evictd.evictor import eviction_pass, operator_commands, recovery, steering
 from evictd.evictor import mode as mode_fallback
-from evictd.evictor.attribution import usage
-from evictd.evictor.disk import recheck, reclaim
+from evictd.evictor import reclaim_recheck as recheck
+from evictd.evictor.disk import reclaim
 from evictd.evictor.forecast.update import update_forecasts
 from evictd.evictor.inputs import (
     CommandUpdate,
@@ -35,14 +35,12 @@ from evictd.evictor.inputs import (
     is_superseded,
     observation_times,
 )
-from evictd.evictor.relief import last_resort, leaks, verification
-from evictd.evictor.requests import evicted_instances, loops, progress
+from evictd.evictor.requests import evicted_instances, followers, loops, progress
 from evictd.evictor.requests.progress import reconcile_requests
 from evictd.evictor.restarts.requests import check_restart_levels
 from evictd.evictor.restore import orders as restore_orders
 from evictd.evictor.restore.conditions import RestoreContext
 from evictd.evictor.restore.plans import age_plans
-from evictd.evictor.selection import groups
 from evictd.evictor.state import (
     ENTRIES_MAX,
     EvictorState,
@@ -50,6 +48,7 @@ from evictd.evictor.state import (
     apply_restore_step,
     pressure_sort_key,
 )
+from evictd.evictor.usage import leaks, recording, verification
 from evictd_schemas import Layout, topics
 
 
@@ -76,10 +75,10 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     earlier_requests = state.own
     state, request_effects = reconcile_requests(rules, state, update, layout, now)
     previous_memory = state.usage.get(MEMORY_AVAILABLE)
-    state = verification.update_reliefs(state, usage.observe(rules, state, update))
+    state = verification.update_reliefs(state, recording.observe(rules, state, update))
     state = age_plans(state, now)
     state, warnings = leaks.check_for_leaks(rules, state, update, now)
-    state, group_effects = groups.evict_followers(rules, state, update, now)
+    state, group_effects = followers.evict_followers(rules, state, update, now)
     state = verification.track_requests(state)
     context = build_context(rules, update, layout, state.judged, now)
     state, restarts = check_restart_levels(context, state)
@@ -92,7 +91,7 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
         state, effects = eviction_pass.synchronize(context, state)
     else:
         state, effects = recheck.handle_pressure(rules, state, reclaiming, update, now)
-    state = last_resort.update_steering(context, state, previous_memory)
+    state = steering.update_steering(context, state, previous_memory)
     has_requested = any(request not in earlier_requests for request in state.own)
     state = update_forecasts(context, state, has_requested=has_requested)
     state, restore_effects = apply_restore_step(
@@ -253,7 +252,7 @@ def _remove_node(rules: Rules, state: EvictorState) -> Step:
     """Clear all of the evictor's retained messages for the node and reset its state."""
     requests = (
         *(Retract(topic=request.topic) for request in state.own),
-        *groups.retract_requests(state),
+        *followers.retract_requests(state),
     )
     order = () if state.reclaiming is None else (reclaim.retract_order(rules),)
     restores = state.returns

@@ -8,7 +8,7 @@ from evictd.core.pods import is_active
 from evictd.core.restart_level import describe_ignored_level, has_restart_level
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
-from evictd.evictor.selection.candidates import Verdict, find_last_resort, is_evictable
+from evictd.evictor.eligibility import Verdict, find_last_resort, is_evictable
 from evictd.evictor.selection.groups import ONLY_AS_CAUSE
 from evictd.views.ranking import OWN_COMPONENTS
 from evictd_schemas import Decision, Observation, Pod, RankedPod

@@ -11,7 +11,7 @@ from evictd.core.formatting import qualified_name
 from evictd.core.holds import find_hold
 from evictd.core.signals.names import PID_AVAILABLE, SWAP_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
-from evictd.evictor.forecast.state import Boundary, Obstacle, Outcome
+from evictd.evictor.state.forecasts import Boundary, Obstacle, Outcome
 from evictd.views.holds import list_all_holds
 from evictd.views.node_health import explain_unreachable, observation_age_seconds
 from evictd.views.workloads import find_evicting_uids

@@ -8,7 +8,7 @@ from datetime import datetime
 
 from evictd.core.causes import Rule, describe_cause, describe_shortfall
 from evictd.core.formatting import sanitize_text
-from evictd.evictor.relief.verification import describe_relief
+from evictd.evictor.usage.verification import describe_relief
 from evictd.views.formatting import format_age
 from evictd_schemas import Relief, Shortfall
 

@@ -14,7 +14,7 @@ from evictd.core.restart_level import describe_ignored_level
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.workload_kinds import BUILD_ENTRY, is_build
-from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict, find_last_resort
+from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, find_last_resort
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
 from evictd.evictor.selection.groups import ONLY_AS_CAUSE, SMALL_UNIT_MAX
 from evictd.evictor.selection.ranking import explain_order as ranking_explain_order

@@ -16,8 +16,8 @@ from evictd.core.protocol.constants import ConditionStatus, PresenceStatus
 from evictd.core.protocol.responders import active_responder
 from evictd.core.time import Now
 from evictd.evictor.disk.selection import stops_only_writer
+from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.selection.candidates import Verdict
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.state import EvictorState
 from evictd.views import workloads

@@ -1,1 +1,1 @@
-"""Measure how memory and PID usage has grown, and find the consumers that cause pressure."""
+"""Measure how usage has grown, and find the consumers that cause pressure."""

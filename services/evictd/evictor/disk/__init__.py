@@ -1,1 +1,1 @@
-"""Reclaim disk space and find the workloads that fill a file system."""
+"""Reclaim disk space, and select the writers to stop."""

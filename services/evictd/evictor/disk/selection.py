@@ -11,16 +11,16 @@ from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.time import elapsed_seconds, observation_moment
-from evictd.evictor.disk import growth as disk_growth
-from evictd.evictor.disk.forecast import (
+from evictd.evictor.attribution.disk import growth as disk_growth
+from evictd.evictor.attribution.disk.forecast import (
     DiskForecast,
     find_writers,
     forecast,
     significant_writers,
     with_latest_interval,
 )
+from evictd.evictor.eligibility import eligible_uids
 from evictd.evictor.inputs import PassContext
-from evictd.evictor.selection.candidates import eligible_uids
 from evictd.evictor.state import EvictorState
 from evictd_schemas import (
     DiskDecline,

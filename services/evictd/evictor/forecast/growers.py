@@ -10,11 +10,11 @@ from evictd.core.pods import MEMORY
 from evictd.core.restart_level import measure_memory_use
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.usage_history import UsageHistory
-from evictd.evictor.attribution.usage import find_measurement, list_consumers
-from evictd.evictor.forecast import trend as trends
-from evictd.evictor.forecast.trend import Trend
+from evictd.evictor.attribution import trend as trends
+from evictd.evictor.attribution.trend import Trend
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.state import EvictorState
+from evictd.evictor.usage.lookup import find_measurement, list_consumers
 from evictd_schemas import Pod, SuspectedLeak
 
 HORIZON_SECONDS = 3_600.0

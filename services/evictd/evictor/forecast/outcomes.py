@@ -11,21 +11,22 @@ from evictd.core.pods import MEMORY, is_critical, pod_reference
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import add_seconds
 from evictd.core.workload_policy import EvictionAction, is_restarted
+from evictd.evictor import steering
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS
 from evictd.evictor.disk import reclaim
+from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, is_evictable
 from evictd.evictor.eviction_pass import build_request
 from evictd.evictor.forecast.growers import Grower, is_heading_for, measure_own_headroom
 from evictd.evictor.forecast.projection import project
-from evictd.evictor.forecast.state import Boundary, Obstacle, Outcome
 from evictd.evictor.forecast.thresholds import list_due_times
 from evictd.evictor.inputs import PassContext, is_hard_threshold
-from evictd.evictor.relief import last_resort, timing
 from evictd.evictor.restarts.requests import preview_restart
 from evictd.evictor.restore.plans import plan_restores
-from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict, is_evictable
+from evictd.evictor.selection import timing
 from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.selection.victim import select_victim
 from evictd.evictor.state import EvictorState
+from evictd.evictor.state.forecasts import Boundary, Obstacle, Outcome
 from evictd_schemas import GrowthForecast, Pod, Reason, ThresholdStatus
 
 SECONDS_MAX = 30 * 86_400.0
@@ -127,7 +128,7 @@ class _Breach:
             outcome = _find_outcome(victims.get(pod.uid, unit[0]), reason, is_hard=is_hard)
         is_dry_run = context.rules.mode is not Mode.ACT
         if state.told_to_act and threshold.signal == MEMORY_AVAILABLE and pod.uid not in victims:
-            steered = last_resort.update_steering(context, state, None).steering.steered
+            steered = steering.update_steering(context, state, None).steering.steered
             is_steered = any(cause.uid == pod.uid for cause in steered)
         return GrowthForecast(
             pod=pod_reference(pod),

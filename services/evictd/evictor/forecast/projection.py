@@ -10,9 +10,9 @@ from msgspec import structs
 
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.time import Now, add_seconds, observation_moment
-from evictd.evictor.attribution import usage
 from evictd.evictor.inputs import PassContext, build_context
 from evictd.evictor.state import EvictorState, SteeringState
+from evictd.evictor.usage import recording
 from evictd_schemas import Observation, Pod, ThresholdStatus
 
 
@@ -53,7 +53,7 @@ def project(
     )
     state = structs.replace(state, observed=moment, steering=SteeringState())
     if rates:
-        state = usage.observe(context.rules, state, update)
+        state = recording.observe(context.rules, state, update)
     return build_context(context.rules, update, context.layout, {}, now), state, due
 
 

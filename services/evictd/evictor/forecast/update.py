@@ -11,15 +11,15 @@ from msgspec import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.signals.names import MEMORY_AVAILABLE, resource_of
+from evictd.evictor.attribution.disk.forecast import DiskForecast, forecast, significant_writers
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS
-from evictd.evictor.disk.forecast import DiskForecast, forecast, significant_writers
+from evictd.evictor.attribution.trend import Trend
 from evictd.evictor.forecast.growers import Grower, find_growers, is_heading_for
 from evictd.evictor.forecast.outcomes import forecast_own_boundary, forecast_threshold
-from evictd.evictor.forecast.state import Boundary, ForecastState, Outcome
 from evictd.evictor.forecast.thresholds import measure_headroom
-from evictd.evictor.forecast.trend import Trend
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.state import EvictorState
+from evictd.evictor.state.forecasts import Boundary, ForecastState, Outcome
 from evictd_schemas import GrowthForecast
 
 FORECASTS_MAX = 10

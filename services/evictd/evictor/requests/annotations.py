@@ -11,9 +11,9 @@ from evictd.core.workload_policy import (
     RestorePolicy,
     is_restarted,
 )
-from evictd.evictor.requests.history import recent_evictions
 from evictd.evictor.requests.loops import LOOP_EVICTIONS
 from evictd.evictor.state import EvictorState
+from evictd.evictor.state.history import recent_evictions
 from evictd_schemas import Pod, Reason
 
 

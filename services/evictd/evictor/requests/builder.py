@@ -27,7 +27,7 @@ from evictd.core.signals.quantities import format_bytes, format_exact
 from evictd.core.time import Now
 from evictd.evictor.inputs import RetainedRequest
 from evictd.evictor.requests.grace import pressure_grace_seconds
-from evictd.evictor.selection.storage_limits import LimitViolation
+from evictd.evictor.requests.storage_limits import LimitViolation
 from evictd.evictor.state import TrackedRequest
 from evictd_schemas import (
     ContainerStatistics,

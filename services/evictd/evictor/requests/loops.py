@@ -18,7 +18,8 @@ from evictd.core.effects import BusEffect, Emit
 from evictd.core.formatting import qualified_name
 from evictd.core.time import Now
 from evictd.evictor.events import EventReason, eviction_loop
-from evictd.evictor.requests.history import (
+from evictd.evictor.state import EvictorState, Step
+from evictd.evictor.state.history import (
     EVICTION_WINDOW_SECONDS,
     EvictionHistory,
     EvictionTime,
@@ -26,8 +27,7 @@ from evictd.evictor.requests.history import (
     history_key,
     recent_evictions,
 )
-from evictd.evictor.restore.state import RecentStops
-from evictd.evictor.state import EvictorState, Step
+from evictd.evictor.state.restores import RecentStops
 from evictd_schemas import Pod, PodReference, StopHistory, Stopped
 
 LOOP_EVICTIONS = 3

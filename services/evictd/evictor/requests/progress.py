@@ -29,7 +29,7 @@ from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import condition_of, resource_of
 from evictd.core.time import Now, elapsed_seconds, has_rebooted, observation_moment
 from evictd.core.workload_policy import allows_restart
-from evictd.evictor.disk import growth as disk_growth
+from evictd.evictor.attribution.disk import growth as disk_growth
 from evictd.evictor.inputs import (
     EvictionUpdate,
     PassContext,
@@ -37,14 +37,17 @@ from evictd.evictor.inputs import (
     RequestStatusUpdate,
     is_hard_threshold,
 )
-from evictd.evictor.requests import evicted_instances, loops
+from evictd.evictor.requests import evicted_instances, followers, loops
 from evictd.evictor.requests.builder import (
     RequestOutcome,
     mark_withdrawn,
     publish_request,
     request_outcome,
 )
-from evictd.evictor.requests.failures import (
+from evictd.evictor.requests.grace_cutoff import cut_grace_periods
+from evictd.evictor.requests.storage_limits import find_violations
+from evictd.evictor.state import ENTRIES_MAX, EvictorState, Instant, Orphan, Step, TrackedRequest
+from evictd.evictor.state.failures import (
     SKIP_SECONDS,
     Failure,
     Victim,
@@ -54,10 +57,6 @@ from evictd.evictor.requests.failures import (
     prune_failures,
     record_failure,
 )
-from evictd.evictor.requests.grace_cutoff import cut_grace_periods
-from evictd.evictor.selection import groups
-from evictd.evictor.selection.storage_limits import find_violations
-from evictd.evictor.state import ENTRIES_MAX, EvictorState, Instant, Orphan, Step, TrackedRequest
 from evictd_schemas import Eviction, Layout, Moment, PodTarget, Pressure, ThresholdStatus
 
 V = TypeVar("V")
@@ -309,7 +308,7 @@ def handle_request_status(
     state = structs.replace(state.without_request(request.topic), spent=spent)
     ended = now if status.final_time is None else structs.replace(now, utc=status.final_time)
     state, events = _record_outcome(rules, state, request, outcome, ended)
-    retractions = () if groups.has_followers(state, request) else (Retract(topic=request.topic),)
+    retractions = () if followers.has_followers(state, request) else (Retract(topic=request.topic),)
     return state, (*retractions, *events)
 
 
@@ -397,7 +396,7 @@ def _record_outcome(
             rules, state.history, request.pod, now.utc, now, owner=request.owner
         )
         state = structs.replace(state, history=evictions, gone=state.gone if request.gone else gone)
-        state = groups.queue_followers(state, request)
+        state = followers.queue_followers(state, request)
         if request.gone:  # already recorded when it left the pod list
             return state, events
         return _watch_for_restart(

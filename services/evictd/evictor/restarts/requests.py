@@ -33,13 +33,13 @@ from evictd.evictor.requests.builder import (
     publish_request,
     request_topic,
 )
-from evictd.evictor.requests.failures import find_failure
-from evictd.evictor.requests.history import recent_evictions
-from evictd.evictor.restarts.excess import SUSTAINED_SECONDS, Excess
 from evictd.evictor.restore.plans import plan_restores
 from evictd.evictor.restore.waits import HEALTHY_SECONDS
 from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.state import EvictorState, Step, TrackedRequest
+from evictd.evictor.state.excess import SUSTAINED_SECONDS, Excess
+from evictd.evictor.state.failures import find_failure
+from evictd.evictor.state.history import recent_evictions
 from evictd_schemas import Pod, Reason
 
 PREVIEW_SECONDS_MAX = 30 * 86_400.0

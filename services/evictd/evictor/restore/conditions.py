@@ -32,8 +32,8 @@ from evictd.core.time import Now, elapsed_seconds, observation_moment
 from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.restore.headroom import estimate_usage, measure_headroom, relevant_resource
-from evictd.evictor.restore.state import RestoreState
 from evictd.evictor.restore.waits import FULL_HOST
+from evictd.evictor.state.restores import RestoreState
 from evictd_schemas import NodeCondition, Number, OperatorCommand, Pod, Stopped
 
 PAUSE_SECONDS = 30.0

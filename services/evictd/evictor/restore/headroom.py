@@ -7,9 +7,6 @@ known, as in the kubelet profile, the normal usage is derived from a baseline ta
 
 from collections.abc import Mapping
 from datetime import datetime
-from typing import TypeAlias
-
-from msgspec import Struct
 
 from evictd.core import pods
 from evictd.core.bounded import keep_newest
@@ -21,6 +18,7 @@ from evictd.core.signals.names import (
     resource_of,
 )
 from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.state.restores import Baseline, Baselines
 from evictd_schemas import Number, Pod, Pressure, Stopped, ThresholdStatus
 from evictd_schemas.decision import RestorePlan
 
@@ -46,23 +44,6 @@ HEADROOM_SIGNALS: Mapping[Resource, tuple[str, ...]] = {
     Resource.MEMORY: (MEMORY_AVAILABLE, ALLOCATABLE_MEMORY_AVAILABLE),
     Resource.PIDS: (PID_AVAILABLE,),
 }
-
-
-class Baseline(Struct, frozen=True, kw_only=True):
-    """A pod's usage and request (0 if unset) when the node had the most memory or PIDs to spare.
-
-    It estimates what the pod needs if it is evicted and later restored. `headroom` is the spare
-    amount. It is at most 0 for a pod that has just started, so that sample is not trusted and is
-    soon replaced.
-    """
-
-    usage: Number
-    request: Number
-    headroom: float
-
-
-Baselines: TypeAlias = Mapping[Resource, Mapping[str, Baseline]]
-"""Each pod's reference usage for sizing a later restore, by resource and then by pod UID."""
 
 
 def relevant_resource(stopped: Stopped) -> Resource:

@@ -34,7 +34,7 @@ from evictd.evictor.restore.conditions import (
     restore_queue,
 )
 from evictd.evictor.restore.headroom import derive_normal_usage, update_baselines
-from evictd.evictor.restore.state import (
+from evictd.evictor.state.restores import (
     LastRestore,
     RestoreInFlight,
     RestoreState,

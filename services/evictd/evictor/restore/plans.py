@@ -18,7 +18,6 @@ from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS
 from evictd.core.time import Now, observation_moment
 from evictd.core.workload_policy import EvictionAction, is_auto_restorable
 from evictd.evictor.attribution.samples import gauge_of
-from evictd.evictor.attribution.usage import find_measurement
 from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.restore import waits
@@ -26,6 +25,7 @@ from evictd.evictor.restore.headroom import WARM_UP_SECONDS
 from evictd.evictor.selection.groups import list_leaders
 from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.state import EvictorState
+from evictd.evictor.usage.lookup import find_measurement
 from evictd_schemas import Pod
 from evictd_schemas.decision import RestorePlan, YieldedTo
 

@@ -19,8 +19,8 @@ from evictd.core.time import Now
 from evictd.core.workload_kinds import BUILD_ENTRY, is_build
 from evictd.evictor.disk import reclaim
 from evictd.evictor.disk.selection import find_loss, stops_only_writer
+from evictd.evictor.eligibility import Verdict, is_evictable
 from evictd.evictor.inputs import PassContext, PressureUpdate, sort_by_urgency
-from evictd.evictor.selection.candidates import Verdict, is_evictable
 from evictd.evictor.selection.groups import Relations, detach_inferred, find_relations
 from evictd.evictor.selection.ranking import RankingEntry, explain_order, rank
 from evictd.evictor.selection.ties import find_ties

@@ -1,9 +1,8 @@
-"""Evict groups of workloads together, and dependents before their dependencies.
+"""Find the workloads that are evicted together, and order dependents before their dependencies.
 
 A workload, the other members of its group and everything that depends on them form an eviction
-unit. If one member cannot be evicted, the unit is not selected. Members are evicted one at a time,
-each by its own request. The rest (the followers) are requested even if the first eviction relieved
-the pressure, because a partial group is useless.
+unit. If one member cannot be evicted, the unit is not selected. `requests.followers` evicts the
+members after the first.
 
 A dependency that is inferred from Compose's `depends_on` only orders a start, so it adds nothing to
 a unit. If the dependent cannot be evicted, it still shields a dependency that is not a cause.
@@ -16,28 +15,10 @@ from typing import TypeAlias
 
 from msgspec import structs
 
-from evictd.core.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION, cause_annotations
-from evictd.core.compiled_config import Mode, Rules
-from evictd.core.effects import BusEffect, Retract
 from evictd.core.formatting import qualified_name
-from evictd.core.pods import is_active
-from evictd.core.time import Now
-from evictd.evictor.disk.selection import describe_disk_victim, victim_growth
-from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.requests.annotations import restore_annotations
-from evictd.evictor.requests.builder import build_pressure_request, publish_request
-from evictd.evictor.requests.failures import find_failure
-from evictd.evictor.selection.candidates import (
-    ELIGIBLE_VERDICTS,
-    Verdict,
-    eligible_uids,
-    is_evictable,
-)
-from evictd.evictor.state import EvictorState, FollowerQueue, Step, TrackedRequest
-from evictd_schemas import Layout, Pod, PodReference, RankedPod, Reason
+from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, eligible_uids
+from evictd_schemas import Pod, RankedPod
 
-GROUPS_MAX = 100
-"""Maximum number of partly evicted groups. Further groups keep their remaining members."""
 SMALL_UNIT_MAX = 20
 """The ranking counts the members of a larger unit instead of naming them."""
 COMPARED_MEMBERS_MAX = 10_000
@@ -49,110 +30,6 @@ ONLY_AS_CAUSE = "evicted only if it causes the pressure"
 
 EvictionUnit: TypeAlias = tuple[Pod, ...]
 """A workload and all workloads that must be evicted with it, in eviction order."""
-
-
-def queue_followers(state: EvictorState, request: TrackedRequest) -> EvictorState:
-    """Queue the rest of an evicted pod's group for eviction, unless its request was withdrawn.
-
-    The request stays retained until the next member is requested, so that a restarted evictor can
-    recover the queue from it.
-    """
-    if not request.following or request.withdrawn or len(state.following) >= GROUPS_MAX:
-        return state
-    followers = FollowerQueue(
-        topic=request.topic,
-        pods=request.following,
-        after=request.pod,
-        signal=request.signal,
-        hard=request.hard,
-        cause=cause_annotations(request.request.spec.reason),
-    )
-    return structs.replace(state, following=(*state.following, followers))
-
-
-def has_followers(state: EvictorState, request: TrackedRequest) -> bool:
-    """Return whether other pods still await eviction together with this request's evicted pod."""
-    return any(following.topic == request.topic for following in state.following)
-
-
-def retract_requests(state: EvictorState) -> tuple[Retract, ...]:
-    """Delete retained eviction requests that record which group members remain to be evicted."""
-    return tuple(Retract(topic=following.topic) for following in state.following)
-
-
-def evict_followers(rules: Rules, state: EvictorState, update: PressureUpdate, now: Now) -> Step:
-    """Request the eviction of the next member of each partly evicted group."""
-    pods = update.observation.pods
-    if not state.following or pods is None:
-        return state, ()
-    if rules.mode is Mode.OBSERVE:
-        return structs.replace(state, following=()), retract_requests(state)
-    active = {pod.uid: pod for pod in pods if is_active(pod)}
-    waiting: list[FollowerQueue] = []
-    effects: list[BusEffect] = []
-    for following in state.following:
-        rest = _remaining_followers(rules, state, following, active, now)
-        if rest and _find_request(state, rest[0]) is not None:
-            waiting.append(following)
-            continue
-        if rest:
-            pod = active[rest[0].uid]
-            reason = _follower_reason(rules, state, following, pod, now)
-            request = build_pressure_request(
-                rules, pod, reason, hard=following.hard, now=now, following=rest[1:]
-            )
-            state = state.with_request(request)
-            effects.append(publish_request(request))
-        effects.append(Retract(topic=following.topic))
-    return structs.replace(state, following=tuple(waiting)), tuple(effects)
-
-
-def _remaining_followers(
-    rules: Rules, state: EvictorState, following: FollowerQueue, active: Mapping[str, Pod], now: Now
-) -> tuple[PodReference, ...]:
-    """Return the queued group members, from the first that is evictable or being evicted.
-
-    Empty if that member's eviction failed or was withdrawn, since the group can then no longer be
-    evicted completely.
-    """
-    for index, reference in enumerate(following.pods):
-        pod = active.get(reference.uid)
-        if pod is None:
-            continue
-        request = _find_request(state, reference)
-        failure = find_failure(state.failed, pod, now, hard=following.hard)
-        if failure is not None or (request is not None and request.withdrawn):
-            return ()
-        if request is not None or _can_evict(rules, state, pod, following, now):
-            return following.pods[index:]
-    return ()
-
-
-def _find_request(state: EvictorState, pod: PodReference) -> TrackedRequest | None:
-    return next((request for request in state.own if request.pod.uid == pod.uid), None)
-
-
-def _follower_reason(
-    rules: Rules, state: EvictorState, following: FollowerQueue, pod: Pod, now: Now
-) -> Reason:
-    """Name the pod that this one is evicted with, and describe its own disk writes, if any."""
-    layout = state.layout or Layout()
-    prefix = f"Evicted together with {qualified_name(following.after)}"
-    message = prefix + (f", group {pod.group}. " if pod.group else ". ")
-    if (growth := victim_growth(rules, layout, state, following.signal, pod)) is not None:
-        message += f"{describe_disk_victim(following.signal, pod, growth)} "
-    if GROWTH_ANNOTATION in following.cause:
-        message += f"Cause: {following.cause[GROWTH_ANNOTATION]}. "
-    note = f"it is evicted together with {qualified_name(following.after)}"
-    annotations = {**following.cause, NOTE_ANNOTATION: note}
-    annotations |= restore_annotations(rules, state, pod, following.signal, now)
-    return Reason(signal=following.signal, message=message, annotations=annotations)
-
-
-def _can_evict(
-    rules: Rules, state: EvictorState, pod: Pod, following: FollowerQueue, now: Now
-) -> bool:
-    return state.hold(pod, hard=following.hard, now=now) is None and is_evictable(rules, pod)
 
 
 class Relations:

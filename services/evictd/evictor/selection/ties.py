@@ -10,7 +10,7 @@ from msgspec import Struct
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active
-from evictd.evictor.selection.candidates import is_evictable
+from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.selection.groups import Relations, detach_inferred
 from evictd_schemas import Pod
 

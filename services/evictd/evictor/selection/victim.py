@@ -7,7 +7,8 @@ from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.selection.candidates import next_victim
-from evictd.evictor.selection.policies import cause, covering, disk_writer, kubelet
+from evictd.evictor.selection.policies import covering, disk_writer, kubelet
+from evictd.evictor.selection.policies.cause import policy as cause
 from evictd.evictor.selection.policies.common import NoVictim, Selection, Selector, Subject
 from evictd.evictor.state import EvictorState
 from evictd_schemas import ThresholdStatus

@@ -12,9 +12,10 @@ from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_critical
 from evictd.core.reclaim_descriptions import describe_kept, list_releasable
 from evictd.core.signals.filesystems import signals_on_same_disk
+from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.selection import groups
-from evictd.evictor.selection.candidates import Verdict, assign_verdicts
+from evictd.evictor.selection.candidates import assign_verdicts
 from evictd.evictor.selection.groups import EvictionUnit, Relations
 from evictd.evictor.selection.ranking import RankingEntry, rank
 from evictd.evictor.state import EvictorState

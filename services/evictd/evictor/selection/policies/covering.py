@@ -12,8 +12,9 @@ from msgspec import structs
 from evictd.core.causes import Rule, format_amount
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import resource_of
+from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict
 from evictd.evictor.requests.loops import describe_back_off
-from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict, mark_victim, next_victim
+from evictd.evictor.selection.candidates import mark_victim, next_victim
 from evictd.evictor.selection.policies.common import (
     MARGIN_FRACTION,
     NoVictim,

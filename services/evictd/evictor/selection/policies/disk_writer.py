@@ -5,8 +5,9 @@ from msgspec import structs
 from evictd.core.causes import GROWTH_ANNOTATION
 from evictd.core.formatting import qualified_name
 from evictd.evictor.disk import selection as writers
+from evictd.evictor.eligibility import eligible_uids
 from evictd.evictor.selection import groups
-from evictd.evictor.selection.candidates import eligible_uids, mark_victim
+from evictd.evictor.selection.candidates import mark_victim
 from evictd.evictor.selection.policies.common import (
     NoVictim,
     Selection,

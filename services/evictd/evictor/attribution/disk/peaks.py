@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from evictd.core.time import has_rebooted
 from evictd.core.usage_history import Series, UsageHistory, append, find_next_time
-from evictd.evictor.disk.steadiness import find_steady_start
+from evictd.evictor.attribution.disk.steadiness import find_steady_start
 from evictd_schemas import Moment
 
 FITTING_SHARE = 0.9

@@ -20,14 +20,14 @@ from evictd.core.causes import (
 from evictd.core.formatting import qualified_name
 from evictd.evictor.attribution.samples import expected_relief
 from evictd.evictor.inputs import is_hard_threshold
-from evictd.evictor.relief.breach import Breach, find_breach
-from evictd.evictor.relief.delays import DELAYS
-from evictd.evictor.relief.last_resort import admit_causes
-from evictd.evictor.relief.rules import Units, choose_victim
-from evictd.evictor.relief.shortfall import assess, describe_excess
 from evictd.evictor.selection import groups
 from evictd.evictor.selection.candidates import mark_victim
 from evictd.evictor.selection.groups import EvictionUnit
+from evictd.evictor.selection.policies.cause.breach import Breach, find_breach
+from evictd.evictor.selection.policies.cause.delays import DELAYS
+from evictd.evictor.selection.policies.cause.last_resort import admit_causes
+from evictd.evictor.selection.policies.cause.rules import Units, choose_victim
+from evictd.evictor.selection.policies.cause.shortfall import assess, describe_excess
 from evictd.evictor.selection.policies.common import (
     NoVictim,
     Ranking,

@@ -24,7 +24,7 @@ from evictd.core.signals.filesystems import (
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import elapsed_seconds, has_rebooted
 from evictd.core.usage_history import UsageHistory
-from evictd.evictor.disk.peaks import STEADY_RATIO, Trend, measure_trend, record_usage
+from evictd.evictor.attribution.disk.peaks import STEADY_RATIO, Trend, measure_trend, record_usage
 from evictd_schemas import (
     DiskDecline,
     DiskGrowth,

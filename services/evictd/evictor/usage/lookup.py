@@ -1,8 +1,6 @@
 """Keep the evictor's usage samples, history and growth up to date, and look up the causes."""
 
-from collections.abc import Iterable, Iterator, Sequence
-
-from msgspec import structs
+from collections.abc import Iterable, Sequence
 
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
@@ -10,7 +8,7 @@ from evictd.core.host_processes import is_host_process
 from evictd.core.pods import is_critical
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE
 from evictd.core.time import elapsed_seconds
-from evictd.core.usage_history import HOST_PROCESSES, OUTSIDE, UsageHistory
+from evictd.core.usage_history import HOST_PROCESSES, OUTSIDE
 from evictd.core.workload_kinds import is_build
 from evictd.evictor.attribution.causes import (
     NOTABLE_FRACTION,
@@ -20,69 +18,11 @@ from evictd.evictor.attribution.causes import (
     is_single_step,
 )
 from evictd.evictor.attribution.growth import Growth, Measurement
-from evictd.evictor.attribution.samples import GAUGES, UsageSample, gauge_of, take_sample
-from evictd.evictor.attribution.shortage import measure_shortage
-from evictd.evictor.attribution.tracking import TRACKED_SIGNALS, forget_growth, record_samples
-from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
-from evictd.evictor.selection.candidates import is_evictable
+from evictd.evictor.attribution.samples import gauge_of
+from evictd.evictor.attribution.tracking import TRACKED_SIGNALS
+from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.state import EvictorState
-from evictd_schemas import Moment, Pod
-
-HISTORY_KEYS = {ALLOCATABLE_MEMORY_AVAILABLE: MEMORY_AVAILABLE}
-
-
-def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> EvictorState:
-    """Record an observation. All later steps of the pass share the resulting measurements."""
-    moment, pressure = state.observed, update.pressure
-    if not rules.profile.checks_relief or moment is None:
-        return structs.replace(state, usage={}, usage_history={}, growth={}, reliefs=(), leaks=())
-    usage, growth = {}, {}
-    thresholds = {
-        gauge: [item for item in pressure.thresholds if gauge_of(item.signal) == gauge]
-        for gauge in GAUGES
-    }
-    for gauge in GAUGES:
-        if (sample := take_sample(rules, update.observation, gauge, moment)) is not None:
-            is_breached = any(item.met and is_hard_threshold(item) for item in thresholds[gauge])
-            endangered = sample.usage if is_breached else _list_endangered(state, gauge, sample)
-            usage[gauge] = structs.replace(sample, endangered=frozenset(endangered))
-    histories = {**record_samples(state.usage_history, usage, update.observation)}
-    for gauge in state.usage_history.keys() & TRACKED_SIGNALS:
-        if uids := set(_list_cut_short(state, gauge)):
-            before = state.growth.get(gauge) or Measurement(history=state.usage_history[gauge])
-            histories[gauge] = forget_growth(histories[gauge], before, uids)
-    for gauge in usage:
-        if (history := histories.get(HISTORY_KEYS.get(gauge, gauge))) is not None:
-            seconds = measure_shortage(thresholds[gauge], moment, _continue(state, gauge, moment))
-            growth[gauge] = Measurement(history=history, shortage_seconds=seconds)
-    if MEMORY_AVAILABLE in growth:
-        processes = histories.get(HOST_PROCESSES, UsageHistory())
-        growth[HOST_PROCESSES] = structs.replace(growth[MEMORY_AVAILABLE], history=processes)
-    return structs.replace(state, usage=usage, usage_history=histories, growth=growth)
-
-
-def _continue(state: EvictorState, gauge: str, now: Moment) -> float:
-    """Return how long the previous sample's shortage has lasted by now; 0 if there was none."""
-    seconds = state.growth.get(gauge, Measurement()).shortage_seconds
-    return 0 if seconds is None else seconds + elapsed_seconds(state.usage[gauge].moment, now)
-
-
-def _list_endangered(state: EvictorState, gauge: str, sample: UsageSample) -> Iterator[str]:
-    """Keep those that have not grown since, because an exit can span several samples."""
-    yield from sample.endangered
-    if (previous := state.usage.get(gauge)) is not None:
-        for uid in previous.endangered & sample.usage.keys():
-            if (sample.usage[uid] or 0) <= (previous.usage[uid] or 0):
-                yield uid
-
-
-def _list_cut_short(state: EvictorState, gauge: str) -> Iterator[str]:
-    """Yield the instances that, if they end now, have probably been evicted or killed."""
-    if gauge in state.usage:
-        yield from state.usage[gauge].endangered
-    yield from (relief.pod.uid for relief in state.reliefs)
-    yield from (victim.pod.uid for victim in state.victims.values())
-    yield from (request.pod.uid for request in state.own if not request.dry_run)
+from evictd_schemas import Pod
 
 
 def attribute(

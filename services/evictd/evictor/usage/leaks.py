@@ -25,10 +25,10 @@ from evictd.evictor.attribution.causes import NOTABLE_FRACTION, reserve_of
 from evictd.evictor.attribution.growth import SETTLED_FRACTION, Growth, Measurement
 from evictd.evictor.attribution.samples import SIMILAR_FRACTION
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS
-from evictd.evictor.attribution.usage import attribute, find_measurement
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
-from evictd.evictor.relief.verification import ReliefState
 from evictd.evictor.state import EvictorState, Step
+from evictd.evictor.usage.lookup import attribute, find_measurement
+from evictd.evictor.usage.verification import ReliefState
 from evictd_schemas import Pod
 from evictd_schemas.relief import SuspectedLeak
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from evictd.core.time import elapsed_seconds
 from evictd.evictor.attribution.causes import Consumer
-from evictd.evictor.relief.breach import Breach
+from evictd.evictor.selection.policies.cause.breach import Breach
 
 DELAY_SECONDS_MAX = 90.0
 """Outlasts a call on a thrashing host. After that, the runtime or the stop counts as broken."""

@@ -14,8 +14,8 @@ from evictd.core.time import Now
 from evictd.evictor import decision as decision_message
 from evictd.evictor import events
 from evictd.evictor import mode as mode_fallback
+from evictd.evictor.attribution.disk import growth as disk_growth
 from evictd.evictor.decision import Action
-from evictd.evictor.disk import growth as disk_growth
 from evictd.evictor.disk import reclaim
 from evictd.evictor.eviction_pass import evict, synchronize
 from evictd.evictor.inputs import (

@@ -5,14 +5,23 @@ wall-clock times, which are published in the Decision and survive a restart, and
 (`*boot_seconds`), which drive the timers.
 """
 
-from typing import Any, TypeVar
+from collections.abc import Mapping
+from typing import Any, TypeAlias, TypeVar
 
 from msgspec import Struct, structs
 
 from evictd.core.bounded import keep_newest
+from evictd.core.signals.names import (
+    Resource,
+)
 from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.restore.headroom import Baselines
-from evictd_schemas import Number, Order, PodReference, StopHistory, Stopped
+from evictd_schemas import (
+    Number,
+    Order,
+    PodReference,
+    StopHistory,
+    Stopped,
+)
 from evictd_schemas.decision import RestorePlan
 
 V = TypeVar("V")
@@ -85,6 +94,23 @@ class LastRestore(Struct, frozen=True, kw_only=True):
     boot_seconds: float
     incident: PodReference | None = None
     usage: Number = 0
+
+
+class Baseline(Struct, frozen=True, kw_only=True):
+    """A pod's usage and request (0 if unset) when the node had the most memory or PIDs to spare.
+
+    It estimates what the pod needs if it is evicted and later restored. `headroom` is the spare
+    amount. It is at most 0 for a pod that has just started, so that sample is not trusted and is
+    soon replaced.
+    """
+
+    usage: Number
+    request: Number
+    headroom: float
+
+
+Baselines: TypeAlias = Mapping[Resource, Mapping[str, Baseline]]
+"""Each pod's reference usage for sizing a later restore, by resource and then by pod UID."""
 
 
 class RestoreState(Struct, frozen=True, kw_only=True):

@@ -12,7 +12,7 @@ from evictd.core.pods import is_active
 from evictd.core.time import Now, add_seconds, boot_seconds_of
 from evictd.core.workload_kinds import is_replaced
 from evictd.core.workload_policy import EvictionAction
-from evictd.evictor.restore.state import NAMES_MAX, RestoreState
+from evictd.evictor.state.restores import NAMES_MAX, RestoreState
 from evictd_schemas import Pod, PodReference, SkippedWorkload
 
 SKIP_SECONDS = 600.0

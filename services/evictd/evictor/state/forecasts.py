@@ -5,7 +5,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from evictd.evictor.forecast.trend import Trend
+from evictd.evictor.attribution.trend import Trend
 from evictd_schemas import GrowthForecast
 
 

@@ -5,9 +5,9 @@ from collections.abc import Collection, Mapping
 from evictd.core.causes import Rule, format_amount
 from evictd.core.pods import priority
 from evictd.evictor.attribution.samples import expected_relief
-from evictd.evictor.relief.breach import Breach
-from evictd.evictor.relief.shortfall import PRIORITY_MIN
 from evictd.evictor.selection.groups import EvictionUnit
+from evictd.evictor.selection.policies.cause.breach import Breach
+from evictd.evictor.selection.policies.cause.shortfall import PRIORITY_MIN
 from evictd.evictor.selection.policies.common import MARGIN_FRACTION
 from evictd_schemas import Shortfall
 

@@ -10,7 +10,7 @@ from evictd.core.pods import is_critical
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.workload_kinds import BUILD_ENTRY, is_build
 from evictd.evictor.attribution.samples import UsageSample
-from evictd.evictor.selection.candidates import find_last_resort
+from evictd.evictor.eligibility import find_last_resort
 from evictd_schemas import HostProcess, Pod
 
 PROCESS_NAMES_MAX = 3

@@ -24,13 +24,13 @@ from evictd.evictor.attribution.causes import (
 )
 from evictd.evictor.attribution.growth import HORIZON_SECONDS, Timeline
 from evictd.evictor.attribution.samples import expected_relief, gauge_of
-from evictd.evictor.attribution.usage import find_measurement, find_outside_step
+from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict
 from evictd.evictor.inputs import is_hard_threshold
-from evictd.evictor.relief import consumers
-from evictd.evictor.relief.breach import LARGE_FRACTION, Breach
-from evictd.evictor.relief.delays import find_delay
-from evictd.evictor.relief.verification import ReliefState
-from evictd.evictor.selection.candidates import ELIGIBLE_VERDICTS, Verdict
+from evictd.evictor.selection.policies.cause import consumers
+from evictd.evictor.selection.policies.cause.breach import LARGE_FRACTION, Breach
+from evictd.evictor.selection.policies.cause.delays import find_delay
+from evictd.evictor.usage.lookup import find_measurement, find_outside_step
+from evictd.evictor.usage.verification import ReliefState
 from evictd_schemas import Cause, Pod, Relief, Shortfall
 
 YIELDING_MAX = 2

@@ -8,10 +8,10 @@ from evictd.core.signals.names import STALL_SIGNALS
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.evictor.attribution.causes import Consumer, reserve_of
 from evictd.evictor.attribution.samples import UsageSample, gauge_of, take_sample
-from evictd.evictor.attribution.usage import attribute
 from evictd.evictor.inputs import PassContext, is_hard_threshold
-from evictd.evictor.relief import verification
 from evictd.evictor.state import EvictorState
+from evictd.evictor.usage import verification
+from evictd.evictor.usage.lookup import attribute
 from evictd_schemas import Relief, Shortfall, ThresholdStatus
 
 LARGE_FRACTION = 0.1

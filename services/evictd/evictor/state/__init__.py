@@ -19,15 +19,15 @@ from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import Now
 from evictd.core.usage_history import UsageHistories
 from evictd.evictor.attribution.causes import Consumer
+from evictd.evictor.attribution.disk.growth import GrowthTracker
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import UsageSample
-from evictd.evictor.disk.growth import GrowthTracker
-from evictd.evictor.forecast.state import ForecastState
 from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.requests.failures import Failure, Victim
-from evictd.evictor.requests.history import EvictionHistory
-from evictd.evictor.restarts.excess import Excess
-from evictd.evictor.restore.state import RestoreState
+from evictd.evictor.state.excess import Excess
+from evictd.evictor.state.failures import Failure, Victim
+from evictd.evictor.state.forecasts import ForecastState
+from evictd.evictor.state.history import EvictionHistory
+from evictd.evictor.state.restores import RestoreState
 from evictd_schemas import (
     Decision,
     DiskDecline,

@@ -9,17 +9,16 @@ import math
 from msgspec import structs
 
 from evictd.core.compiled_config import LastResort
-from evictd.core.host_processes import is_host_process
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.time import elapsed_seconds
 from evictd.evictor.attribution.causes import Consumer
 from evictd.evictor.attribution.samples import UsageSample
 from evictd.evictor.decision import Action
 from evictd.evictor.inputs import PassContext, is_hard_threshold, sort_by_urgency
-from evictd.evictor.relief.breach import Breach
-from evictd.evictor.selection.candidates import find_last_resort
+from evictd.evictor.selection.policies.cause.breach import Breach
+from evictd.evictor.selection.policies.cause.last_resort import may_act_on
 from evictd.evictor.state import EvictorState, SteeringState
-from evictd_schemas import Pod, ThresholdStatus
+from evictd_schemas import ThresholdStatus
 
 NEAR_RATIO = 2
 """Memory is near its hard threshold below this multiple of it."""
@@ -31,29 +30,6 @@ RECHECK_SECONDS = 10.0
 RECHECK_FRACTION = 0.1
 """The cause is looked for again once memory has fallen by this fraction of the reserve."""
 STEERED_MAX = 10
-
-
-def admit_causes(breach: Breach) -> tuple[Pod, ...]:
-    """Return the pods to rank, with the causes that `lastResort: evict` makes candidates."""
-    context = breach.context
-    if context.rules.last_resort is not LastResort.EVICT or not is_hard_threshold(breach.threshold):
-        return context.active_pods
-    admitted = {
-        pod.uid: structs.replace(pod, labelled=True)
-        for pod in (*context.active_pods, *context.host_processes)
-        if pod.uid in breach.cause_uids and _may_act_on(context, breach.state, pod)
-    }
-    processes = filter(is_host_process, admitted.values())
-    return (*(admitted.get(pod.uid, pod) for pod in context.active_pods), *processes)
-
-
-def _may_act_on(context: PassContext, state: EvictorState, pod: Pod) -> bool:
-    """Return whether no protection, exclusion or hold keeps `lastResort` from a pod.
-
-    Any hold covers a workload. A host process needs one that includes hard evictions.
-    """
-    is_held = state.hold(pod, hard=is_host_process(pod), now=context.now) is not None
-    return not is_held and find_last_resort(context.rules, pod) is not LastResort.NONE
 
 
 def update_steering(
@@ -76,7 +52,7 @@ def update_steering(
     if steering.steered:
         pods = (*context.active_pods, *context.host_processes)
         uids = {cause.uid for cause in steering.steered}
-        allowed = {pod.uid for pod in pods if pod.uid in uids and _may_act_on(context, state, pod)}
+        allowed = {pod.uid for pod in pods if pod.uid in uids and may_act_on(context, state, pod)}
         steered = tuple(
             cause
             for cause in steering.steered

@@ -1,0 +1,61 @@
+"""Decide from the configuration alone whether a workload may be evicted."""
+
+from collections.abc import Sequence
+from enum import StrEnum
+from fnmatch import fnmatchcase
+
+from evictd.core.compiled_config import Candidates, LastResort, Rules
+from evictd.core.identity import list_names, matches_workload
+from evictd.core.pods import is_critical
+from evictd_schemas import Pod, RankedPod
+
+
+class Verdict(StrEnum):
+    """A pod's eligibility for eviction, as published in the Decision's ranking."""
+
+    VICTIM = "Victim"
+    CANDIDATE = "Candidate"
+    LEAVING = "Leaving"
+    FAILED = "Failed"
+    HELD = "Held"
+    CRITICAL = "Critical"
+    PROTECTED = "Protected"
+
+
+ELIGIBLE_VERDICTS = frozenset({Verdict.CANDIDATE, Verdict.LEAVING})
+
+
+def is_evictable(rules: Rules, pod: Pod) -> bool:
+    """Return whether the node's configuration and the pod's settings allow its eviction."""
+    return find_exemption(rules, pod) is None
+
+
+def find_last_resort(rules: Rules, pod: Pod) -> LastResort:
+    """Return what `lastResort` does if this pod causes pressure and is not held."""
+    is_excluded = any(
+        # Unlike in `workloads`, a wildcard here also spans the slash: `shop*` covers `shop/web`.
+        matches_workload(pattern, pod) or any(fnmatchcase(n, pattern) for n in list_names(pod))
+        for pattern in rules.last_resort_exclude
+    )
+    return (
+        LastResort.NONE if pod.protected or is_critical(pod) or is_excluded else rules.last_resort
+    )
+
+
+def eligible_uids(ranking: Sequence[RankedPod]) -> tuple[str, ...]:
+    """Return the UIDs of the pods that may be evicted, in ranking order."""
+    return tuple(row.pod.uid for row in ranking if row.verdict in ELIGIBLE_VERDICTS)
+
+
+def find_exemption(rules: Rules, pod: Pod) -> tuple[Verdict, str] | None:
+    """Return the verdict and reason that exempt the pod from eviction, or None if not exempt."""
+    if is_critical(pod):
+        return Verdict.CRITICAL, "critical: never evicted"
+    if pod.protected:
+        return Verdict.PROTECTED, pod.protected_reason or "protected by a label or setting"
+    if rules.candidates is Candidates.LABELLED and not pod.labelled:
+        # `evictd.views.workloads` recognizes this reason by its first two words.
+        if pod.restart_above:
+            return Verdict.PROTECTED, "no candidate: restartAbove alone does not opt it in"
+        return Verdict.PROTECTED, "no candidate: it has no evictd label and no `workloads:` entry"
+    return None

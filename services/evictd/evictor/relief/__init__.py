@@ -1,1 +1,0 @@
-"""Act on the cause of memory and PID pressure: choose, time, verify, steer and warn."""

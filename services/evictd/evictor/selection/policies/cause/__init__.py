@@ -1,0 +1,1 @@
+"""Select the victim of memory or PID pressure by its cause. Start reading at `policy`."""
