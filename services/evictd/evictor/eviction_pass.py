@@ -1,6 +1,6 @@
-"""Run one eviction pass. Start reading at `synchronize`.
+"""Select the victim of node pressure, which is the main step of a pass (see `phases`).
 
-The pass follows `synchronize` in the kubelet's eviction manager, but performs no I/O: it returns
+`synchronize` follows its namesake in the kubelet's eviction manager, but performs no I/O: it returns
 the new state and the messages to publish. The evaluator has already compared signals with
 thresholds and applied soft grace periods. The controller and the responders carry out the
 EvictionRequests published here.

@@ -1,7 +1,6 @@
 """The evictor's pure step function: apply one input to a node's state and return the effects.
 
-`decide` dispatches on the input's type. A Pressure reconciles the existing requests, runs the
-eviction pass (`eviction_pass.synchronize`) and then considers restores.
+`decide` dispatches on the input's type. A Pressure starts a pass (`phases.run_phases`).
 """
 
 from typing import assert_never
@@ -9,16 +8,17 @@ from typing import assert_never
 from msgspec import structs
 
 from evictd.core.bounded import keep_newest
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import Retract, Tick
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
-from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now
-from evictd.evictor import eviction_pass, operator_commands, recovery, steering
-from evictd.evictor import mode as mode_fallback
-from evictd.evictor import reclaim_recheck as recheck
+from evictd.evictor import (
+    operator_commands,
+    phases,
+    reclaim_recheck,
+    recovery,
+)
 from evictd.evictor.disk import reclaim
-from evictd.evictor.forecast.update import update_forecasts
 from evictd.evictor.inputs import (
     CommandUpdate,
     EvictionUpdate,
@@ -31,16 +31,10 @@ from evictd.evictor.inputs import (
     RequestStatusUpdate,
     SavedUsage,
     StoppedUpdate,
-    build_context,
     is_superseded,
-    observation_times,
 )
 from evictd.evictor.requests import evicted_instances, followers, loops, progress
-from evictd.evictor.requests.progress import reconcile_requests
-from evictd.evictor.restarts.requests import check_restart_levels
 from evictd.evictor.restore import orders as restore_orders
-from evictd.evictor.restore.conditions import RestoreContext
-from evictd.evictor.restore.plans import age_plans
 from evictd.evictor.state import (
     ENTRIES_MAX,
     EvictorState,
@@ -48,15 +42,11 @@ from evictd.evictor.state import (
     apply_restore_step,
     pressure_sort_key,
 )
-from evictd.evictor.usage import leaks, recording, verification
 from evictd_schemas import Layout, topics
 
 
 def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, now: Now) -> Step:
-    """React to new threshold results: update open requests, then evict or restore workloads.
-
-    Outdated, repeated and retained Pressure messages are ignored.
-    """
+    """Run a pass, unless the Pressure message is outdated, repeated or retained."""
     layout = _resolve_layout(state, update)
     if layout is None and rules.profile.verifies_readings:
         layout = Layout()  # An unreadable file system must not disable the other signals.
@@ -64,69 +54,7 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
         return state, ()
     if is_superseded(rules, update) or evicted_instances.is_outdated(rules, state, update, now):
         return state, ()
-    state, update = evicted_instances.exclude(rules, state, update)
-    is_first_act = _is_entering_act_mode(rules, state)
-    configured_to_act, rules = (
-        rules.mode is Mode.ACT,
-        mode_fallback.effective_rules(rules, state, update),
-    )
-    handled = pressure_sort_key(update.pressure)
-    state = structs.replace(state, handled=handled, layout=layout, told_to_act=configured_to_act)
-    earlier_requests = state.own
-    state, request_effects = reconcile_requests(rules, state, update, layout, now)
-    previous_memory = state.usage.get(MEMORY_AVAILABLE)
-    state = verification.update_reliefs(state, recording.observe(rules, state, update))
-    state = age_plans(state, now)
-    state, warnings = leaks.check_for_leaks(rules, state, update, now)
-    state, group_effects = followers.evict_followers(rules, state, update, now)
-    state = verification.track_requests(state)
-    context = build_context(rules, update, layout, state.judged, now)
-    state, restarts = check_restart_levels(context, state)
-    state, cancellations = recheck.cancel_dry_run(rules, state)
-    reclaiming = state.reclaiming
-    if is_first_act:
-        state = _delay_existing_breaches(rules, state, update, now)
-    if reclaiming is None:
-        state = structs.replace(state, judged=observation_times(update.pressure))
-        state, effects = eviction_pass.synchronize(context, state)
-    else:
-        state, effects = recheck.handle_pressure(rules, state, reclaiming, update, now)
-    state = steering.update_steering(context, state, previous_memory)
-    has_requested = any(request not in earlier_requests for request in state.own)
-    state = update_forecasts(context, state, has_requested=has_requested)
-    state, restore_effects = apply_restore_step(
-        state,
-        restore_orders.reconcile_restores(rules, _build_restore_context(rules, state, update, now)),
-    )
-    return state, (
-        *request_effects,
-        *group_effects,
-        *cancellations,
-        *effects,
-        *restarts,
-        *restore_effects,
-        *warnings,
-    )
-
-
-def _build_restore_context(
-    rules: Rules, state: EvictorState, update: PressureUpdate, now: Now
-) -> RestoreContext:
-    unfinished = (
-        request
-        for request in state.own
-        if not request.withdrawn and (request.following or not request.gone)
-    )
-    return RestoreContext(
-        rules=rules,
-        restores=state.returns,
-        update=update,
-        now=now,
-        evicting=frozenset(request.signal for request in unfinished)
-        | {queue.signal for queue in state.following},
-        terminating=frozenset(state.leaving.values()),
-        overrides=operator_commands.restore_overrides(state, now),
-    )
+    return phases.run_phases(rules, state, update, layout, now)
 
 
 def _handle_command(rules: Rules, state: EvictorState, update: CommandUpdate, now: Now) -> Step:
@@ -134,23 +62,8 @@ def _handle_command(rules: Rules, state: EvictorState, update: CommandUpdate, no
     state = operator_commands.record_command(state, update.topic, update.wish)
     if state.returns.latest is None:
         return state, ()
-    context = _build_restore_context(rules, state, state.returns.latest, now)
+    context = phases.build_restore_context(rules, state, state.returns.latest, now)
     return apply_restore_step(state, restore_orders.start_requested(rules, context))
-
-
-def _is_entering_act_mode(rules: Rules, state: EvictorState) -> bool:
-    """Return whether real evictions were just enabled and must be preceded by a warning."""
-    if not rules.profile.warns_before_first_act or rules.mode is not Mode.ACT or state.told_to_act:
-        return False
-    return state.decision is None or state.decision.mode != Mode.ACT
-
-
-def _delay_existing_breaches(
-    rules: Rules, state: EvictorState, update: PressureUpdate, now: Now
-) -> EvictorState:
-    until = now.boot_seconds + rules.profile.hard_grace_seconds
-    due = {item.signal: until for item in update.pressure.thresholds if item.due}
-    return structs.replace(state, warned=due)
 
 
 def _resolve_layout(state: EvictorState, update: PressureUpdate) -> Layout | None:
@@ -197,7 +110,7 @@ def _dispatch(  # noqa: C901 - one case for each type of input
         case RegistrationUpdate() | SavedUsage():
             return _store(state, update), ()
         case Tick():
-            return recheck.handle_tick(rules, state, now)
+            return reclaim_recheck.handle_tick(rules, state, now)
         case StoppedUpdate(namespace=namespace, name=name, stopped=stopped):
             pod = (namespace, name)
             return apply_restore_step(
@@ -229,7 +142,7 @@ def _handle_order_status(
         return apply_restore_step(
             state, restore_orders.handle_order_status(rules, state.returns, update.status, now)
         )
-    return recheck.handle_order_status(rules, state, update.status, now)
+    return reclaim_recheck.handle_order_status(rules, state, update.status, now)
 
 
 def _apply_commands(

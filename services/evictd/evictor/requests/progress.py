@@ -1,6 +1,6 @@
 """Track eviction requests from publication to completion.
 
-Before each pass, `reconcile_requests` notes vanished targets and stuck evictions, withdraws
+In each pass, `reconcile_requests` notes vanished targets and stuck evictions, withdraws
 requests that are no longer needed and cuts grace periods. The `handle_*` functions apply the
 controller's updates. `wait_reason` tells the pass whether to wait for an eviction in progress.
 """
@@ -29,7 +29,6 @@ from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import condition_of, resource_of
 from evictd.core.time import Now, elapsed_seconds, has_rebooted, observation_moment
 from evictd.core.workload_policy import allows_restart
-from evictd.evictor.attribution.disk import growth as disk_growth
 from evictd.evictor.inputs import (
     EvictionUpdate,
     PassContext,
@@ -69,20 +68,10 @@ BLOCKING_CAUSES: dict[str, str] = {
 }
 
 
-def reconcile_requests(
-    rules: Rules, state: EvictorState, update: PressureUpdate, layout: Layout, now: Now
-) -> Step:
+def reconcile_requests(context: PassContext, state: EvictorState) -> Step:
     """Update the published eviction requests and related state from the latest observation."""
-    observed = update.pressure.observed or observation_moment(update.observation)
-    state = structs.replace(state, observed=observed)
-    if rules.profile.stop_one_growing_writer:
-        tracker = disk_growth.record_observation(
-            state.writing, update.observation, layout, observed
-        )
-        if tracker is not state.writing:  # there are new disk samples
-            state = structs.replace(
-                state, writing=tracker, losses=disk_growth.compute_losses(tracker, layout)
-            )
+    rules, update, layout, now = context.rules, context.update, context.layout, context.now
+    observed = state.observed or observation_moment(update.observation)
     state = _follow_orphans(_mark_gone_targets(rules, state, update, now), now)
     state = _skip_restarted_victims(state, update, now)
     state = _fail_stuck_evictions(rules, _discount_outage(rules, state, update), now)

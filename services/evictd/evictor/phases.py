@@ -1,0 +1,139 @@
+"""React to one evaluated sample. `run_phases` shows the whole pass, so start reading there."""
+
+from msgspec import structs
+
+from evictd.core.compiled_config import Mode, Rules
+from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.time import Now, observation_moment
+from evictd.evictor import eviction_pass, operator_commands, reclaim_recheck
+from evictd.evictor.attribution.disk import growth as disk_growth
+from evictd.evictor.forecast.update import update_forecasts
+from evictd.evictor.inputs import PassContext, PressureUpdate, build_context, observation_times
+from evictd.evictor.mode import effective_rules
+from evictd.evictor.requests import evicted_instances
+from evictd.evictor.requests.followers import evict_followers
+from evictd.evictor.requests.progress import reconcile_requests
+from evictd.evictor.restarts.requests import check_restart_levels
+from evictd.evictor.restore.conditions import RestoreContext
+from evictd.evictor.restore.orders import reconcile_restores
+from evictd.evictor.restore.plans import age_plans
+from evictd.evictor.state import EvictorState, Step, apply_restore_step, pressure_sort_key
+from evictd.evictor.steering import update_steering
+from evictd.evictor.usage import recording, verification
+from evictd.evictor.usage.leaks import check_for_leaks
+from evictd_schemas import Layout, Moment
+
+
+def run_phases(
+    rules: Rules, before: EvictorState, update: PressureUpdate, layout: Layout, now: Now
+) -> Step:
+    """Observe, reconcile, measure, select, steer and restore.
+
+    Each phase needs the one before it: the measurement must know which victims have exited, and
+    nothing may be restored for a resource that this pass has just requested an eviction for.
+    """
+    context, state = _observe(rules, before, update, layout, now)
+    state, withdrawals = reconcile_requests(context, state)
+    state, leak_warnings = _measure(context, state)
+    state, evictions = _select(context, state)
+    state = _steer(context, state, before)
+    state, restores = _restore(context, state)
+    return state, (*withdrawals, *evictions, *restores, *leak_warnings)
+
+
+def _observe(
+    configured: Rules, state: EvictorState, update: PressureUpdate, layout: Layout, now: Now
+) -> tuple[PassContext, EvictorState]:
+    """Record the sample's time and disk usage, and determine the workloads and mode of the pass."""
+    state, update = evicted_instances.exclude(configured, state, update)
+    rules = effective_rules(configured, state, update)
+    if _is_entering_act_mode(configured, state):
+        until = now.boot_seconds + rules.profile.hard_grace_seconds
+        due = {item.signal: until for item in update.pressure.thresholds if item.due}
+        state = structs.replace(state, warned=due)
+    observed = update.pressure.observed or observation_moment(update.observation)
+    state = structs.replace(
+        state,
+        handled=pressure_sort_key(update.pressure),
+        layout=layout,
+        observed=observed,
+        told_to_act=configured.mode is Mode.ACT,
+    )
+    context = build_context(rules, update, layout, state.judged, now)
+    return context, _record_disk_growth(context, state, observed)
+
+
+def _is_entering_act_mode(rules: Rules, state: EvictorState) -> bool:
+    """Return whether real evictions were just enabled and must be preceded by a warning."""
+    if not rules.profile.warns_before_first_act or rules.mode is not Mode.ACT or state.told_to_act:
+        return False
+    return state.decision is None or state.decision.mode != Mode.ACT
+
+
+def _record_disk_growth(
+    context: PassContext, state: EvictorState, observed: Moment
+) -> EvictorState:
+    if not context.rules.profile.stop_one_growing_writer:
+        return state
+    observation, layout = context.update.observation, context.layout
+    tracker = disk_growth.record_observation(state.writing, observation, layout, observed)
+    if tracker is state.writing:  # there is no new disk usage scan
+        return state
+    return structs.replace(
+        state, writing=tracker, losses=disk_growth.compute_losses(tracker, layout)
+    )
+
+
+def _measure(context: PassContext, state: EvictorState) -> Step:
+    """Record memory and PID usage, verify what earlier evictions freed, and warn of leaks."""
+    rules, update, now = context.rules, context.update, context.now
+    state = verification.update_reliefs(state, recording.observe(rules, state, update))
+    return check_for_leaks(rules, age_plans(state, now), update, now)
+
+
+def _select(context: PassContext, state: EvictorState) -> Step:
+    """Request evictions: the rest of a group, restarts above a level, and one pressure victim."""
+    rules, update, now = context.rules, context.update, context.now
+    state, followers = evict_followers(rules, state, update, now)
+    state, restarts = check_restart_levels(context, verification.track_requests(state))
+    state, cancellations = reclaim_recheck.cancel_dry_run(rules, state)
+    if (reclaiming := state.reclaiming) is None:
+        state = structs.replace(state, judged=observation_times(update.pressure))
+        state, effects = eviction_pass.synchronize(context, state)
+    else:
+        state, effects = reclaim_recheck.handle_pressure(rules, state, reclaiming, update, now)
+    return state, (*followers, *cancellations, *effects, *restarts)
+
+
+def _steer(context: PassContext, state: EvictorState, before: EvictorState) -> EvictorState:
+    """Point the kernel's OOM killer at the causes, and forecast what their growth will lead to."""
+    state = update_steering(context, state, before.usage.get(MEMORY_AVAILABLE))
+    has_requested = any(request not in before.own for request in state.own)
+    return update_forecasts(context, state, has_requested=has_requested)
+
+
+def _restore(context: PassContext, state: EvictorState) -> Step:
+    """Start the next stopped workload that has waited long enough and fits."""
+    restore_context = build_restore_context(context.rules, state, context.update, context.now)
+    return apply_restore_step(state, reconcile_restores(context.rules, restore_context))
+
+
+def build_restore_context(
+    rules: Rules, state: EvictorState, update: PressureUpdate, now: Now
+) -> RestoreContext:
+    """Gather the evictions in progress and the operator commands that affect restores."""
+    unfinished = (
+        request
+        for request in state.own
+        if not request.withdrawn and (request.following or not request.gone)
+    )
+    return RestoreContext(
+        rules=rules,
+        restores=state.returns,
+        update=update,
+        now=now,
+        evicting=frozenset(request.signal for request in unfinished)
+        | {queue.signal for queue in state.following},
+        terminating=frozenset(state.leaving.values()),
+        overrides=operator_commands.restore_overrides(state, now),
+    )
