@@ -33,7 +33,7 @@ class RestartablePipeline(DecisionPipeline):
 
     def decide(self, update: EvictorInput | Tick, now: Now) -> None:
         if now.boot_seconds >= self._save_at:
-            self._saved = self.evictor_state.usage_history
+            self._saved = self.evictor_state.usage.histories
             self._save_at = now.boot_seconds + INTERVAL_SECONDS_MIN
         if isinstance(update, StoppedUpdate):
             self._stopped[update.name] = update
@@ -42,7 +42,7 @@ class RestartablePipeline(DecisionPipeline):
     def restart(self, now: Now, *, is_crash: bool) -> None:
         """Start both workers afresh. After a crash, the history is the one saved periodically."""
         if not is_crash or now.boot_seconds >= self._save_at:
-            self._saved = self.evictor_state.usage_history
+            self._saved = self.evictor_state.usage.histories
         self._save_at = now.boot_seconds + INTERVAL_SECONDS_MIN
         self.evaluator_state, self.evictor_state = EvaluatorState(), EvictorState()
         decision = None if self._decision is None else round_trip(self._decision)

@@ -90,7 +90,7 @@ class DefaultHost:
         self.curves[name], self._starts[name] = curve, self.harness.seconds
 
     def restart_evictor(self):
-        saved = usage_history.encode(self.harness.state.usage_history)
+        saved = usage_history.encode(self.harness.state.usage.histories)
         self.harness.restart()
         self.harness.deliver(SavedUsage(histories=usage_history.decode(saved)))
 

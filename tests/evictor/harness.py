@@ -285,7 +285,7 @@ class EvictorHarness:
             elif isinstance(effect, Retract):
                 self.retained.pop(effect.topic, None)
             elif isinstance(effect, Publish) and isinstance(effect.message, Decision):
-                assert len(effect.message.falls) == min(len(self.state.returns.falls), ROWS_MAX)
+                assert len(effect.message.falls) == min(len(self.state.restores.falls), ROWS_MAX)
         return StepResult(effects)
 
     def tick(self, *, after: float) -> StepResult:

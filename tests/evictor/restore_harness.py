@@ -71,10 +71,10 @@ class RestoreHarness(EvictorHarness):
         """Restart the evictor and redeliver the retained records, commands and Decision."""
         before = self.state
         self.state = EvictorState()
-        for name, absent in before.returns.absent.items():
+        for name, absent in before.restores.absent.items():
             namespace, _, own_name = name.partition("/")
             self.deliver(StoppedUpdate(namespace=namespace, name=own_name, stopped=absent.stopped))
-        for topic, command in before.wishes.items():
+        for topic, command in before.commands.received.items():
             self.deliver(CommandUpdate(topic=topic, wish=command))
         return self.deliver(
             RecoveredState(decision=before.decision and round_trip(before.decision))

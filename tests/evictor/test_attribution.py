@@ -264,7 +264,7 @@ def test_leak_is_found_again_if_samples_fell_within_its_exit(limit, exit_samples
     host.run(400, step=10)
     host.redeploy("app", leak(20, 40, host.harness.seconds, 1))
     host.run(host.harness.seconds + 20, step=1)
-    assert host.harness.state.growth[MEMORY].growth_of("shop/app").amount > 500 * MIB
+    assert host.harness.state.usage.growth[MEMORY].growth_of("shop/app").amount > 500 * MIB
 
 
 @pytest.mark.parametrize("merged", [0, 1, 2])
@@ -297,7 +297,9 @@ def run_levels(levels, fields, settings_text=""):
 @given(CURVES, st.sets(st.sampled_from("abc")))
 def test_protection_does_not_change_the_measured_growth(levels, protected):
     states = [run_levels(levels, dict.fromkeys(names, PROTECTED)) for names in ((), protected)]
-    first, second = ([s.growth[MEMORY].growth_of(f"shop/{n}") for n in levels] for s in states)
+    first, second = (
+        [s.usage.growth[MEMORY].growth_of(f"shop/{n}") for n in levels] for s in states
+    )
     assert first == second
 
 
@@ -317,5 +319,5 @@ def test_peak_that_recurred_without_pressure_is_no_growth(duration, amount, idle
     host = DefaultHost(8000, {"job": lambda seconds: job(seconds) or None})
     for night in range(4):
         host.run(night * DAY + 23 * HOUR, step=night * DAY + 23 * HOUR - host.harness.seconds)
-        assert night < 2 or host.harness.state.growth[MEMORY].growth_of("shop/job") is None
+        assert night < 2 or host.harness.state.usage.growth[MEMORY].growth_of("shop/job") is None
         host.run(host.harness.seconds + duration + 1, step=(duration + 1) / 2)

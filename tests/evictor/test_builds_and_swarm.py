@@ -87,7 +87,7 @@ def test_replacement_of_a_leaking_task_is_evicted_again_instead_of_a_worker():
     host.run(host.harness.seconds + 5, 1)
     host.redeploy("app", leak(100, 20, host.harness.seconds, 1))
     assert host.run(host.harness.seconds + 20, 1) == ["app"]
-    assert not host.harness.state.failed
+    assert not host.harness.state.evictions.failures
     assert host.run(300, 1) == ["app", "app"]
 
 

@@ -301,9 +301,9 @@ def test_later_writer_is_stopped_after_restart() -> None:
     harness.gone("small")
     harness.answer("small")
     harness.restart()
-    assert harness.state.relieved["nodefs.available"].uid == uid_of("small")
+    assert harness.state.disk.stopped_writers["nodefs.available"].uid == uid_of("small")
     assert [result.victims for result in observe_second_writer(harness)] == [[], [], ["other"]]
-    assert harness.state.relieved["nodefs.available"].uid == uid_of("other")
+    assert harness.state.disk.stopped_writers["nodefs.available"].uid == uid_of("other")
 
 
 def test_latest_victim_is_recovered_from_retained_request() -> None:
@@ -313,7 +313,7 @@ def test_latest_victim_is_recovered_from_retained_request() -> None:
     harness.restart()
     harness.gone("small")
     harness.answer("small")
-    assert harness.state.relieved["nodefs.available"].uid == uid_of("small")
+    assert harness.state.disk.stopped_writers["nodefs.available"].uid == uid_of("small")
 
 
 def test_new_breach_after_restart_allows_another_stop() -> None:
@@ -332,7 +332,7 @@ def test_failed_eviction_does_not_count_after_restart() -> None:
     harness.answer("small", "Failed", "NoFurtherResponder")
     observe_disk(harness, "1Gi", "3Gi", after=1)
     harness.restart()
-    assert harness.state.relieved == {}
+    assert harness.state.disk.stopped_writers == {}
 
 
 def test_dry_run_victim_does_not_count_in_act_mode() -> None:

@@ -99,7 +99,7 @@ def test_stop_counts_are_limited_only_for_workloads_that_are_no_longer_stopped()
     harness.pod("web")
     harness.observe_healthy()
     harness.record_stop("web")
-    restores = harness.state.returns
+    restores = harness.state.restores
     workload, stops = restores.absent["shop/web"], restores.falls["shop/web"]
     names = [f"shop/job-{number}" for number in range(2 * PAST_NAMES_MAX)]
     for name in names:
@@ -131,7 +131,7 @@ def test_failed_pod_stays_skipped_after_restart() -> None:
     assert harness.observe("900Mi").verdicts() == {"a": "Failed", "b": "Victim"}
     harness.restart()
     result = harness.observe("8Gi")
-    assert harness.state.failed["shop/a"].until_boot_seconds > harness.seconds
+    assert harness.state.evictions.failures["shop/a"].until_boot_seconds > harness.seconds
     assert result.victims == []
 
 
@@ -156,7 +156,7 @@ def test_eviction_runs_until_terminal_condition_is_true(
         status=EvictionStatus(node="edge", conditions=(Condition(type=kind, status=status),)),
     )
     harness.deliver(EvictionUpdate(namespace="shop", name="web", eviction=eviction))
-    assert (uid_of("web") in harness.state.leaving.values()) is running
+    assert (uid_of("web") in harness.state.evictions.target_uids.values()) is running
 
 
 def test_withdrawn_request_does_not_block_restore() -> None:
@@ -235,7 +235,7 @@ def test_failed_disk_eviction_does_not_count_for_breach() -> None:
     observe_disk(harness, "4Gi", "1Mi")
     assert observe_disk(harness, "1Gi", "3Gi").victims == ["small"]
     harness.answer("small", "Failed", "NoFurtherResponder")
-    assert harness.state.relieved == {}
+    assert harness.state.disk.stopped_writers == {}
 
 
 def test_consumers_are_listed_largest_first() -> None:

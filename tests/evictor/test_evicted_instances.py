@@ -35,7 +35,7 @@ def test_instance_is_forgotten_when_it_leaves_the_view() -> None:
     harness = evict_largest()
     harness.gone("large")
     harness.observe("8Gi")
-    assert harness.state.evicted == ()
+    assert harness.state.evictions.evicted_uids == ()
 
 
 @pytest.mark.parametrize("complete", [False, True])

@@ -83,7 +83,7 @@ def test_same_statistics_do_not_evict_twice() -> None:
     )
     result = harness.deliver(structs.replace(update, pressure=again))
     assert (result.action, result.victims) == ("Wait", [])
-    assert harness.state.judged["memory.available"] == time
+    assert harness.state.last_pass.statistics_times["memory.available"] == time
 
 
 def test_retained_pressure_triggers_no_pass() -> None:

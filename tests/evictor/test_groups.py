@@ -416,7 +416,7 @@ def test_restart_finishes_disk_group_before_later_writer() -> None:
     observe_db_growth(harness, "3Gi", "1Gi")
     harness.restart()
     complete_stop(harness, "web")
-    down = harness.state.returns.absent["shop/web"].stopped
+    down = harness.state.restores.absent["shop/web"].stopped
     harness.restart()
     harness.deliver(StoppedUpdate(namespace="shop", name="web", stopped=down))
     harness.answer("web", uid="one")

@@ -85,7 +85,7 @@ def test_evict_stops_the_cause_at_the_hard_threshold_and_nothing_else(cause, vic
     assert HARD - 20 < host.free < HARD
     assert host.requests[0].spec.type == "Hard"
     assert (host.run(400, 1), steered(host)) == ([victim], [])
-    assert [relief.state for relief in host.harness.state.reliefs] == ["Effective"]
+    assert [relief.state for relief in host.harness.state.evictions.reliefs] == ["Effective"]
 
 
 @pytest.mark.parametrize(("setting", "victims"), [("steer", []), ("evict", ["app"])])

@@ -96,7 +96,7 @@ class Node(RestoreHarness):
                 assert not self.is_exempt(other, hard=hard)
 
     def is_exempt(self, pod: Pod, *, hard: bool) -> bool:
-        wishes = self.state.wishes.values()
+        wishes = self.state.commands.received.values()
         held = find_hold(wishes, qualified_name(pod), hard=hard, utc=self.now.utc)
         return pod.protected or pod.critical or held is not None
 
@@ -106,9 +106,9 @@ class Node(RestoreHarness):
         assert self.pressure is not None
         assert order.target is not None
         assert not any(item.met for item in self.pressure.thresholds)
-        if qualified_name(order.target) not in self.state.returns.plans:
+        if qualified_name(order.target) not in self.state.restores.plans:
             assert all(item.status != "True" for item in self.pressure.conditions)
-        wishes = self.state.wishes.values()
+        wishes = self.state.commands.received.values()
         name = qualified_name(order.target)
         assert find_hold(wishes, name, hard=False, utc=self.now.utc) is None
 
@@ -142,7 +142,11 @@ class Node(RestoreHarness):
     def restart_evictor(self) -> None:
         """Restart the evictor and redeliver retained messages in the worker's order."""
         self.evicted.clear()
-        decision, wishes, self.state = self.state.decision, self.state.wishes, EvictorState()
+        decision, wishes, self.state = (
+            self.state.decision,
+            self.state.commands.received,
+            EvictorState(),
+        )
         for name, record in self.records.items():
             self.deliver(StoppedUpdate(namespace="shop", name=name, stopped=record))
         for topic, command in wishes.items():
@@ -218,15 +222,20 @@ class NodeMachine(RuleBasedStateMachine):
             return
         assert result.decision is not None
         reason, now = result.decision.reason, self.node.now.boot_seconds
-        hard = [own for own in self.node.state.own if own.hard and not own.withdrawn]
+        hard = [own for own in self.node.state.evictions.requests if own.hard and not own.withdrawn]
         under_way = any(now - own.asked_boot_seconds < HARD_WAIT_SECONDS for own in hard)
         ranking = result.decision.ranking
         rows = [row.verdict for row in ranking if not row.unhelpful]
         none_eligible = all(row in ("Failed", "Held", "Protected", "Critical") for row in rows)
         settles = reason.startswith("waiting for the last eviction")
-        assert under_way or settles or none_eligible, (result.decision, self.node.state.own)
-        requested = bool(self.node.state.own)
-        rests = any(item.open_boot_seconds > now for item in self.node.state.failed.values())
+        assert under_way or settles or none_eligible, (
+            result.decision,
+            self.node.state.evictions.requests,
+        )
+        requested = bool(self.node.state.evictions.requests)
+        rests = any(
+            item.open_boot_seconds > now for item in self.node.state.evictions.failures.values()
+        )
         shortfall = result.decision.shortfall
         assert shortfall is not None
         large = max(shortfall.deficit + amount("1Gi"), shortfall.minimum_relief)
@@ -356,8 +365,8 @@ class NodeMachine(RuleBasedStateMachine):
             if not (self.node.retained or self.node.records or result.requests):
                 break
         assert self.node.retained == {}
-        assert self.node.state.own == ()
-        assert self.node.state.following == ()
+        assert self.node.state.evictions.requests == ()
+        assert self.node.state.evictions.follower_queues == ()
         assert self.node.records == {}
 
 

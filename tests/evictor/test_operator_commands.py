@@ -295,7 +295,7 @@ def test_forget_orders_run_one_at_a_time() -> None:
         harness.record_stop(name)
     for number, name in enumerate(("web", "batch")):
         harness.command("Forget", f"shop/{name}")
-        assert harness.state.returns.forgetting == "shop/web"
+        assert harness.state.restores.forgetting == "shop/web"
         assert number in (0, 1)
     assert forgets(harness.clear_record("web")) == ["batch"]
     assert harness.clear_record("batch").retracted == [FORGET]
@@ -358,10 +358,10 @@ def test_stop_during_evictor_downtime_is_counted() -> None:
     harness.observe_healthy(after=100)
     before = harness.state
     harness.record_stop("web", instance=2)
-    fallen = harness.state.returns
+    fallen = harness.state.restores
     harness.state = before
     harness.state = type(before)(
-        returns=type(fallen)(absent=fallen.absent), decision=before.decision
+        restores=type(fallen)(absent=fallen.absent), decision=before.decision
     )
     harness.restart_with_records()
     harness.observe_healthy()

@@ -3,7 +3,6 @@
 from itertools import cycle, islice
 
 import pytest
-from msgspec import structs
 from tests.evictor.default_host import (
     DAY,
     HARD,
@@ -44,7 +43,7 @@ def start_again(host, absent_seconds=1, normal=NORMAL):
     """Start a new instance after one sample without it, or none if `absent_seconds` is 0."""
     host.run(host.harness.seconds + absent_seconds, step=absent_seconds)
     # As after a restore, the new instance must not count as restarted by a supervisor.
-    host.harness.state = structs.replace(host.harness.state, victims={})
+    host.harness.state = host.harness.state.with_evictions(recent_victims={})
     host.redeploy("app", flat(normal))
 
 
@@ -113,4 +112,7 @@ def test_daily_peaks_replace_the_inherited_baseline(level):
     start_again(host, normal=level)
     for hours, baseline in ((59, NORMAL), (2, level)):
         host.run(host.harness.seconds + hours * HOUR, step=HOUR)
-        assert host.harness.state.growth[MEMORY].timeline_of("shop/app").baseline == baseline * MIB
+        assert (
+            host.harness.state.usage.growth[MEMORY].timeline_of("shop/app").baseline
+            == baseline * MIB
+        )

@@ -91,7 +91,7 @@ def test_workload_that_stays_above_its_level_is_restarted_softly():
     )
     assert host.lifetimes == [pytest.approx(1_031, abs=1)]
     assert host.downtimes == [0]
-    assert not host.harness.state.failed, "the restart was taken for an external one"
+    assert not host.harness.state.evictions.failures, "the restart was taken for an external one"
 
 
 @pytest.mark.parametrize("height", [230, 290])

@@ -127,7 +127,7 @@ def test_status_redelivered_after_restart_counts_once() -> None:
     harness = single_pod()
     harness.observe("900Mi")
     harness.crash_before_clearing("web")
-    assert len(harness.state.history["shop/web"].ends) == 1
+    assert len(harness.state.evictions.history["shop/web"].ends) == 1
 
 
 def test_eviction_time_comes_from_request_status() -> None:

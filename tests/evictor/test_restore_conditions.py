@@ -126,7 +126,7 @@ def test_restore_command_starts_single_group_member() -> None:
 def test_restore_groups_are_scoped_to_namespace() -> None:
     harness = restore_harness()
     harness.record_stop("web", group="blog")
-    stopped = harness.state.returns.absent["shop/web"].stopped
+    stopped = harness.state.restores.absent["shop/web"].stopped
     harness.deliver(StoppedUpdate(namespace="shed", name="web", stopped=stopped))
     assert restored_names(harness.observe_healthy("2200Mi")) == ["web"]
 

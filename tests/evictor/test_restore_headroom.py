@@ -94,4 +94,4 @@ def test_baselines_of_exited_workloads_are_bounded() -> None:
         harness.observe_healthy()
         harness.gone(f"job-{number}")
     harness.observe_healthy()
-    assert len(harness.state.returns.baselines[Resource.MEMORY]) == EXITED_BASELINES_MAX
+    assert len(harness.state.restores.baselines[Resource.MEMORY]) == EXITED_BASELINES_MAX

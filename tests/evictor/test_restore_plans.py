@@ -42,7 +42,7 @@ class Host:
             assert self.usage[name] < self.total, "nothing was evicted"
             self.usage[name] += 200
             self._sample()
-        while self.harness.state.following:
+        while self.harness.state.evictions.follower_queues:
             self._sample()
 
     def spike(self, name="app"):
@@ -114,7 +114,9 @@ def test_cause_is_restored_on_the_next_sample(restart):
         host.harness.restart_with_records()
     host.run(60)
     assert host.downtime("app") == 5
-    assert not host.harness.state.failed, "the restore was taken for an external restart"
+    assert not host.harness.state.evictions.failures, (
+        "the restore was taken for an external restart"
+    )
     host.run(600)
     assert not host.harness.state.decision.restore_plans
 
@@ -178,7 +180,7 @@ def test_stalling_the_host_is_harm_if_the_cause_is_evicted_again(healthy_seconds
     choice = Selection(unit=(pod,), shortfall=shortfall)
     context = build_context(harness.rules, harness.evaluate("3Gi"), harness.layout, {}, harness.now)
     state = plan_restores(context, harness.state, choice, "psi.memory.full.avg10")
-    assert state.returns.plans["shop/app"].wait_seconds == back_off
+    assert state.restores.plans["shop/app"].wait_seconds == back_off
 
 
 def test_job_backs_off_when_it_is_evicted_again():

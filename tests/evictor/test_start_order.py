@@ -26,7 +26,7 @@ def fill_host(*, db_growth=0, **dependents):
 
 
 def stopped_by(harness):
-    (request,) = harness.state.own
+    (request,) = harness.state.evictions.requests
     return [pod.name for pod in (request.pod, *request.following)]
 
 

@@ -17,7 +17,7 @@ def test_restore_all_starts_the_others_and_is_then_refused() -> None:
     result = harness.observe_healthy(after=60)
     assert restored_names(result) == ["api"]
     harness.status(only_order(result), "Finished")
-    answer = harness.state.answers[COMMAND_TOPIC]
+    answer = harness.state.commands.statuses[COMMAND_TOPIC]
     assert (answer.state, answer.message) == ("Refused", "cannot restore shop/plain and 1 more: no")
     harness.command("Restore", "shop/plain")
     assert restored_names(harness.observe_healthy()) == ["plain"]

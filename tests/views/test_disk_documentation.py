@@ -61,7 +61,7 @@ def test_example_matches_rank_output() -> None:
     )
     reason(harness, "9Gi", writer("db", "9Gi"), writer("web", "0"))
     reason(harness, "1Gi", writer("db", "9Gi"), writer("web", "6Gi", "1Gi"))
-    reclaim = harness.state.reclaiming
+    reclaim = harness.state.disk.pending_reclaim
     assert reclaim is not None
     status = OrderStatus(order_uid=reclaim.order_uid, state="Refused", steps=OFFERED)
     decision = harness.deliver(OrderStatusUpdate(name="reclaim", status=status)).decision

@@ -49,8 +49,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "Evictor.__init__(context)": "Evictor.__init__(outside)",
         "Evictor.statistics()": "Evictor.figures()",
     },
-    "evictor.state": {"EvictorState.with_published_growth()": "EvictorState.as_told()"},
-    "evictor.step": {"decide(state, update)": "decide(plan, given)"},
     "infra.broker.acl": {"access_list(responders)": "access_list(askings)"},
     "infra.broker.mosquitto": {"OwnedBroker.__init__(responders)": "OwnedBroker.__init__(askings)"},
     "infra.bus.router": {"Router.attach_link(link)": "Router.mirror(mirror)"},

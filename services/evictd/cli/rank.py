@@ -72,7 +72,7 @@ def explain_command(pod: str, signal: str | None, output: str, **source: Any) ->
     try:
         index = find_rank_index(explanation, pod, snapshot.rules.node)
     except NotFoundError as error:
-        for name in snapshot.state.returns.absent:
+        for name in snapshot.state.restores.absent:
             if pod in (name, name.partition("/")[2]):
                 hint = "`evictd status` shows when it restarts, and `evictd history` why"
                 raise NotFoundError(f"{name} was stopped by evictd; {hint}") from error

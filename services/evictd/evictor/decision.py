@@ -61,7 +61,7 @@ def publish_decision(
         node=rules.node,
         time=now.utc,
         sequence=update.pressure.sequence,
-        judged=state.judged,
+        judged=state.last_pass.statistics_times,
         mode=rules.mode,
         candidates=rules.candidates,
         action=action,
@@ -72,13 +72,15 @@ def publish_decision(
         + describe_memory_views(rules, update, signal),
         ranking=tuple(ranking[:ROWS_MAX]),
         ranking_total=len(ranking),
-        eviction_requests=tuple(request.name for request in state.own if not request.withdrawn),
+        eviction_requests=tuple(
+            request.name for request in state.evictions.requests if not request.withdrawn
+        ),
         order=order,
         shortfall=shortfall,
-        reliefs=state.reliefs,
-        leaks=state.leaks,
-        reclaims=tuple(state.reclaimed.values()),
-        losses=tuple(_truncate_loss(decline) for decline in state.losses),
+        reliefs=state.evictions.reliefs,
+        leaks=state.leaks.suspected,
+        reclaims=tuple(state.disk.reclaim_outcomes.values()),
+        losses=tuple(_truncate_loss(decline) for decline in state.disk.declines),
     )
     publish = Publish(topic=topics.DECISION.at(rules.node), message=decision)
     return structs.replace(state, decision=decision), publish

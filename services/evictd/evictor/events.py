@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from enum import StrEnum
 
-from msgspec import structs, to_builtins
+from msgspec import to_builtins
 
 from evictd.core.causes import Rule, describe_cause, describe_leak, format_period
 from evictd.core.compiled_config import Mode, Rules
@@ -61,7 +61,7 @@ def threshold_met(
     """
     key = f"{threshold.signal}/{threshold_kind(threshold)}"
     transition = _deduplication_key(rules, update, threshold)
-    if state.announced.get(key) == transition:
+    if state.breaches.announced.get(key) == transition:
         return state, ()
     event = _build_event(
         rules,
@@ -71,7 +71,7 @@ def threshold_met(
         transition=f"{key}|{transition}",
         details=_threshold_details(threshold),
     )
-    return structs.replace(state, announced={**state.announced, key: transition}), (event,)
+    return state.with_breaches(announced={**state.breaches.announced, key: transition}), (event,)
 
 
 def _describe_attempt(rules: Rules, threshold: ThresholdStatus) -> str:
@@ -100,7 +100,7 @@ def would_evict(
     A second victim is named only if the first has exited, since evicting that might have sufficed.
     """
     key = f"{threshold.signal}/{threshold_kind(threshold)}/victim"
-    if any(pod.uid == state.announced.get(key) for pod in running):
+    if any(pod.uid == state.breaches.announced.get(key) for pod in running):
         return state, ()
     names = ", ".join(map(qualified_name, unit[:CONSUMERS_MAX]))
     if len(unit) > CONSUMERS_MAX:
@@ -120,7 +120,7 @@ def would_evict(
         subject=qualified_name(unit[0]),
         details={**_threshold_details(threshold), "pod": to_builtins(pod_reference(unit[0]))},
     )
-    return structs.replace(state, announced={**state.announced, key: unit[0].uid}), (event,)
+    return state.with_breaches(announced={**state.breaches.announced, key: unit[0].uid}), (event,)
 
 
 def reclaim_finished(

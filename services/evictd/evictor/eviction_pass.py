@@ -1,7 +1,7 @@
 """Select the victim of node pressure, which is the main step of a pass (see `phases`).
 
-`synchronize` follows its namesake in the kubelet's eviction manager, but performs no I/O: it returns
-the new state and the messages to publish. The evaluator has already compared signals with
+`synchronize` follows its namesake in the kubelet's eviction manager, but performs no I/O: it
+returns the new state and the messages to publish. The evaluator has already compared signals with
 thresholds and applied soft grace periods. The controller and the responders carry out the
 EvictionRequests published here.
 """
@@ -47,12 +47,9 @@ from evictd.evictor.selection import timing
 from evictd.evictor.selection.candidates import next_victim
 from evictd.evictor.selection.policies.common import NoVictim, Selection
 from evictd.evictor.selection.victim import explain_no_victim, select_victim
-from evictd.evictor.state import (
-    EvictorState,
-    PendingReclaim,
-    Step,
-    TrackedRequest,
-)
+from evictd.evictor.state import EvictorState, Step
+from evictd.evictor.state.disk import PendingReclaim
+from evictd.evictor.state.evictions import TrackedRequest
 from evictd.evictor.state.failures import clear_failures, find_failure
 from evictd.evictor.usage import verification
 from evictd_schemas import Pod, RankedPod, ThresholdStatus
@@ -123,10 +120,12 @@ def _find_limit_violations(context: PassContext, state: EvictorState) -> tuple[L
     if not context.rules.local_storage_capacity_isolation:
         return ()
     rules, now = context.rules, context.now
-    requested = {request.pod.uid for request in state.own if request.resource is None}
+    requested = {
+        request.pod.uid for request in state.evictions.requests if request.resource is None
+    }
 
     def is_eligible(pod: Pod) -> bool:
-        skipped = find_failure(state.failed, pod, now, hard=True) is not None
+        skipped = find_failure(state.evictions.failures, pod, now, hard=True) is not None
         held = state.hold(pod, hard=True, now=now) is not None
         return is_evictable(rules, pod) and pod.uid not in requested and not (skipped or held)
 
@@ -199,7 +198,10 @@ def _can_be_relieved(
     context: PassContext, state: EvictorState, threshold: ThresholdStatus, select: Select
 ) -> bool:
     """Return whether a disk cleanup or an eviction could act on this breached threshold now."""
-    if state.warned.get(threshold.signal, 0.0) > context.now.boot_seconds:
+    if (
+        state.breaches.postponed_until_boot_seconds.get(threshold.signal, 0.0)
+        > context.now.boot_seconds
+    ):
         return False
     return bool(_available_reclaim_steps(context, state, threshold) or select(threshold).unit)
 
@@ -207,7 +209,9 @@ def _can_be_relieved(
 def _report_idle(context: PassContext, state: EvictorState, select: Select) -> Step:
     """Publish a Decision message that explains why nothing needs to be evicted right now."""
     pressure = context.update.pressure
-    busy = active_conditions(pressure) or any(not request.withdrawn for request in state.own)
+    busy = active_conditions(pressure) or any(
+        not request.withdrawn for request in state.evictions.requests
+    )
     choice = Selection()
     met = acting_threshold(sort_by_urgency(item for item in pressure.thresholds if item.met))
     if met is not None and context.rankable:
@@ -216,7 +220,11 @@ def _report_idle(context: PassContext, state: EvictorState, select: Select) -> S
     if met is not None and met.lead_seconds is not None:
         cause = choice.cause or "usage is growing"
         reason = f"{describe_breach(met)}: {cause}; waiting, since the growth may still fit"
-    restarts = (item for item in state.own if item.signal == RESTART_SIGNAL and not item.withdrawn)
+    restarts = (
+        item
+        for item in state.evictions.requests
+        if item.signal == RESTART_SIGNAL and not item.withdrawn
+    )
     if names := sorted(qualified_name(item.pod) for item in restarts):
         reason += f"; restartAbove is exceeded by {', '.join(names[: events.CONSUMERS_MAX])}"
     state, publish = decision_message.publish_decision(
@@ -247,7 +255,11 @@ def evict(
     pod = choice.unit[0]
     clauses = (f"{qualified_name(pod)} {row.why}", choice.skipped, choice.cause)
     reason = f"{describe_breach(threshold)}: {'; '.join(filter(None, clauses))}"
-    state = structs.replace(state, exhausted=_without_signal(state.exhausted, threshold.signal))
+    state = state.with_breaches(
+        no_victim_boot_seconds=_without_signal(
+            state.breaches.no_victim_boot_seconds, threshold.signal
+        )
+    )
     if context.rules.mode is Mode.OBSERVE:
         reason = f"{reason}; mode is observe"
         state, announcements = events.would_evict(
@@ -271,11 +283,13 @@ def evict(
         reason = f"eviction of {qualified_name(pod)} is already requested"
         return _wait(context, state, threshold, reason, choice)
     request = structs.replace(request, tightened=existing is not None and not existing.hard)
-    failed = clear_failures(state.failed, choice.unit)
-    state = structs.replace(state.with_request(request), failed=failed)
+    failed = clear_failures(state.evictions.failures, choice.unit)
+    state = state.with_request(request).with_evictions(failures=failed)
     state = verification.track_requests(state, choice.shortfall.rule if choice.shortfall else "")
     if choice.is_writer:
-        state = structs.replace(state, relieved={**state.relieved, threshold.signal: request.pod})
+        state = state.with_disk(
+            stopped_writers={**state.disk.stopped_writers, threshold.signal: request.pod}
+        )
     state, effects = _publish_decision(
         context, state, threshold, Action.EVICT, reason=reason, choice=choice
     )
@@ -291,7 +305,10 @@ def _find_postponement(
     """
     if not context.rankable:
         return "cannot rank pods: a split image file system requires its feature gate"
-    delay_seconds = state.warned.get(threshold.signal, 0.0) - context.now.boot_seconds
+    delay_seconds = (
+        state.breaches.postponed_until_boot_seconds.get(threshold.signal, 0.0)
+        - context.now.boot_seconds
+    )
     if delay_seconds > 0:
         return f"{describe_breach(threshold)} when act mode began: acting in {delay_seconds:.0f} s"
     return None
@@ -319,7 +336,7 @@ def _start_reclaim(
         given=context.update,
         fresh=context.fresh,
     )
-    state = structs.replace(state, reclaiming=reclaiming)
+    state = state.with_disk(pending_reclaim=reclaiming)
     summary = reclaim.describe_steps(steps, context.rules.mode)
     state, effects = _publish_decision(
         context,
@@ -343,15 +360,17 @@ def _available_reclaim_steps(
     threshold breach, because it changes nothing.
     """
     if context.rules.mode is not Mode.ACT and reclaim.has_dry_run_result(
-        state.reclaimed, threshold.signal
+        state.disk.reclaim_outcomes, threshold.signal
     ):
         return ()
-    tried = state.exhausted.get(threshold.signal)
+    tried = state.breaches.no_victim_boot_seconds.get(threshold.signal)
     pause_seconds = context.rules.profile.reclaim_pause_seconds
     if tried is not None and context.now.boot_seconds - tried < pause_seconds:
         return ()
     steps = reclaim.steps_for(context.rules, context.layout, threshold.signal)
-    return reclaim.drop_empty_steps(steps, state.fruitless.get(threshold.signal, {}), context.now)
+    return reclaim.drop_empty_steps(
+        steps, state.disk.empty_reclaim_steps.get(threshold.signal, {}), context.now
+    )
 
 
 def _wait(
@@ -403,12 +422,18 @@ def _report_nothing_left(
     While that remains so, the event is repeated only once, if the cause becomes known later: host
     processes are measured, or disk growth is confirmed.
     """
-    already_reported = threshold.signal in state.exhausted
-    if result.is_cause_known and (key := f"{threshold.signal}/cause") not in state.announced:
-        state = structs.replace(state, announced={**state.announced, key: ""})
+    already_reported = threshold.signal in state.breaches.no_victim_boot_seconds
+    if (
+        result.is_cause_known
+        and (key := f"{threshold.signal}/cause") not in state.breaches.announced
+    ):
+        state = state.with_breaches(announced={**state.breaches.announced, key: ""})
         already_reported = False
-    exhausted = {**state.exhausted, threshold.signal: context.now.boot_seconds}
-    state = structs.replace(state, exhausted=exhausted)
+    exhausted = {
+        **state.breaches.no_victim_boot_seconds,
+        threshold.signal: context.now.boot_seconds,
+    }
+    state = state.with_breaches(no_victim_boot_seconds=exhausted)
     reason = f"{describe_breach(threshold)}, and {result.why}"
     state, effects = _publish_decision(
         context, state, threshold, Action.WAIT, reason=reason, choice=choice

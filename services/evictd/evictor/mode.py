@@ -43,7 +43,11 @@ def has_opted_in(rules: Rules, pod: Pod) -> bool:
 
 def describe_mode_fallback(rules: Rules, state: EvictorState) -> str:
     """Explain why a node configured to `act` is only observed; empty if it is not."""
-    return f"; {NO_CANDIDATES_HINT}" if state.told_to_act and rules.mode is Mode.OBSERVE else ""
+    return (
+        f"; {NO_CANDIDATES_HINT}"
+        if state.last_pass.is_configured_to_act and rules.mode is Mode.OBSERVE
+        else ""
+    )
 
 
 def find_configured_mode(decision: Decision) -> str:
@@ -54,4 +58,8 @@ def find_configured_mode(decision: Decision) -> str:
 def _has_acted(state: EvictorState) -> bool:
     """Return whether real evictions were already enabled on this node, judging by its history."""
     acted = state.decision is not None and state.decision.mode == Mode.ACT
-    return acted or bool(state.returns.absent) or any(not request.dry_run for request in state.own)
+    return (
+        acted
+        or bool(state.restores.absent)
+        or any(not request.dry_run for request in state.evictions.requests)
+    )

@@ -46,28 +46,32 @@ def record_command(
 
     After a restart its status may be recovered before the command arrives, and is then kept.
     """
-    if state.wishes.get(topic) == command:
+    if state.commands.received.get(topic) == command:
         return state
-    commands = {name: entry for name, entry in state.wishes.items() if name != topic}
-    answers = {name: entry for name, entry in state.answers.items() if name != topic}
+    commands = {name: entry for name, entry in state.commands.received.items() if name != topic}
+    answers = {name: entry for name, entry in state.commands.statuses.items() if name != topic}
     if command is not None:
         commands[topic] = command
         if command.verb == CommandVerb.RESTORE:
             state = _clear_refusals(state, command)
-        earlier = state.answers.get(topic)
-        if topic not in state.wishes and earlier is not None and is_answer_to(earlier, command):
+        earlier = state.commands.statuses.get(topic)
+        if (
+            topic not in state.commands.received
+            and earlier is not None
+            and is_answer_to(earlier, command)
+        ):
             answers[topic] = earlier
-    return structs.replace(
-        state, wishes=keep_newest(commands, ENTRIES_MAX), answers=keep_newest(answers, ENTRIES_MAX)
+    return state.with_commands(
+        received=keep_newest(commands, ENTRIES_MAX), statuses=keep_newest(answers, ENTRIES_MAX)
     )
 
 
 def _clear_refusals(state: EvictorState, command: OperatorCommand) -> EvictorState:
-    restores = state.returns
+    restores = state.restores
     for name, workload in _stopped_targets(state, command).items():
         if workload.refusal:
             restores = restores.changed(name, refusal="", retry_boot_seconds=0.0)
-    return structs.replace(state, returns=restores)
+    return structs.replace(state, restores=restores)
 
 
 def recover_answers(
@@ -82,16 +86,21 @@ def recover_answers(
     matching = {
         topic: answer
         for topic, answer in recovered.items()
-        if topic not in state.wishes or is_answer_to(answer, state.wishes[topic])
+        if topic not in state.commands.received
+        or is_answer_to(answer, state.commands.received[topic])
     }
-    return structs.replace(state, answers=keep_newest({**state.answers, **matching}, ENTRIES_MAX))
+    return state.with_commands(
+        statuses=keep_newest({**state.commands.statuses, **matching}, ENTRIES_MAX)
+    )
 
 
 def restore_overrides(state: EvictorState, now: Now) -> RestoreOverrides:
     """Collect the operator commands that pause or request the restore of stopped workloads."""
     return RestoreOverrides(
         holds=tuple(
-            command for command in state.wishes.values() if command.verb == CommandVerb.HOLD
+            command
+            for command in state.commands.received.values()
+            if command.verb == CommandVerb.HOLD
         ),
         restores=tuple(_pending_commands(state, CommandVerb.RESTORE, now)),
     )
@@ -113,24 +122,26 @@ def update_answers(rules: Rules, state: EvictorState, now: Now, *, observed: boo
     because its target is not stopped.
     """
     effects: list[BusEffect] = []
-    answers = dict(state.answers)
-    for topic, command in state.wishes.items():
-        before = state.answers.get(topic)
+    answers = dict(state.commands.statuses)
+    for topic, command in state.commands.received.items():
+        before = state.commands.statuses.get(topic)
         answer = _compute_answer(state, topic, command, before, now, observed=observed)
         if answer is None or answer == before:
             continue
         answers[topic] = answer
         if before is None or before.state != answer.state:
             effects.append(events.command_answered(rules, topic, answer, now))
-    return structs.replace(state, answers=answers) if answers != state.answers else state, tuple(
-        effects
-    )
+    return state.with_commands(
+        statuses=answers
+    ) if answers != state.commands.statuses else state, tuple(effects)
 
 
 def list_answers(state: EvictorState) -> tuple[OperatorCommandStatus, ...]:
     """Return the statuses that a Decision lists: those of the newest commands."""
-    newest = list(state.wishes)[-ROWS_MAX:]
-    return tuple(state.answers[topic] for topic in newest if topic in state.answers)
+    newest = list(state.commands.received)[-ROWS_MAX:]
+    return tuple(
+        state.commands.statuses[topic] for topic in newest if topic in state.commands.statuses
+    )
 
 
 def announce_holds(state: EvictorState) -> Step:
@@ -155,8 +166,8 @@ def _pending_commands(
     state: EvictorState, verb: CommandVerb, now: Now
 ) -> Iterator[OperatorCommand]:
     """Yield the operator commands with this verb that are neither finished nor expired."""
-    for topic, command in state.wishes.items():
-        answer = state.answers.get(topic)
+    for topic, command in state.commands.received.items():
+        answer = state.commands.statuses.get(topic)
         finished = answer is not None and answer.state in FINAL_COMMAND_STATES
         expired = command.until is not None and command.until <= now.utc
         if command.verb == verb and not finished and not expired:
@@ -204,7 +215,7 @@ def _stopped_targets(state: EvictorState, command: OperatorCommand) -> dict[str,
 
     For Forget, a workload whose `Stopped` record is already cleared does not count.
     """
-    stopped = state.returns.absent
+    stopped = state.restores.absent
     if command.target is None:
         return stopped
     workload = stopped.get(command.target)
@@ -217,7 +228,7 @@ def _explain_unstartable(state: EvictorState, stopped: dict[str, StoppedWorkload
     """Explain why none of these workloads can be started; empty if one of them still may be."""
     refused = [name for name, workload in stopped.items() if workload.refusal]
     for name in stopped.keys() - refused:
-        if not any(depends_on(state.returns, name, other) for other in refused):
+        if not any(depends_on(state.restores, name, other) for other in refused):
             return ""
     others = f" and {len(stopped) - 1} more" if len(stopped) > 1 else ""
     return f"cannot restore {refused[0]}{others}: {stopped[refused[0]].refusal}"

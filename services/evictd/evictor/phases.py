@@ -1,7 +1,5 @@
 """React to one evaluated sample. `run_phases` shows the whole pass, so start reading there."""
 
-from msgspec import structs
-
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, observation_moment
@@ -50,22 +48,25 @@ def _observe(
     if _is_entering_act_mode(configured, state):
         until = now.boot_seconds + rules.profile.hard_grace_seconds
         due = {item.signal: until for item in update.pressure.thresholds if item.due}
-        state = structs.replace(state, warned=due)
+        state = state.with_breaches(postponed_until_boot_seconds=due)
     observed = update.pressure.observed or observation_moment(update.observation)
-    state = structs.replace(
-        state,
-        handled=pressure_sort_key(update.pressure),
+    state = state.with_last_pass(
+        pressure_key=pressure_sort_key(update.pressure),
         layout=layout,
         observed=observed,
-        told_to_act=configured.mode is Mode.ACT,
+        is_configured_to_act=configured.mode is Mode.ACT,
     )
-    context = build_context(rules, update, layout, state.judged, now)
+    context = build_context(rules, update, layout, state.last_pass.statistics_times, now)
     return context, _record_disk_growth(context, state, observed)
 
 
 def _is_entering_act_mode(rules: Rules, state: EvictorState) -> bool:
     """Return whether real evictions were just enabled and must be preceded by a warning."""
-    if not rules.profile.warns_before_first_act or rules.mode is not Mode.ACT or state.told_to_act:
+    if (
+        not rules.profile.warns_before_first_act
+        or rules.mode is not Mode.ACT
+        or state.last_pass.is_configured_to_act
+    ):
         return False
     return state.decision is None or state.decision.mode != Mode.ACT
 
@@ -76,11 +77,13 @@ def _record_disk_growth(
     if not context.rules.profile.stop_one_growing_writer:
         return state
     observation, layout = context.update.observation, context.layout
-    tracker = disk_growth.record_observation(state.writing, observation, layout, observed)
-    if tracker is state.writing:  # there is no new disk usage scan
+    tracker = disk_growth.record_observation(
+        state.disk.growth_tracker, observation, layout, observed
+    )
+    if tracker is state.disk.growth_tracker:  # there is no new disk usage scan
         return state
-    return structs.replace(
-        state, writing=tracker, losses=disk_growth.compute_losses(tracker, layout)
+    return state.with_disk(
+        growth_tracker=tracker, declines=disk_growth.compute_losses(tracker, layout)
     )
 
 
@@ -97,8 +100,8 @@ def _select(context: PassContext, state: EvictorState) -> Step:
     state, followers = evict_followers(rules, state, update, now)
     state, restarts = check_restart_levels(context, verification.track_requests(state))
     state, cancellations = reclaim_recheck.cancel_dry_run(rules, state)
-    if (reclaiming := state.reclaiming) is None:
-        state = structs.replace(state, judged=observation_times(update.pressure))
+    if (reclaiming := state.disk.pending_reclaim) is None:
+        state = state.with_last_pass(statistics_times=observation_times(update.pressure))
         state, effects = eviction_pass.synchronize(context, state)
     else:
         state, effects = reclaim_recheck.handle_pressure(rules, state, reclaiming, update, now)
@@ -107,8 +110,10 @@ def _select(context: PassContext, state: EvictorState) -> Step:
 
 def _steer(context: PassContext, state: EvictorState, before: EvictorState) -> EvictorState:
     """Point the kernel's OOM killer at the causes, and forecast what their growth will lead to."""
-    state = update_steering(context, state, before.usage.get(MEMORY_AVAILABLE))
-    has_requested = any(request not in before.own for request in state.own)
+    state = update_steering(context, state, before.usage.samples.get(MEMORY_AVAILABLE))
+    has_requested = any(
+        request not in before.evictions.requests for request in state.evictions.requests
+    )
     return update_forecasts(context, state, has_requested=has_requested)
 
 
@@ -124,16 +129,16 @@ def build_restore_context(
     """Gather the evictions in progress and the operator commands that affect restores."""
     unfinished = (
         request
-        for request in state.own
+        for request in state.evictions.requests
         if not request.withdrawn and (request.following or not request.gone)
     )
     return RestoreContext(
         rules=rules,
-        restores=state.returns,
+        restores=state.restores,
         update=update,
         now=now,
         evicting=frozenset(request.signal for request in unfinished)
-        | {queue.signal for queue in state.following},
-        terminating=frozenset(state.leaving.values()),
+        | {queue.signal for queue in state.evictions.follower_queues},
+        terminating=frozenset(state.evictions.target_uids.values()),
         overrides=operator_commands.restore_overrides(state, now),
     )

@@ -27,7 +27,8 @@ from evictd.evictor.inputs import (
     sort_by_urgency,
 )
 from evictd.evictor.selection.victim import select_victim
-from evictd.evictor.state import EvictorState, PendingReclaim, Step
+from evictd.evictor.state import EvictorState, Step
+from evictd.evictor.state.disk import PendingReclaim
 from evictd_schemas import Layout, OrderStatus, ReclaimOutcome, StepOutcome
 
 
@@ -45,17 +46,17 @@ def cancel_dry_run(rules: Rules, state: EvictorState) -> Step:
 
     A dry run frees nothing, and a real reclaim must precede any eviction.
     """
-    reclaiming = state.reclaiming
+    reclaiming = state.disk.pending_reclaim
     if reclaiming is None or not reclaiming.dry_run or rules.mode is not Mode.ACT:
         return state, ()
-    return structs.replace(state, reclaiming=None), (reclaim.retract_order(rules),)
+    return state.with_disk(pending_reclaim=None), (reclaim.retract_order(rules),)
 
 
 def handle_order_status(
     rules: Rules, state: EvictorState, status: OrderStatus | None, now: Now
 ) -> Step:
     """Record a disk cleanup's result, then recheck free space or, if it failed, go on to evict."""
-    reclaiming = state.reclaiming
+    reclaiming = state.disk.pending_reclaim
     if status is None or reclaiming is None or status.order_uid != reclaiming.order_uid:
         return state, ()
     if reclaiming.outcome is not None or not reclaim.is_order_done(status):
@@ -66,7 +67,7 @@ def handle_order_status(
         return state, dropped
     deadline = now.boot_seconds + reclaim.RECHECK_SECONDS
     reclaiming = structs.replace(reclaiming, outcome=status, deadline_boot_seconds=deadline)
-    state = _record_order_result(rules, structs.replace(state, reclaiming=reclaiming), status, now)
+    state = _record_order_result(rules, state.with_disk(pending_reclaim=reclaiming), status, now)
     latest = reclaiming.latest
     if status.state != OrderState.FINISHED:
         state, effects = _resume_eviction(rules, state, reclaiming, latest, now)
@@ -81,7 +82,7 @@ def handle_order_status(
 
 def handle_tick(rules: Rules, state: EvictorState, now: Now) -> Step:
     """Treat a reclaim as unsuccessful if its result has not arrived by the deadline."""
-    reclaiming = state.reclaiming
+    reclaiming = state.disk.pending_reclaim
     if reclaiming is None:
         return state, ()
     if now.boot_seconds < reclaiming.deadline_boot_seconds:
@@ -103,8 +104,10 @@ def _synchronize_during_reclaim(
 
     The other thresholds are rechecked once the cleanup has finished.
     """
-    state = structs.replace(state, reclaiming=structs.replace(reclaiming, latest=update))
-    context = build_context(rules, update, state.layout or Layout(), state.judged, now)
+    state = state.with_disk(pending_reclaim=structs.replace(reclaiming, latest=update))
+    context = build_context(
+        rules, update, state.last_pass.layout or Layout(), state.last_pass.statistics_times, now
+    )
     urgent = tuple(
         threshold
         for threshold in context.fresh
@@ -114,7 +117,7 @@ def _synchronize_during_reclaim(
         return state, ()
     times = observation_times(update.pressure)
     used = {item.signal: times[item.signal] for item in urgent if item.signal in times}
-    state = structs.replace(state, judged={**state.judged, **used})
+    state = state.with_last_pass(statistics_times={**state.last_pass.statistics_times, **used})
     return synchronize(structs.replace(context, fresh=urgent), state)
 
 
@@ -144,7 +147,7 @@ def _resume_eviction(
 
     Like the kubelet, the kubelet profile ranks with the statistics from before the cleanup.
     """
-    state = structs.replace(state, reclaiming=None)
+    state = state.with_disk(pending_reclaim=None)
     retraction = (reclaim.retract_order(rules),)
     if newest is not None and reclaim.is_pressure_resolved(rules, reclaiming.signal, newest):
         reason = f"reclaim resolved the pressure on {reclaiming.signal}"
@@ -162,7 +165,7 @@ def _resume_eviction(
         rules=rules,
         update=interrupted,
         newest=newest or interrupted,
-        layout=state.layout or Layout(),
+        layout=state.last_pass.layout or Layout(),
         fresh=fresh or sort_by_urgency(due),
         now=now,
     )
@@ -180,7 +183,7 @@ def _record_order_result(
 
     The kubelet profile skips the last two, because the kubelet reclaims on every pass.
     """
-    reclaiming = state.reclaiming
+    reclaiming = state.disk.pending_reclaim
     if reclaiming is None:
         return state
     why = None if status.steps else status.message or None
@@ -188,10 +191,15 @@ def _record_order_result(
     if rules.reclaims_like_kubelet or reclaiming.dry_run:
         return state
     signal = reclaiming.signal
-    tried = {**state.fruitless.get(signal, {}), **reclaim.find_empty_steps(status.steps, now)}
-    writing = state.writing and disk_growth.record_reclaim(state.writing, status.steps)
-    fruitless = {**state.fruitless, signal: tried}
-    return structs.replace(state, fruitless=fruitless, writing=writing)
+    tried = {
+        **state.disk.empty_reclaim_steps.get(signal, {}),
+        **reclaim.find_empty_steps(status.steps, now),
+    }
+    writing = state.disk.growth_tracker and disk_growth.record_reclaim(
+        state.disk.growth_tracker, status.steps
+    )
+    fruitless = {**state.disk.empty_reclaim_steps, signal: tried}
+    return state.with_disk(empty_reclaim_steps=fruitless, growth_tracker=writing)
 
 
 def _store_outcome(
@@ -207,10 +215,12 @@ def _store_outcome(
         signal=reclaiming.signal,
         time=now.utc,
         dry_run=reclaiming.dry_run,
-        steps=reclaim.carry_over_kept(state.reclaimed.get(reclaiming.signal), steps),
+        steps=reclaim.carry_over_kept(state.disk.reclaim_outcomes.get(reclaiming.signal), steps),
         error=error,
     )
-    return structs.replace(state, reclaimed={**state.reclaimed, reclaiming.signal: outcome})
+    return state.with_disk(
+        reclaim_outcomes={**state.disk.reclaim_outcomes, reclaiming.signal: outcome}
+    )
 
 
 def _rules_for_resumed_pass(rules: Rules, state: EvictorState, reclaiming: PendingReclaim) -> Rules:

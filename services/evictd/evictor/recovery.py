@@ -25,7 +25,8 @@ from evictd.evictor.requests.builder import recover_request
 from evictd.evictor.requests.progress import is_from_other_mode, retract_matching
 from evictd.evictor.restore.conditions import back_off_of
 from evictd.evictor.sampling import next_observation_seconds
-from evictd.evictor.state import EvictorState, PendingReclaim, Step
+from evictd.evictor.state import EvictorState, Step
+from evictd.evictor.state.disk import PendingReclaim
 from evictd.evictor.state.failures import export_failures, recover_failures, recover_victims
 from evictd.evictor.state.history import export_evictions, recover_evictions
 from evictd.evictor.state.restores import RecentStops, RestoreState, instance_reference
@@ -67,21 +68,21 @@ def _recover_stops_and_commands(
         if now.boot_seconds - stop.boot_seconds <= loops.STOP_COUNT_RESET_SECONDS
         or stop.published.pod in stopped
     }
-    merged = {**recent, **state.returns.falls}
+    merged = {**recent, **state.restores.falls}
     effects: list[BusEffect] = []
-    for name, stop in state.returns.falls.items():
+    for name, stop in state.restores.falls.items():
         if name in recent:
             merged[name] = loops.count_stop(
                 recent[name], stop.published.pod, stop.published.time, now
             )
-            if (workload := state.returns.absent.get(name)) is not None:
+            if (workload := state.restores.absent.get(name)) is not None:
                 loop = loops.detect_stop_loop(
                     rules, workload.stopped, recent[name], merged[name], now
                 )
                 effects.extend(loop)
     plans = {qualified_name(plan.pod): plan for plan in decision.restore_plans}
-    restores = structs.replace(state.returns, falls=merged, plans=plans | state.returns.plans)
-    state = structs.replace(state, returns=restores)
+    restores = structs.replace(state.restores, falls=merged, plans=plans | state.restores.plans)
+    state = structs.replace(state, restores=restores)
     return operator_commands.recover_answers(state, decision.wishes, decision.node), tuple(effects)
 
 
@@ -104,7 +105,7 @@ def _with_persistent_state(
 
     A restarted evictor reads them back. Each list is limited to its newest `ROWS_MAX` entries.
     """
-    restores = state.returns
+    restores = state.restores
     return structs.replace(
         decision,
         absent=tuple(
@@ -112,19 +113,23 @@ def _with_persistent_state(
         ),
         falls=tuple(stops.published for stops in list(restores.falls.values())[-ROWS_MAX:]),
         restore_plans=tuple(restores.plans.values())[-ROWS_MAX:],
-        evictions=export_evictions(state.history, now)[-ROWS_MAX:],
-        passed_over=export_failures(state.failed, now)[-ROWS_MAX:],
-        relieved=state.relieved,
+        evictions=export_evictions(state.evictions.history, now)[-ROWS_MAX:],
+        passed_over=export_failures(state.evictions.failures, now)[-ROWS_MAX:],
+        relieved=state.disk.stopped_writers,
         next_observation_seconds=next_observation_seconds(state, now),
         forecasts=state.forecasts.published,
         raised_restart_levels=keep_newest(
-            {uid: item.raised_level for uid, item in state.excesses.items() if item.raised_level},
+            {
+                uid: item.raised_level
+                for uid, item in state.restart_excesses.items()
+                if item.raised_level
+            },
             ROWS_MAX,
         ),
         steered=tuple(
             build_cause(cause.pod, cause.growth)
             for cause in state.steering.steered
-            if state.told_to_act
+            if state.last_pass.is_configured_to_act
         ),
         wishes=operator_commands.list_answers(state),
     )
@@ -148,18 +153,18 @@ def _export_stopped(rules: Rules, restores: RestoreState, name: str) -> PendingR
 
 def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, now: Now) -> Step:
     """Rebuild the evictor's state from its retained requests and last Decision."""
-    known = {adopted.topic for adopted in state.own}
+    known = {adopted.topic for adopted in state.evictions.requests}
     parsed = [recover_request(retained, now) for retained in snapshot.requests]
     adopted = tuple(item for item in parsed if item is not None and item.topic not in known)
-    state = structs.replace(state, own=(*state.own, *adopted))
+    state = state.with_evictions(requests=(*state.evictions.requests, *adopted))
     state, unwanted = retract_matching(state, lambda item: is_from_other_mode(rules, item))
     decision = snapshot.decision
     disk_victims = {
         **_disk_victims_from_requests(rules, state),
         **_disk_victims_from_decision(rules, decision if state.decision is None else None),
-        **state.relieved,
+        **state.disk.stopped_writers,
     }
-    state = structs.replace(state, relieved=disk_victims)
+    state = state.with_disk(stopped_writers=disk_victims)
     if decision is None:
         return state, unwanted
     if state.decision is None:
@@ -168,10 +173,10 @@ def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, n
         rules, _merge_histories(state, decision, now), decision, now
     )
     if rules.profile.failed_victim_moves_on:
-        victims = {**recover_victims(state.returns, now), **state.victims}
-        state = structs.replace(state, victims=victims)
-    if state.reclaiming is not None:
-        effects = (*effects, WakeAt(boot_seconds=state.reclaiming.deadline_boot_seconds))
+        victims = {**recover_victims(state.restores, now), **state.evictions.recent_victims}
+        state = state.with_evictions(recent_victims=victims)
+    if state.disk.pending_reclaim is not None:
+        effects = (*effects, WakeAt(boot_seconds=state.disk.pending_reclaim.deadline_boot_seconds))
     return state, (*unwanted, *effects)
 
 
@@ -190,21 +195,21 @@ def _disk_victims_from_requests(rules: Rules, state: EvictorState) -> dict[str, 
     """
     return {
         request.signal: request.pod
-        for request in sorted(state.own, key=lambda request: bool(request.following))
+        for request in sorted(state.evictions.requests, key=lambda request: bool(request.following))
         if disk_selection.stops_only_writer(rules, request.signal) and not request.withdrawn
     }
 
 
 def _merge_histories(state: EvictorState, decision: Decision, now: Now) -> EvictorState:
     """Add the earlier evictions, failures, reliefs and leaks to those recorded since startup."""
-    reliefs = {relief.pod.uid: relief for relief in (*decision.reliefs, *state.reliefs)}
-    leaks = {(leak.pod.uid, leak.signal): leak for leak in (*decision.leaks, *state.leaks)}
-    return structs.replace(
-        state,
-        leaks=tuple(leaks.values())[:LEAKS_MAX],
+    reliefs = {relief.pod.uid: relief for relief in (*decision.reliefs, *state.evictions.reliefs)}
+    leaks = {
+        (leak.pod.uid, leak.signal): leak for leak in (*decision.leaks, *state.leaks.suspected)
+    }
+    return state.with_leaks(suspected=tuple(leaks.values())[:LEAKS_MAX]).with_evictions(
         reliefs=tuple(reliefs.values())[-RELIEFS_MAX:],
-        failed={**recover_failures(decision.passed_over, now), **state.failed},
-        history=recover_evictions(state.history, decision.evictions, now),
+        failures={**recover_failures(decision.passed_over, now), **state.evictions.failures},
+        history=recover_evictions(state.evictions.history, decision.evictions, now),
     )
 
 
@@ -219,10 +224,14 @@ def _resume_pass(state: EvictorState, decision: Decision, now: Now) -> EvictorSt
             sequence=decision.sequence,
             deadline_boot_seconds=now.boot_seconds + reclaim.RECLAIM_SECONDS,
         )
-    return structs.replace(
-        state,
-        judged=decision.judged,
-        reclaiming=state.reclaiming or reclaiming,
-        reclaimed={**{outcome.signal: outcome for outcome in decision.reclaims}, **state.reclaimed},
-        decision=decision,
+    return (
+        structs.replace(state, decision=decision)
+        .with_last_pass(statistics_times=decision.judged)
+        .with_disk(
+            pending_reclaim=state.disk.pending_reclaim or reclaiming,
+            reclaim_outcomes={
+                **{outcome.signal: outcome for outcome in decision.reclaims},
+                **state.disk.reclaim_outcomes,
+            },
+        )
     )

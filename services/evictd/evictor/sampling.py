@@ -15,9 +15,13 @@ URGENT_SECONDS = 15.0
 
 def next_observation_seconds(state: EvictorState, now: Now) -> float | None:
     """Return the longest acceptable delay before the next sample, or None if any will do."""
-    restores = state.returns
+    restores = state.restores
     causes = {plan.pod.uid for plan in restores.plans.values() if plan.is_cause}
-    times = [request.asked_boot_seconds for request in state.own if request.pod.uid in causes]
+    times = [
+        request.asked_boot_seconds
+        for request in state.evictions.requests
+        if request.pod.uid in causes
+    ]
     times += (
         workload.due_boot_seconds
         for workload in restores.absent.values()

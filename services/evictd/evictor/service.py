@@ -299,7 +299,7 @@ class Evictor:
         node, run_blocking = self._context.node, self._context.run_blocking
         await SnapshotFile(path, usage_history.encode, usage_history.decode, run_blocking).keep(
             lambda histories: self._feed(node, SavedUsage(histories=histories)),
-            lambda: self.plans.get(node, EvictorState()).usage_history or None,
+            lambda: self.plans.get(node, EvictorState()).usage.histories or None,
         )
 
     async def _perform(self, tasks: TaskGroup, node: str, effect: BusEffect) -> None:

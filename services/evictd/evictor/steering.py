@@ -17,7 +17,8 @@ from evictd.evictor.decision import Action
 from evictd.evictor.inputs import PassContext, is_hard_threshold, sort_by_urgency
 from evictd.evictor.selection.policies.cause.breach import Breach
 from evictd.evictor.selection.policies.cause.last_resort import may_act_on
-from evictd.evictor.state import EvictorState, SteeringState
+from evictd.evictor.state import EvictorState
+from evictd.evictor.state.usage import SteeringState
 from evictd_schemas import ThresholdStatus
 
 NEAR_RATIO = 2
@@ -39,7 +40,7 @@ def update_steering(
 
     A cause stays steered when its growth pauses, until another workload or process replaces it.
     """
-    steering, sample = state.steering, state.usage.get(MEMORY_AVAILABLE)
+    steering, sample = state.steering, state.usage.samples.get(MEMORY_AVAILABLE)
     if context.rules.last_resort is LastResort.NONE or sample is None:
         return state
     now_seconds = context.now.boot_seconds

@@ -50,7 +50,11 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     layout = _resolve_layout(state, update)
     if layout is None and rules.profile.verifies_readings:
         layout = Layout()  # An unreadable file system must not disable the other signals.
-    if update.listed or layout is None or pressure_sort_key(update.pressure) <= state.handled:
+    if (
+        update.listed
+        or layout is None
+        or pressure_sort_key(update.pressure) <= state.last_pass.pressure_key
+    ):
         return state, ()
     if is_superseded(rules, update) or evicted_instances.is_outdated(rules, state, update, now):
         return state, ()
@@ -60,9 +64,9 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
 def _handle_command(rules: Rules, state: EvictorState, update: CommandUpdate, now: Now) -> Step:
     """Record an operator command, and start a requested restore without waiting for a sample."""
     state = operator_commands.record_command(state, update.topic, update.wish)
-    if state.returns.latest is None:
+    if state.restores.latest is None:
         return state, ()
-    context = phases.build_restore_context(rules, state, state.returns.latest, now)
+    context = phases.build_restore_context(rules, state, state.restores.latest, now)
     return apply_restore_step(state, restore_orders.start_requested(rules, context))
 
 
@@ -73,8 +77,8 @@ def _resolve_layout(state: EvictorState, update: PressureUpdate) -> Layout | Non
     """
     layout = update.observation.layout
     if layout is None:
-        return state.layout or Layout()
-    return state.layout if layout.error is not None else layout
+        return state.last_pass.layout or Layout()
+    return state.last_pass.layout if layout.error is not None else layout
 
 
 def decide(rules: Rules, state: EvictorState, update: EvictorInput | Tick, now: Now) -> Step:
@@ -114,7 +118,8 @@ def _dispatch(  # noqa: C901 - one case for each type of input
         case StoppedUpdate(namespace=namespace, name=name, stopped=stopped):
             pod = (namespace, name)
             return apply_restore_step(
-                state, restore_orders.handle_stopped_record(rules, state.returns, pod, stopped, now)
+                state,
+                restore_orders.handle_stopped_record(rules, state.restores, pod, stopped, now),
             )
         case NodeRemoved():
             return _remove_node(rules, state)
@@ -125,7 +130,7 @@ def _dispatch(  # noqa: C901 - one case for each type of input
 def _store(state: EvictorState, update: RegistrationUpdate | SavedUsage) -> EvictorState:
     """Keep an input that only informs later passes."""
     if isinstance(update, SavedUsage):
-        return structs.replace(state, usage_history=update.histories, growth={})
+        return state.with_usage(histories=update.histories, growth={})
     responders = {name: item for name, item in state.responders.items() if name != update.name}
     if update.registration is not None and update.name != DEFAULT_RESPONDER:
         responders[update.name] = update.registration
@@ -137,10 +142,12 @@ def _handle_order_status(
 ) -> Step:
     """Dispatch the responder's report on a disk cleanup, workload restore or record deletion."""
     if update.name == restore_orders.FORGET_ORDER_NAME:  # success shows as a cleared Stopped record
-        return state, restore_orders.retract_stale_forget_order(rules, state.returns, update.status)
+        return state, restore_orders.retract_stale_forget_order(
+            rules, state.restores, update.status
+        )
     if update.name == restore_orders.RESTORE_ORDER_NAME:
         return apply_restore_step(
-            state, restore_orders.handle_order_status(rules, state.returns, update.status, now)
+            state, restore_orders.handle_order_status(rules, state.restores, update.status, now)
         )
     return reclaim_recheck.handle_order_status(rules, state, update.status, now)
 
@@ -150,12 +157,12 @@ def _apply_commands(
 ) -> Step:
     """Apply operator commands to pause (Hold) or abandon (Forget) restores; report each status."""
     restores, forget_effects = restore_orders.forget_workloads(
-        rules, state.returns, operator_commands.names_to_forget(state, now)
+        rules, state.restores, operator_commands.names_to_forget(state, now)
     )
     restores, cancellations = restore_orders.cancel_if_overridden(
         rules, restores, operator_commands.restore_overrides(state, now), now
     )
-    state = structs.replace(state, returns=restores)
+    state = structs.replace(state, restores=restores)
     observed = isinstance(update, PressureUpdate) and not update.listed
     state, answers = operator_commands.update_answers(rules, state, now, observed=observed)
     return state, (*forget_effects, *cancellations, *answers)
@@ -164,11 +171,11 @@ def _apply_commands(
 def _remove_node(rules: Rules, state: EvictorState) -> Step:
     """Clear all of the evictor's retained messages for the node and reset its state."""
     requests = (
-        *(Retract(topic=request.topic) for request in state.own),
+        *(Retract(topic=request.topic) for request in state.evictions.requests),
         *followers.retract_requests(state),
     )
-    order = () if state.reclaiming is None else (reclaim.retract_order(rules),)
-    restores = state.returns
+    order = () if state.disk.pending_reclaim is None else (reclaim.retract_order(rules),)
+    restores = state.restores
     orders = (
         *restore_orders.retract_pending_order(rules, restores),
         *restore_orders.retract_forget_order(rules, restores),

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 
 from evictd.core.protocol.conditions import is_eviction_finished, transition_time
 from evictd.evictor.inputs import EvictionUpdate, EvictorInput, RequestStatusUpdate
-from evictd.evictor.state import TrackedRequest
+from evictd.evictor.state.evictions import TrackedRequest
 from evictd_schemas import Eviction, RequestStatus
 
 

@@ -203,7 +203,7 @@ class _NodeReplay:
         replayed = self._recompute_pressure(message, previous, now)
         self._compare(number, line, message, replayed)
         self._pressure = structs.replace(replayed or message, epoch=message.epoch, rev=message.rev)
-        if self._evictor_state.reclaiming is not None:
+        if self._evictor_state.disk.pending_reclaim is not None:
             self._apply_pressure(self._pressure, now)
 
     def _recompute_pressure(
@@ -243,7 +243,7 @@ class _NodeReplay:
         Replay cannot recompute them, because they may have been measured before the recording
         began.
         """
-        restores = self._evictor_state.returns
+        restores = self._evictor_state.restores
         usage = {entry.pod: entry.normal_usage for entry in recorded.falls}
         falls = {
             name: stops.changed(
@@ -253,7 +253,7 @@ class _NodeReplay:
         }
         plans = {qualified_name(plan.pod): plan for plan in recorded.restore_plans}
         self._evictor_state = structs.replace(
-            self._evictor_state, returns=structs.replace(restores, falls=falls, plans=plans)
+            self._evictor_state, restores=structs.replace(restores, falls=falls, plans=plans)
         )
 
     def _recompute_decision(self, recorded: RecordedMessage, now: Now) -> Decision | None:
@@ -339,7 +339,9 @@ class _NodeReplay:
             self._recovery.status(line.topic, update)
         else:
             self._step(update, _receipt_time(line))
-            for inferred in self._lost_statuses.infer(update, self._evictor_state.own):
+            for inferred in self._lost_statuses.infer(
+                update, self._evictor_state.evictions.requests
+            ):
                 self._step(inferred, _receipt_time(line))
 
     def _evaluate(self, update: EvaluatorInput, now: Now) -> Pressure | None:

@@ -62,7 +62,7 @@ def describe_disk_growth(
     """Yield how fast a workload fills each filesystem and how that affects its selection."""
     if explanation.spared:
         yield _explain_growth(explanation, uid)
-    for decline in snapshot.state.losses:
+    for decline in snapshot.state.disk.declines:
         growth = growth_of(decline, uid)
         if growth is not None and decline != explanation.decline:
             yield f"{decline.signal}: {format_writes(decline.signal, growth)}"

@@ -14,7 +14,7 @@ from evictd.core.signals.filesystems import NODEFS_SIGNALS, reclaim_steps
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.time import Now, is_same_boot
 from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.state import PendingReclaim
+from evictd.evictor.state.disk import PendingReclaim
 from evictd_schemas import (
     Layout,
     Order,

@@ -85,10 +85,12 @@ def deduplicate_by_disk(
 def is_scan_pending(context: PassContext, state: EvictorState, threshold: ThresholdStatus) -> bool:
     """Return whether the first disk usage scan since the breach is still worth waiting for."""
     first, observed = threshold.first_observed, context.newest.pressure.observed
-    if state.writing is None or first is None:
+    if state.disk.growth_tracker is None or first is None:
         return False
     since = elapsed_seconds(first, observed or observation_moment(context.newest.observation))
-    return since < SCAN_TIMEOUT_SECONDS and not disk_growth.has_scan_since(state.writing, first)
+    return since < SCAN_TIMEOUT_SECONDS and not disk_growth.has_scan_since(
+        state.disk.growth_tracker, first
+    )
 
 
 def is_disk_filling(context: PassContext, state: EvictorState, signal: str) -> bool:
@@ -124,7 +126,7 @@ def _describe_unmeasured(context: PassContext, ranking: Sequence[RankedPod]) -> 
 def find_loss(layout: Layout, state: EvictorState, signal: str) -> DiskDecline | None:
     """Return the measured drop in free space on the signal's file system, or None if unknown."""
     same_disk = signals_on_same_disk(layout, signal)
-    return next((entry for entry in state.losses if entry.signal in same_disk), None)
+    return next((entry for entry in state.disk.declines if entry.signal in same_disk), None)
 
 
 def victim_growth(
@@ -208,8 +210,12 @@ def disk_event_details(context: PassContext, state: EvictorState, signal: str) -
                 for entry in lost.growing[:GROWING_MAX]
             ],
         }
-    if state.writing is not None and state.writing.tracks and reading is not None:
-        attributed = disk_growth.total_usage(state.writing, context.layout, signal)
+    if (
+        state.disk.growth_tracker is not None
+        and state.disk.growth_tracker.tracks
+        and reading is not None
+    ):
+        attributed = disk_growth.total_usage(state.disk.growth_tracker, context.layout, signal)
         used = (reading.capacity or 0) - reading.available
         details |= {"used": used, "unattributed": max(0, used - attributed)}
     return details

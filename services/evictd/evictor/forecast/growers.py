@@ -49,7 +49,7 @@ def find_growers(
     One that has neither just risen nor is already followed costs a single comparison.
     """
     is_memory = signal == MEMORY_AVAILABLE
-    leaks = {leak.pod.uid: leak for leak in state.leaks if leak.signal == signal}
+    leaks = {leak.pod.uid: leak for leak in state.leaks.suspected if leak.signal == signal}
     forecast_uids = {item.pod.uid for item in state.forecasts.published if item.signal == signal}
     for pod in (*context.active_pods, *(context.host_processes if is_memory else ())):
         name, known = qualified_name(pod), state.forecasts.trends.get((signal, pod.uid))
@@ -58,7 +58,7 @@ def find_growers(
         history, leak = measurement.history, leaks.get(pod.uid)
         if not (known or leak or trends.has_just_risen(history, name)):
             continue
-        usage = state.usage[signal].usage_by(pod.uid) or 0
+        usage = state.usage.samples[signal].usage_by(pod.uid) or 0
         own = min(measure_own_headroom(state, pod, usage)) if is_memory else math.inf
         least = max(1.0, min(host_headroom, own)) / HORIZON_SECONDS
         trend = known and trends.continue_trend(history, name, known, least * KEEP_FRACTION)
@@ -87,7 +87,7 @@ def measure_own_headroom(state: EvictorState, pod: Pod, usage: int) -> tuple[flo
     to_limit = max(0, limit - usage) if limit else math.inf
     if (use := measure_memory_use(pod)) is None:
         return math.inf, to_limit
-    raised_level = excess.raised_level if (excess := state.excesses.get(pod.uid)) else 0
+    raised_level = excess.raised_level if (excess := state.restart_excesses.get(pod.uid)) else 0
     return max(0, max(use.level, raised_level) - usage), to_limit
 
 

@@ -127,7 +127,11 @@ class _Breach:
             is_hard = is_hard_threshold(threshold)
             outcome = _find_outcome(victims.get(pod.uid, unit[0]), reason, is_hard=is_hard)
         is_dry_run = context.rules.mode is not Mode.ACT
-        if state.told_to_act and threshold.signal == MEMORY_AVAILABLE and pod.uid not in victims:
+        if (
+            state.last_pass.is_configured_to_act
+            and threshold.signal == MEMORY_AVAILABLE
+            and pod.uid not in victims
+        ):
             steered = steering.update_steering(context, state, None).steering.steered
             is_steered = any(cause.uid == pod.uid for cause in steered)
         return GrowthForecast(

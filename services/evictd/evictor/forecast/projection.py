@@ -11,7 +11,8 @@ from msgspec import structs
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.time import Now, add_seconds, observation_moment
 from evictd.evictor.inputs import PassContext, build_context
-from evictd.evictor.state import EvictorState, SteeringState
+from evictd.evictor.state import EvictorState
+from evictd.evictor.state.usage import SteeringState
 from evictd.evictor.usage import recording
 from evictd_schemas import Observation, Pod, ThresholdStatus
 
@@ -28,7 +29,7 @@ def project(
     `rates` has the growth per second of memory or PIDs, by UID.
     """
     update = context.update
-    moment = state.observed or observation_moment(update.observation)
+    moment = state.last_pass.observed or observation_moment(update.observation)
     uptime = moment.uptime_seconds
     moment = structs.replace(
         moment,
@@ -51,7 +52,7 @@ def project(
     now = Now(
         boot_seconds=context.now.boot_seconds + seconds, utc=add_seconds(context.now.utc, seconds)
     )
-    state = structs.replace(state, observed=moment, steering=SteeringState())
+    state = structs.replace(state, steering=SteeringState()).with_last_pass(observed=moment)
     if rates:
         state = recording.observe(context.rules, state, update)
     return build_context(context.rules, update, context.layout, {}, now), state, due

@@ -51,8 +51,11 @@ def update_forecasts(
         frozenset(trends),
         context.rules.mode,
         len(context.active_pods),
-        tuple((item.target, item.until, item.include_hard) for item in state.wishes.values()),
-        tuple(item.topic for item in state.own),
+        tuple(
+            (item.target, item.until, item.include_hard)
+            for item in state.commands.received.values()
+        ),
+        tuple(item.topic for item in state.evictions.requests),
     )
     if basis == earlier.basis and now.boot_seconds < earlier.renewal_boot_seconds:
         return structs.replace(state, forecasts=structs.replace(earlier, trends=trends))
@@ -76,16 +79,16 @@ def _is_under_way(state: EvictorState, item: GrowthForecast) -> bool:
     return any(
         request.pod.uid == item.pod.uid
         or (item.boundary == Boundary.THRESHOLD and request.resource is resource_of(item.signal))
-        for request in state.own
+        for request in state.evictions.requests
         if not (request.withdrawn or request.dry_run or request.gone)
     )
 
 
 def _list_growers(context: PassContext, state: EvictorState) -> Iterator[tuple[str, list[Grower]]]:
     pressure = context.update.pressure
-    for signal in filter(state.growth.__contains__, TRACKED_SIGNALS):
+    for signal in filter(state.usage.growth.__contains__, TRACKED_SIGNALS):
         yield signal, list(find_growers(context, state, signal, measure_headroom(pressure, signal)))
-    for loss in state.losses:
+    for loss in state.disk.declines:
         if forecast(writers := significant_writers(loss)) is not DiskForecast.FILLING:
             continue
         signals = signals_on_same_disk(context.layout, loss.signal)

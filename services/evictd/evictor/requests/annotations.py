@@ -26,8 +26,8 @@ def restore_annotations(
     not apply, a stop lasts long, so only the third eviction within an hour becomes one.
     """
     name, annotations = qualified_name(pod), {}
-    plan = state.returns.plans.get(name)
-    must_wait = len(recent_evictions(state.history, name, now)) >= LOOP_EVICTIONS - 1
+    plan = state.restores.plans.get(name)
+    must_wait = len(recent_evictions(state.evictions.history, name, now)) >= LOOP_EVICTIONS - 1
     if plan is not None and plan.pod.uid == pod.uid and rules.restores_early(signal):
         is_repeat = plan.previous_wait_seconds is not None
         if pod.restore == RestorePolicy.AUTO:

@@ -28,7 +28,7 @@ from evictd.core.time import Now
 from evictd.evictor.inputs import RetainedRequest
 from evictd.evictor.requests.grace import pressure_grace_seconds
 from evictd.evictor.requests.storage_limits import LimitViolation
-from evictd.evictor.state import TrackedRequest
+from evictd.evictor.state.evictions import TrackedRequest
 from evictd_schemas import (
     ContainerStatistics,
     EvictionRequest,

@@ -20,9 +20,9 @@ IN_FLIGHT_SECONDS_MAX = 5.0
 
 def record(state: EvictorState, uid: str) -> EvictorState:
     """Remember that the eviction of this instance succeeded."""
-    if uid in state.evicted:
+    if uid in state.evictions.evicted_uids:
         return state
-    return structs.replace(state, evicted=(*state.evicted, uid)[-ENTRIES_MAX:])
+    return state.with_evictions(evicted_uids=(*state.evictions.evicted_uids, uid)[-ENTRIES_MAX:])
 
 
 def is_outdated(rules: Rules, state: EvictorState, update: PressureUpdate, now: Now) -> bool:
@@ -30,13 +30,13 @@ def is_outdated(rules: Rules, state: EvictorState, update: PressureUpdate, now: 
 
     An eviction's result can overtake such a sample, whose pressure the eviction may have ended.
     """
-    sampled_seconds, gone = update.observation.uptime_seconds, state.gone
+    sampled_seconds, gone = update.observation.uptime_seconds, state.evictions.last_victim_exit
     if rules.simulated or sampled_seconds is None or gone is None:
         return False
     return (
         sampled_seconds < gone.boot_seconds
         and now.boot_seconds - gone.boot_seconds < IN_FLIGHT_SECONDS_MAX
-        and not _list_running(update.observation).isdisjoint(state.evicted)
+        and not _list_running(update.observation).isdisjoint(state.evictions.evicted_uids)
     )
 
 
@@ -54,16 +54,20 @@ def exclude(
     active pod.
     """
     view = update.observation
-    if not state.evicted or view.pods is None:
+    if not state.evictions.evicted_uids or view.pods is None:
         return state, update
     if rules.simulated or (view.pods_complete and not rules.profile.failed_victim_moves_on):
-        return structs.replace(state, evicted=()), update
-    stale = ({pod.uid for pod in view.pods} | process_uids(view)).intersection(state.evicted)
+        return state.with_evictions(evicted_uids=()), update
+    stale = ({pod.uid for pod in view.pods} | process_uids(view)).intersection(
+        state.evictions.evicted_uids
+    )
     running = structs.replace(view, pods=tuple(pod for pod in view.pods if pod.uid not in stale))
     if view.tracked_processes:
         processes = tuple(item for item in view.tracked_processes if item.uid not in stale)
         running = structs.replace(running, tracked_processes=processes)
     return (
-        structs.replace(state, evicted=tuple(uid for uid in state.evicted if uid in stale)),
+        state.with_evictions(
+            evicted_uids=tuple(uid for uid in state.evictions.evicted_uids if uid in stale)
+        ),
         structs.replace(update, observation=running),
     )

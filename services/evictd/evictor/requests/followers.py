@@ -6,8 +6,6 @@ group is useless.
 
 from collections.abc import Mapping
 
-from msgspec import structs
-
 from evictd.core.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION, cause_annotations
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
@@ -19,7 +17,8 @@ from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.requests.annotations import restore_annotations
 from evictd.evictor.requests.builder import build_pressure_request, publish_request
-from evictd.evictor.state import EvictorState, FollowerQueue, Step, TrackedRequest
+from evictd.evictor.state import EvictorState, Step
+from evictd.evictor.state.evictions import FollowerQueue, TrackedRequest
 from evictd.evictor.state.failures import find_failure
 from evictd_schemas import Layout, Pod, PodReference, Reason
 
@@ -33,7 +32,11 @@ def queue_followers(state: EvictorState, request: TrackedRequest) -> EvictorStat
     The request stays retained until the next member is requested, so that a restarted evictor can
     recover the queue from it.
     """
-    if not request.following or request.withdrawn or len(state.following) >= GROUPS_MAX:
+    if (
+        not request.following
+        or request.withdrawn
+        or len(state.evictions.follower_queues) >= GROUPS_MAX
+    ):
         return state
     followers = FollowerQueue(
         topic=request.topic,
@@ -43,30 +46,30 @@ def queue_followers(state: EvictorState, request: TrackedRequest) -> EvictorStat
         hard=request.hard,
         cause=cause_annotations(request.request.spec.reason),
     )
-    return structs.replace(state, following=(*state.following, followers))
+    return state.with_evictions(follower_queues=(*state.evictions.follower_queues, followers))
 
 
 def has_followers(state: EvictorState, request: TrackedRequest) -> bool:
     """Return whether other pods still await eviction together with this request's evicted pod."""
-    return any(following.topic == request.topic for following in state.following)
+    return any(following.topic == request.topic for following in state.evictions.follower_queues)
 
 
 def retract_requests(state: EvictorState) -> tuple[Retract, ...]:
     """Delete retained eviction requests that record which group members remain to be evicted."""
-    return tuple(Retract(topic=following.topic) for following in state.following)
+    return tuple(Retract(topic=following.topic) for following in state.evictions.follower_queues)
 
 
 def evict_followers(rules: Rules, state: EvictorState, update: PressureUpdate, now: Now) -> Step:
     """Request the eviction of the next member of each partly evicted group."""
     pods = update.observation.pods
-    if not state.following or pods is None:
+    if not state.evictions.follower_queues or pods is None:
         return state, ()
     if rules.mode is Mode.OBSERVE:
-        return structs.replace(state, following=()), retract_requests(state)
+        return state.with_evictions(follower_queues=()), retract_requests(state)
     active = {pod.uid: pod for pod in pods if is_active(pod)}
     waiting: list[FollowerQueue] = []
     effects: list[BusEffect] = []
-    for following in state.following:
+    for following in state.evictions.follower_queues:
         rest = _remaining_followers(rules, state, following, active, now)
         if rest and _find_request(state, rest[0]) is not None:
             waiting.append(following)
@@ -80,7 +83,7 @@ def evict_followers(rules: Rules, state: EvictorState, update: PressureUpdate, n
             state = state.with_request(request)
             effects.append(publish_request(request))
         effects.append(Retract(topic=following.topic))
-    return structs.replace(state, following=tuple(waiting)), tuple(effects)
+    return state.with_evictions(follower_queues=tuple(waiting)), tuple(effects)
 
 
 def _remaining_followers(
@@ -96,7 +99,7 @@ def _remaining_followers(
         if pod is None:
             continue
         request = _find_request(state, reference)
-        failure = find_failure(state.failed, pod, now, hard=following.hard)
+        failure = find_failure(state.evictions.failures, pod, now, hard=following.hard)
         if failure is not None or (request is not None and request.withdrawn):
             return ()
         if request is not None or _can_evict(rules, state, pod, following, now):
@@ -105,14 +108,16 @@ def _remaining_followers(
 
 
 def _find_request(state: EvictorState, pod: PodReference) -> TrackedRequest | None:
-    return next((request for request in state.own if request.pod.uid == pod.uid), None)
+    return next(
+        (request for request in state.evictions.requests if request.pod.uid == pod.uid), None
+    )
 
 
 def _follower_reason(
     rules: Rules, state: EvictorState, following: FollowerQueue, pod: Pod, now: Now
 ) -> Reason:
     """Name the pod that this one is evicted with, and describe its own disk writes, if any."""
-    layout = state.layout or Layout()
+    layout = state.last_pass.layout or Layout()
     prefix = f"Evicted together with {qualified_name(following.after)}"
     message = prefix + (f", group {pod.group}. " if pod.group else ". ")
     if (growth := victim_growth(rules, layout, state, following.signal, pod)) is not None:

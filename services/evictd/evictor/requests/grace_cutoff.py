@@ -8,7 +8,8 @@ from evictd.core.signals.names import PSI_MEMORY_FULL, Resource
 from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.requests.builder import publish_request
-from evictd.evictor.state import EvictorState, Step, TrackedRequest
+from evictd.evictor.state import EvictorState, Step
+from evictd.evictor.state.evictions import TrackedRequest
 
 CUTOFF_UNSTALLED_PERCENT = 60
 """A victim's grace period ends when less than this share of time is free of memory stalls.
@@ -25,7 +26,7 @@ def cut_grace_periods(rules: Rules, state: EvictorState, update: PressureUpdate)
     if not rules.profile.grace_ends_when_worse:
         return state, ()
     effects: list[BusEffect] = []
-    for tracked in state.own:
+    for tracked in state.evictions.requests:
         if _can_cut_grace(tracked) and _has_pressure_worsened(tracked, update):
             spec = structs.replace(tracked.request.spec, grace_period_seconds=0)
             shortened = structs.replace(

@@ -136,13 +136,13 @@ def report_once(rules: Rules, state: EvictorState, effects: Sequence[BusEffect],
             kept.append(effect)
             continue
         pod = convert(effect.event.data["pod"], PodReference)
-        name, reported = qualified_name(pod), dict(state.reported_loops)
+        name, reported = qualified_name(pod), dict(state.evictions.reported_loops)
         if reported.get(name) == pod.uid:
             continue
         store_recent(reported, name, pod.uid, NAMES_MAX)
-        state = structs.replace(state, reported_loops=reported)
-        ends = recent_evictions(state.history, name, now)
-        count = len(ends) + (state.history[name].pod.uid != pod.uid) if ends else 0
+        state = state.with_evictions(reported_loops=reported)
+        ends = recent_evictions(state.evictions.history, name, now)
+        count = len(ends) + (state.evictions.history[name].pod.uid != pod.uid) if ends else 0
         if count > effect.event.data["evictions"]:
             kept += _emit_if_looping(rules, pod, count, ends[0].boot_seconds, now)
         else:

@@ -45,7 +45,8 @@ from evictd.evictor.requests.builder import (
 )
 from evictd.evictor.requests.grace_cutoff import cut_grace_periods
 from evictd.evictor.requests.storage_limits import find_violations
-from evictd.evictor.state import ENTRIES_MAX, EvictorState, Instant, Orphan, Step, TrackedRequest
+from evictd.evictor.state import ENTRIES_MAX, EvictorState, Step
+from evictd.evictor.state.evictions import Instant, Orphan, TrackedRequest
 from evictd.evictor.state.failures import (
     SKIP_SECONDS,
     Failure,
@@ -71,7 +72,7 @@ BLOCKING_CAUSES: dict[str, str] = {
 def reconcile_requests(context: PassContext, state: EvictorState) -> Step:
     """Update the published eviction requests and related state from the latest observation."""
     rules, update, layout, now = context.rules, context.update, context.layout, context.now
-    observed = state.observed or observation_moment(update.observation)
+    observed = state.last_pass.observed or observation_moment(update.observation)
     state = _follow_orphans(_mark_gone_targets(rules, state, update, now), now)
     state = _skip_restarted_victims(state, update, now)
     state = _fail_stuck_evictions(rules, _discount_outage(rules, state, update), now)
@@ -86,9 +87,11 @@ def reconcile_requests(context: PassContext, state: EvictorState) -> Step:
 
 def retract_matching(state: EvictorState, unwanted: Callable[[TrackedRequest], bool]) -> Step:
     """Clear the retained requests that match the predicate, and stop tracking them."""
-    gone = [request for request in state.own if unwanted(request)]
-    kept = tuple(request for request in state.own if request not in gone)
-    return structs.replace(state, own=kept), tuple(Retract(topic=request.topic) for request in gone)
+    gone = [request for request in state.evictions.requests if unwanted(request)]
+    kept = tuple(request for request in state.evictions.requests if request not in gone)
+    return state.with_evictions(requests=kept), tuple(
+        Retract(topic=request.topic) for request in gone
+    )
 
 
 def is_from_other_mode(rules: Rules, request: TrackedRequest) -> bool:
@@ -109,7 +112,7 @@ def _is_obsolete(
     if not dry_run_ended or request.signal == RESTART_SIGNAL:
         return False
     if request.resource is not None:
-        return _has_stayed_clear(rules, state, request, state.observed)
+        return _has_stayed_clear(rules, state, request, state.last_pass.observed)
     pods = update.observation.pods or ()
     violations = find_violations(pods, layout, lambda pod: pod.uid == request.pod.uid)
     return not violations
@@ -122,11 +125,11 @@ def _mark_gone_targets(
     if update.observation.pods is None or not update.observation.pods_complete:
         return state
     listed = {pod.uid for pod in update.observation.pods} | process_uids(update.observation)
-    for request in state.own:
+    for request in state.evictions.requests:
         if not request.gone and request.pod.uid not in listed:
             state = state.with_request(structs.replace(request, gone=True))
-            gone = Instant(moment=state.observed, boot_seconds=now.boot_seconds)
-            state = structs.replace(state, gone=gone)
+            gone = Instant(moment=state.last_pass.observed, boot_seconds=now.boot_seconds)
+            state = state.with_evictions(last_victim_exit=gone)
             if not request.dry_run and not request.withdrawn:
                 state = _watch_for_restart(rules, state, request, now)
     return state
@@ -145,25 +148,31 @@ def _watch_for_restart(
         for_good=not allows_restart(reason),
         was_cause=cause_annotations(reason).get(CAUSE_ANNOTATION) == name,
     )
-    victims = add_victim(state.victims, name, victim)
-    return structs.replace(state, victims=victims)
+    victims = add_victim(state.evictions.recent_victims, name, victim)
+    return state.with_evictions(recent_victims=victims)
 
 
 def _skip_restarted_victims(state: EvictorState, update: PressureUpdate, now: Now) -> EvictorState:
     pods = update.observation.pods or ()
-    victims, restarted = detect_external_restarts(state.victims, state.returns, pods, now)
+    victims, restarted = detect_external_restarts(
+        state.evictions.recent_victims, state.restores, pods, now
+    )
     restarted = {
-        name: delay_retry(failure, now, loops.last_resort_delay_seconds(state.history, name, now))
+        name: delay_retry(
+            failure, now, loops.last_resort_delay_seconds(state.evictions.history, name, now)
+        )
         for name, failure in restarted.items()
     }
-    return structs.replace(state, victims=victims, failed={**state.failed, **restarted})
+    return state.with_evictions(
+        recent_victims=victims, failures={**state.evictions.failures, **restarted}
+    )
 
 
 def _discount_outage(rules: Rules, state: EvictorState, update: PressureUpdate) -> EvictorState:
     """Restart the wait for evictions that no worker could carry out."""
     outage = update.outage_boot_seconds
     if outage is not None and rules.profile.failed_victim_moves_on:
-        for request in state.own:
+        for request in state.evictions.requests:
             if request.asked_boot_seconds < outage:
                 state = state.with_request(structs.replace(request, asked_boot_seconds=outage))
     return state
@@ -171,12 +180,12 @@ def _discount_outage(rules: Rules, state: EvictorState, update: PressureUpdate) 
 
 def _fail_stuck_evictions(rules: Rules, state: EvictorState, now: Now) -> EvictorState:
     """Treat overdue hard evictions as failed, if the profile then moves on to another victim."""
-    failed = prune_failures(state.failed, now)
+    failed = prune_failures(state.evictions.failures, now)
     if rules.profile.failed_victim_moves_on:
-        for request in state.own:
+        for request in state.evictions.requests:
             if qualified_name(request.pod) not in failed and _is_stuck(request, now):
                 failed |= record_failure(request.pod, now, retry_delay_seconds=HARD_WAIT_SECONDS)
-    return structs.replace(state, failed=failed)
+    return state.with_evictions(failures=failed)
 
 
 def _build_failure_entry(request: TrackedRequest, now: Now) -> dict[str, Failure]:
@@ -206,8 +215,8 @@ def _track_cleared_signals(
     conditions = {condition.type: condition.status for condition in pressure.conditions}
     met = {threshold.signal for threshold in pressure.thresholds if threshold.met}
     since = {
-        request.signal: _clear_start_time(state.clear_since.get(request.signal), observed)
-        for request in state.own
+        request.signal: _clear_start_time(state.breaches.clear_since.get(request.signal), observed)
+        for request in state.evictions.requests
         if request.signal not in met and _is_condition_known(conditions, request.signal)
     }
     resolved = {kind for kind, status in conditions.items() if status == ConditionStatus.FALSE}
@@ -220,14 +229,14 @@ def _track_cleared_signals(
             if not _is_resolved(key.partition("/")[0], resolved)
         }
 
-    return structs.replace(
-        state,
+    return state.with_breaches(
         clear_since=since,
-        exhausted=keep_unresolved(state.exhausted),
-        relieved=keep_unresolved(state.relieved),
-        reclaimed=keep_unresolved(state.reclaimed),
-        fruitless=keep_unresolved(state.fruitless),
-        announced=keep_unresolved(state.announced),
+        no_victim_boot_seconds=keep_unresolved(state.breaches.no_victim_boot_seconds),
+        announced=keep_unresolved(state.breaches.announced),
+    ).with_disk(
+        stopped_writers=keep_unresolved(state.disk.stopped_writers),
+        reclaim_outcomes=keep_unresolved(state.disk.reclaim_outcomes),
+        empty_reclaim_steps=keep_unresolved(state.disk.empty_reclaim_steps),
     )
 
 
@@ -245,7 +254,7 @@ def _withdraw_unneeded(rules: Rules, state: EvictorState, observed: Moment, now:
     The pressure must have been absent for the whole transition period.
     """
     effects: list[BusEffect] = []
-    for request in state.own:
+    for request in state.evictions.requests:
         if request.withdrawn or request.resource is None or request.gone:
             continue
         held = state.hold(request.pod, hard=request.hard, now=now) is not None
@@ -259,7 +268,7 @@ def _withdraw_unneeded(rules: Rules, state: EvictorState, observed: Moment, now:
 def _has_stayed_clear(
     rules: Rules, state: EvictorState, request: TrackedRequest, observed: Moment | None
 ) -> bool:
-    since = state.clear_since.get(request.signal)
+    since = state.breaches.clear_since.get(request.signal)
     if since is None or observed is None:
         return False
     return elapsed_seconds(since, observed) >= rules.transition_seconds
@@ -284,17 +293,23 @@ def handle_request_status(
     """Apply the controller's status of an eviction request, and clear the request once final."""
     request, status = state.request(update.topic), update.status
     if status is None:
-        spent = {topic: uid for topic, uid in state.spent.items() if topic != update.topic}
-        return structs.replace(state, spent=spent), ()
+        spent = {
+            topic: uid
+            for topic, uid in state.evictions.finished_request_uids.items()
+            if topic != update.topic
+        }
+        return state.with_evictions(finished_request_uids=spent), ()
     outcome = request_outcome(status)
-    if outcome is None or state.spent.get(update.topic) == status.uid:
+    if outcome is None or state.evictions.finished_request_uids.get(update.topic) == status.uid:
         return state, ()
     if request is None:  # untracked after broker data loss; only its requester may clear it
         return state, (Retract(topic=update.topic),)
     if outcome is RequestOutcome.DRY_RUN:
         return state.with_request(structs.replace(request, finished=True)), ()
-    spent = keep_newest({**state.spent, request.topic: status.uid}, ENTRIES_MAX)
-    state = structs.replace(state.without_request(request.topic), spent=spent)
+    spent = keep_newest(
+        {**state.evictions.finished_request_uids, request.topic: status.uid}, ENTRIES_MAX
+    )
+    state = state.without_request(request.topic).with_evictions(finished_request_uids=spent)
     ended = now if status.final_time is None else structs.replace(now, utc=status.final_time)
     state, events = _record_outcome(rules, state, request, outcome, ended)
     retractions = () if followers.has_followers(state, request) else (Retract(topic=request.topic),)
@@ -304,7 +319,7 @@ def handle_request_status(
 def handle_eviction(state: EvictorState, update: EvictionUpdate) -> EvictorState:
     """Track which pods are being evicted or have been evicted, by any requester."""
     name = f"{update.namespace}/{update.name}"
-    others = {key: uid for key, uid in state.leaving.items() if key != name}
+    others = {key: uid for key, uid in state.evictions.target_uids.items() if key != name}
     eviction = update.eviction
     pod = None if eviction is None else eviction.spec.target.pod
     if eviction is not None and pod is not None and not eviction.status.dry_run:
@@ -312,16 +327,18 @@ def handle_eviction(state: EvictorState, update: EvictionUpdate) -> EvictorState
             state = evicted_instances.record(state, pod.uid)
         elif not is_eviction_finished(eviction.status.conditions):
             others[name] = pod.uid
-            if name not in state.leaving and (orphan := _find_orphan(state, eviction, pod)):
-                state = structs.replace(state, orphans={**state.orphans, name: orphan})
-    return structs.replace(state, leaving=others)
+            if name not in state.evictions.target_uids and (
+                orphan := _find_orphan(state, eviction, pod)
+            ):
+                state = state.with_evictions(orphans={**state.evictions.orphans, name: orphan})
+    return state.with_evictions(target_uids=others)
 
 
 def _find_orphan(state: EvictorState, eviction: Eviction, pod: PodTarget) -> Orphan | None:
     """Describe a running pressure eviction whose request an earlier evictor process has lost."""
     status = eviction.status
     is_own = any(requester.name == NODE_PRESSURE for requester in status.requesters)
-    if not is_own or any(request.pod.uid == pod.uid for request in state.own):
+    if not is_own or any(request.pod.uid == pod.uid for request in state.evictions.requests):
         return None
     return Orphan(
         target=f"{eviction.metadata.namespace}/{pod.name}",
@@ -332,20 +349,21 @@ def _find_orphan(state: EvictorState, eviction: Eviction, pod: PodTarget) -> Orp
 
 def _follow_orphans(state: EvictorState, now: Now) -> EvictorState:
     """Start the wait for each orphaned eviction, and end it like that for a tracked request."""
-    if not state.orphans:
+    if not state.evictions.orphans:
         return state
-    if state.orphans.keys() - state.leaving.keys():
-        gone = Instant(moment=state.observed, boot_seconds=now.boot_seconds)
-        state = structs.replace(state, gone=gone)
-    requested = {request.pod.uid for request in state.own}
+    if state.evictions.orphans.keys() - state.evictions.target_uids.keys():
+        gone = Instant(moment=state.last_pass.observed, boot_seconds=now.boot_seconds)
+        state = state.with_evictions(last_victim_exit=gone)
+    requested = {request.pod.uid for request in state.evictions.requests}
     orphans = {
         name: structs.replace(orphan, since_boot_seconds=since)
-        for name, orphan in state.orphans.items()
-        if name in state.leaving and state.leaving[name] not in requested
+        for name, orphan in state.evictions.orphans.items()
+        if name in state.evictions.target_uids
+        and state.evictions.target_uids[name] not in requested
         if now.boot_seconds - (since := min(orphan.since_boot_seconds, now.boot_seconds))
         < HARD_WAIT_SECONDS
     }
-    return structs.replace(state, orphans=orphans)
+    return state.with_evictions(orphans=orphans)
 
 
 def skip_blocked_victim(state: EvictorState, update: EvictionUpdate, now: Now) -> Step:
@@ -365,7 +383,7 @@ def skip_blocked_victim(state: EvictorState, update: EvictionUpdate, now: Now) -
     if target is None or (why := BLOCKING_CAUSES.get(next(causes, ""))) is None:
         return state, ()
     effects = []
-    for request in state.own:
+    for request in state.evictions.requests:
         if request.pod.uid == target.uid and request.resource is not None and not request.withdrawn:
             withdrawal = mark_withdrawn(request)
             failed = record_failure(
@@ -380,11 +398,14 @@ def _record_outcome(
     rules: Rules, state: EvictorState, request: TrackedRequest, outcome: RequestOutcome, now: Now
 ) -> Step:
     if outcome is RequestOutcome.EVICTED:
-        gone = Instant(moment=state.observed, boot_seconds=now.boot_seconds)
+        gone = Instant(moment=state.last_pass.observed, boot_seconds=now.boot_seconds)
         evictions, events = loops.record_eviction(
-            rules, state.history, request.pod, now.utc, now, owner=request.owner
+            rules, state.evictions.history, request.pod, now.utc, now, owner=request.owner
         )
-        state = structs.replace(state, history=evictions, gone=state.gone if request.gone else gone)
+        state = state.with_evictions(
+            history=evictions,
+            last_victim_exit=state.evictions.last_victim_exit if request.gone else gone,
+        )
         state = followers.queue_followers(state, request)
         if request.gone:  # already recorded when it left the pod list
             return state, events
@@ -408,8 +429,14 @@ def _skip_failed_victim(
     state: EvictorState, request: TrackedRequest, failed: dict[str, Failure]
 ) -> Step:
     """Temporarily skip a pod whose eviction failed, and unlist it as stopped for disk pressure."""
-    relieved = {signal: pod for signal, pod in state.relieved.items() if pod.uid != request.pod.uid}
-    return structs.replace(state, failed={**state.failed, **failed}, relieved=relieved), ()
+    relieved = {
+        signal: pod
+        for signal, pod in state.disk.stopped_writers.items()
+        if pod.uid != request.pod.uid
+    }
+    return state.with_evictions(failures={**state.evictions.failures, **failed}).with_disk(
+        stopped_writers=relieved
+    ), ()
 
 
 def wait_reason(
@@ -420,24 +447,24 @@ def wait_reason(
     It waits while an eviction for the same resource is in progress, and briefly afterwards until
     the statistics reflect it.
     """
-    for request in state.own:
+    for request in state.evictions.requests:
         if _is_blocking(request, threshold, context.now):
             name = qualified_name(request.pod)
             if request.dry_run or request.finished:
                 return f"{name} would have been evicted for this threshold breach"
             return f"{name} is being evicted"
-    for orphan in state.orphans.values():
+    for orphan in state.evictions.orphans.values():
         is_relevant = orphan.resource in (None, resource_of(threshold.signal))
         if is_relevant and (orphan.hard or not is_hard_threshold(threshold)):
             return f"{orphan.target} is being evicted"
-    gone, settle_seconds = state.gone, context.rules.profile.settle_seconds
+    gone, settle_seconds = state.evictions.last_victim_exit, context.rules.profile.settle_seconds
     if gone is None or not settle_seconds:
         return None
     waited = context.now.boot_seconds - gone.boot_seconds
-    if gone.moment is not None and state.observed is not None:
-        if has_rebooted(gone.moment, state.observed):
+    if gone.moment is not None and state.last_pass.observed is not None:
+        if has_rebooted(gone.moment, state.last_pass.observed):
             return None  # nothing is still being freed after a reboot
-        waited = min(waited, elapsed_seconds(gone.moment, state.observed))
+        waited = min(waited, elapsed_seconds(gone.moment, state.last_pass.observed))
     if waited < settle_seconds:
         return "waiting for the last eviction to free its resources"
     return None

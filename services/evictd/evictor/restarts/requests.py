@@ -36,7 +36,8 @@ from evictd.evictor.requests.builder import (
 from evictd.evictor.restore.plans import plan_restores
 from evictd.evictor.restore.waits import HEALTHY_SECONDS
 from evictd.evictor.selection.policies.common import Selection
-from evictd.evictor.state import EvictorState, Step, TrackedRequest
+from evictd.evictor.state import EvictorState, Step
+from evictd.evictor.state.evictions import TrackedRequest
 from evictd.evictor.state.excess import SUSTAINED_SECONDS, Excess
 from evictd.evictor.state.failures import find_failure
 from evictd.evictor.state.history import recent_evictions
@@ -66,11 +67,11 @@ def check_restart_levels(context: PassContext, state: EvictorState) -> Step:
     """Compare each workload that has `restartAbove` with its level, and update the requests."""
     rules, observation, now = context.rules, context.update.observation, context.now
     pods = [pod for pod in observation.pods or () if pod.restart_above and is_active(pod)]
-    known = state.excesses
-    if not (pods or known or state.own):
+    known = state.restart_excesses
+    if not (pods or known or state.evictions.requests):
         return state, ()
     time = now.boot_seconds if observation.uptime_seconds is None else observation.uptime_seconds
-    state = structs.replace(state, excesses={})
+    state = structs.replace(state, restart_excesses={})
     effects: list[BusEffect] = []
     for pod in pods:
         excess = known.get(pod.uid) or Excess(last=time)
@@ -97,7 +98,7 @@ def preview_restart(
     if (use := measure_memory_use(pod)) is None:
         return None
     rules, now = context.rules, context.now
-    excess = state.excesses.get(pod.uid, Excess())
+    excess = state.restart_excesses.get(pod.uid, Excess())
     seconds = min(excess.seconds_until_due(use, per_second), PREVIEW_SECONDS_MAX)
     then = Now(boot_seconds=now.boot_seconds + seconds, utc=add_seconds(now.utc, seconds))
     is_blocked = _is_blocked(state, pod, then, hard=False)
@@ -116,7 +117,9 @@ def preview_restart(
 def _was_just_restarted(context: PassContext, state: EvictorState, pod: Pod) -> bool:
     age = None if pod.start_time is None else context.update.observation.time - pod.start_time
     is_young = age is not None and age.total_seconds() < HEALTHY_SECONDS
-    return is_young and bool(recent_evictions(state.history, qualified_name(pod), context.now))
+    return is_young and bool(
+        recent_evictions(state.evictions.history, qualified_name(pod), context.now)
+    )
 
 
 def _restart(context: PassContext, state: EvictorState, instance: _Instance) -> Step:
@@ -145,7 +148,7 @@ def _restart(context: PassContext, state: EvictorState, instance: _Instance) -> 
 
 def _is_blocked(state: EvictorState, pod: Pod, now: Now, *, hard: bool) -> bool:
     """Whether the instance is held or its eviction has failed. Being replaced is no failure."""
-    failure = find_failure(state.failed, pod, now, hard=hard)
+    failure = find_failure(state.evictions.failures, pod, now, hard=hard)
     has_failed = failure is not None and not failure.told.every_life
     return has_failed or state.hold(pod, hard=hard, now=now) is not None
 
@@ -191,7 +194,7 @@ def _withdraw_unneeded(state: EvictorState, running: set[str], time: float, now:
     The controller ends the request for an instance that has exited, unless it was a dry run.
     """
     effects: list[BusEffect] = []
-    for request in state.own:
+    for request in state.evictions.requests:
         if request.signal != RESTART_SIGNAL or _is_needed(state, request, time, now):
             continue
         if request.dry_run:
@@ -207,7 +210,7 @@ def _withdraw_unneeded(state: EvictorState, running: set[str], time: float, now:
 def _is_needed(state: EvictorState, request: TrackedRequest, time: float, now: Now) -> bool:
     if state.hold(request.pod, hard=request.hard, now=now) is not None:
         return False
-    excess = state.excesses.get(request.pod.uid)
+    excess = state.restart_excesses.get(request.pod.uid)
     return excess is not None and time - excess.last < SUSTAINED_SECONDS
 
 
@@ -220,7 +223,7 @@ def _report(
     rules: Rules, state: EvictorState, pod: Pod, now: Now, *, reason: EventReason, message: str
 ) -> Step:
     """Emit an event once for this instance and setting."""
-    excess, notice = state.excesses[pod.uid], f"{reason}|{pod.restart_above}"
+    excess, notice = state.restart_excesses[pod.uid], f"{reason}|{pod.restart_above}"
     if excess.notice == notice:
         return state, ()
     event = events.restart_notice(rules, pod, now, reason=reason, message=message)
@@ -228,7 +231,7 @@ def _report(
 
 
 def _store(state: EvictorState, pod: Pod, excess: Excess) -> EvictorState:
-    return structs.replace(state, excesses={**state.excesses, pod.uid: excess})
+    return structs.replace(state, restart_excesses={**state.restart_excesses, pod.uid: excess})
 
 
 def _format(amount: float) -> str:

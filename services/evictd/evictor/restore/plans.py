@@ -41,7 +41,7 @@ def plan_restores(
     is_planned = rules.profile.checks_relief or signal == RESTART_SIGNAL
     if not (is_planned and is_auto_restorable(signal)) or rules.mode is not Mode.ACT:
         return state
-    plans, requested = dict(state.returns.plans), _list_requested(state)
+    plans, requested = dict(state.restores.plans), _list_requested(state)
     for plan in _plan_unit(context, state, choice, signal):
         if plan.pod.uid not in requested:
             plans.pop(qualified_name(plan.pod), None)
@@ -52,8 +52,8 @@ def plan_restores(
 def age_plans(state: EvictorState, now: Now) -> EvictorState:
     """Note which workloads are still down, and forget the plans of those that stayed healthy."""
     plans, requested = {}, _list_requested(state)
-    for name, plan in state.returns.plans.items():
-        if plan.pod.uid in requested or state.returns.plan_of(name) or plan.last_down_time is None:
+    for name, plan in state.restores.plans.items():
+        if plan.pod.uid in requested or state.restores.plan_of(name) or plan.last_down_time is None:
             plans[name] = structs.replace(plan, last_down_time=now.utc)
         elif abs((now.utc - plan.last_down_time).total_seconds()) < waits.HEALTHY_SECONDS:
             plans[name] = plan
@@ -103,7 +103,11 @@ def _find_last_run(
     context: PassContext, state: EvictorState, pod: Pod
 ) -> tuple[float, float | None]:
     """Return how long the instance has run, and the plan's `previous_wait_seconds`."""
-    earlier, starts, previous = state.returns.plans.get(qualified_name(pod)), [pod.start_time], None
+    earlier, starts, previous = (
+        state.restores.plans.get(qualified_name(pod)),
+        [pod.start_time],
+        None,
+    )
     if earlier is not None:
         previous = earlier.previous_wait_seconds
         if earlier.pod.uid != pod.uid:  # otherwise that eviction was withdrawn or failed
@@ -121,7 +125,7 @@ def _list_harm(
     if cause.protected:  # The operator has asked for others to yield to it.
         return
     running = {pod.uid for pod in context.active_pods}
-    for name, plan in state.returns.plans.items():
+    for name, plan in state.restores.plans.items():
         source = plan.yielded_to and plan.yielded_to.cause.pod
         if source and source.uid == cause.uid and plan.pod.uid not in running:
             yield f"{name} was stopped in its place"
@@ -145,9 +149,13 @@ def _find_median_usage(state: EvictorState, pod: Pod, signal: str) -> int | None
 
 def _list_requested(state: EvictorState) -> set[str]:
     """Return the UIDs of the instances whose eviction is requested or queued."""
-    units = [(item.pod, *item.following) for item in state.own if not item.withdrawn]
-    return {pod.uid for unit in (*units, *(item.pods for item in state.following)) for pod in unit}
+    units = [(item.pod, *item.following) for item in state.evictions.requests if not item.withdrawn]
+    return {
+        pod.uid
+        for unit in (*units, *(item.pods for item in state.evictions.follower_queues))
+        for pod in unit
+    }
 
 
 def _with_plans(state: EvictorState, plans: dict[str, RestorePlan]) -> EvictorState:
-    return structs.replace(state, returns=structs.replace(state.returns, plans=plans))
+    return structs.replace(state, restores=structs.replace(state.restores, plans=plans))

@@ -107,24 +107,32 @@ def _assess_eligibility(
     exemption = find_exemption(rules, pod)
     if exemption is not None:
         return exemption
-    hold = state.hold(pod, hard=hard, now=now) if state.wishes else None
+    hold = state.hold(pod, hard=hard, now=now) if state.commands.received else None
     if hold is not None:
         return Verdict.HELD, f"held {format_hold_expiry(hold)}"
-    failure = find_failure(state.failed, pod, now, hard=hard) if state.failed else None
+    failure = (
+        find_failure(state.evictions.failures, pod, now, hard=hard)
+        if state.evictions.failures
+        else None
+    )
     if failure is not None:
         if retry_failed and _can_retry(state, pod, failure, now):
             why = failure.told.why
             return Verdict.CANDIDATE, f"eligible as a last resort, although {why}"
         return Verdict.FAILED, describe_failure(failure, now)
-    is_requested = state.own and any(request.pod.uid == pod.uid for request in state.own)
-    if is_requested or pod.uid in state.leaving.values():
+    is_requested = state.evictions.requests and any(
+        request.pod.uid == pod.uid for request in state.evictions.requests
+    )
+    if is_requested or pod.uid in state.evictions.target_uids.values():
         return Verdict.LEAVING, "eviction already requested"
     return Verdict.CANDIDATE, ""
 
 
 def _can_retry(state: EvictorState, pod: Pod, failure: Failure, now: Now) -> bool:
     """Return whether a failed eviction's retry delay has passed and no request is still active."""
-    requested = any(request.pod.uid == pod.uid and not request.withdrawn for request in state.own)
+    requested = any(
+        request.pod.uid == pod.uid and not request.withdrawn for request in state.evictions.requests
+    )
     return failure.open_boot_seconds <= now.boot_seconds and not requested
 
 

@@ -57,7 +57,7 @@ class NodeSnapshot(Struct, frozen=True, kw_only=True):
         """The inputs for ranking the node's pods, built even if no threshold is breached."""
         layout = self.update.observation.layout
         if layout is None or layout.error is not None:
-            layout = self.state.layout or Layout()
+            layout = self.state.last_pass.layout or Layout()
         return PassContext(
             rules=self.rules,
             update=self.update,
@@ -131,7 +131,7 @@ def explain_ranking(snapshot: NodeSnapshot, signal: str | None = None) -> Explan
         threshold=threshold,
         ranking=choice.ranking,
         shortfall=choice.shortfall,
-        reliefs=snapshot.state.reliefs,
+        reliefs=snapshot.state.evictions.reliefs,
         entries=entries,
         between=tuple(explain_order(rules, subject, entries)),
         spared=stops_only_writer(rules, threshold.signal),
@@ -145,7 +145,10 @@ def _find_reclaim_outcome(
     context: PassContext, state: EvictorState, signal: str
 ) -> ReclaimOutcome | None:
     """Return the last reclaim result for any signal on the same file system."""
-    outcomes = (state.reclaimed.get(name) for name in signals_on_same_disk(context.layout, signal))
+    outcomes = (
+        state.disk.reclaim_outcomes.get(name)
+        for name in signals_on_same_disk(context.layout, signal)
+    )
     return next((outcome for outcome in outcomes if outcome is not None), None)
 
 

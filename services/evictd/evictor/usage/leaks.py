@@ -59,13 +59,16 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
     The history is searched once a minute, and not under pressure, where it could delay an eviction.
     """
     state = _drop_exited(state, update)
-    if not state.growth or now.boot_seconds < state.leak_check_boot_seconds:
+    if not state.usage.growth or now.boot_seconds < state.leaks.next_check_boot_seconds:
         return state, ()
-    if any(item.due and item.signal in state.usage for item in update.pressure.thresholds):
+    if any(item.due and item.signal in state.usage.samples for item in update.pressure.thresholds):
         return state, ()
-    if any(item.state in (ReliefState.STOPPING, ReliefState.RELEASING) for item in state.reliefs):
+    if any(
+        item.state in (ReliefState.STOPPING, ReliefState.RELEASING)
+        for item in state.evictions.reliefs
+    ):
         return state, ()  # The headroom is about to return.
-    known = {(leak.pod.uid, leak.signal): leak for leak in state.leaks}
+    known = {(leak.pod.uid, leak.signal): leak for leak in state.leaks.suspected}
     leaks = dict(known)
     processes = process_pods(update.observation)
 
@@ -77,7 +80,10 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
 
     for headroom in _list_headroom(state, update, processes):
         key, signal = (headroom.pod.uid, headroom.signal), headroom.signal
-        if key not in known and (state.usage[signal].usage_by(key[0]) or 0) < headroom.amount / 2:
+        if (
+            key not in known
+            and (state.usage.samples[signal].usage_by(key[0]) or 0) < headroom.amount / 2
+        ):
             continue
         growth = headroom.measurement.growth_of(qualified_name(headroom.pod))
         if growth is not None and _is_suspect(growth, headroom.amount):
@@ -91,13 +97,18 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
         elif key in known and _has_ended(growth, known[key]):
             del leaks[key]
     kept = list(leaks.items())[:LEAKS_MAX]
-    reports = {k: at for k, at in state.leak_reports.items() if now.boot_seconds - at < DAY_SECONDS}
+    reports = {
+        k: at
+        for k, at in state.leaks.reported_boot_seconds.items()
+        if now.boot_seconds - at < DAY_SECONDS
+    }
     new = {key: leak for key, leak in kept if key not in known and key not in reports}
-    state = structs.replace(
-        state,
-        leaks=tuple(leak for _, leak in kept),
-        leak_reports=keep_newest(reports | dict.fromkeys(new, now.boot_seconds), LEAKS_MAX),
-        leak_check_boot_seconds=now.boot_seconds + CHECK_SECONDS,
+    state = state.with_leaks(
+        suspected=tuple(leak for _, leak in kept),
+        reported_boot_seconds=keep_newest(
+            reports | dict.fromkeys(new, now.boot_seconds), LEAKS_MAX
+        ),
+        next_check_boot_seconds=now.boot_seconds + CHECK_SECONDS,
     )
     return state, tuple(
         events.leak_suspected(rules, leak, now, advice=_advise(leak, update))
@@ -130,12 +141,12 @@ def _round_down(size: int) -> str:
 
 def _drop_exited(state: EvictorState, update: PressureUpdate) -> EvictorState:
     """Forget the leaks of instances that are no longer running."""
-    if not state.leaks or not update.observation.pods_complete:
+    if not state.leaks.suspected or not update.observation.pods_complete:
         return state
     running = {pod.uid for pod in update.observation.pods or () if is_active(pod)}
     running |= process_uids(update.observation)
-    leaks = tuple(leak for leak in state.leaks if leak.pod.uid in running)
-    return structs.replace(state, leaks=leaks)
+    leaks = tuple(leak for leak in state.leaks.suspected if leak.pod.uid in running)
+    return state.with_leaks(suspected=leaks)
 
 
 def _list_headroom(
@@ -143,8 +154,8 @@ def _list_headroom(
 ) -> Iterator[_Headroom]:
     """Yield the memory and PID headroom of each measured workload and host process."""
     hard = list(filter(is_hard_threshold, update.pressure.thresholds))
-    for signal in filter(state.growth.__contains__, TRACKED_SIGNALS):
-        sample = state.usage[signal]
+    for signal in filter(state.usage.growth.__contains__, TRACKED_SIGNALS):
+        sample = state.usage.samples[signal]
         reserved = max((item.quantity or 0 for item in hard if item.signal == signal), default=0)
         free, reserve = sample.free - reserved, reserve_of(reserved, sample.capacity)
         for pod in (*(update.observation.pods or ()), *processes):

@@ -35,22 +35,27 @@ def attribute(
     reserve: float,
 ) -> list[Consumer]:
     """Return the causes of the growth that `gauge` shows."""
-    if (measurement := state.growth.get(gauge)) is None:
+    if (measurement := state.usage.growth.get(gauge)) is None:
         return []
     workloads = list_consumers(rules, measurement, pods)
     if gauge == ALLOCATABLE_MEMORY_AVAILABLE:  # nothing else counts toward the workloads' own limit
         return find_causes(workloads, (), None, reserve)
     is_memory = gauge == MEMORY_AVAILABLE
-    tracked = list_consumers(rules, state.growth[HOST_PROCESSES], processes) if is_memory else []
+    tracked = (
+        list_consumers(rules, state.usage.growth[HOST_PROCESSES], processes) if is_memory else []
+    )
     outside = measurement.growth_of(OUTSIDE)
     return find_causes(workloads, tracked, outside, reserve, _measure_unreleased(state, gauge))
 
 
 def find_outside_step(state: EvictorState, gauge: str, reserve: float) -> Growth | None:
     """Return a large single step outside all workloads, which is reported but is not a cause."""
-    if gauge not in TRACKED_SIGNALS or gauge not in state.growth:
+    if gauge not in TRACKED_SIGNALS or gauge not in state.usage.growth:
         return None
-    growth, unreleased = state.growth[gauge].growth_of(OUTSIDE), _measure_unreleased(state, gauge)
+    growth, unreleased = (
+        state.usage.growth[gauge].growth_of(OUTSIDE),
+        _measure_unreleased(state, gauge),
+    )
     if growth is None or growth.unsettled - unreleased < reserve * NOTABLE_FRACTION:
         return None
     return growth if is_single_step(growth, unreleased) else None
@@ -58,7 +63,7 @@ def find_outside_step(state: EvictorState, gauge: str, reserve: float) -> Growth
 
 def find_measurement(state: EvictorState, gauge: str, pod: Pod) -> Measurement | None:
     """Return the measurement that has this instance of a workload or host process, if any."""
-    measurement = state.growth.get(HOST_PROCESSES if is_host_process(pod) else gauge)
+    measurement = state.usage.growth.get(HOST_PROCESSES if is_host_process(pod) else gauge)
     return measurement if measurement and measurement.has(qualified_name(pod), pod.uid) else None
 
 
@@ -86,10 +91,13 @@ def _find_exemption(rules: Rules, pod: Pod) -> Exemption:
 
 def _measure_unreleased(state: EvictorState, gauge: str) -> int:
     """Return what the victims of the present shortage have not freed."""
-    now, seconds = state.usage[gauge].moment, state.growth[gauge].shortage_seconds or 0
+    now, seconds = (
+        state.usage.samples[gauge].moment,
+        state.usage.growth[gauge].shortage_seconds or 0,
+    )
     return sum(
         max(0, (item.expected or 0) - item.actual)
-        for item in state.reliefs
+        for item in state.evictions.reliefs
         if gauge_of(item.signal) == gauge and item.actual is not None
         if elapsed_seconds(item.observed, now) <= seconds
     )

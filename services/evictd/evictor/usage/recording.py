@@ -21,9 +21,13 @@ HISTORY_KEYS = {ALLOCATABLE_MEMORY_AVAILABLE: MEMORY_AVAILABLE}
 
 def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> EvictorState:
     """Record an observation. All later steps of the pass share the resulting measurements."""
-    moment, pressure = state.observed, update.pressure
+    moment, pressure = state.last_pass.observed, update.pressure
     if not rules.profile.checks_relief or moment is None:
-        return structs.replace(state, usage={}, usage_history={}, growth={}, reliefs=(), leaks=())
+        return (
+            state.with_usage(samples={}, histories={}, growth={})
+            .with_evictions(reliefs=())
+            .with_leaks(suspected=())
+        )
     usage, growth = {}, {}
     thresholds = {
         gauge: [item for item in pressure.thresholds if gauge_of(item.signal) == gauge]
@@ -34,10 +38,12 @@ def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> Evicto
             is_breached = any(item.met and is_hard_threshold(item) for item in thresholds[gauge])
             endangered = sample.usage if is_breached else _list_endangered(state, gauge, sample)
             usage[gauge] = structs.replace(sample, endangered=frozenset(endangered))
-    histories = {**record_samples(state.usage_history, usage, update.observation)}
-    for gauge in state.usage_history.keys() & TRACKED_SIGNALS:
+    histories = {**record_samples(state.usage.histories, usage, update.observation)}
+    for gauge in state.usage.histories.keys() & TRACKED_SIGNALS:
         if uids := set(_list_cut_short(state, gauge)):
-            before = state.growth.get(gauge) or Measurement(history=state.usage_history[gauge])
+            before = state.usage.growth.get(gauge) or Measurement(
+                history=state.usage.histories[gauge]
+            )
             histories[gauge] = forget_growth(histories[gauge], before, uids)
     for gauge in usage:
         if (history := histories.get(HISTORY_KEYS.get(gauge, gauge))) is not None:
@@ -46,19 +52,21 @@ def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> Evicto
     if MEMORY_AVAILABLE in growth:
         processes = histories.get(HOST_PROCESSES, UsageHistory())
         growth[HOST_PROCESSES] = structs.replace(growth[MEMORY_AVAILABLE], history=processes)
-    return structs.replace(state, usage=usage, usage_history=histories, growth=growth)
+    return state.with_usage(samples=usage, histories=histories, growth=growth)
 
 
 def _continue(state: EvictorState, gauge: str, now: Moment) -> float:
     """Return how long the previous sample's shortage has lasted by now; 0 if there was none."""
-    seconds = state.growth.get(gauge, Measurement()).shortage_seconds
-    return 0 if seconds is None else seconds + elapsed_seconds(state.usage[gauge].moment, now)
+    seconds = state.usage.growth.get(gauge, Measurement()).shortage_seconds
+    return (
+        0 if seconds is None else seconds + elapsed_seconds(state.usage.samples[gauge].moment, now)
+    )
 
 
 def _list_endangered(state: EvictorState, gauge: str, sample: UsageSample) -> Iterator[str]:
     """Keep those that have not grown since, because an exit can span several samples."""
     yield from sample.endangered
-    if (previous := state.usage.get(gauge)) is not None:
+    if (previous := state.usage.samples.get(gauge)) is not None:
         for uid in previous.endangered & sample.usage.keys():
             if (sample.usage[uid] or 0) <= (previous.usage[uid] or 0):
                 yield uid
@@ -66,8 +74,8 @@ def _list_endangered(state: EvictorState, gauge: str, sample: UsageSample) -> It
 
 def _list_cut_short(state: EvictorState, gauge: str) -> Iterator[str]:
     """Yield the instances that, if they end now, have probably been evicted or killed."""
-    if gauge in state.usage:
-        yield from state.usage[gauge].endangered
-    yield from (relief.pod.uid for relief in state.reliefs)
-    yield from (victim.pod.uid for victim in state.victims.values())
-    yield from (request.pod.uid for request in state.own if not request.dry_run)
+    if gauge in state.usage.samples:
+        yield from state.usage.samples[gauge].endangered
+    yield from (relief.pod.uid for relief in state.evictions.reliefs)
+    yield from (victim.pod.uid for victim in state.evictions.recent_victims.values())
+    yield from (request.pod.uid for request in state.evictions.requests if not request.dry_run)

@@ -43,12 +43,12 @@ class ReliefState(StrEnum):
 
 def update_reliefs(before: EvictorState, state: EvictorState) -> EvictorState:
     """Update the relief of recent evictions from the sample that was taken since `before`."""
-    moment, previous, usage = state.observed, before.usage, state.usage
-    if moment is None or not state.reliefs:
+    moment, previous, usage = state.last_pass.observed, before.usage.samples, state.usage.samples
+    if moment is None or not state.evictions.reliefs:
         return state
-    requested = {request.pod.uid for request in state.own}
+    requested = {request.pod.uid for request in state.evictions.requests}
     reliefs = []
-    for relief in state.reliefs:
+    for relief in state.evictions.reliefs:
         if _has_expired(state, relief, moment):
             continue
         gauge = gauge_of(relief.signal)
@@ -57,17 +57,17 @@ def update_reliefs(before: EvictorState, state: EvictorState) -> EvictorState:
             reliefs.append(relief)
         elif not sample.has(relief.pod.uid):
             last = previous.get(gauge, sample)
-            growth = None if relief.pod.uid in last.processes else before.growth.get(gauge)
+            growth = None if relief.pod.uid in last.processes else before.usage.growth.get(gauge)
             reliefs.append(_measure(_note_outside_growth(relief, growth), last, sample))
         elif relief.pod.uid in requested:
             reliefs.append(_refresh_baseline(state, relief))
-    return structs.replace(state, reliefs=tuple(reliefs))
+    return state.with_evictions(reliefs=tuple(reliefs))
 
 
 def _has_expired(state: EvictorState, relief: Relief, moment: Moment) -> bool:
     """Keep a relief for an hour, and for as long as its victim waits to be restored."""
     is_old = elapsed_seconds(relief.observed, moment) > RETENTION_SECONDS
-    stopped = state.returns.absent.get(qualified_name(relief.pod))
+    stopped = state.restores.absent.get(qualified_name(relief.pod))
     is_waiting = stopped is not None and stopped.stopped.uid == relief.pod.uid
     return has_rebooted(relief.observed, moment) or (is_old and not is_waiting)
 
@@ -77,18 +77,19 @@ def track_requests(state: EvictorState, rule: str = "") -> EvictorState:
 
     `rule` is the one that selected it. Dry runs are ignored.
     """
-    known = {relief.pod.uid for relief in state.reliefs}
+    known = {relief.pod.uid for relief in state.evictions.reliefs}
     new = {
         request.pod.uid: _take_baseline(state, request.pod, request.signal, rule)
-        for request in state.own
+        for request in state.evictions.requests
         if request.pod.uid not in known and not request.dry_run
-        if (sample := state.usage.get(gauge_of(request.signal))) and sample.has(request.pod.uid)
+        if (sample := state.usage.samples.get(gauge_of(request.signal)))
+        and sample.has(request.pod.uid)
     }
-    return structs.replace(state, reliefs=(*state.reliefs, *new.values())[-RELIEFS_MAX:])
+    return state.with_evictions(reliefs=(*state.evictions.reliefs, *new.values())[-RELIEFS_MAX:])
 
 
 def _take_baseline(state: EvictorState, pod: PodReference, signal: str, rule: str) -> Relief:
-    sample = state.usage[gauge_of(signal)]
+    sample = state.usage.samples[gauge_of(signal)]
     return Relief(
         pod=pod,
         signal=signal,
@@ -160,7 +161,7 @@ def completed_stops(state: EvictorState, signal: str) -> list[Relief]:
     """Return the recent evictions for this signal's resource whose victim has already exited."""
     return [
         relief
-        for relief in state.reliefs
+        for relief in state.evictions.reliefs
         if gauge_of(relief.signal) == gauge_of(signal) and relief.state != ReliefState.STOPPING
     ]
 
@@ -170,7 +171,7 @@ def release_wait_reason(state: EvictorState, threshold: ThresholdStatus) -> str 
 
     The wait ends once half of what was free before the stop is gone, so it cannot exhaust the host.
     """
-    sample = state.usage.get(gauge_of(threshold.signal))
+    sample = state.usage.samples.get(gauge_of(threshold.signal))
     if sample is None:
         return None
     for relief in completed_stops(state, threshold.signal):

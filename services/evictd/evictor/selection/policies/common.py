@@ -174,7 +174,7 @@ def explain_ranking(subject: Subject, selection: Selection, why: str = "") -> No
     if not selection.ranking:
         why = "there is no pod to evict"
     why = why or "no workload is eligible for eviction"
-    signal, reclaimed = subject.threshold.signal, subject.state.reclaimed
+    signal, reclaimed = subject.threshold.signal, subject.state.disk.reclaim_outcomes
     outcomes = map(reclaimed.get, (signal, *signals_on_same_disk(subject.context.layout, signal)))
     steps = next((outcome.steps for outcome in outcomes if outcome is not None), ())
     kept, releasable = describe_kept(steps), list_releasable(steps)

@@ -26,7 +26,8 @@ from evictd.evictor.selection.policies.common import (
     wait_for_list,
 )
 from evictd.evictor.selection.ranking import RankingEntry
-from evictd.evictor.state import OWNER_ANNOTATION, EvictorState
+from evictd.evictor.state import EvictorState
+from evictd.evictor.state.evictions import OWNER_ANNOTATION
 from evictd_schemas import RankedPod, Shortfall
 
 EVICTIONS_MAX = 10
@@ -85,7 +86,9 @@ def _cover(
             restriction = f"the pods that can be evicted would not free {goal}"
             if sum(sizes.values()) >= needed:
                 restriction += f" without those that {' or '.join(omitted)}"
-        elif restriction := describe_back_off(state.history, candidates[victim].pod, context.now):
+        elif restriction := describe_back_off(
+            state.evictions.history, candidates[victim].pod, context.now
+        ):
             victim = None  # a more important pod must not be evicted in its place
     skipped.pop(victim or "", None)
     for uid in useful:
@@ -130,7 +133,7 @@ def _find_requested(
     """Return the candidate whose eviction is already requested, which costs nothing more."""
     pending = (
         request.pod.uid
-        for request in state.own
+        for request in state.evictions.requests
         if request.resource is resource_of(signal) and not request.withdrawn
     )
     return next((uid for uid in pending if uid in candidates), None)

@@ -54,7 +54,7 @@ class Breach:
     def published(self) -> Shortfall | None:
         """The evictor's Shortfall, for commands such as `evictd rank`, which have no history."""
         decision = self.state.decision
-        if self.state.usage or decision is None:
+        if self.state.usage.samples or decision is None:
             return None
         key = (self.signal, is_hard_threshold(self.threshold))
         return decision.shortfall if (decision.signal, decision.hard) == key else None
@@ -98,7 +98,7 @@ def find_breach(
     if not threshold.met or threshold.quantity is None or threshold.available is None:
         return None
     gauge, observation = gauge_of(threshold.signal), context.update.observation
-    sample = state.usage.get(gauge) or take_sample(
+    sample = state.usage.samples.get(gauge) or take_sample(
         context.rules, observation, gauge, observation_moment(observation)
     )
     return None if sample is None else Breach(context, state, threshold, sample)

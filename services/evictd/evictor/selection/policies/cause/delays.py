@@ -20,7 +20,7 @@ def find_delay(breach: Breach, exempt: Sequence[Consumer], *, has_outside_step: 
         request.pod.uid in uids
         and not (request.withdrawn or request.dry_run)
         and context.now.boot_seconds - request.asked_boot_seconds < DELAY_SECONDS_MAX
-        for request in breach.state.own
+        for request in breach.state.evictions.requests
     ):
         return SLOW_STOP
     is_unexplained = exempt[0].pod is None if exempt else has_outside_step

@@ -49,7 +49,11 @@ def select(subject: Subject) -> Selection:
     """
     breach = find_breach(subject.context, subject.state, subject.highest)
     selection = _select(subject, breach, retry_failed=False)
-    if not selection.unit and subject.state.failed and is_hard_threshold(subject.threshold):
+    if (
+        not selection.unit
+        and subject.state.evictions.failures
+        and is_hard_threshold(subject.threshold)
+    ):
         retried = _select(subject, breach, retry_failed=True)
         selection = retried if retried.unit else selection
     return _name_cause(subject.threshold.signal, name_protected(subject, selection))
@@ -77,7 +81,9 @@ def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> S
         unit = next(iter(units.values()), ())
         return Selection(ranking=_annotate(subject, ranking, units, unit, {}), unit=unit)
     shortfall = assess(breach, {row.pod.uid: row.verdict for row in ranking.rows})
-    requested = {request.pod.uid for request in subject.state.own if not request.withdrawn}
+    requested = {
+        request.pod.uid for request in subject.state.evictions.requests if not request.withdrawn
+    }
     uid, skipped = choose_victim(breach, shortfall, units, requested)
     unit = () if uid is None else units[uid]
     if shortfall.cause is None and uid is not None and uid in shortfall.growing:

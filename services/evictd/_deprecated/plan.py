@@ -1,0 +1,114 @@
+"""Offer the evictor's state with the flat fields that were released as `Plan`.
+
+It is a struct of its own, so that `Plan(own=...)` and `structs.replace(plan, own=...)` work.
+"""
+
+from collections.abc import Callable
+from operator import attrgetter
+from typing import Any
+
+from msgspec import Struct, defstruct, field, structs
+
+from evictd.evictor import step
+from evictd.evictor.state import EvictorState
+
+PATHS = {
+    "judged": "last_pass.statistics_times",
+    "handled": "last_pass.pressure_key",
+    "layout": "last_pass.layout",
+    "observed": "last_pass.observed",
+    "told_to_act": "last_pass.is_configured_to_act",
+    "exhausted": "breaches.no_victim_boot_seconds",
+    "announced": "breaches.announced",
+    "clear_since": "breaches.clear_since",
+    "warned": "breaches.postponed_until_boot_seconds",
+    "usage": "usage.samples",
+    "usage_history": "usage.histories",
+    "growth": "usage.growth",
+    "leaks": "leaks.suspected",
+    "leak_check_boot_seconds": "leaks.next_check_boot_seconds",
+    "leak_reports": "leaks.reported_boot_seconds",
+    "writing": "disk.growth_tracker",
+    "losses": "disk.declines",
+    "relieved": "disk.stopped_writers",
+    "reclaiming": "disk.pending_reclaim",
+    "reclaimed": "disk.reclaim_outcomes",
+    "fruitless": "disk.empty_reclaim_steps",
+    "own": "evictions.requests",
+    "spent": "evictions.finished_request_uids",
+    "leaving": "evictions.target_uids",
+    "orphans": "evictions.orphans",
+    "following": "evictions.follower_queues",
+    "failed": "evictions.failures",
+    "victims": "evictions.recent_victims",
+    "evicted": "evictions.evicted_uids",
+    "gone": "evictions.last_victim_exit",
+    "reliefs": "evictions.reliefs",
+    "history": "evictions.history",
+    "reported_loops": "evictions.reported_loops",
+    "wishes": "commands.received",
+    "answers": "commands.statuses",
+    "returns": "restores",
+    "excesses": "restart_excesses",
+    "steering": "steering",
+    "forecasts": "forecasts",
+    "responders": "responders",
+    "decision": "decision",
+}
+"""Each field with its path in `EvictorState`. A test checks that none is missing."""
+
+
+class _Methods(Struct, frozen=True, kw_only=True):
+    def request(self, topic: str) -> Any:
+        return _to_state(self).request(topic)
+
+    def hold(self, pod: Any, *, hard: bool, now: Any) -> Any:
+        return _to_state(self).hold(pod, hard=hard, now=now)
+
+    def with_holds(self, holds: Any) -> Any:
+        return _to_plan(_to_state(self).with_holds(holds))
+
+    def with_request(self, request: Any) -> Any:
+        return _to_plan(_to_state(self).with_request(request))
+
+    def without_request(self, topic: str) -> Any:
+        return _to_plan(_to_state(self).without_request(topic))
+
+    def with_published_growth(self, decision: Any) -> Any:
+        return _to_plan(_to_state(self).with_published_growth(decision))
+
+    as_told = with_published_growth
+
+
+def _default_of(path: str) -> Callable[[], Any]:
+    return lambda: attrgetter(path)(EvictorState())
+
+
+Plan = defstruct(
+    "Plan",
+    [(name, Any, field(default_factory=_default_of(path))) for name, path in PATHS.items()],
+    bases=(_Methods,),
+    module=__name__,
+    kw_only=True,
+)
+
+
+def decide(rules: Any, plan: Any, given: Any, now: Any) -> tuple[Any, Any]:
+    """Apply one input to a `Plan`, and return the new one with the effects."""
+    state, effects = step.decide(rules, _to_state(plan), given, now)
+    return _to_plan(state), effects
+
+
+def _to_plan(state: EvictorState) -> Any:
+    return Plan(**{name: attrgetter(path)(state) for name, path in PATHS.items()})
+
+
+def _to_state(plan: Any) -> EvictorState:
+    state = EvictorState()
+    for name, path in PATHS.items():
+        group, _, member = path.partition(".")
+        value = getattr(plan, name)
+        if member:
+            value = structs.replace(getattr(state, group), **{member: value})
+        state = structs.replace(state, **{group: value})
+    return state

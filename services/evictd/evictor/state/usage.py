@@ -1,0 +1,44 @@
+"""What the evictor remembers about memory and PID usage, its causes and leaks."""
+
+import math
+
+from msgspec import Struct
+
+from evictd.core.usage_history import UsageHistories
+from evictd.evictor.attribution.causes import Consumer
+from evictd.evictor.attribution.growth import Measurement
+from evictd.evictor.attribution.samples import UsageSample
+from evictd_schemas import (
+    SuspectedLeak,
+)
+
+
+class SteeringState(Struct, frozen=True, kw_only=True):
+    """The causes found while memory has been near a threshold.
+
+    - `steered`: the latest causes that `lastResort` may touch.
+    - `near_boot_seconds`: when memory stopped being near a threshold; infinite while it is.
+    - `checked_free`: the most memory that has been free since the causes were last looked for.
+    """
+
+    steered: tuple[Consumer, ...] = ()
+    near_boot_seconds: float = -math.inf
+    checked_boot_seconds: float = -math.inf
+    checked_free: int = 0
+
+
+class UsageRecords(Struct, frozen=True, kw_only=True):
+    """Memory and PID usage by signal: the latest sample, 15 days of history, and its growth."""
+
+    samples: dict[str, UsageSample] = {}
+    histories: UsageHistories = {}
+    growth: dict[str, Measurement] = {}
+
+
+class LeakRecords(Struct, frozen=True, kw_only=True):
+    """The suspected leaks, and when they were reported."""
+
+    suspected: tuple[SuspectedLeak, ...] = ()
+    next_check_boot_seconds: float = 0.0
+    reported_boot_seconds: dict[tuple[str, str], float] = {}
+    """The reports of the last day, by UID and signal."""
