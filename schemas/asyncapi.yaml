@@ -1672,7 +1672,9 @@ components:
         None if none does.\n- `reclaims`: what was or would be reclaimed for each
         signal under pressure.\n- `relieved`: for each disk signal, the latest workload
         stopped during the current threshold\n  breach.\n- `candidates`: the node's
-        setting of that name, for clients without its configuration."
+        setting of that name, for clients without its configuration.\n- `configuredMode`:
+        the node's `mode` setting. `mode` is `observe` instead of `act` while no\n
+        \ workload has opted in. None from releases before 0.4.0."
       type: object
       properties:
         node:
@@ -1805,6 +1807,11 @@ components:
         nextObservationSeconds:
           anyOf:
           - type: number
+          - type: 'null'
+          default: null
+        configuredMode:
+          anyOf:
+          - type: string
           - type: 'null'
           default: null
         epoch:

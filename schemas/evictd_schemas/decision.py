@@ -160,6 +160,8 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     - `relieved`: for each disk signal, the latest workload stopped during the current threshold
       breach.
     - `candidates`: the node's setting of that name, for clients without its configuration.
+    - `configured_mode`: the node's `mode` setting. `mode` is `observe` instead of `act` while no
+      workload has opted in. None from releases before 0.4.0.
     """
 
     node: str
@@ -192,5 +194,6 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     forecasts: tuple[GrowthForecast, ...] = ()
     raised_restart_levels: dict[str, int] = {}
     next_observation_seconds: float | None = None
+    configured_mode: str | None = None
     epoch: int = 0
     rev: int = 0

@@ -1,6 +1,7 @@
 """Which cause `lastResort` steers the kernel toward, and which one it evicts."""
 
 import pytest
+from msgspec import structs
 from tests.evictor.default_host import HARD, HOUR, DefaultHost, flat, leak, ramp, started
 
 from evictd.core.host_processes import explain_exemption
@@ -227,4 +228,6 @@ def test_node_without_candidates_is_known_to_be_configured_to_act():
     host = host_with(fields={"web": {}})
     host.run(10, 1)
     decision = host.harness.state.decision
-    assert (decision.mode, find_configured_mode(decision)) == ("observe", "act")
+    reworded = structs.replace(decision, reason="")
+    assert (reworded.mode, find_configured_mode(reworded)) == ("observe", "act")
+    assert find_configured_mode(structs.replace(decision, configured_mode=None)) == "act"

@@ -5,7 +5,7 @@ from enum import StrEnum
 
 from msgspec import structs
 
-from evictd.core.compiled_config import Rules
+from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish
 from evictd.core.formatting import describe_breach, format_limit
 from evictd.core.observations import active_conditions, all_conditions_unknown
@@ -63,6 +63,7 @@ def publish_decision(
         sequence=update.pressure.sequence,
         judged=state.last_pass.statistics_times,
         mode=rules.mode,
+        configured_mode=Mode.ACT if state.last_pass.is_configured_to_act else rules.mode,
         candidates=rules.candidates,
         action=action,
         signal=signal,

@@ -18,6 +18,8 @@ NO_CANDIDATES_HINT = (
     "evicted: label workloads or list them under `workloads:` (`evictd rank -o config` "
     "prints a template)"
 )
+_RELEASED_HINT = "mode is act, but no workload is an eviction candidate"
+"""The only sign of that fallback in the Decisions of releases before 0.4.0. Do not reword it."""
 
 
 def effective_rules(rules: Rules, state: EvictorState, update: PressureUpdate) -> Rules:
@@ -52,7 +54,9 @@ def describe_mode_fallback(rules: Rules, state: EvictorState) -> str:
 
 def find_configured_mode(decision: Decision) -> str:
     """Return the mode that the evictor was given, which differs while it has no candidates."""
-    return Mode.ACT if NO_CANDIDATES_HINT in decision.reason else decision.mode
+    if decision.configured_mode is not None:
+        return decision.configured_mode
+    return Mode.ACT if _RELEASED_HINT in decision.reason else decision.mode
 
 
 def _has_acted(state: EvictorState) -> bool:
