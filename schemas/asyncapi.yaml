@@ -2032,7 +2032,8 @@ components:
         `wish` is the end of the command''s topic, `{domain}/{key}/{name}`. `state`
         is `InForce`,
 
-        `Waiting`, `Done`, `Refused` or `Expired`.'
+        `Waiting`, `Done`, `Refused` or `Expired`. `warning` is set while a hold covers
+        no workload.'
       type: object
       properties:
         wish:
@@ -2053,6 +2054,11 @@ components:
           anyOf:
           - type: string
             format: date-time
+          - type: 'null'
+          default: null
+        warning:
+          anyOf:
+          - type: string
           - type: 'null'
           default: null
       required:
@@ -2341,7 +2347,13 @@ components:
         `pod` names a workload, or a host process as `host/NAME-PID`. It is None if
         the growth is
 
-        outside all workloads, and no single process explains it.'
+        outside all workloads, and no single process explains it.
+
+
+        If several `replicas` of its service have grown, `serviceGrowth` is their
+        total. Otherwise both
+
+        are 0.'
       type: object
       properties:
         pod:
@@ -2354,6 +2366,12 @@ components:
           type: integer
         seconds:
           type: number
+        replicas:
+          type: integer
+          default: 0
+        serviceGrowth:
+          type: integer
+          default: 0
       required:
       - pod
       - before
@@ -3358,7 +3376,8 @@ components:
         Its `group` is restored only when there is headroom for all members. `labels`
         lets disruption
 
-        budgets keep counting it.'
+        budgets keep counting it. `service`, `replicaName` and `aliases` are as in
+        its pod.'
       type: object
       properties:
         uid:
@@ -3420,6 +3439,17 @@ components:
             format: date-time
           - type: 'null'
           default: null
+        service:
+          type: string
+          default: ''
+        replicaName:
+          type: string
+          default: ''
+        aliases:
+          type: array
+          items:
+            type: string
+          default: []
         epoch:
           type: integer
           default: 0

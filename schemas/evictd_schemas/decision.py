@@ -131,7 +131,7 @@ class WishAnswer(Struct, frozen=True, kw_only=True, rename="camel"):
     """The status of one operator command (a Wish message).
 
     `wish` is the end of the command's topic, `{domain}/{key}/{name}`. `state` is `InForce`,
-    `Waiting`, `Done`, `Refused` or `Expired`.
+    `Waiting`, `Done`, `Refused` or `Expired`. `warning` is set while a hold covers no workload.
     """
 
     wish: str
@@ -140,6 +140,7 @@ class WishAnswer(Struct, frozen=True, kw_only=True, rename="camel"):
     message: str = ""
     target: str | None = None
     until: Timestamp | None = None
+    warning: str | None = None
 
 
 class Decision(Struct, frozen=True, kw_only=True, rename="camel"):

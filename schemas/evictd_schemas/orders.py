@@ -78,7 +78,7 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
 
     `last_usage` (working set plus swap, in bytes) and `last_processes` are its usage when stopped.
     Its `group` is restored only when there is headroom for all members. `labels` lets disruption
-    budgets keep counting it.
+    budgets keep counting it. `service`, `replica_name` and `aliases` are as in its pod.
     """
 
     uid: str
@@ -95,6 +95,9 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     labels: dict[str, str] = {}
     attempts: int = 0
     next_try_time: Timestamp | None = None
+    service: str = ""
+    replica_name: str = ""
+    aliases: tuple[str, ...] = ()
     epoch: int = 0
     rev: int = 0
 

@@ -10,12 +10,17 @@ class Cause(Struct, frozen=True, kw_only=True, rename="camel"):
 
     `pod` names a workload, or a host process as `host/NAME-PID`. It is None if the growth is
     outside all workloads, and no single process explains it.
+
+    If several `replicas` of its service have grown, `service_growth` is their total. Otherwise both
+    are 0.
     """
 
     pod: PodReference | None
     before: int
     usage: int
     seconds: float
+    replicas: int = 0
+    service_growth: int = 0
 
 
 class SuspectedLeak(Struct, frozen=True, kw_only=True, rename="camel"):

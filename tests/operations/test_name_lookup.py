@@ -7,6 +7,7 @@ from tests.views.bus import NODE, WEB, FakeBus, pod
 from evictd.core.errors import NotFoundError
 from evictd.operations import name_lookup
 from evictd.operations.name_lookup import find_one, find_running_pod
+from evictd.operations.operator_commands import resolve_hold_target
 from evictd_schemas import topics
 
 OTHER = "5b0e3a56-9a51-4c7e-8f2b-0f3f6f7d2b10"
@@ -60,3 +61,20 @@ def test_kind_prefix_is_accepted_unless_it_is_a_namespace() -> None:
         structs.replace(find_running_pod(bus.cache, "web")[1], namespace="pod"), node="other"
     )
     assert find_running_pod(bus.cache, "pod/web")[0] == "other"
+
+
+@pytest.mark.parametrize(
+    ("replicas", "text", "target"),
+    [
+        (["web-1", "web-2"], "web", "shop/web"),
+        (["web-1", "web-2"], "shop/web-2", "shop/web-2"),
+        (["web"], "web", "shop/web"),
+        (["web"], "shop/web-1", "shop/web-1"),
+    ],
+)
+def test_hold_names_a_service_or_a_replica_at_any_scale(replicas, text, target) -> None:
+    bus = FakeBus()
+    single = {"replicaName": "web-1"} if len(replicas) == 1 else {"aliases": ["shop/web"]}
+    pods = (pod(name, uid=uid) for name, uid in zip(replicas, (WEB, OTHER), strict=False))
+    bus.observe(*(item | {"service": "web"} | single for item in pods))
+    assert resolve_hold_target(bus.cache, text, NODE) == (NODE, target)

@@ -50,6 +50,8 @@ PATHS = {
     "answers": "commands.statuses",
     "returns": "restores",
     "excesses": "restart_excesses",
+    "workloads": "last_pass.workloads",
+    "restart_turns": "restart_turns",
     "steering": "steering",
     "forecasts": "forecasts",
     "responders": "responders",

@@ -35,15 +35,13 @@ from evictd.operations.holds import (
     wait_for_file_report,
     wait_until_ended,
 )
-from evictd.operations.name_lookup import (
-    resolve_name,
-)
 from evictd.operations.operator_commands import (
     HOLD_SECONDS_MAX,
     REPLY_TIMEOUT_SECONDS,
     AddressedCommand,
     Reply,
     build_command_name,
+    resolve_hold_name,
     resolve_hold_target,
     send_command,
 )
@@ -76,6 +74,8 @@ def hold_command(
     output: str,
 ) -> None:
     """Pause evictions and restores for DURATION (30m, 12h, 1d), on a node or only for POD.
+
+    POD can also name a Compose or Swarm service, which covers all of its replicas.
 
     A hold on the local node is also written to a file in the state directory. The responder reads
     that file before each stop, so the hold works while the broker is down.
@@ -221,7 +221,7 @@ async def _remove_holds(bus: BusOptions, pod: str | None, output: str, *, only_f
             )
         if not only_file:
             async with bus.connect(bus.connect_seconds, writable=True) as cache:
-                name = None if pod is None else resolve_name(cache, pod)
+                name = None if pod is None else resolve_hold_name(cache, pod)
                 if name != pod:  # Only the bus can translate a container name.
                     await remove_from_file(name)
                 node = bus.node or local_node

@@ -35,6 +35,7 @@ from evictd.controller.state import (
 )
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.host_processes import process_pods
+from evictd.core.identity import refers_to
 from evictd.core.observations import is_duplicate, merge_observation, observation_problems
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS, PresenceStatus
 from evictd.core.protocol.metadata import next_number
@@ -54,6 +55,7 @@ from evictd_schemas import (
     EvictionRequest,
     Observation,
     Pod,
+    PodReference,
     PodTarget,
     Registration,
     RequestStatus,
@@ -372,8 +374,12 @@ class ObservationCache:
                 yield key, observed
 
     def _find_pod(self, key: str) -> Pod | None:
-        node, namespace, name, _ = key.split("/")
-        pod = self._pods.get(node, {}).get((namespace, name))
+        node, namespace, name, uid = key.split("/")
+        pods = self._pods.get(node, {})
+        pod = pods.get((namespace, name))
+        if pod is None or pod.uid != uid:
+            target = PodReference(namespace=namespace, name=name, uid=uid)
+            pod = next((item for item in pods.values() if refers_to(target, item)), pod)
         return None if pod is None else _without_statistics(pod)
 
     def drop(self, key: str) -> None:

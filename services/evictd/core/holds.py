@@ -11,10 +11,12 @@ from enum import StrEnum
 import msgspec
 from msgspec import structs
 
+from evictd.core.formatting import qualified_name
+from evictd.core.identity import matches_name, matches_workload
 from evictd.core.signals.quantities import DurationError, parse_duration
 from evictd.core.time import add_seconds, in_utc
 from evictd.core.validation.decoding import decode
-from evictd_schemas import OperatorCommand
+from evictd_schemas import OperatorCommand, Pod
 
 FILE_HOLD_SECONDS_MAX = 86_400.0
 """Lifetime of a hold file without an expiry, measured from its last modification. A forgotten file
@@ -36,17 +38,27 @@ def is_hold_active(command: OperatorCommand, utc: datetime) -> bool:
 
 
 def find_hold(
-    commands: Iterable[OperatorCommand], name: str, *, hard: bool, utc: datetime
+    commands: Iterable[OperatorCommand], workload: Pod | str, *, hard: bool, utc: datetime
 ) -> OperatorCommand | None:
-    """Return an active hold that blocks evicting `name` (`namespace/name`), or None.
+    """Return an active hold that blocks evicting a workload, or None.
 
-    A hold blocks hard evictions only if it sets `include_hard`.
+    A `namespace/name` can stand for a workload whose service is unknown. A hold blocks hard
+    evictions only if it sets `include_hard`.
     """
     for command in commands:
-        applies = is_hold_active(command, utc) and command.target in (None, name)
-        if applies and (command.include_hard or not hard):
+        is_in_force = is_hold_active(command, utc) and (command.include_hard or not hard)
+        if is_in_force and is_covered(command, workload):
             return command
     return None
+
+
+def is_covered(hold: OperatorCommand, workload: Pod | str) -> bool:
+    """Whether a hold's target matches a workload, as the same key under `workloads` would."""
+    if hold.target is None:
+        return True
+    if isinstance(workload, str):
+        return bool(workload) and (hold.target == workload or matches_name(hold.target, workload))
+    return hold.target == qualified_name(workload) or matches_workload(hold.target, workload)
 
 
 def format_hold_expiry(command: OperatorCommand) -> str:

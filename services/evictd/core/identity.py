@@ -11,9 +11,9 @@ from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
 from evictd.core.formatting import qualified_name
-from evictd.core.pods import COMPOSE_SERVICE_LABEL
+from evictd.core.pods import COMPOSE_SERVICE_LABEL, is_active
 from evictd.core.workload_kinds import SWARM_SERVICE_LABEL
-from evictd_schemas import Pod
+from evictd_schemas import Pod, PodReference, Stopped
 
 
 def service_key(pod: Pod) -> str:
@@ -35,6 +35,44 @@ def list_exact_names(pod: Pod) -> tuple[str, ...]:
     """
     names = list_names(pod)
     return (*names, f"{pod.namespace}/{pod.replica_name}") if pod.replica_name else names
+
+
+def find_former_name(pod: Pod) -> str | None:
+    """Return the other `namespace/name` of a service's first replica, or None for other workloads.
+
+    That replica is `web` while it is the only one, and `web-1` otherwise.
+    """
+    service = _service_name(pod)
+    former = service if pod.name == f"{service}-1" else pod.replica_name
+    return f"{pod.namespace}/{former}" if former else None
+
+
+def refers_to(reference: PodReference, pod: Pod) -> bool:
+    """Whether a reference means this instance, which scaling or an update may have renamed."""
+    if (reference.uid, reference.namespace) != (pod.uid, pod.namespace):
+        return False
+    is_replica_name = f"{reference.name}-".startswith(f"{_service_name(pod)}-")
+    return reference.name == pod.name or (is_replica_name and bool(pod.service))
+
+
+def identify_stopped(name: str, record: Stopped) -> Pod:
+    """Return the stopped workload `namespace/name` as a pod that has only its names and labels."""
+    namespace, _, own_name = name.partition("/")
+    return Pod(
+        namespace=namespace,
+        name=own_name,
+        uid=record.uid,
+        labels=record.labels,
+        aliases=record.aliases,
+        service=record.service,
+        replica_name=record.replica_name,
+    )
+
+
+def is_started_again(name: str, record: Stopped, pod: Pod) -> bool:
+    """Whether the pod is a new instance of the stopped workload `namespace/name`."""
+    is_same = name in (qualified_name(pod), find_former_name(pod))
+    return is_same and pod.uid != record.uid and is_active(pod)
 
 
 def is_pattern(text: str) -> bool:

@@ -351,11 +351,12 @@ def command_answered(rules: Rules, topic: str, answer: OperatorCommandStatus, no
         rules,
         now,
         reason=EventReason.COMMAND_ANSWERED,
-        message=answer.message,
+        message=f"{answer.message} ({answer.warning})" if answer.warning else answer.message,
         about=topic,
         transition=f"{answer.verb}|{answer.target}|{until}|{answer.state}",
         subject=answer.target,
-        details={"wish": to_builtins(answer)},
+        details={"wish": to_builtins(answer)}
+        | ({"warning": answer.warning} if answer.warning else {}),
     )
 
 

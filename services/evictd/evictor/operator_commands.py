@@ -6,13 +6,15 @@ A Hold applies until it is cleared or expires. Restore and Forget are carried ou
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 from enum import StrEnum
+from itertools import chain
 
 from msgspec import structs
 
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Publish
-from evictd.core.holds import CommandVerb, format_hold_expiry
+from evictd.core.holds import CommandVerb, format_hold_expiry, is_covered
+from evictd.core.identity import identify_stopped
 from evictd.core.time import Now, in_utc
 from evictd.evictor import events
 from evictd.evictor.decision import ROWS_MAX
@@ -189,7 +191,8 @@ def _compute_answer(
         name = f"{command.verb.lower()} command for {command.target or 'every workload'}"
         return _build_answer(topic, command, CommandState.EXPIRED, f"the {name} has expired")
     if command.verb == CommandVerb.HOLD:
-        return _build_answer(topic, command, CommandState.IN_FORCE, describe_hold(command))
+        answer = _build_answer(topic, command, CommandState.IN_FORCE, describe_hold(command))
+        return structs.replace(answer, warning=_check_hold_target(state, command))
     stopped = _stopped_targets(state, command)
     if stopped:
         if command.verb == CommandVerb.RESTORE and (why := _explain_unstartable(state, stopped)):
@@ -208,6 +211,16 @@ def _compute_answer(
     if command.target:
         refusal = f"{command.target} is not among the workloads stopped by evictd"
     return _build_answer(topic, command, CommandState.REFUSED, refusal)
+
+
+def _check_hold_target(state: EvictorState, hold: OperatorCommand) -> str | None:
+    """Warn if a hold covers no workload. It stays in force, since one may be about to start."""
+    if hold.target is None or state.last_pass.workloads is None:
+        return None
+    stopped = (identify_stopped(name, item.stopped) for name, item in state.restores.absent.items())
+    if any(is_covered(hold, pod) for pod in chain(state.last_pass.workloads, stopped)):
+        return None
+    return f"no workload matches {hold.target} at present; `evictd get workloads` lists the names"
 
 
 def _stopped_targets(state: EvictorState, command: OperatorCommand) -> dict[str, StoppedWorkload]:

@@ -8,6 +8,7 @@ from evictd.evictor.attribution.disk import growth as disk_growth
 from evictd.evictor.forecast.update import update_forecasts
 from evictd.evictor.inputs import PassContext, PressureUpdate, build_context, observation_times
 from evictd.evictor.mode import effective_rules
+from evictd.evictor.renames import follow_renames
 from evictd.evictor.requests import evicted_instances
 from evictd.evictor.requests.followers import evict_followers
 from evictd.evictor.requests.progress import reconcile_requests
@@ -56,6 +57,10 @@ def _observe(
         observed=observed,
         is_configured_to_act=configured.mode is Mode.ACT,
     )
+    if (pods := update.observation.pods) is not None:
+        state = follow_renames(state, pods)
+        if update.observation.pods_complete:
+            state = state.with_last_pass(workloads=pods)
     context = build_context(rules, update, layout, state.last_pass.statistics_times, now)
     return context, _record_disk_growth(context, state, observed)
 

@@ -326,6 +326,7 @@ class Evictor:
             warning := self._holds.describe_unstored(node, answer["wish"])
         ):
             message = f"{event.data['message']} ({warning})"
+            warning = "; ".join(filter(None, (event.data.get("warning"), warning)))
             data = {**event.data, "message": message, "warning": warning}
             event = structs.replace(event, data=data)
         self.publisher.emit(effect.topic, event)

@@ -70,7 +70,7 @@ def plan_drain(
         step = DrainStep(name=name, pod=pod, after=dependents)
         if (exemption := _explain_exemption(rules, pod)) is not None:
             step.state, step.message = DrainState.SKIPPED, exemption
-        elif (hold := find_hold(commands, name, hard=False, utc=now)) is not None:
+        elif (hold := find_hold(commands, pod, hard=False, utc=now)) is not None:
             step.state, step.message = DrainState.BLOCKED, f"held {format_hold_expiry(hold)}"
         steps.append(step)
     for state in (DrainState.SKIPPED, DrainState.BLOCKED):

@@ -7,6 +7,7 @@ from typing import TypeVar
 from evictd.client import Cache, CacheEntry
 from evictd.core.errors import NotFoundError
 from evictd.core.formatting import qualified_name
+from evictd.core.identity import identify_stopped
 from evictd.core.protocol.targets import is_terminal
 from evictd.views.evictions import target_of
 from evictd.views.spelling_suggestions import suggest
@@ -201,6 +202,24 @@ def list_known_pods(cache: Cache) -> Iterator[tuple[str, Pod | PodReference]]:
         if cache.get(topics.OBSERVATION, decision.place.node) is None:
             for row in decision.message.ranking:
                 yield decision.place.node, row.pod
+
+
+def list_services(cache: Cache) -> Iterator[tuple[str, PodReference]]:
+    """Yield the names that scaling has replaced, each with its node and without a UID.
+
+    These are `web` for a service with several replicas, and `web-1` for an only replica.
+    """
+    running = ((node, pod) for node, pod in list_known_pods(cache) if isinstance(pod, Pod))
+    stopped = (
+        (entry.place.node, identify_stopped(entry.place.namespaced_name, entry.message))
+        for entry in cache.objects(topics.STOPPED)
+    )
+    workloads = [*running, *stopped]
+    taken = {(node, pod.namespace, pod.name) for node, pod in workloads}
+    for node, pod in workloads:
+        for name in filter(None, (pod.service, pod.replica_name)):
+            if (node, pod.namespace, name) not in taken:
+                yield node, PodReference(namespace=pod.namespace, name=name, uid="")
 
 
 def list_stopped_pods(cache: Cache) -> Iterator[tuple[str, PodReference]]:

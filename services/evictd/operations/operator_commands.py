@@ -18,6 +18,7 @@ from evictd.evictor.operator_commands import FINAL_COMMAND_STATES, CommandState
 from evictd.operations.name_lookup import (
     find_one,
     list_known_pods,
+    list_services,
     list_stopped_pods,
     pod_names,
     resolve_name,
@@ -98,15 +99,22 @@ def build_command_name(verb: str, target: str | None) -> str:
 
 
 def resolve_hold_target(cache: Cache, pod: str | None, node: str) -> tuple[str, str | None]:
-    """Return the node and `namespace/name` of the running or stopped workload to put on hold.
+    """Return the node and `namespace/name` of the workload or service to put on hold.
 
     Without `pod`, the hold covers all of `node` and the name is None.
     """
     if pod is None:
         return node, None
-    workloads = [*list_known_pods(cache), *list_stopped_pods(cache)]
-    workload_node, workload = find_one("workload", resolve_name(cache, pod), workloads, pod_names)
+    workloads = [*list_known_pods(cache), *list_stopped_pods(cache), *list_services(cache)]
+    name = resolve_hold_name(cache, pod)
+    workload_node, workload = find_one("workload", name, workloads, pod_names)
     return workload_node, qualified_name(workload)
+
+
+def resolve_hold_name(cache: Cache, text: str) -> str:
+    """Like `resolve_name`, but leave the name of a service, which covers all of its replicas."""
+    is_service = any(text in pod_names(item) for item in list_services(cache))
+    return text if is_service else resolve_name(cache, text)
 
 
 def list_own_commands(

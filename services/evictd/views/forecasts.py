@@ -15,7 +15,7 @@ from evictd.evictor.state.forecasts import Boundary, Obstacle, Outcome
 from evictd.views.holds import list_all_holds
 from evictd.views.node_health import explain_unreachable, observation_age_seconds
 from evictd.views.workloads import find_evicting_uids
-from evictd_schemas import GrowthForecast, OperatorCommand, topics
+from evictd_schemas import GrowthForecast, OperatorCommand, Pod, topics
 
 ROUNDING_SECONDS = 5
 OBSTACLES: dict[str, str] = {
@@ -69,7 +69,8 @@ def describe_forecasts(cache: Cache, node: str, now: datetime) -> Iterator[Descr
         seconds = (item.expected_time - observation.time).total_seconds()
         seconds -= observation_age_seconds(cache, node, now) or 0
         holds = list_all_holds(cache, node, now)
-        yield describe_forecast(item, seconds, holds, has_swap=bool(swap and swap.available))
+        has_swap, pods = bool(swap and swap.available), observation.pods or ()
+        yield describe_forecast(item, seconds, holds, has_swap=has_swap, pods=pods)
 
 
 def describe_forecast(
@@ -78,13 +79,15 @@ def describe_forecast(
     holds: Collection[OperatorCommand] = (),
     *,
     has_swap: bool = False,
+    pods: Collection[Pod] = (),
 ) -> DescribedForecast:
     """Describe a forecast. `holds` may be newer than it, or come from the node's hold file."""
     name = qualified_name(item.pod)
 
     def is_held(*, hard: bool) -> bool:
-        names = map(qualified_name, item.victims)
-        return any(find_hold(holds, victim, hard=hard, utc=item.expected_time) for victim in names)
+        running = {pod.uid: pod for pod in pods}
+        victims = (running.get(victim.uid) or qualified_name(victim) for victim in item.victims)
+        return any(find_hold(holds, pod, hard=hard, utc=item.expected_time) for pod in victims)
 
     when, notes = _format_time(seconds), [_describe_figures(item)]
     if item.outcome == Outcome.KILL:

@@ -415,3 +415,17 @@ async def test_evicted_event_says_how_the_workload_returns(
     data = harness.event("Evicted")["data"]
     assert data["restore"] == restore
     assert data["message"].endswith(f"; {text}")
+
+
+async def test_target_that_scaling_renames_is_not_taken_for_evicted(
+    harness: ControllerHarness,
+) -> None:
+    await harness.begin()
+    await harness.request()
+    await harness.observe(web(name="web-1", service="web"))
+    await harness.advance(60)
+    await harness.observe(web(name="web-1", service="web"))
+    assert harness.states() == {DEFAULT: "Active"}
+    await harness.observe(empty=True)
+    await harness.advance(60)
+    assert "Evicted" in harness.reasons()

@@ -16,6 +16,7 @@ from evictd.core.causes import format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.holds import find_hold, format_hold_expiry
+from evictd.core.identity import identify_stopped
 from evictd.core.pods import is_active, usage_of
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.names import (
@@ -69,9 +70,11 @@ class RestoreOverrides(Struct, frozen=True, kw_only=True):
         """Return whether an operator forced this workload's restore despite a hard threshold."""
         return any(command.force and command.target in (None, name) for command in self.restores)
 
-    def hold_for(self, name: str, utc: datetime) -> OperatorCommand | None:
+    def hold_for(self, restores: RestoreState, name: str, utc: datetime) -> OperatorCommand | None:
         """Find the operator's pause command (Hold) that blocks this workload's restore, if any."""
-        return find_hold(self.holds, name, hard=False, utc=utc)
+        record = restores.absent.get(name)
+        workload = name if record is None else identify_stopped(name, record.stopped)
+        return find_hold(self.holds, workload, hard=False, utc=utc)
 
 
 class RestoreContext(Struct, frozen=True, kw_only=True, dict=True):
@@ -170,7 +173,7 @@ def _find_blockers(context: RestoreContext, name: str) -> Iterator[str]:
     stopped, requested = workload.stopped, context.overrides.is_requested(name)
     if context.restores.is_forgotten(name):
         yield "an operator asked evictd to forget it"
-    if (hold := context.overrides.hold_for(name, context.now.utc)) is not None:
+    if (hold := context.overrides.hold_for(context.restores, name, context.now.utc)) is not None:
         yield f"held {format_hold_expiry(hold)}"
     if name in context.pods or stopped.uid in context.terminating:
         yield "its eviction has not finished"
@@ -307,7 +310,7 @@ def _restorable_group(context: RestoreContext, name: str) -> tuple[str, ...]:
             and _is_relevant(record.signal or "", stopped)
             and not (
                 context.restores.is_forgotten(other)
-                or context.overrides.hold_for(other, context.now.utc)
+                or context.overrides.hold_for(context.restores, other, context.now.utc)
             )
         )
 
@@ -333,7 +336,7 @@ def _find_unready_dependency(context: RestoreContext, name: str) -> str | None:
         if context.overrides.is_requested(name) and not context.overrides.is_requested(dependency):
             continue
         pod = context.pods.get(dependency)
-        if pod is not None and not _is_ready(pod, context.update.observation.time):
+        if pod is not None and not is_ready(pod, context.update.observation.time):
             return dependency
         if (
             pod is None
@@ -344,7 +347,7 @@ def _find_unready_dependency(context: RestoreContext, name: str) -> str | None:
     return None
 
 
-def _is_ready(pod: Pod, observed: datetime) -> bool:
+def is_ready(pod: Pod, observed: datetime) -> bool:
     """Return whether the pod is healthy and has run for `MIN_UPTIME_SECONDS`.
 
     A start time in the future means that the clock was changed, and is ignored.

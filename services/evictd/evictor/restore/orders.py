@@ -15,6 +15,7 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, Retract
+from evictd.core.identity import is_started_again
 from evictd.core.orders import OrderKind, OrderState
 from evictd.core.time import Now, past_boot_seconds
 from evictd.evictor import events
@@ -287,7 +288,7 @@ def _check_pending_order(
 def _is_overridden(
     restores: RestoreState, pending: RestoreInFlight, overrides: RestoreOverrides, now: Now
 ) -> bool:
-    held = overrides.hold_for(pending.name, now.utc) is not None
+    held = overrides.hold_for(restores, pending.name, now.utc) is not None
     return held or restores.is_forgotten(pending.name)
 
 
@@ -302,7 +303,7 @@ def _detect_started_or_removed(rules: Rules, context: RestoreContext) -> Restore
     effects: list[BusEffect] = []
     awaited = None if restores.returning is None else restores.returning.name
     for name, workload in restores.absent.items():
-        if name in context.pods and context.pods[name].uid != workload.stopped.uid:
+        if any(is_started_again(name, workload.stopped, pod) for pod in context.pods.values()):
             restores, emitted = _mark_restored(rules, restores, name, now)
             effects.extend(emitted)
         elif workload.record_cleared and name != awaited:

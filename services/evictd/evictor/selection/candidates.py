@@ -107,7 +107,7 @@ def _assess_eligibility(
     exemption = find_exemption(rules, pod)
     if exemption is not None:
         return exemption
-    hold = state.hold(pod, hard=hard, now=now) if state.commands.received else None
+    hold = state.hold(pod, hard=hard, now=now)
     if hold is not None:
         return Verdict.HELD, f"held {format_hold_expiry(hold)}"
     failure = (

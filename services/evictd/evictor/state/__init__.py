@@ -17,6 +17,7 @@ from evictd.core.time import Now
 from evictd.evictor.state.disk import DiskRecords
 from evictd.evictor.state.evictions import (
     EvictionRecords,
+    RestartTurn,
     TrackedRequest,
 )
 from evictd.evictor.state.excess import Excess
@@ -51,6 +52,8 @@ class LastPass(Struct, frozen=True, kw_only=True):
     observed: Moment | None = None
     layout: Layout | None = None
     is_configured_to_act: bool = False
+    workloads: tuple[Pod, ...] | None = None
+    """The latest complete list of workloads; None before the first."""
 
 
 class BreachRecords(Struct, frozen=True, kw_only=True):
@@ -89,6 +92,8 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     restores: RestoreState = RestoreState()
     restart_excesses: dict[str, Excess] = {}
     """The recent usage of the instances that have `restartAbove`, by UID."""
+    restart_turns: dict[str, RestartTurn] = {}
+    """The latest restart of a replica, by service."""
     steering: SteeringState = SteeringState()
     forecasts: ForecastState = ForecastState()
     commands: CommandRecords = CommandRecords()
@@ -123,9 +128,13 @@ class EvictorState(Struct, frozen=True, kw_only=True):
 
     def hold(self, pod: Pod | PodReference, *, hard: bool, now: Now) -> OperatorCommand | None:
         """Return the operator's Hold command that prevents the pod's eviction, if any."""
-        return find_hold(
-            self.commands.received.values(), qualified_name(pod), hard=hard, utc=now.utc
-        )
+        if not (commands := self.commands.received):
+            return None
+        workload: Pod | str = pod if isinstance(pod, Pod) else qualified_name(pod)
+        if isinstance(pod, PodReference):
+            running = (item for item in self.last_pass.workloads or () if item.uid == pod.uid)
+            workload = next(running, workload)
+        return find_hold(commands.values(), workload, hard=hard, utc=now.utc)
 
     def with_holds(self, holds: Iterable[OperatorCommand]) -> "EvictorState":
         """Return a copy that also obeys holds which have no topic, for display only."""

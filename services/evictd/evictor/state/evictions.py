@@ -108,6 +108,13 @@ class Instant(Struct, frozen=True, kw_only=True):
     boot_seconds: float
 
 
+class RestartTurn(Struct, frozen=True, kw_only=True):
+    """A service's replicas (`uids`) when one was being evicted, most recently at `boot_seconds`."""
+
+    uids: frozenset[str]
+    boot_seconds: float
+
+
 class EvictionRecords(Struct, frozen=True, kw_only=True):
     """Evictions in progress, and the outcome of recent ones. Names are `namespace/name`."""
 

@@ -17,8 +17,8 @@ from msgspec import structs
 
 from evictd.core.effects import StartOutcome, StartResult, Stop, StopOutcome, StopResult
 from evictd.core.formatting import qualified_name
+from evictd.core.identity import refers_to
 from evictd.core.orders import OrderKind
-from evictd.core.pods import pod_reference
 from evictd.core.workload_kinds import BUILD_NAMESPACE
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.infra.worker.context import WorkerContext
@@ -155,7 +155,9 @@ class OrderTasks:
         so it is blocked only by a node-wide pause that also covers hard evictions.
         """
         if order.kind == OrderKind.RESTORE and order.target is not None:
-            return await self._hold_file.hold_reason(qualified_name(order.target), hard=False)
+            return await self._hold_file.hold_reason(
+                self.restorer.identify(order.target), hard=False
+            )
         return await self._hold_file.hold_reason(WHOLE_NODE, hard=True)
 
     def moment(self) -> Moment:
@@ -261,7 +263,9 @@ class RuntimeTasks:
             lookup = await self._query_runtimes(effect)
             if lookup.pod is None:
                 await self._check_oom_kill(key, effect.pod)
-            lookup = structs.replace(lookup, held=await self._hold_reason(key, effect.pod))
+            lookup = structs.replace(
+                lookup, held=await self._hold_reason(key, effect.pod, lookup.pod)
+            )
         finally:
             self._lookups.discard(identity)
         self._context.inbox.feed(key, lookup, slot=(LookupResult, effect.pod.uid))
@@ -300,21 +304,20 @@ class RuntimeTasks:
             pod = await self._executor.look_up(effect.pod, statistics)
             return LookupResult(uid=effect.pod.uid, pod=pod)
         workloads = await self._executor.list_all()
-        matches = (
-            pod
-            for pod in workloads.pods
-            if pod.uid == effect.pod.uid and pod_reference(pod) == effect.pod
-        )
+        matches = (pod for pod in workloads.pods if refers_to(effect.pod, pod))
         target = next((structs.replace(pod, stats=statistics) for pod in matches), None)
         if target is None and effect.pod.namespace == BUILD_NAMESPACE:
             # Listing builds needs the host's cgroups, which a responder in a container lacks.
             target = await self._executor.look_up(effect.pod, statistics)
         return LookupResult(uid=effect.pod.uid, pod=target, neighbours=workloads)
 
-    async def _hold_reason(self, key: str, pod: PodReference) -> str | None:
+    async def _hold_reason(
+        self, key: str, target: PodReference, found: Pod | None = None
+    ) -> str | None:
         state = self._states.get(key)
         eviction = None if state is None else state.eviction
-        return await self._hold_file.hold_reason(qualified_name(pod), hard=is_hard(eviction))
+        workload = found or (state and state.pod) or qualified_name(target)
+        return await self._hold_file.hold_reason(workload, hard=is_hard(eviction))
 
     def _check_mode(self) -> str | None:
         """Return why the node's current mode forbids stops and starts, or None."""

@@ -16,7 +16,7 @@ from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking, seconds_until_tick
 from evictd.infra.files import modification_time
 from evictd.infra.scheduling import SharedRead
-from evictd_schemas import OperatorCommand
+from evictd_schemas import OperatorCommand, Pod
 
 HOLD_FILE_NAME = "hold"
 """Name of the hold file within the state directory."""
@@ -72,11 +72,11 @@ class HoldFile:
             if is_hold_active(hold, now)
         )[:REPORTED_HOLDS_MAX]
 
-    def find_known_hold(self, name: str, *, hard: bool) -> OperatorCommand | None:
-        """Return the hold on the workload `namespace/name` as of the last successful read."""
-        return find_hold(self._holds or (), name, hard=hard, utc=self._clock.now().utc)
+    def find_known_hold(self, workload: Pod | str, *, hard: bool) -> OperatorCommand | None:
+        """Return the hold on a workload as of the last successful read."""
+        return find_hold(self._holds or (), workload, hard=hard, utc=self._clock.now().utc)
 
-    async def hold_reason(self, name: str, *, hard: bool) -> str | None:
+    async def hold_reason(self, workload: Pod | str, *, hard: bool) -> str | None:
         """Reread the file, and return why evictions of a workload are paused, or else None.
 
         If the read is merely slow, as on a thrashing host, the last successful one applies. A file
@@ -88,7 +88,7 @@ class HoldFile:
         problem = await self._refresh()
         if problem is not None and not hard:
             return f"postponed until the hold file {self._path} can be read: {problem}"
-        hold = self.find_known_hold(name, hard=hard)
+        hold = self.find_known_hold(workload, hard=hard)
         return None if hold is None else f"held {format_hold_expiry(hold)} by the file {self._path}"
 
     async def _reload_in_time(self) -> str | None:

@@ -12,6 +12,8 @@ from anyio.abc import TaskGroup
 from msgspec import structs
 
 from evictd.core.effects import StartOutcome
+from evictd.core.formatting import qualified_name
+from evictd.core.identity import find_former_name, identify_stopped
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.policy import orders
@@ -63,9 +65,10 @@ class RestoreExecutor:
         records = self._records()
         pods_by_name: dict[str, list[Pod]] = {}
         for pod in (observation.pods or ()) if records else ():
-            pods_by_name.setdefault(pod.name, []).append(pod)
+            for name in filter(None, (qualified_name(pod), find_former_name(pod))):
+                pods_by_name.setdefault(name, []).append(pod)
         for topic, target, record in records:
-            for pod in pods_by_name.get(target.name, ()):
+            for pod in pods_by_name.get(qualified_name(target), ()):
                 if orders.is_running_again(record, target.namespace, target.name, (pod,)):
                     # The evictor takes any instance but the recorded one for a restore.
                     is_unwanted = self._executor.is_unwanted_restart(pod)
@@ -75,6 +78,11 @@ class RestoreExecutor:
         if tasks is not None and due and not self._checking and records:
             self._last_check_seconds = anyio.current_time()
             tasks.start_soon(self._clear_removed)
+
+    def identify(self, target: PodReference) -> Pod | str:
+        """Return a stopped workload with all of its names, or only its own if it has no record."""
+        name, record = qualified_name(target), self._publisher.published.get(self._topic(target))
+        return identify_stopped(name, record) if isinstance(record, Stopped) else name
 
     async def forget(self, order: Order, target: PodReference) -> OrderStatus:
         """Delete the record that evictd stopped a workload, so that it is never restored.

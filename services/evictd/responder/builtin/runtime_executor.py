@@ -20,6 +20,7 @@ from msgspec import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult, Tick
 from evictd.core.errors import EvictdError
 from evictd.core.formatting import qualified_name
+from evictd.core.identity import refers_to
 from evictd.core.pods import pod_reference
 from evictd.infra.instance_map import InstanceMap
 from evictd.infra.scheduling import SharedRead, Throttle
@@ -220,7 +221,9 @@ class RuntimeExecutor:
             async with self._throttles[id(runtime)].slot():
                 with suppress(EvictdError), anyio.move_on_after(LIST_TIMEOUT_SECONDS):
                     return await runtime.find(pod)
-        return (await self._listings[id(runtime)]()).get(pod)
+        listed = await self._listings[id(runtime)]()
+        renamed = (item for item in listed.values() if refers_to(pod, item))
+        return listed.get(pod) or next(renamed, None)
 
     async def _index_runtime(self, runtime: Runtime) -> dict[PodReference, Pod]:
         return {item.reference: item.pod for item in (await self._list_runtime(runtime)).workloads}

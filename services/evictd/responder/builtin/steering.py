@@ -136,7 +136,7 @@ class Steering:
             (pod, cause)
             for target, cause in tuple(self._causes.items())
             if (pod := pods.get(target.uid)) is not None and not (pod.protected or is_critical(pod))
-            if not self._hold_file.find_known_hold(qualified_name(pod), hard=is_host_process(pod))
+            if not self._hold_file.find_known_hold(pod, hard=is_host_process(pod))
         ]
 
     @property

@@ -9,8 +9,8 @@ from evictd.core.backoff import back_off_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import StartOutcome, StartResult
 from evictd.core.formatting import qualified_name
+from evictd.core.identity import is_started_again
 from evictd.core.orders import OrderKind, OrderState
-from evictd.core.pods import is_active
 from evictd.core.time import truncate_to_second
 from evictd.core.workload_policy import RestorePolicy
 from evictd.responder.builtin.policy.stop_state_machine import check_mode
@@ -118,7 +118,4 @@ def restore_result(
 
 def is_running_again(record: Stopped, namespace: str, name: str, pods: Iterable[Pod]) -> bool:
     """Whether a new instance of the stopped workload is active, however it was started."""
-    return any(
-        (pod.namespace, pod.name) == (namespace, name) and pod.uid != record.uid and is_active(pod)
-        for pod in pods
-    )
+    return any(is_started_again(f"{namespace}/{name}", record, pod) for pod in pods)

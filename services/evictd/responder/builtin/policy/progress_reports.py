@@ -225,6 +225,9 @@ def record_stopped(
         group=pod.group,
         labels=pod.labels,
         attempts=attempts,
+        service=pod.service,
+        replica_name=pod.replica_name,
+        aliases=pod.aliases,
     )
     topic = topics.STOPPED.at(rules.node, namespace=pod.namespace, name=pod.name)
     return (Publish(topic=topic, message=stopped),)
