@@ -49,7 +49,11 @@ def describe_cause(signal: str, cause: Cause | SuspectedLeak) -> str:
     name = OUTSIDE_NAME if cause.pod is None else qualified_name(cause.pod)
     before = format_rounded(signal, cause.before) if cause.before else "0"
     usage = format_amount(signal, cause.usage)
-    return f"{name} grew from {before} to {usage} in {format_period(cause.seconds)}"
+    text = f"{name} grew from {before} to {usage} in {format_period(cause.seconds)}"
+    if isinstance(cause, Cause) and cause.replicas:
+        total = format_amount(signal, cause.service_growth)
+        text += f" (one of {cause.replicas} replicas that gained {total} together)"
+    return text
 
 
 def describe_leak(leak: SuspectedLeak, now: datetime) -> str:

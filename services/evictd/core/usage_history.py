@@ -10,7 +10,8 @@ import zlib
 from array import array
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
-from itertools import pairwise
+from itertools import pairwise, zip_longest
+from operator import attrgetter
 from typing import TypeAlias
 
 import msgspec
@@ -96,6 +97,20 @@ def append(
     if merged:
         del times[merged]
     return UsageHistory(moment=moment, times=tuple(times), series=series)
+
+
+def merge(earlier: Series | None, current: Series) -> Series:
+    """Combine two series of one workload, as if the `current` instance had followed the other."""
+    if earlier is None:
+        return current
+    pairs = zip_longest(reversed(earlier.usage), reversed(current.usage), fillvalue=0.0)
+    usage = array("f", map(max, pairs))
+    usage.reverse()
+    # A baseline that was inherited later says that the usage before it included a leak.
+    inherited = [item for item in (earlier, current) if item.initial]
+    since = attrgetter("since_seconds")
+    origin = max(inherited, key=since) if inherited else min(earlier, current, key=since)
+    return structs.replace(origin, uid=current.uid, usage=usage)
 
 
 def _find_least_useful(times: Sequence[float]) -> int:

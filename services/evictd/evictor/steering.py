@@ -101,7 +101,7 @@ def _follow_causes(breach: Breach) -> SteeringState:
     if not is_due or (steering.steered and decision and decision.action == Action.EVICT):
         return steering
     steering = structs.replace(steering, checked_boot_seconds=now_seconds, checked_free=free)
-    named = tuple(cause for cause in breach.causes if cause.pod is not None)
+    named = tuple(breach.named_causes)
     return structs.replace(steering, steered=named or steering.steered)
 
 

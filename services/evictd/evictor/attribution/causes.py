@@ -10,9 +10,9 @@ from operator import attrgetter
 
 from msgspec import Struct, structs
 
-from evictd.core.pods import COMPOSE_SERVICE_LABEL, pod_reference
+from evictd.core.identity import service_key
+from evictd.core.pods import pod_reference
 from evictd.core.usage_history import OUTSIDE
-from evictd.core.workload_kinds import SWARM_SERVICE_LABEL
 from evictd.evictor.attribution.growth import Growth
 from evictd_schemas import Pod
 from evictd_schemas.relief import Cause
@@ -39,9 +39,11 @@ class Exemption(IntEnum):
 
 
 class Consumer(Struct, frozen=True):
-    """A growing workload, group or host process, or (without `pod`) the remainder outside them.
+    """A growing service, group or host process, or (without `pod`) the remainder outside them.
 
-    For a group, the first three fields are those of its heaviest member, and the rest are totals.
+    For a service or group, the first three fields are those of its heaviest member, and the next
+    three are totals. `replicas` has each growing replica of that member's service, heaviest first,
+    if there are several.
     """
 
     pod: Pod | None
@@ -50,6 +52,7 @@ class Consumer(Struct, frozen=True):
     amount: float
     unsettled: float
     per_second: float
+    replicas: tuple["Consumer", ...] = ()
 
     @classmethod
     def of(cls, pod: Pod | None, growth: Growth, exemption: Exemption) -> "Consumer":
@@ -69,6 +72,13 @@ class Consumer(Struct, frozen=True):
         is_stoppable = self.pod is not None and self.exemption is not Exemption.PROTECTED
         settled = self.amount - self.unsettled if is_stoppable else 0
         return self.unsettled + settled * SETTLED_WEIGHT
+
+    def list_stand_ins(self) -> list["Consumer"]:
+        """Return this consumer once for each replica that shares its growth, heaviest first."""
+        return [
+            structs.replace(self, pod=item.pod, growth=item.growth, exemption=item.exemption)
+            for item in _list_rivals(self.replicas)
+        ] or [self]
 
 
 def reserve_of(amount: int, capacity: int) -> int:
@@ -118,11 +128,19 @@ def _combine(members: Sequence[Consumer]) -> Consumer:
 
 
 def _combine_groups(workloads: Iterable[Consumer]) -> Iterable[Consumer]:
-    groups: defaultdict[Hashable, list[Consumer]] = defaultdict(list)
+    """Combine the replicas of each service, and then the services of each group."""
+    services: defaultdict[Hashable, list[Consumer]] = defaultdict(list)
     for item in workloads:
-        groups[
-            (item.pod.namespace, item.pod.group) if item.pod and item.pod.group else item.uid
-        ].append(item)
+        services[item.pod and (service_key(item.pod), item.pod.group)].append(item)
+    groups: defaultdict[Hashable, list[Consumer]] = defaultdict(list)
+    for key, replicas in services.items():
+        item = _combine(replicas)
+        if len(replicas) > 1:
+            heaviest_first = sorted(replicas, key=attrgetter("weight"), reverse=True)
+            item = structs.replace(item, replicas=tuple(heaviest_first))
+        groups[(item.pod.namespace, item.pod.group) if item.pod and item.pod.group else key].append(
+            item
+        )
     return map(_combine, groups.values())
 
 
@@ -138,15 +156,20 @@ def _list_rivals(consumers: Iterable[Consumer], least: float = 0) -> list[Consum
 
 
 def _is_growing_together(consumers: Iterable[Consumer]) -> bool:
-    """Return whether many services share the growth. Replicas share a leak, so they count once."""
-    weights: defaultdict[Hashable, float] = defaultdict(float)
-    for item in consumers:
-        labels = item.pod.labels if item.pod else {}
-        service = labels.get(SWARM_SERVICE_LABEL) or labels.get(COMPOSE_SERVICE_LABEL)
-        weights[(item.pod.namespace, service) if item.pod and service else item.uid] += item.weight
-    largest = max(weights.values())
-    notable = sum(weight >= largest * NOTABLE_FRACTION for weight in weights.values())
-    return notable >= TOGETHER_COUNT and largest < sum(weights.values()) * RIVAL_FRACTION
+    """Return whether many services share the growth."""
+    weights = [item.weight for item in consumers]
+    largest = max(weights)
+    notable = sum(weight >= largest * NOTABLE_FRACTION for weight in weights)
+    return notable >= TOGETHER_COUNT and largest < sum(weights) * RIVAL_FRACTION
+
+
+def publish_cause(consumer: Consumer) -> Cause:
+    """Return a consumer's growth in its published form, with that of all of its replicas."""
+    return structs.replace(
+        build_cause(consumer.pod, consumer.growth),
+        replicas=len(consumer.replicas),
+        service_growth=round(sum(item.amount for item in consumer.replicas)),
+    )
 
 
 def build_cause(pod: Pod | None, growth: Growth) -> Cause:

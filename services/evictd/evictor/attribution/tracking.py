@@ -7,6 +7,7 @@ from msgspec import structs
 
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import process_pods
+from evictd.core.identity import find_former_name
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.usage_history import (
     HOST_PROCESSES,
@@ -19,6 +20,7 @@ from evictd.core.usage_history import (
     append,
     drop_stopped,
     find_next_time,
+    merge,
 )
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import UsageSample
@@ -38,7 +40,7 @@ def record_samples(
     running = {qualified_name(pod): pod for pod in observation.pods}
     recorded = {
         signal: _record(
-            histories.get(signal, UsageHistory()),
+            follow_renames(histories.get(signal, UsageHistory()), running),
             samples[signal],
             running,
             is_complete=observation.pods_complete,
@@ -51,6 +53,31 @@ def record_samples(
         sample = samples[MEMORY_AVAILABLE]
         recorded[HOST_PROCESSES] = _record_processes(history, sample, observation)
     return {**histories, **recorded}
+
+
+def follow_renames(history: UsageHistory, running: Mapping[str, Pod]) -> UsageHistory:
+    """Move the usage of each renamed workload to its present name.
+
+    A workload was renamed if its instance is known by another name, or if it is a new instance of
+    a first replica that had the other name of that replica.
+    """
+    changed = {name: pod for name, pod in running.items() if not _is_known(history, name, pod.uid)}
+    if not changed:
+        return history
+    names_by_uid = {item.uid: name for name, item in history.series.items()}
+    sources = {}
+    for name, pod in changed.items():
+        former = find_former_name(pod)
+        if source := names_by_uid.get(pod.uid) or (None if former in running else former):
+            sources[name] = source
+    moved = {name: history.series[old] for name, old in sources.items() if old in history.series}
+    series = {name: item for name, item in history.series.items() if name not in sources.values()}
+    series |= {name: merge(series.get(name), item) for name, item in moved.items()}
+    return structs.replace(history, series=series)
+
+
+def _is_known(history: UsageHistory, name: str, uid: str) -> bool:
+    return (series := history.series.get(name)) is not None and series.uid == uid
 
 
 def _record_processes(

@@ -12,6 +12,7 @@ from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import process_pods, process_uids
+from evictd.core.identity import group_by_service
 from evictd.core.pods import MEMORY, is_active, pod_reference
 from evictd.core.restart_level import has_restart_level
 from evictd.core.signals.names import MEMORY_AVAILABLE
@@ -76,7 +77,15 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
     def find_cause_uids(signal: str, reserve: int) -> set[str]:
         pods = update.observation.pods or ()
         found = attribute(rules, state, signal, pods=pods, processes=processes, reserve=reserve)
-        return {cause.uid for cause in found}
+        # One warning stands for a service, whichever replica is the heaviest by now.
+        warned = {
+            uid for uid, kind in (*known, *state.leaks.reported_boot_seconds) if kind == signal
+        }
+        return {
+            cause.uid
+            for cause in found
+            if warned.isdisjoint({item.uid for item in cause.replicas} - {cause.uid})
+        }
 
     for headroom in _list_headroom(state, update, processes):
         key, signal = (headroom.pod.uid, headroom.signal), headroom.signal
@@ -158,15 +167,34 @@ def _list_headroom(
         sample = state.usage.samples[signal]
         reserved = max((item.quantity or 0 for item in hard if item.signal == signal), default=0)
         free, reserve = sample.free - reserved, reserve_of(reserved, sample.capacity)
+        shares = _divide_among_replicas(state, signal, update.observation.pods or ())
         for pod in (*(update.observation.pods or ()), *processes):
             usage, measurement = sample.usage_by(pod.uid), find_measurement(state, signal, pod)
             if usage is None or measurement is None:
                 continue
             limit = int(pod.limits.get(MEMORY, 0)) if signal == MEMORY_AVAILABLE else 0
-            if limit and limit - usage < free:
+            share = int(free * shares.get(pod.uid, 1))
+            if limit and limit - usage < share:
                 yield _Headroom(pod, signal, measurement, limit - usage, reserve, limit)
             else:
-                yield _Headroom(pod, signal, measurement, free, reserve)
+                yield _Headroom(pod, signal, measurement, share, reserve)
+
+
+def _divide_among_replicas(
+    state: EvictorState, signal: str, pods: Sequence[Pod]
+) -> dict[str, float]:
+    """Return, by UID, a replica's fraction of its service's growth, and so of the headroom."""
+    shares: dict[str, float] = {}
+    for replicas in group_by_service(pods).values():
+        amounts = {
+            pod.uid: growth.amount
+            for pod in (replicas if len(replicas) > 1 else ())
+            if (measurement := find_measurement(state, signal, pod))
+            if (growth := measurement.growth_of(qualified_name(pod)))
+        }
+        total = sum(amounts.values())
+        shares |= {uid: amount / total for uid, amount in amounts.items()}
+    return shares
 
 
 def _is_suspect(growth: Growth, headroom: int) -> bool:

@@ -76,7 +76,12 @@ class Breach:
         if self.published is not None:
             is_causal = self.published.rule == Rule.CAUSE
             return frozenset(self.published.growing if is_causal else ())
-        return frozenset(item.uid for item in self.causes if item.pod is not None)
+        return frozenset(item.uid for item in self.named_causes)
+
+    @cached_property
+    def named_causes(self) -> list[Consumer]:
+        """The causes that are workloads or host processes, once for each replica."""
+        return [item for cause in self.causes for item in cause.list_stand_ins() if item.pod]
 
     @cached_property
     def stops(self) -> tuple[Relief, ...]:

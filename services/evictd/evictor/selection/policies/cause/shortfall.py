@@ -13,6 +13,7 @@ from msgspec import structs
 from evictd.core.causes import Rule, describe_cause, format_amount
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
+from evictd.core.identity import group_by_service
 from evictd.core.pods import priority
 from evictd.core.signals.names import STALL_SIGNALS
 from evictd.evictor.attribution.causes import (
@@ -21,6 +22,7 @@ from evictd.evictor.attribution.causes import (
     Exemption,
     build_cause,
     is_single_step,
+    publish_cause,
 )
 from evictd.evictor.attribution.growth import HORIZON_SECONDS, Timeline
 from evictd.evictor.attribution.samples import expected_relief, gauge_of
@@ -48,7 +50,7 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
     if breach.published is not None:
         return breach.published
     eligible = {uid for uid, verdict in verdicts.items() if verdict in ELIGIBLE_VERDICTS}
-    causes = breach.causes
+    causes = [_choose_replica(cause, eligible) for cause in breach.causes]
     exempt = [cause for cause in causes if cause.uid not in eligible]
     outside = find_outside_step(breach.state, gauge_of(breach.signal), breach.reserve)
     step = build_cause(None, outside) if outside else None
@@ -57,7 +59,7 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
         reason = f"usage has stopped growing since {qualified_name(stop.pod)} was evicted"
         return _spare_all(shortfall, Rule.SETTLED, reason)
     if candidates := [cause for cause in causes if cause.uid in eligible]:
-        return _evict_cause(breach, shortfall, candidates)
+        return _evict_cause(breach, shortfall, candidates, eligible)
     held = [cause for cause in exempt if verdicts.get(cause.uid) == Verdict.HELD]
     if held and not is_hard_threshold(breach.threshold):
         return _wait_for_hold(breach, shortfall, held[0])
@@ -67,6 +69,11 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
     if exempt:
         return _yield_to_exempt_cause(breach, shortfall, exempt[0], eligible)
     return _demand_effect(breach, structs.replace(shortfall, rule=Rule.FULL, cause=step))
+
+
+def _choose_replica(cause: Consumer, eligible: Collection[str]) -> Consumer:
+    """Let the heaviest replica that may be evicted stand for its service, if any may."""
+    return next((item for item in cause.list_stand_ins() if item.uid in eligible), cause)
 
 
 def _summarize(
@@ -104,27 +111,30 @@ def _find_timeline(breach: Breach, pod: Pod) -> Timeline | None:
     return measurement.timeline_of(qualified_name(pod)) if measurement else None
 
 
-def _evict_cause(breach: Breach, shortfall: Shortfall, causes: Sequence[Consumer]) -> Shortfall:
+def _evict_cause(
+    breach: Breach, shortfall: Shortfall, causes: Sequence[Consumer], eligible: Collection[str]
+) -> Shortfall:
     """Select the cause with the lowest priority, and among those the one with the largest weight.
 
     A still lower priority must free what the cause has gained, and another minute of its growth.
     """
     ordered = sorted(causes, key=_priority_of)
-    first, gained = ordered[0], ordered[0].amount
-    if first.pod is not None and (timeline := _find_timeline(breach, first.pod)):
-        gained = max(gained, timeline.usage[-1] - timeline.usual)
+    first = ordered[0]
+    timelines = (_find_timeline(breach, item.pod) for item in first.replicas or [first] if item.pod)
+    gained = max(first.amount, sum(item.usage[-1] - item.usual for item in timelines if item))
+    replicas = [item.uid for item in breach.named_causes if item.uid in eligible][:GROWING_MAX]
     return structs.replace(
         shortfall,
         rule=Rule.CAUSE,
-        cause=build_cause(first.pod, first.growth),
-        growing=tuple(cause.uid for cause in ordered),
+        cause=publish_cause(first),
+        growing=tuple(dict.fromkeys((*(cause.uid for cause in ordered), *replicas))),
         minimum_relief=int(gained + first.per_second * HORIZON_SECONDS),
         restriction="another candidate's growth causes the pressure",
     )
 
 
 def _wait_for_hold(breach: Breach, shortfall: Shortfall, cause: Consumer) -> Shortfall:
-    published = build_cause(cause.pod, cause.growth)
+    published = publish_cause(cause)
     growth = describe_cause(breach.signal, published)
     reason = f"{growth} and is held until a hard threshold is met"
     return structs.replace(_spare_all(shortfall, Rule.HELD, reason), cause=published)
@@ -138,7 +148,7 @@ def _yield_to_exempt_cause(
     Two may share that if none suffices alone. A protected cause is worth any delay; for another,
     each stop must buy a minute.
     """
-    published = build_cause(cause.pod, cause.growth)
+    published = publish_cause(cause)
     shortfall = structs.replace(shortfall, cause=published)
     growth = describe_cause(breach.signal, published)
     remaining = YIELDING_MAX - sum(stop.rule == Rule.EXEMPT for stop in breach.stops)
@@ -195,15 +205,21 @@ def _usual_usage(timeline: Timeline) -> float:
 
 
 def _list_unusual(breach: Breach, eligible: Collection[str]) -> tuple[str, ...]:
-    """Return the candidates that are above their usual usage: by priority, then furthest first."""
-    unusual = sorted(
-        (priority(pod), -excess, pod.uid)
-        for pod in breach.context.active_pods
-        if pod.uid in eligible and (timeline := _find_timeline(breach, pod))
-        if (excess := timeline.usage[-1] - _usual_usage(timeline))
-        >= breach.reserve * NOISE_FRACTION
-    )
-    return tuple(uid for _, _, uid in unusual[:GROWING_MAX])
+    """Return the candidates that are above their usual usage: by priority, then furthest first.
+
+    The replicas of a service are compared with others by their total.
+    """
+    unusual = []
+    candidates = (pod for pod in breach.context.active_pods if pod.uid in eligible)
+    for replicas in group_by_service(candidates).values():
+        excesses = [
+            (pod, timeline.usage[-1] - _usual_usage(timeline))
+            for pod in replicas
+            if (timeline := _find_timeline(breach, pod))
+        ]
+        if (total := sum(excess for _, excess in excesses)) >= breach.reserve * NOISE_FRACTION:
+            unusual += [(priority(pod), -total, -own, pod.uid) for pod, own in excesses if own > 0]
+    return tuple(uid for *_, uid in sorted(unusual)[:GROWING_MAX])
 
 
 def describe_excess(breach: Breach, pod: Pod) -> Cause | None:
