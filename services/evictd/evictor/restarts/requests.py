@@ -1,9 +1,12 @@
 """Request, hurry and withdraw the restarts of workloads that stay above their `restartAbove`.
 
-These requests do not depend on node pressure, and do not wait for each other. A request is soft, so
-that responders run and the workload gets its own grace period. It becomes hard, without a grace
-period, only when the kernel is about to kill the workload.
+These requests do not depend on node pressure, and only the replicas of a service wait for each
+other (see `turns`). A request is soft, so that responders run and the workload gets its own grace
+period. It becomes hard, without a grace period, only when the kernel is about to kill the workload.
 """
+
+from collections.abc import Iterable
+from operator import attrgetter
 
 from msgspec import Struct, structs
 
@@ -11,7 +14,8 @@ from evictd.core.causes import GROWTH_ANNOTATION, format_amount, format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
 from evictd.core.formatting import qualified_name
-from evictd.core.pods import MEMORY, is_active
+from evictd.core.identity import group_by_service, service_key
+from evictd.core.pods import MEMORY, is_active, usage_of
 from evictd.core.protocol.constants import RESTART_ABOVE
 from evictd.core.restart_level import (
     RESTART_SIGNAL,
@@ -31,16 +35,16 @@ from evictd.evictor.requests.builder import (
     build_restart_request,
     mark_withdrawn,
     publish_request,
-    request_topic,
 )
+from evictd.evictor.restarts import turns
 from evictd.evictor.restore.plans import plan_restores
 from evictd.evictor.restore.waits import HEALTHY_SECONDS
 from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.state import EvictorState, Step
-from evictd.evictor.state.evictions import TrackedRequest
+from evictd.evictor.state.evictions import OWNER_ANNOTATION, TrackedRequest
 from evictd.evictor.state.excess import SUSTAINED_SECONDS, Excess
 from evictd.evictor.state.failures import find_failure
-from evictd.evictor.state.history import recent_evictions
+from evictd.evictor.state.history import history_key, recent_evictions
 from evictd_schemas import Pod, Reason
 
 PREVIEW_SECONDS_MAX = 30 * 86_400.0
@@ -73,7 +77,9 @@ def check_restart_levels(context: PassContext, state: EvictorState) -> Step:
     time = now.boot_seconds if observation.uptime_seconds is None else observation.uptime_seconds
     state = structs.replace(state, restart_excesses={})
     effects: list[BusEffect] = []
-    for pod in pods:
+    services = _list_services(observation.pods or (), pods)
+    state = turns.update_turns(context, state, services)
+    for pod in sorted(pods, key=lambda pod: -(usage_of(pod, MEMORY_AVAILABLE) or 0)):
         excess = known.get(pod.uid) or Excess(last=time)
         use = measure_memory_use(pod)
         excess = (
@@ -84,11 +90,20 @@ def check_restart_levels(context: PassContext, state: EvictorState) -> Step:
         if (why := describe_ignored_level(pod)) is not None:
             state, more = _report_ignored(rules, state, pod, why, now)
         elif use is not None and excess.is_due(use):
-            state, more = _restart(context, state, _Instance(pod=pod, use=use, excess=excess))
+            instance = _Instance(pod=pod, use=use, excess=excess)
+            state, more = _restart(context, state, instance, services)
         effects.extend(more)
     running = {pod.uid for pod in observation.pods or () if is_active(pod)}
     state, withdrawals = _withdraw_unneeded(state, running, time, now)
     return state, (*effects, *withdrawals)
+
+
+def _list_services(listed: Iterable[Pod], with_level: Iterable[Pod]) -> turns.Services:
+    """Return the running replicas of the services that have `restartAbove`."""
+    keys = set(map(service_key, with_level))
+    return group_by_service(
+        pod for pod in (listed if keys else ()) if is_active(pod) and service_key(pod) in keys
+    )
 
 
 def preview_restart(
@@ -117,18 +132,24 @@ def preview_restart(
 def _was_just_restarted(context: PassContext, state: EvictorState, pod: Pod) -> bool:
     age = None if pod.start_time is None else context.update.observation.time - pod.start_time
     is_young = age is not None and age.total_seconds() < HEALTHY_SECONDS
-    return is_young and bool(
-        recent_evictions(state.evictions.history, qualified_name(pod), context.now)
-    )
+    key = history_key(pod, pod.owner)
+    return is_young and bool(recent_evictions(state.evictions.history, key, context.now))
 
 
-def _restart(context: PassContext, state: EvictorState, instance: _Instance) -> Step:
+def _restart(
+    context: PassContext, state: EvictorState, instance: _Instance, services: turns.Services
+) -> Step:
     """Request the restart of an instance that is due, or make its request hard."""
     pod, use, excess = instance.pod, instance.use, instance.excess
     rules, now = context.rules, context.now
-    existing = state.request(request_topic(rules.node, RESTART_ABOVE, pod))
+    requests = (item for item in state.evictions.requests if item.signal == RESTART_SIGNAL)
+    own = (item for item in requests if item.pod.uid == pod.uid)
+    existing = max(own, key=attrgetter("hard"), default=None)
     if existing is None and _was_just_restarted(context, state, pod) and excess.is_steady(use):
         return _accept_size(rules, state, instance, now)
+    is_urgent = excess.seconds_to_limit(use) <= turns.URGENT_SECONDS
+    if existing is None and not is_urgent and turns.must_wait(context, state, services, pod):
+        return state, ()
     is_hard = excess.is_kill_imminent(use) and RESTART_ABOVE in rules.hard_requesters
     if existing is None and not _is_blocked(state, pod, now, hard=False):
         is_hard = False  # The workload gets SIGTERM first, however late it is.
@@ -143,7 +164,8 @@ def _restart(context: PassContext, state: EvictorState, instance: _Instance) -> 
     if reason is None:
         state, reason = _plan_restart(context, state, instance)
     request = build_restart_request(rules, pod, reason, hard=is_hard, now=now)
-    return state.with_request(request), (publish_request(request),)
+    state = turns.update_turns(context, state.with_request(request), services)
+    return state, (publish_request(request),)
 
 
 def _is_blocked(state: EvictorState, pod: Pod, now: Now, *, hard: bool) -> bool:
@@ -176,6 +198,8 @@ def _plan_restart(
     elif pod.restore == RestorePolicy.NEVER or ACTION_ANNOTATION in annotations:
         outcome = "The workload is stopped"
     annotations[GROWTH_ANNOTATION] = growth
+    if pod.owner:
+        annotations[OWNER_ANNOTATION] = pod.owner
     message = f"{outcome}: {growth}. "
     return state, Reason(signal=RESTART_SIGNAL, message=message, annotations=annotations)
 
