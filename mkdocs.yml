@@ -37,6 +37,7 @@ nav:
   - Concepts:
       - Signals and thresholds: eviction-rules.md
       - Choosing the victim: relief.md
+      - Replicas: replicas.md
       - Last resort: last-resort.md
       - Disk pressure: disk.md
       - Restores: restore.md
