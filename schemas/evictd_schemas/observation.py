@@ -85,6 +85,10 @@ class PodStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_defa
     ephemeral_storage: FileSystemStatistics | None = field(default=None, name="ephemeral-storage")
     written_bytes: int | None = None
     """A counter of the pod's own writes to any file, as estimated at its last disk usage scan."""
+    swap_limit_bytes: int | None = None
+    """The most swap that the pod can hold, given its cgroup's settings and the host's free swap.
+    Measured for a pod with `restartAbove` and a memory limit. If unset, it can swap no further.
+    """
 
 
 class PodResources(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -9,7 +9,9 @@ from tests.evictor.harness import NODE, START, pod_of
 from tests.evictor.restore_harness import RestoreHarness, only_order, restored_names
 
 from evictd.config import load_text, rules_of
+from evictd.core.restart_level import MemoryUse
 from evictd.core.workload_policy import is_restarted
+from evictd.evictor.restarts.excess import Excess
 from evictd_schemas import MemoryStatistics, PodStatistics
 
 FAST = leak(20, 25, 0, 1)
@@ -19,12 +21,14 @@ FAST = leak(20, 25, 0, 1)
 class Host:
     """Samples `app` as often as the evaluator asks. Its curve gives Mi by an instance's age.
 
-    It has a limit of 400Mi and a level of 80%, and exits `stop_seconds` after a soft request.
+    It has a limit of 400Mi and a level of 80%, and exits `stop_seconds` after a soft request. With
+    `swap`, it may swap that many Mi, and does so once it has reached its limit.
     """
 
     def __init__(self, curve, settings="mode: act", *, stop_seconds=0, memory=(), **fields):
         self.harness = RestoreHarness(rules_of(load_text(settings, "test").configuration, NODE))
         self.curve, self.stop_seconds, self.memory = curve, stop_seconds, dict(memory)
+        self.swap = fields.pop("swap", None)
         self.fields = {"restart_above": "80%", "limits": {"memory": 400 * MIB}, **fields}
         self.instance, self.started, self.exit_seconds = 1, 0, None
         self.requests, self.events, self.lifetimes, self.downtimes = [], [], [], []
@@ -62,7 +66,13 @@ class Host:
             start_time=START + timedelta(seconds=self.started),
             **self.fields,
         )
-        return structs.replace(pod, stats=PodStatistics(memory=MemoryStatistics(**memory)))
+        if self.swap is not None:
+            swapped = max(0, memory["rss_bytes"] - 400 * MIB)
+            memory |= {"rss_bytes": memory["rss_bytes"] - swapped, "swap_bytes": swapped}
+        statistics = PodStatistics(
+            memory=MemoryStatistics(**memory), swap_limit_bytes=self.swap and self.swap * MIB
+        )
+        return structs.replace(pod, stats=statistics)
 
     def _stop(self):
         harness, (pod,), reason = self.harness, self.harness.pods, self.requests[-1].reason
@@ -123,6 +133,76 @@ def test_leak_in_chunks_that_ignores_sigterm_is_killed_before_its_limit():
     terms = [(spec.type, spec.grace_period_seconds) for spec in host.requests]
     assert terms == [("Soft", None), ("Hard", 0)]
     assert host.peak < 400
+
+
+def staircase(*usages, seconds=0.25):
+    """Stay at 300Mi for 20 s, then take one step in each period of this length."""
+    return lambda age: (300, *usages)[min(len(usages), max(0, int((age - 20) / seconds)))]
+
+
+@pytest.mark.parametrize("is_held", [False, True])
+@pytest.mark.parametrize("seconds", [0.25, 0.4, 1])
+@pytest.mark.parametrize(
+    "usages",
+    [(330, 341), (330, 341, 348), (330, 338, 346, 354), (330, 390), (330, 390, 390.2, 390.4)],
+)
+def test_brief_rise_overrides_neither_a_hold_nor_the_grace_period(usages, seconds, is_held):
+    host = Host(staircase(*usages, seconds=seconds), stop_seconds=60, protected=True)
+    if is_held:
+        host.harness.command("Hold", "shop/app")
+    types = [spec.type for spec in host.run(60).requests]
+    assert types == ([] if is_held else ["Soft"])
+
+
+@pytest.mark.parametrize("interval", [0.1, 0.25, 1])
+@pytest.mark.parametrize(
+    "usages",
+    [(330, 341), (330, 330, 330, 360, 395), (330, 390, 330, 390, 330, 390), (330, 331, 332, 390)],
+)
+def test_kill_is_not_imminent_without_growth_in_three_periods(usages, interval):
+    excess = Excess()
+    for index, usage in enumerate(usages):
+        use = MemoryUse(usage=usage, level=320, headroom=400 - usage)
+        excess = excess.with_sample(use, index * interval)
+        assert not excess.is_kill_imminent(use)
+
+
+@pytest.mark.parametrize("is_held", [False, True])
+@pytest.mark.parametrize("phase", [0, 0.2, 0.5, 0.8])
+@pytest.mark.parametrize(("rate", "chunk"), [(2, 1), (25, 5), (25, 25), (10, 20), (40, 1)])
+@pytest.mark.parametrize("size", [20, 300])
+def test_leak_that_ignores_sigterm_is_killed_in_time(size, rate, chunk, phase, is_held):
+    def curve(age):
+        return size + chunk * int(max(0, age - 15 - phase) * rate / chunk)
+
+    host = Host(curve, stop_seconds=1_000)
+    if is_held:
+        host.harness.command("Hold", "shop/app")
+    assert host.run(17 + (400 - size) / rate).requests[-1].type == "Hard"
+    assert host.peak < 400
+
+
+@pytest.mark.parametrize("rate", [100, 150, 200])
+def test_very_fast_leak_under_a_large_limit_is_killed_in_time(rate):
+    host = Host(leak(20, rate, 0, 1), stop_seconds=1_000, limits={"memory": 8_000 * MIB})
+    host.harness.command("Hold", "shop/app")
+    assert [spec.type for spec in host.run(8_100 / rate).requests] == ["Hard"]
+    assert host.peak < 8_000
+
+
+def test_workload_that_can_swap_keeps_its_grace_period():
+    host = Host(FAST, stop_seconds=10, swap=400).run(30)
+    assert [spec.type for spec in host.requests] == ["Soft"]
+    assert host.lifetimes == [pytest.approx(23, abs=1)]
+
+
+@pytest.mark.parametrize("is_held", [False, True])
+def test_leak_is_killed_just_before_it_has_filled_its_swap(is_held):
+    host = Host(FAST, stop_seconds=1_000, swap=400)
+    if is_held:
+        host.harness.command("Hold", "shop/app")
+    assert host.run(33).requests[-1].type == "Hard"
+    assert 750 < host.peak < 800
 
 
 def test_request_stays_soft_unless_hard_requesters_allows_otherwise():

@@ -34,12 +34,19 @@ class MemoryUse(Struct, frozen=True, kw_only=True):
     """A workload's memory without reclaimable cache, and its restart level, in bytes.
 
     `headroom` is what is left below its memory limit, toward which swap does not count. It is None
-    without a limit.
+    without a limit. `swap_headroom` is what swap adds to that before the kernel kills the workload.
+    It is negative if swapped memory has used up part of a combined limit, as on cgroup v1.
     """
 
     usage: int
     level: int
     headroom: int | None
+    swap_headroom: int = 0
+
+    @property
+    def kill_headroom(self) -> int | None:
+        """How much the workload can grow before the kernel kills it; None without a limit."""
+        return None if self.headroom is None else max(0, self.headroom + self.swap_headroom)
 
 
 @lru_cache(maxsize=256)
@@ -120,11 +127,12 @@ def measure_memory_use(pod: Pod) -> MemoryUse | None:
     usage, limit = usage_of(pod, MEMORY_AVAILABLE), int(pod.limits.get(MEMORY, 0))
     if usage is None or pod.stats is None or pod.stats.memory is None:
         return None
-    resident = usage - (pod.stats.memory.swap_bytes or 0)
+    swapped, swap_limit = pod.stats.memory.swap_bytes or 0, pod.stats.swap_limit_bytes
     return MemoryUse(
         usage=usage,
         level=int(limit * setting.amount / 100 if setting.is_percent else setting.amount),
-        headroom=max(0, limit - resident) if limit else None,
+        headroom=max(0, limit - usage + swapped) if limit else None,
+        swap_headroom=0 if swap_limit is None else swap_limit - swapped,
     )
 
 

@@ -11,9 +11,11 @@ from msgspec import Struct, structs
 
 from evictd.collector.sources import kernel_files, psi
 from evictd.collector.sources.memory import KIBIBYTE, MEMORY_MAX_BYTES, read_cgroup_usage
+from evictd.collector.sources.swap_limit import read_swap_limit
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX
+from evictd.core.pods import MEMORY
 from evictd.infra.files import parse_number, parse_pid, split_lines
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd_schemas import (
@@ -249,19 +251,24 @@ def _measure(workload: Workload, proc: Path) -> MeasuredWorkload | None:
             return None
         count = count_processes(paths, proc)
         kills, breaches = (None, None) if group is None else read_cgroup_oom_counts(group)
+        swap_limit = None
+        if memory is not None and pod.restart_above and MEMORY in pod.limits:
+            swap_limit = read_swap_limit(group, memory.swap_bytes or 0, proc)
     except HostError as error:
         return MeasuredWorkload(
             pod=pod, problem=f"cannot read the statistics of {qualified_name(pod)}: {error}"
         )
     return MeasuredWorkload(
-        pod=_with_statistics(pod, memory, count),
+        pod=_with_statistics(pod, memory, count, swap_limit),
         kill_count=kills,
         breach_count=breaches,
         memory_cgroup=None if kills is None else group,
     )
 
 
-def _with_statistics(pod: Pod, memory: MemoryStatistics | None, processes: int | None) -> Pod:
+def _with_statistics(
+    pod: Pod, memory: MemoryStatistics | None, processes: int | None, swap_limit: int | None
+) -> Pod:
     """Add statistics to a pod. Unknown values stay None instead of becoming zero."""
     if memory is None and processes is None:
         return pod
@@ -269,6 +276,7 @@ def _with_statistics(pod: Pod, memory: MemoryStatistics | None, processes: int |
         pod.stats or PodStatistics(),
         memory=memory,
         process_stats=None if processes is None else ProcessStatistics(process_count=processes),
+        swap_limit_bytes=swap_limit,
     )
     if not statistics.containers and len(pod.containers) <= 1:
         name = pod.containers[0].name if pod.containers else pod.name

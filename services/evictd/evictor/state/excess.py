@@ -1,6 +1,8 @@
 """Follow a workload's memory while it is above its restart level, and decide when to act."""
 
 import math
+from itertools import pairwise
+from typing import TypeAlias
 
 from msgspec import Struct, structs
 
@@ -11,7 +13,11 @@ SUSTAINED_SECONDS = 30.0
 HORIZON_SECONDS = 10.0
 """It is restarted sooner if it would reach its limit in this time, the usual grace period."""
 KILL_SECONDS = 1.5
-"""It is killed this long before its limit, which covers one sample and the delivery of SIGKILL."""
+"""It is killed this long before the kernel would, which covers a sample and SIGKILL's delivery."""
+TREND_PERIODS = 3
+"""A kill needs growth in this many successive periods. One allocation can span two of them."""
+PERIOD_SECONDS = (0.2, 0.9, 1.9)
+"""The minimum lengths of those periods. The longer ones reveal a leak that grows in chunks."""
 RATE_SECONDS = 2.0
 """The span over which the growth toward the limit is measured."""
 STEADY_SECONDS = 10.0
@@ -19,17 +25,22 @@ STEADY_FRACTION = 0.01
 """Usage is steady if it has gained less than this fraction in the last `STEADY_SECONDS`."""
 RAISE_FRACTION = 0.1
 
+Samples: TypeAlias = tuple[tuple[float, int], ...]
+"""Times in seconds and usages in bytes, oldest first."""
+
 
 class Excess(Struct, frozen=True, kw_only=True):
     """What is known about one instance that has been above its level. Times are in seconds.
 
     - `samples`: the recent times and usages of its present stay above the level; empty if below.
+    - `recent`: its latest times and usages, on either side of the level.
     - `since`, `last`: when that stay began, and when the instance was last above the level.
     - `raised_level`: replaces a configured level that is below the workload's normal size.
     - `notice`: the last event about this instance, which is not repeated.
     """
 
-    samples: tuple[tuple[float, int], ...] = ()
+    samples: Samples = ()
+    recent: Samples = ()
     since: float = 0.0
     last: float = 0.0
     raised_level: int = 0
@@ -42,11 +53,12 @@ class Excess(Struct, frozen=True, kw_only=True):
 
     def with_sample(self, use: MemoryUse, time: float) -> "Excess":
         """Return a copy that includes this sample."""
+        recent = _add_sample(self.recent, time, use.usage)
         if use.usage <= max(use.level, self.raised_level):
-            return structs.replace(self, samples=())
-        earlier = self.samples[self._index_before(time - STEADY_SECONDS) :]
-        since = self.since if earlier else time
-        return structs.replace(self, samples=(*earlier, (time, use.usage)), since=since, last=time)
+            return structs.replace(self, samples=(), recent=recent)
+        since = self.since if self.samples else time
+        samples = _add_sample(self.samples, time, use.usage)
+        return structs.replace(self, samples=samples, recent=recent, since=since, last=time)
 
     def with_raised_level(self, use: MemoryUse) -> "Excess":
         """Return a copy whose level is a tenth above this usage, or halfway to the limit."""
@@ -78,11 +90,11 @@ class Excess(Struct, frozen=True, kw_only=True):
         return min(sustained, max(to_level, to_limit - HORIZON_SECONDS))
 
     def is_kill_imminent(self, use: MemoryUse) -> bool:
-        """Whether the kernel is about to kill the instance, at its latest rate of growth."""
-        gain, seconds = self._gain(RATE_SECONDS)
-        if use.headroom is None or gain <= 0:
+        """Whether sustained growth is about to exhaust both the instance's limit and its swap."""
+        if use.kill_headroom is None or not self.samples:
             return False
-        return use.headroom * seconds / gain <= KILL_SECONDS
+        rate = max(_measure_sustained_rate(self.recent, seconds) for seconds in PERIOD_SECONDS)
+        return rate > 0 and use.kill_headroom <= rate * KILL_SECONDS
 
     def is_steady(self, use: MemoryUse) -> bool:
         """Whether the instance has stopped growing."""
@@ -93,9 +105,33 @@ class Excess(Struct, frozen=True, kw_only=True):
         """Return the growth in bytes over about this span, and the seconds that it took."""
         if not self.samples:
             return 0, 0.0
-        time, usage = self.samples[self._index_before(self.last - span_seconds)]
+        time, usage = self.samples[_index_before(self.samples, self.last - span_seconds)]
         return self.samples[-1][1] - usage, self.last - time
 
-    def _index_before(self, time: float) -> int:
-        """Return the index of the last sample up to this time, or else 0."""
-        return max(0, sum(sampled <= time for sampled, _ in self.samples) - 1)
+
+def _add_sample(samples: Samples, time: float, usage: int) -> Samples:
+    """Append a sample, and drop those that neither `STEADY_SECONDS` nor a trend reaches back to."""
+    earlier = tuple(sample for sample in samples if sample[0] < time)
+    start = min(_index_before(earlier, time - STEADY_SECONDS), len(earlier) - TREND_PERIODS)
+    return (*earlier[max(0, start) :], (time, usage))
+
+
+def _index_before(samples: Samples, time: float) -> int:
+    """Return the index of the last sample up to this time, or else 0."""
+    return max(0, sum(sampled <= time for sampled, _ in samples) - 1)
+
+
+def _measure_sustained_rate(samples: Samples, period_seconds: float) -> float:
+    """Return the slowest growth in the last `TREND_PERIODS` periods, in bytes per second.
+
+    Their total is spread over at least a second. Returns 0 if the samples cover fewer periods.
+    """
+    bounds = list(samples[-1:])
+    for sample in reversed(samples):
+        if len(bounds) <= TREND_PERIODS and sample[0] <= bounds[0][0] - period_seconds:
+            bounds.insert(0, sample)
+    if len(bounds) <= TREND_PERIODS:
+        return 0.0
+    rates = [(after - before) / (end - start) for (start, before), (end, after) in pairwise(bounds)]
+    (start, before), (end, after) = bounds[0], bounds[-1]
+    return min(*rates, (after - before) / max(end - start, 1.0))
