@@ -33,6 +33,8 @@ class MemoryStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_d
     """True if the usage includes page cache, so stopping the workload may free less."""
     stall_percent: float | None = None
     """The `full avg10` of the workload's own `memory.pressure`. Needs cgroup v2 with PSI."""
+    summed_processes: int | None = None
+    """How many processes an estimate covers. Pages that they share count once for each."""
 
 
 class FileSystemStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

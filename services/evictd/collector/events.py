@@ -26,8 +26,9 @@ NO_MEMORY_ACCOUNTING = (
     "over processes; boot with cgroup_enable=memory"
 )
 NO_CGROUPS = (
-    "workloads have no cgroups of their own, so their memory is estimated by summing over "
-    "processes; rootless engines need cgroup v2"
+    "no memory cgroups were found for the workloads, so their memory is estimated by summing "
+    "over processes; sources.cgroupPath must show the host's cgroups, and a rootless engine "
+    "needs cgroup v2 with the memory controller delegated"
 )
 
 

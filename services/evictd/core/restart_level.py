@@ -6,10 +6,10 @@ from functools import lru_cache
 from msgspec import Struct
 
 from evictd.core.errors import InputError
-from evictd.core.pods import MEMORY, is_active, is_critical, usage_of
+from evictd.core.pods import MEMORY, is_active, is_critical, process_count, usage_of
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import MEBIBYTE, QuantityError, parse_quantity
-from evictd_schemas import Pod
+from evictd_schemas import Pod, PodStatistics
 
 RESTART_SIGNAL = "memory.restartAbove"
 """The signal in the reason of a request that `restartAbove` caused. It has no node condition."""
@@ -109,8 +109,23 @@ def describe_ignored_level(pod: Pod) -> str | None:
         return "it has no memory limit; set one, or use a size such as 500Mi"
     if limit and not setting.is_percent and setting.amount >= limit:
         return "that is not below its memory limit; use a value such as 80%"
-    if pod.stats and pod.stats.memory and pod.stats.memory.includes_cache:
+    return None if pod.stats is None else _describe_overestimate(pod.stats)
+
+
+def _describe_overestimate(statistics: PodStatistics) -> str | None:
+    """Explain why the measured memory may be far above the real usage; None if it is not."""
+    if (memory := statistics.memory) is None:
+        return None
+    if memory.includes_cache:
         return "its usage includes file cache; let evictd read the host's cgroups"
+    processes = memory.summed_processes
+    if processes is None:
+        processes = process_count(statistics)
+    if memory.estimated and processes > 1:
+        return (
+            "its usage is a sum over several processes, which counts shared pages repeatedly; "
+            "enable the memory cgroup controller for it, and let evictd read the host's cgroups"
+        )
     return None
 
 

@@ -158,13 +158,14 @@ def _sum_memory(parts: Sequence[MemoryStatistics | None]) -> MemoryStatistics | 
         shmem_bytes=total(part.shmem_bytes for part in measured),
         swap_bytes=total(part.swap_bytes for part in measured),
         estimated=any(part.estimated for part in measured),
+        summed_processes=sum(part.summed_processes or 0 for part in measured) or None,
     )
 
 
 def sum_process_memory(processes: Sequence[int], proc: Path) -> MemoryStatistics | None:
     """Sum the processes' anonymous and swapped memory.
 
-    Shared pages are left out to avoid double counting.
+    Shared memory segments are left out, but pages shared after a fork count once per process.
     """
     statuses = [
         status
@@ -173,12 +174,14 @@ def sum_process_memory(processes: Sequence[int], proc: Path) -> MemoryStatistics
     ]
     if not statuses:
         return None
-    anonymous = sum(parse_status_bytes(status, "RssAnon") for status in statuses)
+    sizes = [parse_status_bytes(status, "RssAnon") for status in statuses]
+    anonymous = sum(sizes)
     return MemoryStatistics(
         working_set_bytes=anonymous,
         rss_bytes=anonymous,
         swap_bytes=sum(parse_status_bytes(status, "VmSwap") for status in statuses),
         estimated=True,
+        summed_processes=sum(map(bool, sizes)),  # a zombie has no memory
     )
 
 

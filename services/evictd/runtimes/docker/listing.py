@@ -15,6 +15,7 @@ from evictd.core.formatting import qualified_name
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.docker import container_to_pod, naming, protection
+from evictd.runtimes.docker.cgroup_search import CgroupSearch
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.models import STOPPING, ContainerDetails, ContainerSummary, EngineInfo
 from evictd.runtimes.docker.naming import Replicas, WorkloadName
@@ -185,6 +186,7 @@ class ContainerDiscovery:
         self._paths = paths
         self._settings_for = settings_for
         self._run_blocking = run_blocking
+        self._cgroup_search = CgroupSearch()
         self._unresponsive: set[str] = set()
         self.container_ids: dict[PodReference, str] = {}
         self.listed: dict[PodReference, ListedContainer] = {}
@@ -377,6 +379,7 @@ class ContainerDiscovery:
     ) -> tuple[tuple[Workload, ...], tuple[str, ...]]:
         """Convert inspected containers to workloads and problem messages. Blocks on file reads."""
         hierarchies = mounts.locate(self._paths.cgroup)
+        self._cgroup_search.set_running(item.container for item in containers)
         workloads: list[Workload] = []
         problems: list[str] = []
         for item in sorted(containers, key=lambda entry: entry.name):
@@ -404,7 +407,11 @@ class ContainerDiscovery:
             if item.container.id in context.not_ready:
                 pod = structs.replace(pod, ready=False)
             paths = find_workload_paths(
-                item.container, context.information.cgroup_driver, hierarchies, self._paths.proc
+                item.container,
+                context.information.cgroup_driver,
+                hierarchies,
+                self._paths.proc,
+                self._cgroup_search,
             )
             workloads.append(Workload(pod=pod, whereabouts=paths))
             settings = find_settings(self._settings_for, pod)

@@ -6,7 +6,8 @@ from pathlib import Path
 from msgspec import Struct
 
 from evictd.infra.files import split_lines
-from evictd.runtimes.cgroup.mounts import Hierarchies, try_read_text
+from evictd.runtimes.cgroup.mounts import Hierarchies, is_directory, try_read_text
+from evictd.runtimes.docker.cgroup_search import CgroupSearch
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.interface import WorkloadPaths, WritableMount
 
@@ -46,9 +47,17 @@ def _unescape(path: str) -> str:
 
 
 def find_workload_paths(
-    container: ContainerDetails, driver: str, hierarchies: Hierarchies, proc: Path
+    container: ContainerDetails,
+    driver: str,
+    hierarchies: Hierarchies,
+    proc: Path,
+    search: CgroupSearch | None = None,
 ) -> WorkloadPaths:
-    """Locate a container's cgroups, writable layer and log. Missing paths are None."""
+    """Locate a container's cgroups, writable layer and log. Missing paths are None.
+
+    Pass the same `search` for all of an engine's containers, so that they share its results.
+    """
+    search = search or CgroupSearch()
     kernel_paths = _read_cgroup_paths(container, proc)
     guesses = _guess_cgroup_paths(container, driver)
 
@@ -58,7 +67,8 @@ def find_workload_paths(
         unified = root == hierarchies.unified
         paths = (kernel_paths.get("" if unified else controller), *guesses)
         directories = (root / path.strip("/") for path in paths if path is not None)
-        return next((str(directory) for directory in directories if directory.is_dir()), None)
+        found = next(filter(is_directory, directories), None) or search.find(root, container)
+        return None if found is None else str(found)
 
     return WorkloadPaths(
         memory_cgroup=find_directory(hierarchies.memory, "memory"),
