@@ -946,6 +946,11 @@ components:
         replicaName:
           type: string
           default: ''
+        labelProblems:
+          type: array
+          items:
+            type: string
+          default: []
       required:
       - namespace
       - name
@@ -1112,6 +1117,11 @@ components:
           - type: integer
           - type: 'null'
           default: null
+        swapLimitBytes:
+          anyOf:
+          - type: integer
+          - type: 'null'
+          default: null
       required: []
     MemoryStatistics:
       title: MemoryStatistics
@@ -1169,6 +1179,11 @@ components:
         stallPercent:
           anyOf:
           - type: number
+          - type: 'null'
+          default: null
+        summedProcesses:
+          anyOf:
+          - type: integer
           - type: 'null'
           default: null
       required: []

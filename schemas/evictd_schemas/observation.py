@@ -158,7 +158,7 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     critical: bool = False
     protected: bool = False
     labelled: bool = False
-    """True if an evictd label or a `workloads` entry opts it in to `candidates: labelled`."""
+    """True if a valid evictd label or a `workloads` entry opts it in to `candidates: labelled`."""
     phase: str = "Running"
     ready: bool = True
     start_time: Timestamp | None = None
@@ -219,6 +219,8 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """
     replica_name: str = ""
     """For the only replica of a Compose service, its name while there are several: `web-1`."""
+    label_problems: tuple[str, ...] = ()
+    """A message for each evictd label or annotation that is invalid, unknown or misplaced."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from pathlib import Path
 
-from evictd.runtimes.docker.container_to_pod import KNOWN_LABELS
+from evictd.runtimes.docker.labels import KNOWN_LABELS
 from evictd_schemas.configuration import Signals
 from evictd_schemas.section import Section
 

@@ -9,7 +9,7 @@ from evictd.core.restart_level import (
     describe_stop_signal,
     parse_restart_level,
 )
-from evictd.runtimes.docker.container_to_pod import parse_labels
+from evictd.runtimes.docker.labels import parse_labels
 from evictd.runtimes.settings import apply_settings, build_settings_lookup
 from evictd_schemas import Pod
 
@@ -51,6 +51,40 @@ def test_invalid_value_names_its_place_and_remedy(text, remedy):
         load_text(f"workloads: {{app: {{restartAbove: '{text}'}}}}", "f")
     assert str(caught.value).startswith(f"f:1:33: workloads.app.restartAbove: '{text}' ")
     assert str(caught.value).endswith(remedy)
+
+
+@pytest.mark.parametrize(
+    ("text", "value"),
+    [
+        ("500m", "500Mi"),
+        ("1g", "1Gi"),
+        ("1.5GB", "1.5Gi"),
+        ("512MiB", "512Mi"),
+        ("512mi", "512Mi"),
+        ("512\u00a0mb", "512Mi"),
+        ("2048kb", "2048Ki"),
+        ("2097152b", "2097152"),
+        ("80 %", "80%"),
+        ("0 %", ""),
+        ("500M", "500M"),
+        ("1G", "1G"),
+    ],
+)
+def test_label_accepts_the_sizes_of_compose(text, value):
+    settings = parse_labels({LABEL: text}, {}, "shop")
+    assert (settings.restart_above, settings.problems) == (value, ())
+
+
+@pytest.mark.parametrize(
+    ("text", "remedy"),
+    [
+        ("80", "did you mean 80%?"),
+        ("500", "did you mean 500Mi?"),
+        ("100%", "use a value such as 80%"),
+        *((text, EXAMPLES) for text in ("", "0", "-1g", "off", "0.8", "1,5g", "100kb")),
+    ],
+)
+def test_invalid_label_names_its_remedy(text, remedy):
     settings = parse_labels({LABEL: text}, {}, "shop")
     (problem,) = settings.problems
     assert problem.startswith(f"label {LABEL}: '{text}' ")

@@ -20,7 +20,7 @@ from tests.waiting import until
 from evictd.core.effects import StartResult, StopResult
 from evictd.runtimes.docker import DockerRuntime, Engine, client
 from evictd.runtimes.docker.models import ContainerDetails, ContainerState
-from evictd.runtimes.docker.paths import find_writable_layer
+from evictd.runtimes.docker.paths import DockerPaths, find_writable_layer
 from evictd_schemas import Order, OrderStatus, PodReference, Report, Stopped, topics
 
 pytestmark = pytest.mark.timeout(900)  # the first run makes the base image
@@ -227,6 +227,16 @@ class TestDockerRuntime(RuntimeContract):
         )
         by_kernel = await anyio.to_thread.run_sync(find_writable_layer, process, Path("/proc"))
         assert by_kernel == web.whereabouts.writable_layer
+
+    async def test_cgroup_under_a_daemon_wide_parent_is_found_without_procfs(
+        self, bench: DockerBench, tmp_path: Path
+    ) -> None:
+        """A private cgroup namespace makes the paths in procfs just as useless."""
+        web = await running(bench, "web")
+        runtime = DockerRuntime(Engine(bench.engine.host), paths=DockerPaths(proc=tmp_path))
+        found = {item.pod.uid: item.whereabouts for item in (await runtime.list()).workloads}
+        await runtime.close()
+        assert found[web.pod.uid].memory_cgroup == web.whereabouts.memory_cgroup is not None
 
     async def test_unlimited_container_has_no_requests_or_limits(self, bench: DockerBench) -> None:
         web = await running(bench, "web")

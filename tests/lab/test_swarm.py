@@ -1,8 +1,13 @@
 """Swarm services on a real engine."""
 
+import anyio
 import pytest
 from tests.lab.node import Node
 from tests.lab.projects import act_mode_settings
+from tests.worker_processes import until
+
+from evictd.core.effects import StopResult
+from evictd.runtimes.docker import DockerRuntime, Engine
 
 THRESHOLD_MIB = 1200  # of 1536 MiB
 LEAK = """
@@ -14,6 +19,13 @@ for _ in range(100):
     time.sleep(0.1)
 time.sleep(120)
 """
+SLOW_SHUTDOWN = """
+import signal, sys, time
+signal.signal(signal.SIGTERM, lambda number, frame: (time.sleep(13), sys.exit(0)))
+print("ready", flush=True)
+time.sleep(120)
+"""
+"""Needs longer to exit than the engine's default stop timeout."""
 
 
 @pytest.fixture
@@ -39,3 +51,47 @@ def test_leaking_service_is_stopped_each_time_and_left_to_swarm(swarm, tmp_path)
         assert not node.subscriber.all("stopped/")
         assert not node.subscriber.events("Restored")
         assert not any(item.content.get("passedOver") for item in node.subscriber.all("decision"))
+
+
+def start_slow_service(swarm, *options):
+    """Create a service, and wait until its task handles SIGTERM."""
+    swarm.docker(
+        *("service", "create", "--detach", "--no-resolve-image", "--name=site_db", *options),
+        *("--restart-condition=none", swarm.image, "python3", "-c", SLOW_SHUTDOWN),
+    )
+
+    def is_ready():
+        container = swarm.docker("ps", "--quiet", "--filter=name=site_db").strip()
+        return container and "ready" in swarm.docker("logs", container)
+
+    until("the task is ready", is_ready)
+
+
+def stop_only_task(swarm):
+    """Return the task's pod, and the outcome of stopping it with its own grace period."""
+
+    async def stop():
+        runtime = DockerRuntime(Engine(swarm.host))
+        try:
+            (workload,) = (await runtime.list()).workloads
+            return workload.pod, await runtime.stop(workload.reference, None)
+        finally:
+            await runtime.close()
+
+    return anyio.run(stop)
+
+
+@pytest.mark.parametrize(
+    "option", ["--stop-grace-period=60s", "--container-label=evictd.stop-grace-period=60s"]
+)
+def test_task_may_use_its_whole_grace_period(swarm, option):
+    start_slow_service(swarm, option)
+    pod, outcome = stop_only_task(swarm)
+    assert (pod.termination_grace_period_seconds, outcome.why) == (60, "exit code 0")
+
+
+def test_label_of_the_service_protects_its_task(swarm):
+    start_slow_service(swarm, "--label=evictd.protect=true", "--stop-grace-period=1s")
+    pod, outcome = stop_only_task(swarm)
+    assert (pod.protected, outcome.result) == (True, StopResult.REFUSED)
+    assert "deploy.labels" in pod.label_problems[0]

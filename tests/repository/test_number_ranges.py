@@ -23,7 +23,7 @@ from evictd.config import load_text
 from evictd.core.errors import InputError
 from evictd.core.observations import observation_problems
 from evictd.core.validation.decoding import decode
-from evictd.runtimes.docker.container_to_pod import parse_labels
+from evictd.runtimes.docker.labels import parse_labels
 from evictd_schemas import Observation, topics
 from evictd_schemas.configuration import Configuration
 

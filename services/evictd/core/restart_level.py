@@ -69,6 +69,28 @@ def parse_restart_level(text: str) -> RestartLevel | None:
     return RestartLevel(amount)
 
 
+def normalize_level(text: str) -> str:
+    """Rewrite a level that is spelled like a size in Compose, such as `500m` or `1.5 GB`.
+
+    Those units are binary, as in Docker. A text that is valid as it is, such as the decimal `500M`,
+    keeps its meaning. One that cannot be made valid is returned unchanged.
+    """
+    match = re.fullmatch(rf"{_NUMBER}\s*(%|b|([kmgt])i?b?)", text.lower())
+    if match is None or _is_valid(text):
+        return text
+    number, suffix, unit = match.groups()
+    normalized = number + (f"{unit.upper()}i" if unit else suffix.removesuffix("b"))
+    return normalized if _is_valid(normalized) else text
+
+
+def _is_valid(text: str) -> bool:
+    try:
+        parse_restart_level(text)
+    except RestartLevelError:
+        return False
+    return True
+
+
 def _suggest_value(text: str) -> str:
     match = re.fullmatch(rf"{_NUMBER}\s*(%|[mg]?)i?b?", text.strip().lower())
     if match is None or float(match[1]) < (0.01 if match[2] else 1):

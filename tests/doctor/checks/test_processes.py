@@ -8,7 +8,7 @@ from evictd.doctor.checks.engine import EvictdInstance, OnlineWorker
 from evictd.doctor.checks.findings import Finding, Severity
 from evictd.doctor.checks.oom import EssentialProcess, HardThresholds, OomKiller, ProtectionFacts
 from evictd.doctor.probes.engine_api import Container, EngineProbe, ProbedConfig, ProbedState
-from evictd.runtimes.docker.container_to_pod import KNOWN_LABELS
+from evictd.runtimes.docker.labels import KNOWN_LABELS
 
 THRESHOLDS = HardThresholds(memory_percent=5.0, memory_total_mib=8192.0, stall_percent=40.0)
 NOHANG = "## a comment = 1\nsoft_threshold_min_mem = {} \nhard_threshold_min_mem = 2 %\n"

@@ -15,6 +15,8 @@ DISCOVERY = (
     "GET /events",
 )
 """Called repeatedly to list workloads, without sizes, which take the engine seconds to compute."""
+SWARM = ("GET /tasks/{id}", "GET /services/{id}")
+"""Used only if a container is a Swarm task."""
 STATS_FALLBACK = ("GET /containers/{id}/stats",)
 """Used only if the containers' cgroups are not visible. Each call takes one to two seconds."""
 ACTING = (
@@ -31,7 +33,7 @@ OPT_IN_RECLAIM = (
     "DELETE /containers/{id}",
 )
 """Used by the opt-in `reclaim:` steps, by dry runs and to report what a step has kept."""
-ALL = (*DISCOVERY, *STATS_FALLBACK, *ACTING, *OPT_IN_RECLAIM)
+ALL = (*DISCOVERY, *SWARM, *STATS_FALLBACK, *ACTING, *OPT_IN_RECLAIM)
 
 VERSION = re.compile(r"^/v\d+\.\d+(?=/)")
 

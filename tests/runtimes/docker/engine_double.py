@@ -27,6 +27,8 @@ class EngineDouble:
         self.listing: list[dict[str, Any]] = []
         self.inspections: dict[str, dict[str, Any]] = {}
         self.images: dict[str, dict[str, Any]] = {}
+        self.swarm: dict[str, dict[str, Any]] = {}
+        """Swarm objects by path, such as `tasks/ID`."""
         self.events: list[dict[str, Any]] = []
         self.hanging: set[str] = set()
         self.statistics: dict[str, dict[str, Any]] = {}
@@ -127,7 +129,7 @@ class EngineDouble:
         if words[-1] == "stats":
             return self.statistics.get(words[1])
         kind = self.inspections if words[0] == "containers" else self.images
-        return kind.get(words[1])
+        return self.swarm.get(path) or kind.get(words[1])
 
     async def _stream(self, request: web.Request) -> web.StreamResponse:
         """Send the stored events and close the stream, like a proxy that drops idle connections."""

@@ -1,5 +1,6 @@
 """Cgroups in places that the engine does not report, seen from a private cgroup namespace."""
 
+import anyio
 import msgspec
 import pytest
 
@@ -53,7 +54,7 @@ async def test_hierarchy_is_searched_again_only_for_a_new_parent(
         for number, parent in parents.items():
             double.inspections[double.add(number, number)]["State"]["Pid"] = 77
             if parent:
-                (root / parent / (number * 64)).mkdir(parents=True)
+                await anyio.Path(root, parent, number * 64).mkdir(parents=True)
         listed = (await docker.list()).workloads
         return "".join(item.pod.name for item in listed if item.whereabouts.memory_cgroup)
 

@@ -11,7 +11,8 @@ from tests.runtimes.docker.engine_double import EngineDouble
 
 from evictd.core.effects import StopResult
 from evictd.core.restart_level import has_restart_level
-from evictd.runtimes.docker import DockerRuntime, Engine, container_to_pod, runtime
+from evictd.runtimes.docker import DockerRuntime, Engine, runtime
+from evictd.runtimes.docker.labels import parse_labels
 from evictd.runtimes.settings import WorkloadSettings, apply_settings, build_settings_lookup
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration, ConfiguredResponder, Workload
@@ -29,27 +30,23 @@ from evictd_schemas.configuration import Configuration, ConfiguredResponder, Wor
     ],
 )
 def test_near_miss_protects_and_is_reported(label: dict[str, str]) -> None:
-    parsed = container_to_pod.parse_labels(label, {}, "shop")
+    parsed = parse_labels(label, {}, "shop")
     (problem,) = parsed.problems
     assert parsed.protect
     assert "did you mean evictd." in problem
-    assert not container_to_pod.parse_labels(label, label, "shop").protect, (
-        "an image cannot protect its containers"
-    )
+    assert not parse_labels(label, label, "shop").protect, "an image cannot protect its containers"
 
 
 @pytest.mark.parametrize(
     "label", [{"evictd.protected": "false"}, {"evictd.enabled": "true"}, {"evictd.project": "a"}]
 )
 def test_other_unknown_label_is_only_reported(label: dict[str, str]) -> None:
-    parsed = container_to_pod.parse_labels(label, {}, "shop")
+    parsed = parse_labels(label, {}, "shop")
     assert (parsed.protect, parsed.labelled, len(parsed.problems)) == (None, False, 1)
 
 
 def test_quotes_around_values_are_ignored() -> None:
-    parsed = container_to_pod.parse_labels(
-        {"evictd.priority": '"high"', "evictd.restore": "'never' "}, {}, "shop"
-    )
+    parsed = parse_labels({"evictd.priority": '"high"', "evictd.restore": "'never' "}, {}, "shop")
     assert (parsed.priority, parsed.restore, parsed.problems) == (1000, "never", ())
 
 
@@ -69,6 +66,54 @@ async def list_single_pod(
     await docker.close()
     (workload,) = listing.workloads
     return workload.pod, listing.problems
+
+
+@pytest.mark.parametrize(
+    ("label", "value"),
+    [
+        *(("evictd.priority", text) for text in ("critical", "highest", "", "1.5", "9" * 12)),
+        *(("evictd.action", text) for text in ("none", "")),
+        *(("evictd.depends-on", text) for text in ("db cache", "a/b/c", "db;x", '["db"]', "db,/")),
+        *(("evictd.responders", text) for text in ("drain", "", ",", "acme.io/drain, flush")),
+        ("evictd.restore", "false"),
+        ("evictd.group", ""),
+        ("evictd.enable", "ture"),
+        ("evictd.protect", "flase"),
+        ("evictd.restart-above", "80"),
+        *(("evictd.stop-grace-period", text) for text in ("", "-1s", "long", "25h")),
+        *((name, "low") for name in ("evictd.prio", "evictd.io/priority", "EVICTD_PRIORITY")),
+    ],
+)
+async def test_invalid_label_is_reported_and_opts_nothing_in(double, tmp_path, label, value):
+    labels = double.inspections[double.add("1", "web")]["Config"]["Labels"]
+    labels[label] = value
+    pod, problems = await list_single_pod(double, tmp_path)
+    (problem,) = pod.label_problems
+    assert (pod.labelled, problems) == (False, (f"_/web: {problem}",))
+    assert label in problem
+    assert parse_labels({**labels, "evictd.group": "front"}, {}, "shop").labelled
+
+
+def test_invalid_dependencies_do_not_clear_those_from_compose():
+    assert parse_labels({"evictd.depends-on": "db cache"}, {}, "shop").depends_on is None
+
+
+async def test_label_problems_are_bounded_and_printable(double, tmp_path):
+    labels = {f"evictd.{number}\n{'x' * 500}": "" for number in range(100)}
+    double.inspections[double.add("1", "web")]["Config"]["Labels"] = labels
+    pod, _ = await list_single_pod(double, tmp_path)
+    assert pod.label_problems[20:] == ("80 more labels have problems",)
+    assert all(text.isprintable() and len(text) <= 300 for text in pod.label_problems)
+
+
+@pytest.mark.parametrize(("text", "seconds"), [("1m30s", 90), ("45", 45), ("1.5s", 2), ("0s", 0)])
+async def test_label_overrides_the_stop_timeout_without_opting_in(double, tmp_path, text, seconds):
+    web = double.add("1", "web", evictd_stop__grace__period=text)
+    double.inspections[web]["Config"]["StopTimeout"] = 5
+    pod, problems = await list_single_pod(double, tmp_path)
+    assert (pod.termination_grace_period_seconds, pod.labelled, problems) == (seconds, False, ())
+    double.images["sha256:1"] = {"Config": {"Labels": {"evictd.stop-grace-period": text}}}
+    assert (await list_single_pod(double, tmp_path))[0].termination_grace_period_seconds == 5
 
 
 async def test_all_labels_are_read(double: EngineDouble, tmp_path: Path) -> None:

@@ -32,7 +32,8 @@ async def test_each_required_endpoint_is_probed_once(double: EngineDouble) -> No
 
 
 def test_doctor_covers_every_endpoint() -> None:
-    assert {*REQUIRED_ENDPOINTS, *UNTESTED_ENDPOINTS} == {*endpoints.ALL}
+    """Its listing of the workloads checks those of Swarm, on the hosts that need them."""
+    assert {*REQUIRED_ENDPOINTS, *UNTESTED_ENDPOINTS, *endpoints.SWARM} == {*endpoints.ALL}
 
 
 async def test_probe_mutates_only_a_nonexistent_id(double: EngineDouble) -> None:

@@ -132,3 +132,24 @@ def test_pending_pod_level_resize_counts_the_overhead_once() -> None:
         },
     }
     assert effective_request(convert_pod(msgspec.convert(source, PodObject)), "memory") == 110
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "protected"),
+    [
+        ("evictd.io/protect", "flase", True),
+        ("evictd.io/protected", "true", True),
+        ("evictd.protect", "true", True),
+        ("evictd.io/enable", "false", True),
+        ("evictd.io/priority", "low", False),
+        ("evictd.io/responders", "drain", False),
+        ("evictd.io/responders", "acme.io/drain, flush", False),
+    ],
+)
+def test_invalid_annotation_is_reported_and_opts_nothing_in(
+    name: str, value: str, protected: bool
+) -> None:
+    pod = configure({name: value}).pod
+    (problem,) = pod.label_problems
+    assert (pod.labelled, pod.protected) == (False, protected)
+    assert problem.startswith(f"annotation {name}")

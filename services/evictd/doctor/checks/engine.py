@@ -15,7 +15,8 @@ from msgspec import Struct
 
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.doctor.probes.engine_api import Container, EndpointResult, EngineProbe, environment
-from evictd.runtimes.docker.container_to_pod import KNOWN_LABELS
+from evictd.runtimes.docker import swarm
+from evictd.runtimes.docker.labels import KNOWN_LABELS
 from evictd.runtimes.docker.naming import PROJECT
 
 RESTART_TOOLS: Mapping[str, tuple[str, str]] = {
@@ -94,6 +95,15 @@ def check_labels(probe: EngineProbe, problems: Sequence[str]) -> Iterator[Findin
                 f"use labels: {{{label}: …}} in the Compose file, or docker run --label {label}=…"
             ),
         )
+    for text in problems:
+        if text.startswith(swarm.UNREADABLE):  # normal on a worker node
+            yield note(
+                "labels",
+                text.removesuffix(f"; {swarm.UNREADABLE_REMEDY}"),
+                means="a task gets 10 s to stop, and deploy.labels do not protect it",
+                remedy=swarm.UNREADABLE_REMEDY,
+            )
+    problems = [text for text in problems if not text.startswith(swarm.UNREADABLE)]
     for text in problems[:NAMES_MAX]:
         yield problem(
             "labels",

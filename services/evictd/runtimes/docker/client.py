@@ -30,6 +30,8 @@ from evictd.runtimes.docker.models import (
     Image,
     ImageSummary,
     PruneResult,
+    SwarmService,
+    SwarmTask,
 )
 from evictd.runtimes.settings import BUILD_CACHE_SECONDS
 
@@ -41,6 +43,8 @@ INSPECT_SECONDS = 2.0
 """Timeout for one inspect call, kept short so a hung container does not delay the others."""
 HARD_INSPECT_SECONDS = 8.0
 """Timeout for inspecting the target of a hard eviction. Pressure makes an engine slow."""
+SWARM_SECONDS = 1.0
+"""Timeout for reading a Swarm object. A stop waits for it, and a manager without quorum hangs."""
 STATISTICS_SECONDS = 4.0
 """Timeout for a stats call. The engine samples once a second and waits for two samples."""
 STOP_MARGIN_SECONDS = 15.0
@@ -130,6 +134,16 @@ class Engine:
             return await self._get_client().images.inspect(image_id)
 
         return await self._fetch_optional(f"image {image_id[:19]}", INSPECT_SECONDS, Image, request)
+
+    async def task(self, task_id: str) -> SwarmTask | None:
+        """Inspect a Swarm task, or return None if it does not exist. Fails on a worker node."""
+        request = partial(self._query_json, f"tasks/{task_id}")
+        return await self._fetch_optional("Swarm task", SWARM_SECONDS, SwarmTask, request)
+
+    async def service(self, service_id: str) -> SwarmService | None:
+        """Inspect a Swarm service, or return None if it does not exist. Fails on a worker node."""
+        request = partial(self._query_json, f"services/{service_id}")
+        return await self._fetch_optional("Swarm service", SWARM_SECONDS, SwarmService, request)
 
     async def statistics(self, container_id: str) -> ContainerStats | None:
         """Return a container's usage, or None if it is gone. Takes one to two seconds."""

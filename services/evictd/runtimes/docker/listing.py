@@ -12,18 +12,21 @@ from msgspec import Struct, structs
 from evictd.core.bounded import keep_newest
 from evictd.core.errors import PeerError
 from evictd.core.formatting import qualified_name
+from evictd.core.restart_level import is_stop_forbidden
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.docker import container_to_pod, naming, protection
 from evictd.runtimes.docker.cgroup_search import CgroupSearch
 from evictd.runtimes.docker.client import Engine
+from evictd.runtimes.docker.labels import STOP_GRACE_PERIOD, is_evictd_label
 from evictd.runtimes.docker.models import STOPPING, ContainerDetails, ContainerSummary, EngineInfo
 from evictd.runtimes.docker.naming import Replicas, WorkloadName
 from evictd.runtimes.docker.paths import DockerPaths, find_workload_paths
 from evictd.runtimes.docker.protection import OwnComponents
+from evictd.runtimes.docker.swarm import UNREADABLE, UNREADABLE_REMEDY, SwarmSpec, SwarmSpecs
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits
 from evictd.runtimes.interface import Listing, Workload
-from evictd.runtimes.settings import SettingsFor, find_settings
+from evictd.runtimes.settings import SettingsFor
 from evictd_schemas import Pod, PodReference
 from evictd_schemas.topics import segment_problem
 
@@ -59,7 +62,7 @@ class ComponentSettings(Struct, frozen=True, kw_only=True):
 
 
 class EngineCache:
-    """Caches engine information, image labels and the identity of evictd's own containers.
+    """Caches engine information, image labels, Swarm specs and the identity of evictd's containers.
 
     `own_process` is this process's directory in `/proc`.
     """
@@ -75,6 +78,7 @@ class EngineCache:
         self._information: EngineInfo | None = None
         self._own_components: OwnComponents | None = None
         self._product: str | None = None
+        self.swarm = SwarmSpecs(engine)
 
     @property
     def name(self) -> str:
@@ -119,8 +123,8 @@ class EngineCache:
         return self._own_components
 
     async def image_labels(self, container: ContainerDetails) -> dict[str, str]:
-        """Return the labels of the container's image. Skipped if it has no `evictd.*` label."""
-        if not any(name.startswith("evictd.") for name in container.labels):
+        """Return the labels of the container's image. Skipped if it has no evictd label."""
+        if not any(map(is_evictd_label, container.labels)):
             return {}
         if container.image not in self._image_labels:
             if len(self._image_labels) >= IMAGES_MAX:
@@ -153,6 +157,8 @@ class ListingContext(Struct, frozen=True, kw_only=True):
     product: str
     replicas: Replicas = {}
     units: Mapping[str, ContainerUnit] = {}
+    swarm: Mapping[str, SwarmSpec] = {}
+    swarm_failure: str | None = None
     not_ready: frozenset[str] = frozenset()
 
 
@@ -264,8 +270,9 @@ class ContainerDiscovery:
             if self._is_fresh(entry[0], INSPECTION_CACHE_SECONDS)
             and previous.get(container_id) == self._summaries.get(container_id)
         }
-        has_units = any(self._unit_names.values())  # these change without an engine event
-        if has_units or previous != self._summaries or len(kept) < len(self._inspections):
+        # Units and Swarm services change without a container event.
+        may_have_changed = any(self._unit_names.values()) or self._cache.swarm.is_outdated
+        if may_have_changed or previous != self._summaries or len(kept) < len(self._inspections):
             self._cached = None
         self._inspections = kept
 
@@ -295,6 +302,8 @@ class ContainerDiscovery:
             product=await self._cache.product(),
             replicas=naming.group_replicas((names[item.id] for item in summaries), summaries),
             units=await self._units.find_for(item.container for item in containers),
+            swarm=await self._cache.swarm.read_all(item.container for item in containers),
+            swarm_failure=self._cache.swarm.failure,
             not_ready=frozenset(item.id for item in summaries if item.is_troubled),
         )
         read = partial(self._build_workloads, containers, context)
@@ -382,6 +391,7 @@ class ContainerDiscovery:
         self._cgroup_search.set_running(item.container for item in containers)
         workloads: list[Workload] = []
         problems: list[str] = []
+        has_unread_task = False
         for item in sorted(containers, key=lambda entry: entry.name):
             if container_to_pod.is_own_command(
                 item.container, item.image_labels, context.own_components
@@ -390,8 +400,9 @@ class ContainerDiscovery:
             if (problem := _check_name(item.name)) is not None:
                 problems.append(problem)
                 continue
+            swarm = context.swarm.get(item.container.id)
             label_settings = container_to_pod.parse_container_labels(
-                item.container, item.image_labels, item.name
+                item.container, item.image_labels, item.name, swarm
             )
             pod = container_to_pod.build_pod(
                 item.container,
@@ -414,12 +425,11 @@ class ContainerDiscovery:
                 self._cgroup_search,
             )
             workloads.append(Workload(pod=pod, whereabouts=paths))
-            settings = find_settings(self._settings_for, pod)
-            messages = (
-                *label_settings.problems,
-                container_to_pod.check_webhook_action(pod, settings),
-            )
-            problems += (f"{qualified_name(pod)}: {text}" for text in messages if text is not None)
+            problems += (f"{qualified_name(pod)}: {text}" for text in pod.label_problems)
+            if swarm is not None and not is_stop_forbidden(pod):
+                has_unread_task |= STOP_GRACE_PERIOD not in pod.labels
+        if has_unread_task and context.swarm_failure:
+            problems.append(f"{UNREADABLE} ({context.swarm_failure}); {UNREADABLE_REMEDY}")
         if not context.information.memory_limit:
             problems.append(NO_MEMORY_ACCOUNTING)
         return tuple(workloads), tuple(problems)

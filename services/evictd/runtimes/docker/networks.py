@@ -113,13 +113,17 @@ class SharedNetworks:
     async def _build_pod(self, name: WorkloadName, container: ContainerDetails) -> Pod:
         """Build a `Pod` with only the fields needed to restart the container."""
         product = await self._cache.product()
+        image_labels = await self._cache.image_labels(container)
+        settings = container_to_pod.parse_container_labels(container, image_labels, name)
         return Pod(
             namespace=name.namespace,
             name=name.name,
             uid=container_to_pod.container_uid(container),
             runtime=product,
             runtime_id=container.id,
-            termination_grace_period_seconds=container_to_pod.grace_seconds(container, product),
+            termination_grace_period_seconds=container_to_pod.grace_seconds(
+                container, settings, product
+            ),
         )
 
 

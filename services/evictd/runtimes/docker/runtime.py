@@ -228,7 +228,7 @@ class DockerRuntime:
             if pidfd is None:
                 outcome = await engine_stop(anyio.Event())
             else:
-                own_seconds = container_to_pod.grace_seconds(listed.container, self.name)
+                own_seconds = listed.workload.pod.termination_grace_period_seconds or 0
                 seconds = own_seconds if grace_seconds is None else grace_seconds
                 direct_stop = DirectStop(listed, pidfd, self._late_stops, self._run_blocking)
                 outcome = await direct_stop.run(partial(engine_stop, direct=direct_stop), seconds)
@@ -258,15 +258,15 @@ class DockerRuntime:
                 why = f"the container had already exited with exit code {container.state.exit_code}"
                 return StopOutcome(result=StopResult.GONE, why=why)
             unit = await self._discovery.find_unit(container)
-            refusal = await self._check_protection(pod, container, unit, is_stop=True)
-            if refusal is not None:
-                return StopOutcome(result=StopResult.REFUSED, why=refusal)
+            current = await self._build_current_pod(pod, container, unit)
+            if is_stop_forbidden(current):
+                return StopOutcome(result=StopResult.REFUSED, why=_describe_protection(current))
             if unit is not None:
                 self._reclaimer.reserve_image(unit.name, container)
                 kill = partial(self._kill, container.id)
                 outcome = await self._units.stop(unit, grace_seconds, kill)
                 return await self._confirm_exit(pod, container.id) if outcome.ended else outcome
-            own_seconds = container_to_pod.grace_seconds(container, await self._cache.product())
+            own_seconds = current.termination_grace_period_seconds or 0
             seconds = own_seconds if grace_seconds is None else grace_seconds
             if direct is not None and await direct.signal_ahead(container, seconds):
                 seconds = 0  # the engine kills what is left, and records the exit
@@ -366,28 +366,24 @@ class DockerRuntime:
         if naming.find_kind(container) is Kind.SWARM_TASK:
             return "the container is managed by Swarm"
         unit = await self._discovery.find_unit(container)
-        reason = await self._check_protection(pod, container, unit)
-        return (
-            reason
-            if reason is not None or unit is None
-            else f"the container is managed by {unit.manager}"
-        )
+        current = await self._build_current_pod(pod, container, unit)
+        if current.protected:
+            return _describe_protection(current)
+        return None if unit is None else f"the container is managed by {unit.manager}"
 
-    async def _check_protection(
-        self,
-        pod: PodReference,
-        container: ContainerDetails,
-        unit: ContainerUnit | None,
-        *,
-        is_stop: bool = False,
-    ) -> str | None:
-        """Return the reason a freshly inspected container is protected, or None."""
+    async def _build_current_pod(
+        self, pod: PodReference, container: ContainerDetails, unit: ContainerUnit | None
+    ) -> Pod:
+        """Apply the present settings to a freshly inspected container."""
         name = WorkloadName(namespace=pod.namespace, name=pod.name)
         label_settings = container_to_pod.parse_container_labels(
-            container, await self._cache.image_labels(container), name
+            container,
+            await self._cache.image_labels(container),
+            name,
+            await self._cache.swarm.read_current(container),
         )
         components, product = await self._cache.own_components(), await self._cache.product()
-        current = container_to_pod.build_pod(
+        return container_to_pod.build_pod(
             container,
             name,
             label_settings,
@@ -396,10 +392,6 @@ class DockerRuntime:
             product=product,
             unit=unit,
         )
-        if current.protected and current.managed_by is not None:
-            return f"the container is managed by {current.managed_by}"
-        is_refused = is_stop_forbidden(current) if is_stop else current.protected
-        return (current.protected_reason or "the container is protected") if is_refused else None
 
     async def _confirm_exit(self, pod: PodReference, container_id: str) -> StopOutcome:
         """Poll the engine until this container instance is no longer running."""
@@ -414,3 +406,9 @@ class DockerRuntime:
             await anyio.sleep(CONFIRM_POLL_SECONDS)
         why = f"the container is still running {CONFIRM_SECONDS:g} s after it was stopped"
         return StopOutcome(result=StopResult.FAILED, why=why)
+
+
+def _describe_protection(pod: Pod) -> str:
+    if pod.managed_by is not None:
+        return f"the container is managed by {pod.managed_by}"
+    return pod.protected_reason or "the container is protected"

@@ -1,6 +1,7 @@
 """Convert Kubernetes Pod objects to evictd's `Pod`. Only the fields that matter are decoded."""
 
 import re
+from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, TypeAlias
 from uuid import UUID
@@ -13,11 +14,13 @@ from evictd.core.observations import AMOUNT_MAX
 from evictd.core.pods import KUBERNETES_RUNTIME, MIRROR_ANNOTATION, SOURCE_ANNOTATION
 from evictd.core.signals.quantities import QuantityError, parse_quantity, round_away
 from evictd.core.workload_policy import RestorePolicy
+from evictd.runtimes.label_problems import NEAR_PREFIX, find_misspelt_protection, limit_problems
 from evictd.runtimes.settings import SettingsFor, apply_settings, parse_responders
 from evictd_schemas import Container, DeclaredResponder, Pod, PodResources, Resources, Volume
 
 PROTECT_ANNOTATION = "evictd.io/protect"
 RESPONDERS_ANNOTATION = "evictd.io/responders"
+KNOWN_ANNOTATIONS = (PROTECT_ANNOTATION, RESPONDERS_ANNOTATION)
 DAEMON_SET_REASON = (
     "its DaemonSet would recreate it on this node"
     f' (opt in with the annotation {PROTECT_ANNOTATION}: "false")'
@@ -172,26 +175,56 @@ def configure_pod(source: PodObject, settings_for: SettingsFor) -> ConfiguredPod
     """Convert a pod, then apply its annotations, `workloads:` and the DaemonSet exemption."""
     pod, annotations = convert_pod(source), source.metadata.annotations
     responders, invalid = parse_responders(annotations.get(RESPONDERS_ANNOTATION, ""))
-    problems = [f"{RESPONDERS_ANNOTATION}: {text}" for text in invalid[:1]]
-    protect = annotations.get(PROTECT_ANNOTATION)
-    if protect not in (None, "true", "false"):
-        problems.append(f'{PROTECT_ANNOTATION}: expected "true" or "false"; using "true"')
-    if protect is None and pod.labels.get(PROTECT_ANNOTATION, "false") != "false":
-        protect = "true"
-        problems.append(f'{PROTECT_ANNOTATION}: set as a label instead; using "true"')
+    protect, problems = _parse_protection(annotations, pod.labels)
+    problems += (f"{RESPONDERS_ANNOTATION}: {text}" for text in invalid[:1])
+    if RESPONDERS_ANNOTATION in pod.labels:
+        problems.append(f"{RESPONDERS_ANNOTATION}: set as a label instead, which has no effect")
     is_exempt = protect is None and pod.owner.startswith("DaemonSet/")
     annotated = structs.replace(
         pod,
-        protected=is_exempt or protect not in (None, "false"),
-        labelled=protect is not None or bool(responders),
+        protected=is_exempt or bool(protect),
+        labelled=annotations.get(PROTECT_ANNOTATION) in ("true", "false")
+        or bool(responders and not invalid),
+        label_problems=limit_problems(f"annotation {text}" for text in problems),
         eviction_responders=pod.eviction_responders or responders,
     )
     pod = apply_settings(annotated, settings_for(pod.namespace, pod.name))
     reason = DAEMON_SET_REASON if is_exempt and pod.protected else None
     return ConfiguredPod(
         structs.replace(pod, protected_reason=reason, restore=RestorePolicy.NEVER),
-        tuple(f"{qualified_name(pod)}: annotation {text}" for text in problems),
+        tuple(f"{qualified_name(pod)}: {text}" for text in pod.label_problems),
     )
+
+
+def _parse_protection(
+    annotations: Mapping[str, str], labels: Mapping[str, str]
+) -> tuple[bool | None, list[str]]:
+    """Return whether the pod asks for protection, or None, and its misspelt annotations.
+
+    Whatever may have been meant to protect the pod does so.
+    """
+    text, problems = annotations.get(PROTECT_ANNOTATION), []
+    if text not in (None, "true", "false"):
+        problems.append(f'{PROTECT_ANNOTATION}: expected "true" or "false"; using "true"')
+    is_label = labels.get(PROTECT_ANNOTATION, "false") != "false"
+    if text is None and (is_label or find_misspelt_protection(labels)):
+        text = "true"
+        problems.append(f'{PROTECT_ANNOTATION}: set as a label instead; using "true"')
+    unknown = {
+        name: value
+        for name, value in annotations.items()
+        if NEAR_PREFIX.match(name) and name not in KNOWN_ANNOTATIONS
+    }
+    misspelt = find_misspelt_protection(unknown)
+    problems += (
+        f"{name} is unknown and treated as protection; did you mean {PROTECT_ANNOTATION}?"
+        if name in misspelt
+        else f"{name} is unknown; use {' or '.join(KNOWN_ANNOTATIONS)}, or a `workloads:` entry"
+        for name in unknown
+    )
+    if text is None and not misspelt:
+        return None, problems
+    return bool(misspelt) or text != "false", problems
 
 
 def _convert_pod_resources(spec: _Spec, status: _Status) -> PodResources | None:

@@ -1,0 +1,63 @@
+"""Find misspelt names among a workload's labels or annotations, and bound the reports."""
+
+import re
+from collections.abc import Collection, Iterable, Mapping
+from difflib import get_close_matches
+
+from evictd.core.formatting import sanitize_text
+
+BOOLEANS = {"true": True, "yes": True, "on": True, "1": True, "": True} | dict.fromkeys(
+    ("false", "no", "off", "0"), False
+)
+NEAR_PREFIX = re.compile(r"\s*(?:io\.)?evictd(?:\.io)?[-_./]", re.IGNORECASE)
+"""Spellings of the prefix in container labels, Kubernetes annotations and environment variables."""
+SIMILARITY = 0.75
+"""From this `difflib` ratio on, a name counts as a misspelling. `project` is excluded by name."""
+PROBLEMS_MAX = 20
+"""Problems reported per workload. Each is part of every observation."""
+PROBLEM_LENGTH_MAX = 300
+
+
+def unquote(value: str) -> str:
+    """Remove white space, and the quotes that Compose's list form keeps in `name="value"`."""
+    return value.strip().strip("\"'").strip()
+
+
+def find_misspelt_protection(unknown: Mapping[str, str]) -> dict[str, str]:
+    """Find unknown labels that look like typos of `protect=true` or `enable=false`.
+
+    Returns `protect` or `enable` for each.
+    """
+    intended = {}
+    for name, value in unknown.items():
+        if NEAR_PREFIX.match(name) is None:
+            continue
+        # Compose reads the list item "evictd.protect: true" as a name without a value.
+        switch = BOOLEANS.get(unquote(value or name.partition(":")[2]).lower())
+        matches = get_close_matches(_stem(name), ("protect", "enable", "project"), 1, SIMILARITY)
+        if (matches == ["protect"] and switch is not False) or (
+            matches == ["enable"] and not switch
+        ):
+            intended[name] = matches[0]
+    return intended
+
+
+def suggest_name(name: str, known: Collection[str]) -> str | None:
+    """Return the known name that an unknown one with an evictd prefix resembles, or None."""
+    if NEAR_PREFIX.match(name) is None:
+        return None
+    by_stem = {_stem(item): item for item in known}
+    matches = get_close_matches(_stem(name), by_stem, n=1)
+    return by_stem[matches[0]] if matches else None
+
+
+def _stem(name: str) -> str:
+    return NEAR_PREFIX.sub("", name[:PROBLEM_LENGTH_MAX], count=1).lower().partition(":")[0]
+
+
+def limit_problems(problems: Iterable[str]) -> tuple[str, ...]:
+    """Return the messages as `Pod.label_problems`: printable, and bounded in length and number."""
+    texts = [sanitize_text(text)[:PROBLEM_LENGTH_MAX] for text in problems]
+    if len(texts) > PROBLEMS_MAX:
+        texts[PROBLEMS_MAX:] = [f"{len(texts) - PROBLEMS_MAX} more labels have problems"]
+    return tuple(texts)
