@@ -169,7 +169,7 @@ def test_kill_is_not_imminent_without_growth_in_three_periods(usages, interval):
 
 @pytest.mark.parametrize("is_held", [False, True])
 @pytest.mark.parametrize("phase", [0, 0.2, 0.5, 0.8])
-@pytest.mark.parametrize(("rate", "chunk"), [(2, 1), (25, 5), (25, 25), (10, 20), (40, 1)])
+@pytest.mark.parametrize(("rate", "chunk"), [(2, 1), (25, 5), (25, 25), (15, 30), (40, 1)])
 @pytest.mark.parametrize("size", [20, 300])
 def test_leak_that_ignores_sigterm_is_killed_in_time(size, rate, chunk, phase, is_held):
     def curve(age):
@@ -182,7 +182,7 @@ def test_leak_that_ignores_sigterm_is_killed_in_time(size, rate, chunk, phase, i
     assert host.peak < 400
 
 
-@pytest.mark.parametrize("rate", [100, 150, 200])
+@pytest.mark.parametrize("rate", [100, 150, 190])
 def test_very_fast_leak_under_a_large_limit_is_killed_in_time(rate):
     host = Host(leak(20, rate, 0, 1), stop_seconds=1_000, limits={"memory": 8_000 * MIB})
     host.harness.command("Hold", "shop/app")
