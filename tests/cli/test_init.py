@@ -13,7 +13,7 @@ from msgspec import structs
 from evictd.app.host_sample import HostSample, sample_host
 from evictd.cli import init
 from evictd.config import load
-from evictd.runtimes.settings import build_settings_lookup
+from evictd.runtimes.settings import apply_settings, build_settings_lookup, find_settings
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Workload
 
@@ -89,6 +89,116 @@ def test_lists_each_swarm_service_once_and_no_build(offline_run: Run, pods: list
     pods += [pod("buildkit", kind="Build")]
     offline_run("init")
     assert list(load(FILE).configuration.workloads) == ["shop/app"]
+
+
+def replicas(service: str, count: int, **fields: Any) -> list[Pod]:
+    """Return the containers of a Compose service, named as the Docker runtime names them."""
+    if count == 1:
+        return [pod(service, service=service, replica_name=f"{service}-1", **fields)]
+    fields |= {"service": service, "aliases": (f"shop/{service}",)}
+    return [pod(f"{service}-{number + 1}", **fields) for number in range(count)]
+
+
+def read_settings(workload: Pod) -> Pod:
+    settings_for = build_settings_lookup(load(FILE).configuration)
+    return apply_settings(workload, find_settings(settings_for, workload))
+
+
+@pytest.mark.parametrize("first", [1, 2, 3])
+def test_service_has_one_entry_at_any_scale(offline_run: Run, pods: list[Pod], first: int) -> None:
+    pods += replicas("redis", first)
+    offline_run("init")
+    assert load(FILE).configuration.workloads == {"shop/redis": Workload(protect=True)}
+    for count in (3, 1, 2):
+        pods[:] = replicas("redis", count)
+        result = offline_run("init", "--update")
+        assert ("is unchanged" in result.stdout, result.stderr) == (True, "")
+        assert all(read_settings(replica).protected for replica in pods)
+
+
+@pytest.mark.parametrize("count", [1, 2])
+def test_entries_for_replicas_are_kept_with_a_warning(
+    offline_run: Run, pods: list[Pod], count: int
+) -> None:
+    FILE.write_text("workloads:\n  shop/app-1: {protect: true}\n  shop/app-2: {protect: true}\n")
+    pods += replicas("app", count)
+    result = offline_run("init", "--update")
+    assert "is unchanged" in result.stdout
+    assert "a further replica would not be; the entry 'shop/app'" in result.stderr
+
+
+def test_new_replica_gets_the_settings_of_the_others(offline_run: Run, pods: list[Pod]) -> None:
+    FILE.write_text("workloads:\n  shop/app-1: {protect: true}\n  shop/app-2: {protect: true}\n")
+    pods += replicas("app", 3)
+    assert "warning" not in offline_run("init", "--update").stderr
+    assert list(load(FILE).configuration.workloads) == ["shop/app-1", "shop/app-2", "shop/app"]
+    assert all(read_settings(replica).protected for replica in replicas("app", 4))
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "workloads:\n  shop/app-2:\n    protect: true\n  # last\n\nmode: act\n",
+        "workloads:\n  shop/app-*: {protect: true}\n  shop/app:\n",
+        '{"workloads": {"shop/app-2": {"protect": true}\n}}',
+        "workloads:\n  a: &safe {protect: true}\n  shop/app-2: *safe\n",
+    ],
+)
+def test_new_entry_hides_no_existing_one(offline_run: Run, pods: list[Pod], text: str) -> None:
+    FILE.write_text(text)
+    pods += [*replicas("app", 1), pod("api")]
+    offline_run("init", "--update")
+    assert all(read_settings(workload).labelled for workload in pods)
+    assert read_settings(replicas("app", 2)[1]).protected
+
+
+@pytest.mark.parametrize("is_new_file", [False, True])
+@pytest.mark.parametrize("count", [1, 2])
+@pytest.mark.parametrize(
+    "entries",
+    [
+        '\n  # all\n  "*": {restartAbove: 80%}',
+        ' {db: {}, "*": {restartAbove: 80%}}',
+        "\n  web: {restartAbove: 80%}",
+        "\n  shop/web:\n    restartAbove: 80% # mine",
+        "\n  shop/web-1: {restartAbove: 80%}\n  shop/web-2: {restartAbove: 80%}",
+    ],
+)
+def test_workload_with_only_a_restart_level_is_offered_and_keeps_it(
+    offline_run: Run, pods: list[Pod], entries: str, count: int, is_new_file: bool
+) -> None:
+    base = Path("base.yaml") if is_new_file else FILE
+    base.write_text(f"workloads:{entries}\n")
+    pods += replicas("web", count)
+    assert offline_run("init", "--update", "--config", base).exit_code == 0
+    for replica in map(read_settings, pods):
+        assert (replica.labelled, replica.restart_above) == (True, "80%")
+    assert load(FILE).warnings == ()
+    assert "is unchanged" in offline_run("init", "--update").output
+
+
+@pytest.mark.parametrize(
+    ("hidden", "priority", "protected"),
+    [("{priority: low}", -1000, False), ("{protect: true}", None, True), ("{}", 0, False)],
+)
+def test_entry_that_a_restart_level_hides_supplies_the_keys(
+    offline_run: Run, pods: list[Pod], hidden: str, priority: int | None, protected: bool
+) -> None:
+    FILE.write_text(f'workloads:\n  shop/web: {{restartAbove: 80%}}\n  "shop/*": {hidden}\n')
+    pods.append(pod("web"))
+    offline_run("init", "--update")
+    web = read_settings(pods[0])
+    assert (web.labelled, web.priority, web.protected) == (True, priority, protected)
+
+
+@pytest.mark.parametrize(("first", "count"), [("shop/app-1", 1), ("shop/app-*", 2), ("*", 2)])
+def test_offer_overrides_no_protection_of_a_replica(
+    offline_run: Run, pods: list[Pod], first: str, count: int
+) -> None:
+    FILE.write_text(f"workloads: {{'{first}': {{restartAbove: 1Gi}}, app-2: {{protect: true}}}}")
+    pods += replicas("app", count)
+    assert "with 1 new entry" in offline_run("init", "--update").stdout
+    assert read_settings(replicas("app", 2)[1]).protected
 
 
 def test_recommended_last_resort_works_once_uncommented(offline_run: Run, pods: list[Pod]) -> None:

@@ -108,6 +108,14 @@ def test_ignored_restart_level_is_a_warning() -> None:
     assert "shop/api: restartAbove 80% is ignored: it has no memory limit" in api
 
 
+def test_rejected_label_is_a_warning() -> None:
+    bus = FakeBus()
+    bus.observe(pod("web", labelProblems=["unknown label evictd.\x1b"]), pod("api", EVICTION))
+    assert [line for line in screen(bus) if line.startswith("warning:")] == [
+        "warning:     shop/web: unknown label evictd.\\x1b"
+    ]
+
+
 def test_single_process_names_its_gateway() -> None:
     bus = FakeBus()
     worker = {"worker": "all", "status": "ready", "gateway": {"serving": True}}

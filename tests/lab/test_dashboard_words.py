@@ -27,6 +27,18 @@ def test_eviction_is_described_in_plain_words(page: Page, evictd: WorkerProcesse
     expect(page.get_by_role("dialog")).to_contain_text(reason)
 
 
+def test_rejected_label_is_shown_as_text(page: Page, evictd: WorkerProcesses) -> None:
+    problem = "label evictd.priority=<b>critical</b>: expected an integer"
+    pods = [{"namespace": "shop", "name": "web", "labelProblems": [problem]}]
+    signals = {"memory.available": {"available": "2Gi", "capacity": "4Gi"}}
+    visit(page, evictd, "node=demo-labels")
+    evictd.send(
+        "evictd/v1/demo-labels/observation", {"signals": signals, "pods": pods}, retain=False
+    )
+    expect(panel(page, "Workloads")).to_contain_text(problem)
+    expect(panel(page, "Health")).to_contain_text("shop/web has label problems")
+
+
 def test_amounts_agree_with_those_in_messages(page: Page, evictd: WorkerProcesses) -> None:
     amounts = [0, 1023, 1024, 1280, 1792, 107374182, (1 << 20) - 1, 1000 << 20, -(5 << 20), 1 << 61]
     visit(page, evictd)

@@ -43,6 +43,24 @@ def test_rank_prints_one_matching_key_per_workload(tmp_path: Path) -> None:
     assert sorted(matches) == [[name] for name in sorted(NAMES)]
 
 
+@pytest.mark.parametrize(
+    ("priority", "expected"), [(0, ["shop/web"]), (5, ["shop/web-1", "shop/web-2"])]
+)
+def test_rank_prints_one_key_for_replicas_with_the_same_settings(
+    tmp_path: Path, priority: int, expected: list[str]
+) -> None:
+    replica = {"namespace": "shop", "service": "web"}
+    observation = {
+        "signals": {"memory.available": {"available": 1 << 30, "capacity": 4 << 30}},
+        "pods": [{**replica, "name": "web-1"}, {**replica, "name": "web-2", "priority": priority}],
+    }
+    file = tmp_path / "observation.json"
+    file.write_text(json.dumps(observation))
+    arguments = ["--node", NODE, "--observation", str(file), "-o", "config"]
+    output = CliRunner().invoke(rank_command, arguments, catch_exceptions=False).stdout
+    assert parse_keys(output) == expected
+
+
 def test_suggestion_for_an_unescaped_key_is_escaped() -> None:
     text = 'workloads: {"jobs/job[1]": {protect: true}}'
     pod = Pod(namespace="jobs", name="job[1]", uid="1")

@@ -22,9 +22,11 @@ from evictd.config import load, rules_of
 from evictd.config.credential_redaction import redact_for_display
 from evictd.config.loader import load_text
 from evictd.config.parser import read_file
+from evictd.config.validation.patterns import coverage_warnings
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import HostError
 from evictd.views.starter_config import add_new_workloads, format_starter_config
+from evictd.views.suggested_entries import list_partly_protected
 from evictd.views.ties import tie_warnings
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
@@ -111,6 +113,13 @@ def _print_warnings(text: str, target: Path, node: str, observation: Observation
     configured = apply_workload_settings(result, observation).pods or ()
     for _, warning in tie_warnings(result, rules, configured):
         print_notice(f"warning: {warning}")
+    for path, warning in coverage_warnings(result, configured):
+        print_notice(f"warning: the entry {path[-1]!r} {warning}")
+    for service in list_partly_protected(result, configured):
+        print_notice(
+            f"warning: the replicas of {service} are protected one by one, so a further replica "
+            f"would not be; the entry {service!r} covers them all"
+        )
     if rules.mode is Mode.ACT:
         print_notice(
             "warning: this host is in act mode, so the listed workloads can be evicted as soon as "

@@ -26,7 +26,7 @@ from evictd.evictor.operator_commands import describe_hold
 from evictd.evictor.selection.explanation import explain_ranking
 from evictd.infra.runtime_directory import runtime_directory
 from evictd.views import history, workloads
-from evictd.views.eligibility import list_ignored_restarts
+from evictd.views.eligibility import collect_label_problems, list_ignored_restarts
 from evictd.views.evictions import end_time, target_name
 from evictd.views.status import (
     NodeStatus,
@@ -126,6 +126,7 @@ def build_offline_status(
         )[-EVICTIONS_SHOWN_MAX:],
         journal=problem,
         ignored_restarts=tuple(list_ignored_restarts(observation)),
+        label_problems=collect_label_problems(observation),
     )
 
 

@@ -39,6 +39,7 @@ from evictd.views.node_health import BridgeState, rule_out_clock_skew
 from evictd.views.responders import responder_warnings
 from evictd.views.running_configuration import (
     describe_file_state,
+    describe_missed_workloads,
     describe_unapplied_changes,
     list_file_errors,
 )
@@ -86,6 +87,8 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
         yield f"bridge:      {status.bridge}{hint}"
     yield from (f"warning:     {text}" for text in status.warnings)
     yield from (f"warning:     {sanitize_text(text)}" for text in status.ignored_restarts)
+    for name, problems in status.label_problems.items():
+        yield from (f"warning:     {name}: {sanitize_text(text)}" for text in problems)
     yield from format_other_nodes(status.others)
 
 
@@ -250,7 +253,9 @@ async def _fetch_status(
                 lambda: tuple(describe_unapplied_changes(cache, node, examined))
             )
             gateway = await in_thread(lambda: _diagnose_gateway(cache, node, examined))
-            warnings = (*unapplied, *gateway, *responder_warnings(cache, configuration, node))
+            missed = describe_missed_workloads(configuration, cache.get(topics.OBSERVATION, node))
+            responders = responder_warnings(cache, configuration, node)
+            warnings = (*unapplied, *gateway, *responders, *missed)
             status = _with_file_holds(structs.replace(status, warnings=warnings), configuration)
         else:
             warnings = (*list_file_errors(cache, node), *_diagnose_gateway(cache, node, None))

@@ -39,24 +39,38 @@ def replace_settings(text: str, settings: Settings) -> str:
     return text
 
 
-def add_entries(text: str, section: str, lines: Sequence[str], comment: str = "") -> str:
-    """Return the text with `lines` of YAML at the start of a top-level mapping such as `workloads`.
+def add_entries(
+    text: str, section: str, lines: Sequence[str], comment: str = "", *, before: str | None = None
+) -> str:
+    """Return the text with `lines` of YAML added to a top-level mapping such as `workloads`.
 
-    `comment` precedes the section if it is new. JSON and flow style get the values without their
-    comments. Raises `InputError` like `replace_settings`.
+    They go before the key `before`, or else at the end. `comment` precedes the section if it is
+    new. JSON and flow style get the values without their comments. Raises `InputError` like
+    `replace_settings`.
     """
     added, document = _load("\n".join(lines)), {} if is_blank(text) else _load(text)
-    # An entry without a value is ignored, so a new one replaces it.
     existing = document.get(section) or {}
-    expected = {**document, section: {**existing, **added}}
-    edited = _insert_lines(text, section, lines, comment)
+    # An entry without a value is ignored, so a new one replaces it.
+    replaced: Settings = {(section, key): item for key, item in added.items() if key in existing}
+    if replaced:
+        text = replace_settings(text, replaced)
+        rest = [line for line in lines if existing.keys().isdisjoint(_load(line) or ())]
+        return add_entries(text, section, rest, before=before) if rest else text
+    edited = _insert_lines(text, section, lines, comment, before)
     with suppress(InputError):
-        if existing.keys().isdisjoint(added) and _load(edited) == expected:
+        if _load(edited) == {**document, section: {**existing, **added}}:
             return edited
-    return replace_settings(text, {(section, key): value for key, value in added.items()})
+    if existing:
+        raise InputError(
+            f"cannot add entries to {section}; write it without YAML anchors, and with LF or CRLF "
+            "line endings"
+        )
+    return replace_settings(text, {(section,): added})
 
 
-def _insert_lines(text: str, section: str, lines: Sequence[str], comment: str) -> str:
+def _insert_lines(
+    text: str, section: str, lines: Sequence[str], comment: str, before: str | None
+) -> str:
     newline = "\r\n" if "\r\n" in text else "\n"
     if is_blank(text):
         text = "".join(line for line in text.splitlines(keepends=True) if line.lstrip()[:1] == "#")
@@ -65,9 +79,13 @@ def _insert_lines(text: str, section: str, lines: Sequence[str], comment: str) -
     entries = root.value if isinstance(root, yaml.MappingNode) else ()
     for key, value in entries:
         if key.value == section and isinstance(value, yaml.MappingNode) and value.value:
-            column = value.value[0][0].start_mark.column
-            position = text.index("\n", key.end_mark.index) + 1
-            inserted = "".join(f"{' ' * column}{line}{newline}" for line in lines)
+            following = next((name for name, _ in value.value if name.value == before), None)
+            if value.flow_style:
+                return _insert_flow_entries(text, value, lines, following)
+            margin = " " * value.value[0][0].start_mark.column
+            mark = value.end_mark if following is None else following.start_mark
+            position = _find_end_of_content(text, mark.index)
+            inserted = "".join(f"{margin}{line}{newline}" for line in lines)
             return text[:position] + inserted + text[position:]
         if key.value == section and value.tag == NULL_TAG:
             # Drop a written `null`, but keep the comment that follows it.
@@ -81,6 +99,25 @@ def _insert_lines(text: str, section: str, lines: Sequence[str], comment: str) -
             return text
     block = ("", *comment.splitlines(), f"{section}:", *(f"  {line}" for line in lines))
     return text + "".join(line + newline for line in block)
+
+
+def _insert_flow_entries(
+    text: str, mapping: yaml.MappingNode, lines: Sequence[str], following: yaml.Node | None
+) -> str:
+    entries = json.dumps(_load("\n".join(lines)))[1:-1]
+    if following is not None:
+        position = following.start_mark.index
+        return f"{text[:position]}{entries}, {text[position:]}"
+    position = mapping.value[-1][1].end_mark.index
+    return f"{text[:position]}, {entries}{text[position:]}"
+
+
+def _find_end_of_content(text: str, index: int) -> int:
+    """Return where the last line before `index` ends that is neither blank nor a comment."""
+    lines = text[:index].split("\n")
+    while lines and lines[-1].lstrip()[:1] in ("", "#"):
+        lines.pop()
+    return sum(len(line) + 1 for line in lines)
 
 
 def _load(text: str) -> Any:

@@ -13,6 +13,7 @@ import msgspec
 from msgspec import Struct, structs
 
 from evictd.config import bytes_of, seconds_of
+from evictd.config.workload_entries import sets_only_restart
 from evictd.core.identity import is_pattern, list_names, matches_name
 from evictd.core.protocol.responders import REGISTERED_PRIORITY
 from evictd.core.validation.messages import declared_responder_problems
@@ -227,9 +228,8 @@ def _build_settings(
     workload: Workload, namespace: str, webhooks: tuple[DeclaredResponder, ...]
 ) -> WorkloadSettings:
     dependencies = workload.depends_on
-    only_restarts = Workload(restart_above=workload.restart_above)
     return WorkloadSettings(
-        named=workload.restart_above is None or workload != only_restarts,
+        named=not sets_only_restart(workload),
         restart_above=workload.restart_above,
         priority=None if workload.priority is None else parse_priority(workload.priority),
         enable=workload.enable,

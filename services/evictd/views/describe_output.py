@@ -198,6 +198,7 @@ def describe_workload(cache: Cache, node: str, pod: Pod, now: datetime) -> Itera
     yield format_field("Group", pod.group or EMPTY_CELL)
     yield format_field("Depends on", format_list(pod.depends_on))
     yield format_field("Restore", pod.restore)
+    yield from (format_field("Warning", text) for text in pod.label_problems)
     yield format_field(
         "Observed", _format_time(None if observation is None else observation.time, now)
     )

@@ -1,4 +1,4 @@
-"""Say whether a workload may be evicted or restarted, and why not."""
+"""Say whether a workload may be evicted or restarted, and which of its settings are ignored."""
 
 from collections.abc import Iterator
 
@@ -60,3 +60,13 @@ def list_ignored_restarts(
     for pod in (observation and observation.pods) or ():
         if pod.restart_above and is_active(pod) and _explain_ignored_restart(pod, decision):
             yield f"{qualified_name(pod)}: {describe_restart(pod, decision)}"
+
+
+def collect_label_problems(observation: Observation | None) -> dict[str, tuple[str, ...]]:
+    """Return the problems with the running workloads' labels, by `namespace/name`."""
+    pods = (observation and observation.pods) or ()
+    return {
+        qualified_name(pod): pod.label_problems
+        for pod in pods
+        if pod.label_problems and is_active(pod)
+    }

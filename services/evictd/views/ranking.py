@@ -1,7 +1,7 @@
 """Present the eviction order as a table, a JSON document or a configuration block."""
 
 import glob
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import filterfalse, islice, pairwise
 from typing import Any
 
@@ -10,6 +10,7 @@ import msgspec
 from evictd.core.causes import describe_cause, format_amount
 from evictd.core.compiled_config import LastResort
 from evictd.core.formatting import qualified_name, sanitize_text
+from evictd.core.identity import list_names, service_key
 from evictd.core.restart_level import describe_ignored_level
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
@@ -247,6 +248,8 @@ def _describe_exemption(pod: Pod, row: RankedPod) -> str:
         return pod.protected_reason or f"managed by {pod.managed_by}"
     if row.why.startswith(NOT_OPTED_IN) and is_build(pod):
         return f"add {BUILD_ENTRY}"
+    if row.why.startswith(NOT_OPTED_IN) and pod.label_problems:
+        return pod.label_problems[0]
     if row.why.startswith(NOT_OPTED_IN):
         return "add the label evictd.enable=true or an entry under `workloads:`"
     return row.why.partition("; ")[0]
@@ -297,13 +300,36 @@ def format_workloads_block(
         yield "workloads: {}"
         return
     yield "workloads:"
-    names = [f"{format_workload_key(qualified_name(row.pod))}:" for row in rows]
-    width = max(len(name) for name in names)
-    for name, row in zip(names, rows, strict=True):
+    pods, entries = _index_pods(explanation), {}
+    for row in rows:
         settings = f"priority: {row.priority}"
         if row.verdict == Verdict.PROTECTED and _is_protected(snapshot, row):
             settings += ", protect: true"
-        yield f"  {name.ljust(width)} {{{settings}}}  # {sanitize_text(row.why)}"
+        entries[row.pod.uid] = settings, row.why
+    names = _name_entries([pods[uid] for uid in entries], entries)
+    keys = {uid: f"{format_workload_key(name)}:" for name, uid in names.items()}
+    width = max(map(len, keys.values()))
+    for uid, key in keys.items():
+        settings, why = entries[uid]
+        yield f"  {key.ljust(width)} {{{settings}}}  # {sanitize_text(why)}"
+
+
+def _name_entries(pods: Sequence[Pod], entries: Mapping[str, tuple[str, str]]) -> dict[str, str]:
+    """Map entry names to their first UID. Replicas share an entry unless their settings differ."""
+    settings: dict[str, set[str]] = {}
+    for pod in pods:
+        settings.setdefault(name_entry(pod), set()).add(entries[pod.uid][0])
+    names: dict[str, str] = {}
+    for pod in pods:
+        name = name_entry(pod)
+        names.setdefault(name if len(settings[name]) == 1 else qualified_name(pod), pod.uid)
+    return names
+
+
+def name_entry(pod: Pod) -> str:
+    """Return the name for a workload's entry: that of its service, if an entry can match it."""
+    service = service_key(pod)
+    return service if service in list_names(pod) else qualified_name(pod)
 
 
 def format_workload_key(name: str) -> str:
@@ -325,13 +351,15 @@ def build_explanation_document(
     snapshot: NodeSnapshot, explanation: Explanation, index: int
 ) -> dict[str, Any]:
     """Build the output of `evictd explain -o json`: a workload's rank and what would change it."""
+    uid = explanation.ranking[index].pod.uid
     return {
         "node": snapshot.rules.node,
         "signal": explanation.signal,
         **build_ranking_document(explanation)["ranking"][index],
         **_build_relief_document(explanation),
         "candidates": len(list_candidates(explanation)),
-        "changes": suggest_changes(snapshot, explanation, explanation.ranking[index].pod.uid),
+        "changes": suggest_changes(snapshot, explanation, uid),
+        "labelProblems": list(_index_pods(explanation)[uid].label_problems),
     }
 
 
@@ -376,6 +404,7 @@ def format_explanation(
         if setting is not LastResort.NONE:
             yield f"  lastResort: if it causes memory pressure in act mode, {LAST_RESORTS[setting]}"
     pod = _index_pods(explanation)[row.pod.uid]
+    yield from (f"  warning: {sanitize_text(text)}" for text in pod.label_problems)
     if pod.restart_above:
         why = describe_ignored_level(pod)
         outcome = f"ignored, because {why}" if why else "applies with or without pressure"

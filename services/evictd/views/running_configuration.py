@@ -9,10 +9,13 @@ from evictd.app.config_examination import AcceptedConfig, RejectedConfig
 from evictd.app.config_files import read_version, select_file
 from evictd.client import Cache
 from evictd.config import ConfigurationError
+from evictd.config.validation.patterns import coverage_warnings
+from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.redaction import redact
 from evictd.infra.reload_requests import describe_file_error
-from evictd_schemas import ConfigurationStatus, WorkerStatus, topics
+from evictd_schemas import ConfigurationStatus, Observation, WorkerStatus, topics
+from evictd_schemas.configuration import Configuration
 
 
 def _list_configurations(cache: Cache, node: str) -> list[ConfigurationStatus]:
@@ -45,6 +48,14 @@ def describe_file_state(examined: AcceptedConfig | RejectedConfig) -> tuple[str,
     if text and isinstance(error, ConfigurationError) and any(item.path for item in error.problems):
         return (f"{text.file} is invalid and not in effect; correct the errors first, then reload",)
     return (f"the configuration file is not in effect: {redact(str(error)).splitlines()[0]}",)
+
+
+def describe_missed_workloads(
+    configuration: Configuration, observation: Observation | None
+) -> Iterator[str]:
+    """Yield a warning for each entry that misses running workloads, such as a new replica."""
+    for path, text in coverage_warnings(configuration, (observation and observation.pods) or ()):
+        yield sanitize_text(f"the entry {path[-1]!r} {text}")
 
 
 def describe_unapplied_changes(

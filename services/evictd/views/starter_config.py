@@ -1,24 +1,20 @@
 """Generate the commented configuration file that `evictd init` writes."""
 
-import re
-from collections.abc import Iterator, Sequence
+import glob
+import math
+from collections.abc import Sequence
 from typing import Any
 
 import msgspec
+import yaml
 
 from evictd.config import Loaded
 from evictd.config.errors import KeyPath
-from evictd.config.file_editing import add_entries
-from evictd.config.validation.patterns import has_entry
-from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.core.pods import is_active, is_critical
-from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.signals.quantities import format_rounded
-from evictd.core.workload_kinds import is_build
+from evictd.config.file_editing import add_entries, replace_settings
+from evictd.core.formatting import sanitize_text
 from evictd.views.formatting import format_yaml
-from evictd.views.image_roles import describe_image
-from evictd.views.ranking import OWN_COMPONENTS, format_workload_key
-from evictd.views.workloads import memory_used
+from evictd.views.ranking import format_workload_key
+from evictd.views.suggested_entries import SuggestedEntry, suggest_entries
 from evictd_schemas import Pod
 
 HEADER = """\
@@ -46,33 +42,6 @@ WORKLOADS_COMMENT = """\
 # Image builds have priority low, and match "build/*".
 # Suggestions are based on images, names and dependencies only. Review each one."""
 
-NAME_HINTS = (
-    (
-        "batch|cron|jobs?|workers?|runner|builder|backups?|exporter",
-        "priority: low",
-        "a background job",
-    ),
-    (
-        (
-            "db|database|pg|postgres(ql)?|postgis|mysql|mariadb|mssql|mongo(db)?|redis|valkey|"
-            "etcd|influxdb|timescaledb|clickhouse|cassandra|elasticsearch|opensearch|minio|"
-            "kafka|rabbitmq"
-        ),
-        "protect: true",
-        "a data store",
-    ),
-    (
-        "proxy|ingress|traefik|caddy|haproxy|dns|pihole|vpn|wireguard|tailscaled?|cloudflared",
-        "protect: true",
-        "network infrastructure",
-    ),
-)
-"""Words in a name, the setting and the role that they suggest. The first match applies, so that
-`db-backup` is a background job.
-"""
-CLIENT_WORDS = frozenset({"backup", "backups", "cron", "exporter"})
-"""A workload with such a name uses a server's image only for its client, such as `pg_dump`."""
-
 
 def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
     """Return the YAML that `evictd init` writes: existing settings plus entries for new workloads.
@@ -83,9 +52,10 @@ def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
     kept.pop("mode", None)
     header = HEADER if "lastResort" in kept else f"{HEADER}\n{LAST_RESORT_COMMENT}"
     existing = kept.pop("workloads", None)
+    suggested = list(suggest_entries(base.configuration, pods))
     entries = [
         *(format_yaml(existing).split("\n") if existing else ()),
-        *_format_entries(base, pods),
+        *(_format_entry(item) for item in suggested if not (item.keys and item.restart_entry)),
     ]
     if all(line.startswith("#") for line in entries):
         lines = [
@@ -103,14 +73,27 @@ def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
             "# Other settings that were in effect when this file was written.",
             format_yaml(kept),
         ]
-    return "\n".join(lines) + "\n"
+    return _add("\n".join(lines) + "\n", [item for item in suggested if item.restart_entry])
 
 
 def add_new_workloads(text: str, base: Loaded, pods: Sequence[Pod]) -> tuple[str, int]:
     """Return the text of `base` with entries for new workloads, and their number."""
-    entries = [line for line in _format_entries(base, pods) if not line.startswith("#")]
-    edited = add_entries(text, "workloads", entries, WORKLOADS_COMMENT) if entries else text
-    return edited, len(entries)
+    entries = [item for item in suggest_entries(base.configuration, pods) if item.keys]
+    return _add(text, entries), len(entries)
+
+
+def _add(text: str, entries: Sequence[SuggestedEntry]) -> str:
+    """Add entries as late as they can go, so that they hide none that the operator wrote."""
+    lines: dict[str | None, list[str]] = {}
+    for entry in entries:
+        if entry.keys and entry.restart_entry == glob.escape(entry.name):
+            path = ("workloads", entry.restart_entry)
+            text = replace_settings(text, {(*path, key): item for key, item in entry.keys.items()})
+        elif entry.keys:
+            lines.setdefault(entry.restart_entry, []).append(_format_entry(entry))
+    for before, added in lines.items():
+        text = add_entries(text, "workloads", added, WORKLOADS_COMMENT, before=before)
+    return text
 
 
 def _keep_explicit(value: Any, base: Loaded, path: KeyPath) -> Any:
@@ -126,52 +109,9 @@ def _keep_explicit(value: Any, base: Loaded, path: KeyPath) -> Any:
     return value
 
 
-def _format_entries(base: Loaded, pods: Sequence[Pod]) -> Iterator[str]:
-    """Yield a suggested `workloads:` YAML line for each running workload that has no entry yet.
-
-    A workload that is already protected or opted in by its labels gets only a comment.
-    """
-    running = {qualified_name(pod): pod for pod in pods if is_active(pod)}
-    # A high priority for an inferred dependency would make others yield when it is the cause.
-    dependencies = {
-        name
-        for pod in running.values()
-        for name in pod.depends_on
-        if name not in pod.inferred_dependencies
-    }
-    for name, pod in sorted(running.items()):
-        if pod.managed_by in OWN_COMPONENTS or has_entry(base.configuration, pod):
-            continue
-        if is_build(pod) or not running.keys().isdisjoint(pod.aliases):
-            continue  # A build is running by chance, and a service's entry covers its replicas.
-        if pod.protected or is_critical(pod):
-            reason = pod.protected_reason or ("protected" if pod.protected else "critical")
-            yield sanitize_text(f"# {name} is never evicted: {reason}")
-        elif pod.labelled:
-            yield sanitize_text(f"# {name} is opted in by its labels; priority {pod.priority or 0}")
-        else:
-            setting, reason = _suggest_setting(pod, is_dependency=name in dependencies)
-            comment = "; ".join(filter(None, (_describe_usage(pod), reason)))
-            key = format_workload_key(name)
-            yield f"{key}: {{{setting}}}  # {comment}"
-
-
-def _suggest_setting(pod: Pod, *, is_dependency: bool) -> tuple[str, str]:
-    """Suggest a priority or protection for a workload, based on its image, name and dependents.
-
-    Returns the YAML setting and the reason, which is empty if nothing special applies.
-    """
-    words = re.findall("[a-z]+", pod.name.lower())
-    if CLIENT_WORDS.isdisjoint(words) and (reason := describe_image(pod.image)):
-        return "protect: true", reason
-    for pattern, setting, role in NAME_HINTS:
-        if any(re.fullmatch(pattern, word) for word in words):
-            return setting, f"named like {role}"
-    if is_dependency:
-        return "priority: high", "other workloads depend on it"
-    return f"priority: {pod.priority or 'normal'}", ""
-
-
-def _describe_usage(pod: Pod) -> str:
-    used = memory_used(pod)
-    return "usage unknown" if used is None else f"uses {format_rounded(MEMORY_AVAILABLE, used)}"
+def _format_entry(entry: SuggestedEntry) -> str:
+    """Return one line of YAML for the `workloads:` section."""
+    if entry.keys is None:
+        return sanitize_text(f"# {entry.name} {entry.comment}")
+    keys = yaml.safe_dump(entry.keys, default_flow_style=True, sort_keys=False, width=math.inf)
+    return f"{format_workload_key(entry.name)}: {keys.strip()}  # {sanitize_text(entry.comment)}"

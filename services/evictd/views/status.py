@@ -21,7 +21,7 @@ from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.state import EvictorState
 from evictd.views import workloads
-from evictd.views.eligibility import list_ignored_restarts
+from evictd.views.eligibility import collect_label_problems, list_ignored_restarts
 from evictd.views.evictions import end_time, next_deadline, target_name
 from evictd.views.forecasts import DescribedForecast, describe_forecasts
 from evictd.views.gateway_health import is_gateway_working
@@ -128,6 +128,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `leaks`: the suspected leaks.
     - `forecasts`: what the present growth will lead to, soonest first. `next` ignores growth.
     - `ignored_restarts`: a message for each `restartAbove` that has no effect.
+    - `label_problems`: the rejected labels and annotations of each workload that has any.
     - `runs_gateway`: whether a gateway works, in its own process or beside the other workers.
     - `steered`: the causes whose OOM score is raised.
     - `oom_kills`: the last day's latest kernel kill of each workload.
@@ -164,6 +165,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     forecasts: tuple[DescribedForecast, ...] = ()
     ignored_restarts: tuple[str, ...] = ()
     runs_gateway: bool = False
+    label_problems: dict[str, tuple[str, ...]] = {}
 
 
 def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeStatus:
@@ -205,6 +207,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         oom_kills=() if observation is None else observation.oom_kills,
         forecasts=tuple(describe_forecasts(cache, node, now)),
         ignored_restarts=tuple(list_ignored_restarts(observation, decision)),
+        label_problems=collect_label_problems(observation),
         runs_gateway=bool(gateway) or any(map(is_gateway_working, statuses)),
     )
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from evictd.config.errors import Note
-from evictd.config.validation.patterns import find_entry
+from evictd.config.workload_entries import find_entry, is_protection
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.workload_policy import qualify_names
@@ -46,7 +46,7 @@ def _list_missing(configuration: Configuration, pods: Sequence[Pod]) -> Iterator
                 name=name,
                 uid=pattern,
                 labelled=True,
-                protected=workload.protect is True or workload.enable is False,
+                protected=is_protection(workload),
                 group=workload.group,
                 depends_on=qualify_names(namespace, workload.depends_on or ()),
             )

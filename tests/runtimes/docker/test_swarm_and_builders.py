@@ -3,7 +3,7 @@
 import pytest
 
 from evictd.config import load_text
-from evictd.config.validation.patterns import has_entry
+from evictd.config.workload_entries import find_entry
 from evictd.core.effects import StopResult
 from evictd.core.formatting import qualified_name
 from evictd.runtimes.docker import DockerRuntime, Engine
@@ -106,7 +106,7 @@ async def test_first_entry_that_matches_any_name_of_a_task_applies(double, patte
     text = f"workloads: {{'{pattern}': {{protect: true}}, '*': {{priority: low}}}}"
     (pod,) = (await list_pods(double, text)).values()
     assert (pod.protected, pod.priority) == (True, None)
-    assert has_entry(configure(f"workloads: {{'{pattern}': {{}}}}"), pod)
+    assert find_entry(configure(f"workloads: {{'{pattern}': {{}}}}"), pod) == pattern
 
 
 async def test_task_is_stopped_gracefully_and_never_restarted(double, docker):

@@ -21,7 +21,9 @@ from evictd.config.validation.thresholds import (
     describe_suspicious_reclaim,
     describe_suspicious_threshold,
 )
+from evictd.config.workload_entries import sets_only_restart
 from evictd.core.compiled_config import LastResort
+from evictd.core.identity import is_pattern
 from evictd.core.signals.names import (
     CONTAINERFS_AVAILABLE,
     CONTAINERFS_INODES_FREE,
@@ -35,7 +37,7 @@ from evictd.core.signals.threshold_settings import (
     parse_threshold_value,
 )
 from evictd.core.signals.thresholds import Amount, Share, Value
-from evictd_schemas.configuration import Configuration, NodeSettings
+from evictd_schemas.configuration import Configuration, NodeSettings, Workload
 
 WILDCARD_SAMPLES = ("", "a", "a-longer.2")
 """Substitutes for `*` when testing whether one glob pattern covers another."""
@@ -48,6 +50,10 @@ DERIVED_SIGNALS = (CONTAINERFS_AVAILABLE, CONTAINERFS_INODES_FREE)
 """Signals whose thresholds are copied from nodefs or imagefs."""
 NEVER_CLEARED = "once met, the threshold would never clear"
 SHADOWED_MESSAGE = "never applies because the earlier pattern {!r} always matches first"
+HIDING_MESSAGE = (
+    "sets only restartAbove, but matches first, so the later entry {later!r} does not apply to "
+    "{name}; repeat its keys here, or set `enable: false` to exempt it from other evictions"
+)
 
 ValueCheck = Callable[[str, str], str | None]
 
@@ -59,13 +65,13 @@ def find_shadowed_patterns(patterns: Sequence[str]) -> Iterator[tuple[int, str]]
         forms = {pattern, pattern.rpartition("/")[2]}
         prefixes = {form[:length] for form in forms for length in range(len(form) + 1)}
         earlier = sorted(other for prefix in prefixes for other in by_prefix.get(prefix, ()))
-        wider = next((other for other in earlier if _covers(patterns[other], pattern)), None)
+        wider = next((other for other in earlier if covers(patterns[other], pattern)), None)
         if wider is not None:
             yield index, patterns[wider]
         by_prefix.setdefault(pattern.partition("*")[0].partition("?")[0], []).append(index)
 
 
-def _covers(wide: str, narrow: str) -> bool:
+def covers(wide: str, narrow: str) -> bool:
     """Whether glob `wide` matches everything that `narrow` does, estimated from sample names."""
     if "[" in wide + narrow:
         return wide == narrow
@@ -132,6 +138,7 @@ def warn_about_global_settings(configuration: Configuration) -> Iterator[Note]:
     names = list(configuration.workloads)
     for index, wider in find_shadowed_patterns(names):
         yield ("workloads", names[index]), SHADOWED_MESSAGE.format(wider)
+    yield from _check_hiding_entries(configuration.workloads)
     for index, wider in find_shadowed_patterns([entry.match for entry in configuration.nodes]):
         yield ("nodes", index, "match"), SHADOWED_MESSAGE.format(wider)
     seconds = configuration.sources.interval_seconds
@@ -152,6 +159,18 @@ def warn_about_global_settings(configuration: Configuration) -> Iterator[Note]:
             ("stateFolder",),
             (f"{directory} is relative to each command's working directory; use an absolute path"),
         )
+
+
+def _check_hiding_entries(entries: Mapping[str, Workload]) -> Iterator[Note]:
+    """Warn about an entry with only `restartAbove` that hides a later, wider one."""
+    wider: list[str] = []  # the later entries that can match more than one name, last first
+    notes: list[Note] = []
+    for pattern, workload in reversed(list(entries.items())):
+        if not sets_only_restart(workload):
+            wider += [pattern] if is_pattern(pattern) or "/" not in pattern else []
+        elif later := next((item for item in reversed(wider) if covers(item, pattern)), None):
+            notes.append((("workloads", pattern), HIDING_MESSAGE.format(later=later, name=pattern)))
+    yield from reversed(notes)
 
 
 def _check_values(name: str, values: Mapping[str, str], check_value: ValueCheck) -> Iterator[Note]:

@@ -9,11 +9,20 @@ import re
 from collections.abc import Iterator, Sequence
 
 from evictd.config.errors import Note, did_you_mean
+from evictd.config.validation.ineffective import HIDING_MESSAGE, covers
+from evictd.config.workload_entries import (
+    find_entry,
+    find_hidden_entry,
+    is_protection,
+    sets_only_restart,
+)
 from evictd.core.formatting import qualified_name
-from evictd.core.identity import matches_workload
+from evictd.core.identity import group_by_service, is_pattern, matches_workload, service_key
+from evictd.core.pods import is_active
 from evictd_schemas import Observation, Pod
-from evictd_schemas.configuration import Configuration, Workload
+from evictd_schemas.configuration import Configuration
 
+NAMES_MAX = 5
 DIGITS = re.compile(r"\d+")
 
 
@@ -27,26 +36,71 @@ def match_warnings(configuration: Configuration, observation: Observation) -> It
         for pod in matched:
             name = qualified_name(pod)
             first = first_match.setdefault(name, pattern)
-            is_protected = pod.protected or _is_protection(configuration.workloads[first])
-            if _is_protection(workload) and not is_protected:
+            is_protected = pod.protected or is_protection(configuration.workloads[first])
+            if is_protection(workload) and not is_protected:
                 yield path, f"does not protect {name}: {first!r} matches first; move this entry up"
         if matched:
             continue
-        if _is_protection(workload):
+        if is_protection(workload):
             yield path, _describe_unmatched_protection(pattern, observation)
         elif suggestion := _suggest(pattern, pods):
             yield path, f"matches no running workload{suggestion}"
+    yield from coverage_warnings(configuration, pods)
 
 
-def has_entry(configuration: Configuration, pod: Pod) -> bool:
-    """Return whether any `workloads` pattern matches the workload."""
-    return find_entry(configuration, pod) is not None
+def coverage_warnings(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[Note]:
+    """Warn about running workloads that miss an entry which seems to be meant for them."""
+    yield from _check_hidden_entries(configuration, pods)
+    for replicas in group_by_service(filter(is_active, pods)).values():
+        if len(replicas) > 1:
+            yield from _check_replica_protection(configuration, replicas)
 
 
-def find_entry(configuration: Configuration, pod: Pod) -> str | None:
-    """Return the first `workloads` pattern that matches the workload, if any does."""
-    patterns = configuration.workloads
-    return next((item for item in patterns if matches_workload(item, pod)), None)
+def _check_hidden_entries(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[Note]:
+    """Find the entries that `restartAbove` hides, unless the file alone already shows that."""
+    hidden: dict[tuple[str, str], list[Pod]] = {}
+    for pod in pods:
+        if (later := find_hidden_entry(configuration, pod)) is not None:
+            hidden.setdefault((find_entry(configuration, pod) or "", later), []).append(pod)
+    for (first, later), affected in hidden.items():
+        is_reported = covers(later, first) or covers(first, later)
+        if not (is_reported or is_protection(configuration.workloads[later])):
+            yield ("workloads", first), HIDING_MESSAGE.format(later=later, name=_list(affected))
+
+
+def _check_replica_protection(
+    configuration: Configuration, replicas: Sequence[Pod]
+) -> Iterator[Note]:
+    """Warn if entries protect single replicas, and the service's other replicas have no entry.
+
+    A wildcard that does not spell out the service's name was not written for them.
+    """
+    service, entries = service_key(replicas[0]), configuration.workloads
+    protecting, missed = None, []
+    for pod in replicas:
+        entry = find_entry(configuration, pod)
+        if entry is not None and is_protection(entries[entry]):
+            protecting = entry
+        elif not pod.protected and (
+            entry is None
+            or sets_only_restart(entries[entry])
+            or (is_pattern(entry) and service.rpartition("/")[2] not in entry)
+        ):
+            missed.append(pod)
+    if protecting is None or not missed:
+        return
+    remedy = f"the entry {glob.escape(service)!r} covers every replica"
+    if not matches_workload(glob.escape(service), missed[0]):
+        remedy = "use a pattern that covers every replica"
+    yield (
+        ("workloads", protecting),
+        f"protects only part of its service, and not {_list(missed)}; {remedy}",
+    )
+
+
+def _list(pods: Sequence[Pod]) -> str:
+    names = ", ".join(map(qualified_name, pods[:NAMES_MAX]))
+    return names if len(pods) <= NAMES_MAX else f"{names} and {len(pods) - NAMES_MAX} more"
 
 
 def _describe_unmatched_protection(pattern: str, observation: Observation) -> str:
@@ -59,10 +113,6 @@ def _describe_unmatched_protection(pattern: str, observation: Observation) -> st
     if observation.pods is None or not observation.pods_complete:
         return f"may protect nothing: no match, but the workload list is incomplete{remedy}"
     return f"matches no running workload, so it protects nothing{remedy}"
-
-
-def _is_protection(workload: Workload) -> bool:
-    return workload.protect is True or workload.enable is False
 
 
 def _name(pod: Pod, pattern: str) -> str:

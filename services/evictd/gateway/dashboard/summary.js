@@ -59,7 +59,13 @@ function health({ summary, status, thresholds }, now) {
       : reported.map(({ message, since }) => note(message, since && [" · began ", age(since, now)])),
     unreported.length > 0 && note(`Not reported by this node: ${unreported.map(({ type }) => RESOURCES[type] ?? type).join(" and ")} signals.`),
     [summary.message, isUnrelieved && status.shortfall?.consumer, ...status.warnings].filter(Boolean).map((text) => note(text)),
+    labelNote(Object.keys(status.labelProblems)),
   ];
+}
+
+function labelNote(names) {
+  const subject = names.length === 1 ? `${names[0]} has` : `${names.length} workloads have`;
+  return names.length > 0 && note(`${subject} label problems; see Workloads.`);
 }
 
 function leakNote({ pod, signal, before, usage, limit, expectedTime }, now) {

@@ -55,11 +55,12 @@ export function workloadsPanel({ ranking: { signal, items }, detail, usage }, ca
   );
 }
 
-function eligibility({ evictable, reason, restart, beforeNext }, { mode }) {
+function eligibility({ pod, evictable, reason, restart, beforeNext }, { mode, labelProblems }) {
   const answer = evictable === "Yes" && mode !== "act" ? "In act mode" : evictable;
   return [
     h("div", { class: "row", title: beforeNext }, badge(answer, evictable === "No" ? "neutral" : "info"), reason && note(reason)),
     restart && note(restart),
+    (labelProblems[qualifiedName(pod)] ?? []).map((text) => note(h("strong", {}, "Warning: "), text)),
   ];
 }
 

@@ -1,0 +1,35 @@
+"""Classify the entries under `workloads`, and find those that match a workload."""
+
+from collections.abc import Iterator
+
+from evictd.core.identity import matches_workload
+from evictd_schemas import Pod
+from evictd_schemas.configuration import Configuration, Workload
+
+
+def sets_only_restart(workload: Workload) -> bool:
+    """Whether the entry has no key but `restartAbove`, and so does not opt its workloads in."""
+    level = workload.restart_above
+    return level is not None and workload == Workload(restart_above=level)
+
+
+def is_protection(workload: Workload) -> bool:
+    return workload.protect is True or workload.enable is False
+
+
+def list_entries(configuration: Configuration, pod: Pod) -> Iterator[str]:
+    """Yield the `workloads` patterns that match the workload. Only the first applies."""
+    return (pattern for pattern in configuration.workloads if matches_workload(pattern, pod))
+
+
+def find_entry(configuration: Configuration, pod: Pod) -> str | None:
+    """Return the first `workloads` pattern that matches the workload, if any does."""
+    return next(list_entries(configuration, pod), None)
+
+
+def find_hidden_entry(configuration: Configuration, pod: Pod) -> str | None:
+    """Return the pattern that would apply, if earlier ones did not set only `restartAbove`."""
+    patterns, entries = list_entries(configuration, pod), configuration.workloads
+    if (first := next(patterns, None)) is None or not sets_only_restart(entries[first]):
+        return None
+    return next((item for item in patterns if not sets_only_restart(entries[item])), None)

@@ -1,0 +1,182 @@
+"""Suggest the `workloads:` entries that `evictd init` adds, one for each service."""
+
+import re
+from collections.abc import Collection, Iterator, Sequence
+from typing import Any, TypeAlias
+
+import msgspec
+from msgspec import Struct
+
+from evictd.config.workload_entries import (
+    find_entry,
+    find_hidden_entry,
+    is_protection,
+    sets_only_restart,
+)
+from evictd.core.formatting import qualified_name
+from evictd.core.identity import group_by_service, matches_name, service_key
+from evictd.core.pods import is_active, is_critical
+from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.signals.quantities import format_rounded
+from evictd.core.workload_kinds import is_build
+from evictd.views.image_roles import describe_image
+from evictd.views.ranking import OWN_COMPONENTS, name_entry
+from evictd.views.workloads import memory_used
+from evictd_schemas import Pod
+from evictd_schemas.configuration import Configuration
+
+Keys: TypeAlias = dict[str, Any]
+
+NAME_HINTS: tuple[tuple[str, Keys, str], ...] = (
+    (
+        "batch|cron|jobs?|workers?|runner|builder|backups?|exporter",
+        {"priority": "low"},
+        "a background job",
+    ),
+    (
+        (
+            "db|database|pg|postgres(ql)?|postgis|mysql|mariadb|mssql|mongo(db)?|redis|valkey|"
+            "etcd|influxdb|timescaledb|clickhouse|cassandra|elasticsearch|opensearch|minio|"
+            "kafka|rabbitmq"
+        ),
+        {"protect": True},
+        "a data store",
+    ),
+    (
+        "proxy|ingress|traefik|caddy|haproxy|dns|pihole|vpn|wireguard|tailscaled?|cloudflared",
+        {"protect": True},
+        "network infrastructure",
+    ),
+)
+"""Words in a name, the setting and the role that they suggest. The first match applies, so that
+`db-backup` is a background job.
+"""
+CLIENT_WORDS = frozenset({"backup", "backups", "cron", "exporter"})
+"""A workload with such a name uses a server's image only for its client, such as `pg_dump`."""
+
+
+class SuggestedEntry(Struct, frozen=True, kw_only=True):
+    """An entry for `name`. Without `keys`, there is only a comment on why none is needed.
+
+    `restart_entry` is the existing pattern that sets only `restartAbove` for these workloads. The
+    new entry repeats that setting and must precede it, because only the first match applies.
+    """
+
+    name: str
+    comment: str
+    keys: Keys | None = None
+    restart_entry: str | None = None
+
+
+def suggest_entries(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[SuggestedEntry]:
+    """Yield an entry for each service with a running replica that no entry opts in or protects."""
+    running = [pod for pod in pods if is_active(pod)]
+    services = group_by_service(running)
+    # A high priority for an inferred dependency would make others yield when it is the cause.
+    dependencies = {
+        name for pod in running for name in pod.depends_on if name not in pod.inferred_dependencies
+    }
+    for service, replicas in sorted(services.items()):
+        unlisted: dict[tuple[str, str | None], list[Pod]] = {}
+        for pod in replicas:
+            entry = find_entry(configuration, pod)
+            is_listed = entry is not None and not sets_only_restart(configuration.workloads[entry])
+            is_other_service = any(name in services for name in pod.aliases if name != service)
+            # A build is running by chance, and the entry for an alias covers this workload too.
+            if not (is_listed or is_other_service or is_build(pod) or _is_own(pod)):
+                name = name_entry(pod)
+                if entry is not None and not _is_for_service(entry, pod):
+                    name = f"{pod.namespace}/{pod.replica_name or pod.name}"
+                unlisted.setdefault((name, entry), []).append(pod)
+        for (name, entry), members in unlisted.items():
+            if exemption := next(filter(None, map(_describe_own_settings, members)), None):
+                yield SuggestedEntry(name=name, comment=exemption)
+                continue
+            keys, reason = _copy_keys(configuration, members, replicas) or _guess_keys(
+                name, members, dependencies
+            )
+            if entry is not None:
+                keys = {**keys, "restartAbove": configuration.workloads[entry].restart_above}
+            comment = "; ".join(filter(None, (_describe_usage(members), reason)))
+            yield SuggestedEntry(name=name, comment=comment, keys=keys, restart_entry=entry)
+
+
+def list_partly_protected(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[str]:
+    """Yield the services whose replicas are all protected by entries that a further one misses."""
+    for service, replicas in group_by_service(filter(is_active, pods)).items():
+        entries = [find_entry(configuration, pod) for pod in replicas]
+        namespace, _, name = service.partition("/")
+        further = Pod(namespace=namespace, name=f"{name}-0", uid="", service=name)
+        if (
+            name_entry(replicas[0]) == service
+            and all(_protects(configuration, entry) for entry in entries)
+            and not any(_is_for_service(entry or "", replicas[0]) for entry in entries)
+            and not _protects(configuration, find_entry(configuration, further))
+        ):
+            yield service
+
+
+def _protects(configuration: Configuration, entry: str | None) -> bool:
+    return entry is not None and is_protection(configuration.workloads[entry])
+
+
+def _is_own(pod: Pod) -> bool:
+    return pod.managed_by in OWN_COMPONENTS
+
+
+def _is_for_service(pattern: str, pod: Pod) -> bool:
+    """Whether the pattern matches the workload's service, or a replica of any number."""
+    service = service_key(pod)
+    return any(matches_name(pattern, name) for name in (service, f"{service}-0", *pod.aliases))
+
+
+def _describe_own_settings(pod: Pod) -> str | None:
+    """Say how labels or built-in protection already decide, which an entry would override."""
+    if pod.protected or is_critical(pod):
+        reason = pod.protected_reason or ("protected" if pod.protected else "critical")
+        return f"is never evicted: {reason}"
+    return f"is opted in by its labels; priority {pod.priority or 0}" if pod.labelled else None
+
+
+def _copy_keys(
+    configuration: Configuration, pods: Sequence[Pod], replicas: Sequence[Pod]
+) -> tuple[Keys, str] | None:
+    """Return the keys of the entry that is hidden from `pods`, or else that of the other replicas.
+
+    If there are different ones, only protection is copied. Also returns the reason.
+    """
+    entries = configuration.workloads
+    sources = list(filter(None, (find_hidden_entry(configuration, pod) for pod in pods)))
+    if not sources:
+        found = filter(None, (find_entry(configuration, pod) for pod in replicas))
+        sources = [pattern for pattern in found if not sets_only_restart(entries[pattern])]
+    if any(entries[pattern] != entries[sources[0]] for pattern in sources):
+        sources = [pattern for pattern in sources if is_protection(entries[pattern])]
+    if not sources:
+        return None
+    keys = msgspec.to_builtins(entries[sources[0]]) or {"priority": "normal"}
+    return keys, f"as for {sources[0]}"
+
+
+def _guess_keys(name: str, pods: Sequence[Pod], dependencies: Collection[str]) -> tuple[Keys, str]:
+    """Suggest a priority or protection for a service, based on its image, name and dependents.
+
+    Returns the keys and the reason, which is empty if nothing special applies.
+    """
+    words = re.findall("[a-z]+", name.partition("/")[2].lower())
+    if CLIENT_WORDS.isdisjoint(words) and (reason := describe_image(pods[0].image)):
+        return {"protect": True}, reason
+    for pattern, keys, role in NAME_HINTS:
+        if any(re.fullmatch(pattern, word) for word in words):
+            return keys, f"named like {role}"
+    if any(qualified_name(pod) in dependencies for pod in pods):
+        return {"priority": "high"}, "other workloads depend on it"
+    return {"priority": pods[0].priority or "normal"}, ""
+
+
+def _describe_usage(pods: Sequence[Pod]) -> str:
+    known = [used for used in map(memory_used, pods) if used is not None]
+    if not known:
+        return "usage unknown"
+    total = format_rounded(MEMORY_AVAILABLE, sum(known))
+    return f"uses {total}" if len(pods) == 1 else f"{len(pods)} replicas use {total}"
