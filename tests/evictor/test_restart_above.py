@@ -11,7 +11,7 @@ from tests.evictor.restore_harness import RestoreHarness, only_order, restored_n
 from evictd.config import load_text, rules_of
 from evictd.core.restart_level import MemoryUse
 from evictd.core.workload_policy import is_restarted
-from evictd.evictor.restarts.excess import Excess
+from evictd.evictor.state.excess import Excess
 from evictd_schemas import MemoryStatistics, PodStatistics
 
 FAST = leak(20, 25, 0, 1)

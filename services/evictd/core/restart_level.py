@@ -35,7 +35,6 @@ class MemoryUse(Struct, frozen=True, kw_only=True):
 
     `headroom` is what is left below its memory limit, toward which swap does not count. It is None
     without a limit. `swap_headroom` is what swap adds to that before the kernel kills the workload.
-    It is negative if swapped memory has used up part of a combined limit, as on cgroup v1.
     """
 
     usage: int
@@ -46,7 +45,7 @@ class MemoryUse(Struct, frozen=True, kw_only=True):
     @property
     def kill_headroom(self) -> int | None:
         """How much the workload can grow before the kernel kills it; None without a limit."""
-        return None if self.headroom is None else max(0, self.headroom + self.swap_headroom)
+        return None if self.headroom is None else self.headroom + self.swap_headroom
 
 
 @lru_cache(maxsize=256)
@@ -165,11 +164,14 @@ def measure_memory_use(pod: Pod) -> MemoryUse | None:
     if usage is None or pod.stats is None or pod.stats.memory is None:
         return None
     swapped, swap_limit = pod.stats.memory.swap_bytes or 0, pod.stats.swap_limit_bytes
+    swap_left = 0 if swap_limit is None else swap_limit - swapped
+    # On cgroup v1, swap beyond its allowance counts toward the memory limit.
+    charged = usage - swapped + max(0, -swap_left)
     return MemoryUse(
         usage=usage,
         level=int(limit * setting.amount / 100 if setting.is_percent else setting.amount),
-        headroom=max(0, limit - usage + swapped) if limit else None,
-        swap_headroom=0 if swap_limit is None else swap_limit - swapped,
+        headroom=max(0, limit - charged) if limit else None,
+        swap_headroom=max(0, swap_left),
     )
 
 
