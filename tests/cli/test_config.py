@@ -73,7 +73,7 @@ def test_valid_file_passes(run: Run, tmp_path: Path) -> None:
     result = run("config", "check", "--node", "demo-1", tmp_path / "evictd.yaml")
     assert (result.exit_code, result.stdout) == (
         0,
-        f"{tmp_path}/evictd.yaml: valid; 2 thresholds active\n",
+        f"{tmp_path}/evictd.yaml: valid; 7 thresholds active\n",
     )
 
 

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from evictd.config import rules_for, rules_of
-from evictd.config.profiles import DEMO_ENTRY
+from evictd.config.profiles import SHIPPED_DEMO_ENTRY
 from evictd.core.compiled_config import Mode
 from evictd.core.demo_node_detection import SIMULATED_MACHINE, NodeKind, node_kind
 from evictd_schemas.configuration import Configuration
@@ -25,8 +25,17 @@ def parse(text: str) -> Configuration:
     return msgspec.yaml.decode(text, type=Configuration)
 
 
-def test_built_in_settings_equal_the_shipped_ones() -> None:
-    assert parse(SHIPPED).nodes == (DEMO_ENTRY,)
+@pytest.mark.parametrize("file", FILES)
+def test_shipped_entry_stands_for_the_built_in_settings(file: str) -> None:
+    assert parse(SHIPPED).nodes == (SHIPPED_DEMO_ENTRY,)
+    rules = rules_of(parse(FILES[file]), "demo-1", NodeKind.DEMO)
+    assert rules == rules_of(Configuration(), "demo-1", NodeKind.DEMO)
+    assert {"nodefs.available", "pid.available"} < {item.signal for item in rules.thresholds}
+
+
+def test_edited_entry_has_only_its_own_thresholds() -> None:
+    rules = rules_of(parse(SHIPPED.replace("500Mi", "1Gi")), "demo-1", NodeKind.DEMO)
+    assert "nodefs.available" not in {item.signal for item in rules.thresholds}
 
 
 @pytest.mark.parametrize("threshold", ["500Mi", "1Gi"])

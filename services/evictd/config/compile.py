@@ -14,6 +14,7 @@ from evictd.config.profiles import (
     DEFAULT_SERVED_PATTERNS,
     DEMO_ENTRY,
     OWNED,
+    SHIPPED_DEMO_ENTRY,
     merge_settings,
     profile_of,
     resolve_thresholds,
@@ -63,7 +64,7 @@ def settings_of(
     configuration: Configuration, node: str, kind: NodeKind = NodeKind.HOST
 ) -> NodeSettings:
     """Return a node's configured settings. Its `nodes` entry overrides the top level."""
-    return merge_settings(override_of(configuration, node, kind), configuration)
+    return merge_settings(_expand_shipped(override_of(configuration, node, kind)), configuration)
 
 
 def serves(
@@ -127,8 +128,8 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
 
     The configuration must already have been validated.
     """
-    entry = override_of(configuration, node, kind)
-    simulated = kind is NodeKind.DEMO and entry is not None and _simulates_stops(entry)
+    entry = _expand_shipped(override_of(configuration, node, kind))
+    simulated = kind is NodeKind.DEMO and entry is not None and entry.demo
     configured = merge_settings(entry, configuration)
     settings = with_defaults(configured)
     last_resort = LastResort(configuration.last_resort or LastResort.STEER)
@@ -165,12 +166,13 @@ def supports_last_resort(configuration: Configuration, settings: NodeSettings) -
     return profile_of(settings).switches.checks_relief and not is_kubernetes
 
 
-def _simulates_stops(entry: NodeOverride) -> bool:
-    """Whether a `nodes:` override makes evictd simulate workload stops instead of performing them.
+def _expand_shipped(entry: NodeOverride | None) -> NodeOverride | None:
+    """Replace the unmodified demo entry of `deploy/evictd.yaml` with the built-in demo settings.
 
-    That is true if it sets `demo: true` or is the unmodified demo entry shipped with 0.1.0.
+    The file of release 0.1.0 lacks `demo: true`.
     """
-    return entry.demo or msgspec.structs.replace(entry, demo=True) == DEMO_ENTRY
+    is_shipped = entry and msgspec.structs.replace(entry, demo=True) == SHIPPED_DEMO_ENTRY
+    return DEMO_ENTRY if is_shipped else entry
 
 
 def _compile_reclaim_steps(

@@ -71,9 +71,18 @@ DEMO_ENTRY = NodeOverride(
     mode="act",
     profile="kubelet",
     candidates="all",
-    eviction_hard=Signals(memory_available="500Mi"),
+    eviction_hard=Signals(
+        memory_available="500Mi",
+        nodefs_available="10%",
+        nodefs_inodes_free="5%",
+        imagefs_available="15%",
+        imagefs_inodes_free="5%",
+        pid_available="10%",
+    ),
 )
-"""Built-in settings for demo nodes, identical to the entry in `deploy/evictd.yaml`."""
+"""Built-in settings for demo nodes."""
+SHIPPED_DEMO_ENTRY = structs.replace(DEMO_ENTRY, eviction_hard=Signals(memory_available="500Mi"))
+"""The entry in `deploy/evictd.yaml`. That file cannot change, so it stands for `DEMO_ENTRY`."""
 
 SYSTEM_STATE = Path("/var/lib/evictd")
 """The default state directory when running as root."""
