@@ -9,6 +9,7 @@ from evictd.controller.state import (
     ReportUpdate,
     RequestUpdate,
     TargetState,
+    is_refused,
     protocol_time,
 )
 from evictd.controller.state_updates import target_of
@@ -47,8 +48,8 @@ def simulate_stop(rules: ControllerRules, state: TargetState, now: Now) -> Targe
 def simulate_restart(state: TargetState, update: ControllerInput) -> TargetState:
     """Make an evicted workload evictable again once a new observation lists its UID.
 
-    Its Evictions are deleted. A fulfilled request keeps its status until it is published again,
-    when it counts as a new request.
+    Its Evictions are deleted. A fulfilled or refused request keeps its status until it is published
+    again, when it counts as a new request.
     """
     evicted = any(_is_evicted(item.status.conditions) for item in state.evictions)
     match update:
@@ -59,12 +60,16 @@ def simulate_restart(state: TargetState, update: ControllerInput) -> TargetState
             return TargetState(
                 clock=state.clock
             )  # the node was deleted; await its next observation
-        case RequestUpdate() if not evicted and not state.over:
+        case RequestUpdate():
             levels = (update.requester, update.namespace, update.name)
+            runs_again = not evicted and not state.over
             requests = tuple(
                 tracked
                 for tracked in state.requests
-                if tracked.topic_levels != levels or not _is_evicted(tracked.status.conditions)
+                if tracked.topic_levels != levels
+                or not (
+                    is_refused(tracked) or (runs_again and _is_evicted(tracked.status.conditions))
+                )
             )
             return structs.replace(state, requests=requests)
     return state

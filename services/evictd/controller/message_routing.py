@@ -33,10 +33,14 @@ from evictd.controller.state import (
     RequestUpdate,
     TargetState,
 )
-from evictd.core.compiled_config import ControllerRules
+from evictd.core.compiled_config import ControllerRules, PodList
 from evictd.core.host_processes import process_pods
-from evictd.core.identity import refers_to
-from evictd.core.observations import is_duplicate, merge_observation, observation_problems
+from evictd.core.observations import (
+    is_duplicate,
+    is_hand_published,
+    merge_observation,
+    observation_problems,
+)
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS, PresenceStatus
 from evictd.core.protocol.metadata import next_number
 from evictd.core.protocol.responders import active_responder
@@ -321,13 +325,17 @@ class ObservationCache:
 
     def __init__(self) -> None:
         self._observations: dict[str, Observation] = {}
-        self._pods: dict[str, dict[tuple[str, str], Pod]] = {}
+        self._pods: dict[str, PodList] = {}
         self._last_sent: dict[str, tuple[Pod | None, bool]] = {}
         """By target key: the pod last sent, and whether that proved it present or absent."""
 
     def latest(self, node: str) -> Observation | None:
         """Return the node's latest known resource readings and pod list, if any."""
         return self._observations.get(node)
+
+    def pod_list(self, node: str) -> PodList | None:
+        """Return the node's known pods, or None if it has not been observed."""
+        return self._pods.get(node, PodList()) if node in self._observations else None
 
     def observe(self, node: str, observation: Observation) -> bool:
         """Cache a node's new resource readings and pod list. Return False for a duplicate."""
@@ -338,7 +346,10 @@ class ObservationCache:
         self._observations[node] = merged
         if observation.pods is not None:
             pods = (*process_pods(merged), *(merged.pods or ()))
-            self._pods[node] = {(pod.namespace, pod.name): pod for pod in pods}
+            self._pods[node] = PodList(
+                pods={(pod.namespace, pod.name): pod for pod in pods},
+                is_final=observation.pods_complete and is_hand_published(observation),
+            )
         return True
 
     def forget(self, node: str) -> None:
@@ -375,11 +386,8 @@ class ObservationCache:
 
     def _find_pod(self, key: str) -> Pod | None:
         node, namespace, name, uid = key.split("/")
-        pods = self._pods.get(node, {})
-        pod = pods.get((namespace, name))
-        if pod is None or pod.uid != uid:
-            target = PodReference(namespace=namespace, name=name, uid=uid)
-            pod = next((item for item in pods.values() if refers_to(target, item)), pod)
+        target = PodReference(namespace=namespace, name=name, uid=uid)
+        pod = self._pods.get(node, PodList()).find(target)
         return None if pod is None else _without_statistics(pod)
 
     def drop(self, key: str) -> None:

@@ -12,6 +12,7 @@ from evictd.controller.request_expiry import expire_requests, next_expiration_ti
 from evictd.controller.request_sync import sync_request
 from evictd.controller.state import ControllerInput, EvictionsRecovered, TargetState, get_eviction
 from evictd.controller.state_updates import apply_input
+from evictd.controller.unlisted_targets import confirm_absence, next_absence_time
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import ControllerEffect, WakeAt
 from evictd.core.errors import Bug
@@ -47,6 +48,7 @@ def reconcile(
     for _ in range(SYNCS_MAX):
         before = state
         state = expire_requests(rules, collect_garbage(rules, state, now), now)
+        state = confirm_absence(rules, state, now)
         if rules.simulated:
             state = simulate_stop(rules, state, now)
         for request in state.requests:
@@ -69,6 +71,10 @@ def reconcile(
 
 
 def _timer(rules: ControllerRules, state: TargetState, now: Now) -> Iterator[WakeAt]:
-    times = (next_reconcile_time(rules, state, now), next_expiration_time(rules, state, now))
+    times = (
+        next_reconcile_time(rules, state, now),
+        next_expiration_time(rules, state, now),
+        next_absence_time(rules, state, now),
+    )
     if (time := min(filter(None, times), default=None)) is not None:
         yield WakeAt(boot_seconds=now.boot_seconds + (time - now.utc).total_seconds())

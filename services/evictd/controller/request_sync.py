@@ -27,6 +27,7 @@ from evictd.controller.state import (
     with_eviction_intent,
     with_request,
 )
+from evictd.controller.unlisted_targets import describe_listed_pods, describe_wait
 from evictd.core import pods
 from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import ControllerRules
@@ -205,7 +206,7 @@ def check_acceptance(
 ) -> Acceptance:
     """Decide whether to accept an EvictionRequest, refuse it or wait for the node's next pod list.
 
-    A request is refused for a missing pod only after a newer pod list confirms the absence.
+    A request is refused for a missing pod only once a newer or final pod list lacks it.
     """
     target = tracked.request.spec.target
     evictions = evictions_of_kind(state, is_dry=is_dry_run(rules, tracked.request))
@@ -214,12 +215,13 @@ def check_acceptance(
         has_evictions or _is_presence_known(rules, state, tracked)
     )
     if target.pod is not None and unknown:
-        return Acceptance(
-            outcome=AcceptanceOutcome.AWAITING, message=f"no observation of node {rules.node} yet"
-        )
+        return Acceptance(outcome=AcceptanceOutcome.AWAITING, message=describe_wait(rules))
     pod = state.pod
     problem = check_request_target(rules.policy, target, pod, has_evictions=has_evictions)
-    if problem is None and not targets.is_gone(target, pod):
+    if problem == NOT_FOUND:
+        listed = describe_listed_pods(rules, tracked.request.metadata.namespace)
+        problem = f"{problem} {listed}".rstrip()
+    elif problem is None and not targets.is_gone(target, pod):
         problem = _check_protection(rules.policy, pod, tracked.request.spec, rules.hard_requesters)
     if problem is not None:
         return Acceptance(outcome=AcceptanceOutcome.REFUSED, message=problem)

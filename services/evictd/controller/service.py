@@ -425,6 +425,7 @@ class Controller:
             boot_id=self._boot_id,
             era=self._boot_id or f"epoch {self._context.epoch.epoch}",
             silence_from_boot_seconds=self._enforce_deadlines_from,
+            pod_list=self._router.observations.pod_list(node),
         )
 
     async def _perform(self, key: str, effect: ControllerEffect) -> None:

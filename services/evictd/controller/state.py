@@ -136,7 +136,7 @@ class ReceivedRequest(Struct, frozen=True, kw_only=True):
 
     - `received_boot_seconds`: when the latest spec arrived.
     - `deadline_time`: when a SoftWithDeadline request becomes Hard.
-    - `evidence`: a complete observation is newer than the spec, so a missing pod is really gone.
+    - `evidence`: a complete pod list is newer than the spec or final, so a missing pod is gone.
     - `unconfirmed`: the broker may have lost the request.
     - `expired`: its `expirationTime` has passed.
     """

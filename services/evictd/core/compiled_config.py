@@ -7,11 +7,12 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from evictd.core.identity import refers_to
 from evictd.core.image_gc import ImageGCPolicy
 from evictd.core.protocol.constants import EVICTD, PRESSURE_REQUESTERS, Policy
 from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.thresholds import Threshold
-from evictd_schemas import Layout, Pod, Registration
+from evictd_schemas import Layout, Pod, PodReference, Registration
 
 
 class Mode(StrEnum):
@@ -264,6 +265,23 @@ def is_layout_unsupported(rules: Rules, layout: Layout) -> bool:
     return layout.dedicated_container_fs and not rules.separate_disk_gc
 
 
+class PodList(Struct, frozen=True, kw_only=True):
+    """A node's pods by namespace and name, as last observed.
+
+    `is_final` means that the list is complete and that no collector will send another.
+    """
+
+    pods: dict[tuple[str, str], Pod] = {}
+    is_final: bool = False
+
+    def find(self, target: PodReference) -> Pod | None:
+        """Return the target, even if it has been renamed, or else the pod that has its name."""
+        pod = self.pods.get((target.namespace, target.name))
+        if pod is not None and pod.uid == target.uid:
+            return pod
+        return next((item for item in self.pods.values() if refers_to(target, item)), pod)
+
+
 class ControllerRules(Struct, frozen=True, kw_only=True):
     """The node settings and responder registrations needed to reconcile one pod's evictions.
 
@@ -275,6 +293,7 @@ class ControllerRules(Struct, frozen=True, kw_only=True):
     - `era`: identifies a period of continuous boot time, within which wall clock jumps are
       detectable.
     - `simulated`: true for a demo node, on which the controller simulates the built-in responder.
+    - `pod_list`: None until the node has been observed.
     """
 
     node: str
@@ -288,3 +307,4 @@ class ControllerRules(Struct, frozen=True, kw_only=True):
     era: str = ""
     silence_from_boot_seconds: float | None = 0.0
     simulated: bool = False
+    pod_list: PodList | None = None

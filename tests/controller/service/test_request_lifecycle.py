@@ -94,7 +94,7 @@ async def test_only_observation_after_request_proves_absence() -> None:
     assert harness.request_result() == ("True", "EvictionInvalid")
     status = harness.status()
     assert status is not None
-    assert status.conditions[0].message == "Target pod not found."
+    assert status.conditions[0].message == "Target pod not found. Node edge lists no pods."
     await harness.observe(web())
     assert harness.request_result() == ("True", "EvictionInvalid"), (
         "only a spec change is rechecked"

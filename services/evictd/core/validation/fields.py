@@ -10,6 +10,8 @@ from evictd_schemas.topics import segment_problem
 DOMAIN_LENGTH_MAX = 253
 KEY_LENGTH_MAX = 63
 RESERVED_DOMAINS = ("k8s.io", "kubernetes.io")
+REPLACE_REQUEST = "delete the request with an empty retained message, or use another request name"
+"""The remedy for a change that an existing request does not allow."""
 _LABEL = r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
 _DOMAIN = re.compile(rf"{_LABEL}(?:\.{_LABEL})*")
 _KEY = re.compile(r"[A-Za-z0-9](?:[-A-Za-z0-9_.]*[A-Za-z0-9])?")
@@ -37,7 +39,7 @@ def invalid(field: str, reason: str) -> Problem:
 
 
 def immutable(field: str) -> Problem:
-    return invalid(field, "field is immutable")
+    return invalid(field, f"field is immutable; {REPLACE_REQUEST}")
 
 
 def not_supported(field: str, value: str, known: type[StrEnum]) -> Problem:

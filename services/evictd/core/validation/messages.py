@@ -170,9 +170,8 @@ def _extension_problems(
         return
     kind = RequestType(new.type)
     if old is not None and kind.strictness < RequestType(old.type).strictness:
-        yield forbidden(
-            "spec.type", f"cannot change from {old.type} to the less strict type {new.type}"
-        )
+        change = f"cannot change from {old.type} to the less strict type {new.type}"
+        yield forbidden("spec.type", f"{change}; {fields.REPLACE_REQUEST}")
     if new.deadline_seconds is None:
         if kind is RequestType.SOFT_WITH_DEADLINE:
             yield required("spec.deadlineSeconds")
