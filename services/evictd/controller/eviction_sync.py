@@ -20,7 +20,12 @@ from evictd.controller.heartbeat_deadlines import (
     stale_time,
     target_termination_time,
 )
-from evictd.controller.progress_report_merging import flush_report, last_heartbeat
+from evictd.controller.progress_report_merging import (
+    flush_report,
+    last_heartbeat,
+    next_flush_time,
+    publish_report,
+)
 from evictd.controller.request_sync import is_real_eviction_due, select_relevant_eviction
 from evictd.controller.state import (
     ChainCompletion,
@@ -292,12 +297,26 @@ def sync_eviction(
 ) -> TargetState:
     """Update a running Eviction's status once, activating the next responder or finishing if due.
 
-    A finished Eviction is left unchanged.
+    A finished Eviction is left unchanged. A responder's entry may change only while it is Active,
+    so its pending report is published first, and the next sync ends its activation.
     """
     if is_eviction_finished(eviction.status.conditions):
         return state
     state = flush_report(rules.policy, state, eviction, now)
     eviction = get_eviction(state, eviction.metadata.uid)
+    synced = _sync_running_eviction(rules, state, eviction, now)
+    if next_flush_time(rules.policy, state, eviction) is None:
+        return synced
+    before, after = (
+        responders.active_responder(item.status.target_responders)
+        for item in (eviction, get_eviction(synced, eviction.metadata.uid))
+    )
+    return synced if before == after else publish_report(state, eviction, now)
+
+
+def _sync_running_eviction(
+    rules: ControllerRules, state: TargetState, eviction: Eviction, now: Now
+) -> TargetState:
     problem = request_sync.check_eviction_target(
         rules.policy, eviction.spec.target, state.pod, duplicate=_is_duplicate(state, eviction)
     )

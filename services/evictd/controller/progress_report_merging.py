@@ -28,6 +28,8 @@ from evictd_schemas import Eviction, Report, ResponderStatus, RetryableFailure
 
 LATE_REPORT_SECONDS = 60.0
 """For this long after a responder stops being Active, its reports are ignored, not rejected."""
+DEADLINE_MARGIN = timedelta(seconds=1)
+"""A pending report is published this long before the deadline that the Eviction shows."""
 
 
 class ReportDisposition(StrEnum):
@@ -95,10 +97,14 @@ def flush_report(policy: Policy, state: TargetState, eviction: Eviction, now: No
     Routine progress is rate-limited so that a chatty responder does not flood subscribers. An
     unpublished heartbeat still extends the deadline.
     """
-    entry = active_responder_status(eviction.status)
-    if entry is None or (due := _due_time(policy, state, eviction, entry)) is None or due > now.utc:
-        return state
-    run = state.run
+    due = next_flush_time(policy, state, eviction)
+    return state if due is None or due > now.utc else publish_report(state, eviction, now)
+
+
+def publish_report(state: TargetState, eviction: Eviction, now: Now) -> TargetState:
+    """Copy the Active responder's pending report to the Eviction's status, due or not."""
+    entry, run = active_responder_status(eviction.status), state.run
+    assert entry is not None  # noqa: S101 - only the Active responder has a pending report
     updated = _merge_report(eviction, entry, run, protocol_time(now))
     times = {**run.merged_times, entry.name: protocol_time(now)}
     state = structs.replace(state, run=structs.replace(run, merged_times=times))
@@ -146,7 +152,10 @@ def _due_time(
     last = state.run.merged_times.get(entry.name)
     if urgent or last is None:
         return start
-    return last + timedelta(seconds=policy.report_pause_seconds)
+    due = last + timedelta(seconds=policy.report_pause_seconds)
+    if entry.deadline_time is None:
+        return due
+    return min(due, max(entry.deadline_time - DEADLINE_MARGIN, last + DEADLINE_MARGIN))
 
 
 def _merge_report(

@@ -1,5 +1,7 @@
 """Responder activation, deadlines and progress reports."""
 
+from datetime import datetime
+
 import pytest
 from tests.controller.service.harness import DEFAULT, DRAIN, ControllerHarness, web_with_drain
 
@@ -280,6 +282,50 @@ async def test_progress_is_published_at_most_every_twenty_seconds(
     assert eviction.status.responders[0].message == "99 %"
     await harness.advance(2)
     assert harness.states()[DRAIN] == "Interrupted"
+
+
+@pytest.mark.parametrize(("deadline", "interval"), [(4, 2), (2, 0.5), (10, 9), (25, 15)])
+async def test_shown_deadline_never_passes_while_a_responder_reports(
+    harness: ControllerHarness, deadline: int, interval: float
+) -> None:
+    await harness.begin()
+    await harness.advance(20)
+    await harness.observe(web_with_drain(heartbeatDeadlineSeconds=deadline))
+    await harness.request()
+    for number in range(12):
+        await harness.report(DRAIN, message=f"step {number}")
+        await harness.advance(interval)
+        eviction = harness.eviction()
+        assert eviction is not None
+        shown = eviction.status.responders[0].deadline_time
+        assert shown is not None
+        assert shown > datetime.fromisoformat(harness.time())
+    await harness.advance(deadline)
+    assert harness.event("ResponderInterrupted")["data"]["report"] == "step 11"
+
+
+@pytest.mark.parametrize("ending", ["withdrawn", "hard", "lost", "gone"])
+async def test_responder_keeps_its_last_report_however_it_ends(
+    harness: ControllerHarness, ending: str
+) -> None:
+    await harness.begin()
+    await harness.register(DRAIN, status="ready", epoch=1, connection=1)
+    await harness.request()
+    for message in ("first", "last"):
+        await harness.report(DRAIN, message=message)
+    if ending == "withdrawn":
+        await harness.withdraw()
+    elif ending == "hard":
+        await harness.request(name="hard", requester="evictd.io/node-pressure", type="Hard")
+    elif ending == "lost":
+        await harness.register(DRAIN, status="lost", epoch=1, connection=1)
+    else:
+        await harness.observe(empty=True)
+    await harness.advance(12)
+    eviction = harness.eviction()
+    assert eviction is not None
+    assert harness.states()[DRAIN] != "Active"
+    assert eviction.status.responders[0].message == "last"
 
 
 async def test_completion_and_point_of_no_return_are_published_immediately(

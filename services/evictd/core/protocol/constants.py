@@ -21,7 +21,7 @@ FINISHED_KEPT_MAX = 5
 SUCCESS_KEPT_SECONDS = 86_400.0
 """A successful Eviction is deleted after this long, even if its requests are never deleted."""
 REPORT_PAUSE_SECONDS = 20.0
-"""The minimum interval between Eviction updates for a responder's routine progress reports."""
+"""The interval between Eviction updates for routine progress, unless a deadline is sooner."""
 
 CENTRAL_NODE = "fleet-center"
 """The node name of a fleet's central clients, so that their gateway replaces no node's."""
