@@ -26,6 +26,7 @@ from evictd.controller.progress_report_merging import (
     next_flush_time,
     publish_report,
 )
+from evictd.controller.request_expiry import has_eviction_expired
 from evictd.controller.request_sync import is_real_eviction_due, select_relevant_eviction
 from evictd.controller.state import (
     ChainCompletion,
@@ -39,7 +40,7 @@ from evictd.controller.state import (
     with_eviction,
     with_eviction_intent,
 )
-from evictd.core.compiled_config import ControllerRules
+from evictd.core.compiled_config import ControllerRules, Mode
 from evictd.core.protocol import conditions, responders, targets
 from evictd.core.protocol.conditions import (
     DesiredConditions,
@@ -271,13 +272,13 @@ def _effective_type(tracked: ReceivedRequest, now: datetime) -> RequestType:
 class SyncContext(Struct, frozen=True, kw_only=True):
     """The inputs for advancing a running Eviction.
 
-    - `past_point_of_no_return`: all requests were withdrawn, but the Active responder must finish.
+    - `is_last_activation`: the Active responder must finish, but no other may follow it.
     - `superseded`: this is a dry run, and a real request replaces it.
     """
 
     terms: RequestTerms
     target: TargetPhase
-    past_point_of_no_return: bool = False
+    is_last_activation: bool = False
     superseded: bool = False
 
 
@@ -405,11 +406,23 @@ def _build_context(
         return SyncContext(terms=terms, target=TargetPhase.ENDED)
     if eviction.status.dry_run and is_real_eviction_due(rules, state, now):
         return SyncContext(terms=terms, target=TargetPhase.UNWANTED, superseded=True)
-    if wanted:
+    if wanted or _must_finish(rules, state, eviction, now):
         return SyncContext(terms=terms, target=TargetPhase.WANTED)
-    if responders.is_past_point_of_no_return(eviction.status):
-        return SyncContext(terms=terms, target=TargetPhase.WANTED, past_point_of_no_return=True)
+    if responders.is_active_responder_committed(eviction.status):
+        return SyncContext(terms=terms, target=TargetPhase.WANTED, is_last_activation=True)
     return SyncContext(terms=terms, target=TargetPhase.UNWANTED)
+
+
+def _must_finish(rules: ControllerRules, state: TargetState, eviction: Eviction, now: Now) -> bool:
+    """Return whether a withdrawn Eviction runs to its end, because it is past a point of no return.
+
+    That never overrides the node's mode or the requester's `expirationTime`.
+    """
+    return (
+        responders.is_chain_committed(eviction.status)
+        and rules.mode is Mode.ACT
+        and not has_eviction_expired(rules, state, eviction, now)
+    )
 
 
 def _record_termination(
@@ -426,11 +439,7 @@ def _record_termination(
 
 def _force_if_hard(status: EvictionStatus, context: SyncContext) -> ChainStep | None:
     """Skip to the built-in responder if the Eviction is Hard. Return None if nothing is skipped."""
-    if (
-        not context.terms.is_hard
-        or context.target is not TargetPhase.WANTED
-        or context.past_point_of_no_return
-    ):
+    if not context.terms.is_hard or context.target is not TargetPhase.WANTED:
         return None
     return skip_to_builtin(responders.sort_chain(status.target_responders), status.responders)
 
@@ -448,7 +457,7 @@ def _advance_responders(
         limit_of=partial(effective_deadline, rules, state, eviction, now),
         takes_part=lambda item: not status.dry_run or item.name in state.run.dry_able,
         is_lost=partial(is_lost, rules, state, now),
-        activates_next=not context.past_point_of_no_return,
+        activates_next=not context.is_last_activation,
     )
 
 

@@ -10,12 +10,20 @@ from datetime import datetime
 from msgspec import structs
 
 from evictd.controller.heartbeat_deadlines import enforcement_start
-from evictd.controller.state import ReceivedRequest, TargetState, find_own_eviction, with_request
+from evictd.controller.state import (
+    ReceivedRequest,
+    TargetState,
+    evictions_of_kind,
+    find_own_eviction,
+    find_running,
+    with_request,
+)
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.conditions import failure_reason, has_eviction_intent
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionReason
 from evictd.core.protocol.responders import active_responder_status
 from evictd.core.time import Now, add_seconds, in_utc
+from evictd_schemas import Eviction
 
 REPORT_DELAY_SECONDS = 2.0
 """Time for the built-in responder to report a stop that it began just before the expiration."""
@@ -30,8 +38,27 @@ def expire_requests(rules: ControllerRules, state: TargetState, now: Now) -> Tar
 
 
 def next_expiration_time(rules: ControllerRules, state: TargetState, now: Now) -> datetime | None:
-    """Return when the target's next request expires, if any does."""
-    return min((time for _, time in _list_expiring(rules, state, now)), default=None)
+    """Return when the target's next request or its Eviction expires, if any does."""
+    times = [time for _, time in _list_expiring(rules, state, now)]
+    running = find_running(evictions_of_kind(state, is_dry=False))
+    if running is not None and (time := _eviction_expiry(rules, state, running, now)) is not None:
+        times += [time] if time > now.utc else []
+    return min(times, default=None)
+
+
+def has_eviction_expired(
+    rules: ControllerRules, state: TargetState, eviction: Eviction, now: Now
+) -> bool:
+    """Return whether the Eviction's last requests have expired, or would have if not withdrawn."""
+    time = _eviction_expiry(rules, state, eviction, now)
+    return time is not None and now.utc >= time
+
+
+def _eviction_expiry(
+    rules: ControllerRules, state: TargetState, eviction: Eviction, now: Now
+) -> datetime | None:
+    expiration = eviction.status.expiration_time
+    return expiration and _effective_time(rules, state, eviction, expiration, now)
 
 
 def _has_expired_status(tracked: ReceivedRequest) -> bool:
@@ -44,19 +71,30 @@ def _has_expired_status(tracked: ReceivedRequest) -> bool:
 def _list_expiring(
     rules: ControllerRules, state: TargetState, now: Now
 ) -> Iterator[tuple[ReceivedRequest, datetime]]:
-    """Yield each request that will expire, with the time on the target's steady clock.
+    """Yield each request that will expire, and when."""
+    for tracked in state.requests:
+        expiration = tracked.request.spec.expiration_time
+        if expiration is None or tracked.expired or not has_eviction_intent(tracked.request):
+            continue
+        eviction = find_own_eviction(state, tracked)
+        yield tracked, _effective_time(rules, state, eviction, expiration, now)
+
+
+def _effective_time(
+    rules: ControllerRules,
+    state: TargetState,
+    eviction: Eviction | None,
+    expiration: datetime,
+    now: Now,
+) -> datetime:
+    """Return when an expiration takes effect, on the target's steady clock.
 
     The built-in responder checks the time itself, so its report is awaited: a request whose
     workload is being stopped must not be reported as expired.
     """
     skew_seconds = 0.0 if state.clock is None else state.clock.skew_seconds
-    for tracked in state.requests:
-        expiration = tracked.request.spec.expiration_time
-        if expiration is None or tracked.expired or not has_eviction_intent(tracked.request):
-            continue
-        time = add_seconds(in_utc(expiration), -skew_seconds)
-        eviction = find_own_eviction(state, tracked)
-        active = None if eviction is None else active_responder_status(eviction.status)
-        if active is not None and active.name == DEFAULT_RESPONDER:
-            time = max(add_seconds(time, REPORT_DELAY_SECONDS), enforcement_start(rules, now))
-        yield tracked, time
+    time = add_seconds(in_utc(expiration), -skew_seconds)
+    active = None if eviction is None else active_responder_status(eviction.status)
+    if active is not None and active.name == DEFAULT_RESPONDER:
+        return max(add_seconds(time, REPORT_DELAY_SECONDS), enforcement_start(rules, now))
+    return time

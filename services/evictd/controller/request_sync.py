@@ -58,7 +58,10 @@ from evictd.core.protocol.constants import (
     RequestConditionType,
 )
 from evictd.core.protocol.metadata import eviction_name, next_number, owner_reference
-from evictd.core.protocol.responders import is_past_point_of_no_return
+from evictd.core.protocol.responders import (
+    is_active_responder_committed,
+    is_past_point_of_no_return,
+)
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.time import Now, format_time
 from evictd_schemas import (
@@ -357,7 +360,7 @@ def _sync_expired_request(state: TargetState, tracked: ReceivedRequest, now: Now
     own = find_own_eviction(state, tracked)
     if own is not None:
         is_running = not is_eviction_finished(own.status.conditions)
-        is_irrevocable = is_running and (state.over or is_past_point_of_no_return(own.status))
+        is_irrevocable = is_running and (state.over or is_active_responder_committed(own.status))
         if is_irrevocable or is_condition_true(own.status.conditions, _EVICTED):
             return _copy_eviction_conditions(state, tracked, own, now)
     time = format_time(tracked.request.spec.expiration_time or now.utc)

@@ -109,7 +109,7 @@ class Work:
         """Declare the work irreversible, and wait until the controller has recorded that.
 
         The handler can still be cancelled while it waits. Afterwards, no withdrawal, deadline or
-        lost connection cancels it.
+        lost connection cancels it, and a withdrawal no longer keeps the workload running.
         """
         await self._commit()
 

@@ -139,8 +139,8 @@ async def test_withdrawal_past_point_of_no_return_keeps_responder_active(
     assert eviction.status.requesters[0].intent == "Withdrawn"
     assert harness.eviction_result() == ("False", "AwaitingEviction")
     await harness.advance(101)
-    assert harness.states() == {DRAIN: "Interrupted", DEFAULT: "Inactive"}
-    assert harness.eviction_result() == ("True", "CanceledDueToNoRequesters")
+    assert harness.states() == {DRAIN: "Interrupted", DEFAULT: "Active"}
+    assert harness.eviction_result() == ("False", "AwaitingEviction")
 
 
 async def test_eviction_can_succeed_after_withdrawal_past_point_of_no_return(

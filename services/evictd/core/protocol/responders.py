@@ -112,9 +112,25 @@ def active_responder_status(status: EvictionStatus) -> ResponderStatus | None:
 
 
 def is_past_point_of_no_return(status: EvictionStatus) -> bool:
-    """Return whether the Active responder must finish even if all requests are withdrawn."""
+    """Return whether the Eviction continues even if all requests are withdrawn."""
+    return is_active_responder_committed(status) or is_chain_committed(status)
+
+
+def is_active_responder_committed(status: EvictionStatus) -> bool:
+    """Return whether the Active responder has declared its work irreversible."""
     entry = active_responder_status(status)
     return entry is not None and entry.point_of_no_return
+
+
+def is_chain_committed(status: EvictionStatus) -> bool:
+    """Return whether a custom responder's irreversible work obliges the rest of the chain to run.
+
+    A refused stop ends the obligation, since nothing else could end the retries.
+    """
+    builtin = responder_status(status.responders, DEFAULT_RESPONDER)
+    if status.dry_run or (builtin is not None and builtin.setback is not None):
+        return False
+    return any(entry.point_of_no_return for entry in status.responders if entry is not builtin)
 
 
 def handles_pod(registration: Registration, pod: Pod) -> bool:
