@@ -102,6 +102,15 @@ def test_reason_without_usable_figures_is_the_requesters_message(amount: str) ->
     assert growth_seconds(reason) is None
 
 
+@pytest.mark.parametrize(
+    "annotations",
+    [{"note": "ask Ada"}, {"available": "1", "threshold": "5"}, {"cause_growth": GROWTH}],
+)
+def test_annotations_do_not_replace_another_requesters_message(annotations: dict[str, str]) -> None:
+    reason = Reason(signal="memory.available", message="planned move", annotations=annotations)
+    assert describe_reason(reason) == "planned move"
+
+
 def test_breach_shows_no_formula_and_no_amount_below_itself() -> None:
     assert describe_breach(threshold("memory.available", 107374000, 107374182)) == (
         "memory.available is 102.4Mi, just below the hard threshold 102.4Mi"

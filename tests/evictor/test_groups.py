@@ -11,6 +11,7 @@ from tests.evictor.test_disk_victim_selection import DISK, observe_second_writer
 
 from evictd.core.compiled_config import Candidates, Mode
 from evictd.core.formatting import qualified_name
+from evictd.core.plain_words import has_custom_message
 from evictd.core.pods import pod_reference
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict
 from evictd.evictor.inputs import (
@@ -129,6 +130,7 @@ def test_whole_group_is_evicted_even_after_pressure_ends() -> None:
     reason = following.requests[0].spec.reason
     assert reason is not None
     assert reason.message == "Evicted together with shop/web, group app. "
+    assert not has_custom_message(reason)
     harness.gone("db")
     harness.answer("db")
     assert harness.observe("8Gi", after=0.1).victims == ["cache"]

@@ -30,6 +30,7 @@ from evictd.core.plain_words import (
     describe_evicted,
     describe_interruption,
     describe_pressure,
+    has_custom_message,
     name_participant,
     name_participants,
 )
@@ -325,6 +326,9 @@ def _evicted_event(
 def _describe_eviction(eviction: Eviction, requesters: list[str], *, is_restart: bool) -> str:
     """Say what happened and why: the growth, or else the resource, or else the requesters."""
     subject, reason = _subject(eviction), eviction.status.reason or Reason()
+    is_own = any(item.name in PRESSURE_REQUESTERS for item in eviction.status.requesters)
+    if not is_own and has_custom_message(reason):
+        reason = Reason()  # Its signal and annotations need not mean what the evictor's do.
     annotations = {key: text[:EXPLANATION_LENGTH_MAX] for key, text in reason.annotations.items()}
     reason = msgspec.structs.replace(reason, annotations=annotations)
     if text := describe_evicted(subject, reason, is_restart=is_restart):

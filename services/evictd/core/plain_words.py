@@ -28,6 +28,7 @@ AVAILABLE_ANNOTATION, THRESHOLD_ANNOTATION, KIND_ANNOTATION = (
 )
 """In a request's reason: the signal's reading, the threshold's amount, and `hard` or `soft`."""
 KUBELET_OPENING = "The node was low on resource: "
+FOLLOWER_OPENING = "Evicted together with "
 
 EVENT_TITLES = {
     "DryRunFinished": "Dry run finished",
@@ -141,20 +142,27 @@ def describe_reason(reason: Reason | None) -> str:
     """Say why a workload is evicted; empty if the request gave no reason.
 
     For example: "shop/web grew from 84Mi to 790Mi in 40 s, and available memory fell to 98Mi, below
-    the hard threshold of 102.4Mi." Without the annotations for that, it is the requester's message.
+    the hard threshold of 102.4Mi." Any other reason is shown as its requester wrote it.
     """
     if reason is None:
         return ""
     return describe_pressure(reason) or reason.message.strip() or reason.signal or ""
 
 
+def has_custom_message(reason: Reason) -> bool:
+    """Return whether a reason's message is not one that the evictor writes for pressure."""
+    message = reason.message.strip()
+    return bool(message) and not message.startswith((KUBELET_OPENING, FOLLOWER_OPENING))
+
+
 def describe_pressure(reason: Reason) -> str:
     """Describe an eviction for resource pressure; empty if its annotations do not suffice.
 
+    The text replaces the evictor's message, so it is also empty if the message is another one.
     Requests of earlier releases have only the growth, and those of `profile: kubelet` have nothing.
     """
     signal, annotations = reason.signal or "", reason.annotations
-    if (resource := resource_of(signal)) is None:
+    if (resource := resource_of(signal)) is None or has_custom_message(reason):
         return ""
     growth, note = annotations.get(GROWTH_ANNOTATION), annotations.get(NOTE_ANNOTATION)
     available, threshold = (

@@ -43,6 +43,20 @@ async def test_builtin_stop_emits_one_evicted_event(harness: ControllerHarness) 
     assert (data["forced"], data["tookSeconds"]) == (None, 7.0)
 
 
+async def test_events_do_not_blame_pressure_for_another_requesters_reason(
+    harness: ControllerHarness,
+) -> None:
+    await harness.begin()
+    annotations = {"note": "ask Ada", "cause_growth": "it grew"}
+    await harness.request(
+        reason={"signal": "memory.available", "message": "planned move", "annotations": annotations}
+    )
+    await harness.report(completionTime=harness.time(), targetGone=True)
+    assert harness.event("EvictionRequested")["data"]["message"].endswith(": planned move")
+    evicted = harness.event("Evicted")["data"]["message"]
+    assert evicted.startswith("Evicted shop/web: requested by acme.io/mover")
+
+
 async def test_target_is_gone_when_live_complete_observation_omits_it(
     harness: ControllerHarness,
 ) -> None:
