@@ -125,6 +125,37 @@ def test_near_miss_of_safety_field_is_rejected(
     assert remedy in problem.reason
 
 
+@pytest.mark.parametrize("verb", ["Hold", "Restore"])
+@pytest.mark.parametrize(
+    "fields",
+    [
+        *({key: "web"} for key in ("workload", "Target", "taget", "pod", "name", "container_name")),
+        {"target": None, "workload": "shop/web"},
+        {"targets": ["shop/web"]},
+        {"namespace": "shop"},
+        {"selector": {"matchLabels": {"app": "web"}}},
+        {"spec": {"target": "shop/web"}},
+        {"what": "shop/web"},
+        {"these": ["shop/*"]},
+    ],
+)
+def test_command_with_a_mistyped_target_is_rejected(verb: str, fields: dict[str, Any]) -> None:
+    (problem,) = read(OperatorCommand, {"verb": verb, **fields}).problems
+    assert problem.reason.endswith("use target")
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"note": "backup/restore", "by": "acme.io/ann", "ticket": 7},
+        {"apiVersion": "evictd/v1", "metadata": {"name": "backup"}},
+        {"target": "shop/web", "name": "backup"},
+    ],
+)
+def test_command_may_have_descriptive_fields(fields: dict[str, Any]) -> None:
+    assert read(OperatorCommand, {"verb": "Hold", **fields}).problems == ()
+
+
 def test_other_unknown_fields_are_ignored() -> None:
     document = with_pod(
         project="shop",

@@ -19,9 +19,9 @@ from msgspec import inspect
 
 from evictd.core.signals import quantities
 from evictd.core.signals.quantities import fractional_bytes_problem
-from evictd.core.validation.misspelled_safety_fields import explain_near_miss
+from evictd.core.validation.misspelled_safety_fields import explain_near_miss, explain_other_target
 from evictd.core.validation_problem import Problem
-from evictd_schemas import Decision, Observation, Pod, Pressure
+from evictd_schemas import Decision, Observation, OperatorCommand, Pod, Pressure
 from evictd_schemas.common import Timestamp
 
 PROBLEMS_MAX = 100
@@ -150,6 +150,7 @@ class _Walker:
         self.default_uids: set[str] = set()
         self.is_shorthand = False
         self.has_default_time = False
+        self._lacks_target = False
 
     def visit(self, expected: inspect.Type, value: Any, path: str) -> Any:
         """Convert a JSON value to the expected type, or record an error and return a placeholder.
@@ -210,6 +211,7 @@ class _Walker:
                 self.invalid_paths.append(f"{path}.{name}")
                 self._report(path, f"Object missing required field `{name}`")
                 result[name] = _placeholder(field.type)
+        self._lacks_target = expected.cls is OperatorCommand and value.get("target") is None
         self._check_unknown(remaining, path, nested=False)
         return result
 
@@ -227,7 +229,10 @@ class _Walker:
 
     def _check_unknown(self, fields: dict[str, Any], path: str, *, nested: bool) -> None:
         for key, value in fields.items():
-            if reason := explain_near_miss(self._message_type, key, nested=nested):
+            reason = explain_near_miss(self._message_type, key, nested=nested)
+            if reason is None and self._lacks_target and path != "$.metadata":
+                reason = explain_other_target(key, value)
+            if reason:
                 self._report(f"{path}.{key[:80]}", reason)
             elif isinstance(value, dict) and key not in ("labels", "annotations"):
                 self._check_unknown(value, f"{path}.{key[:80]}", nested=True)

@@ -5,8 +5,9 @@ Unknown fields are ignored so that messages can grow. A safety field is the exce
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
+from evictd.core.validation_problem import Problem
 from evictd_schemas import (
     Eviction,
     EvictionRequest,
@@ -31,7 +32,7 @@ SAFETY_FIELDS: Mapping[type, Mapping[str, str | None]] = {
     Order: {"dryRun": ""},
     Registration: {"namespaces": "", "selector": "", "matchLabels": "selector."},
     Report: {"pointOfNoReturn": ""},
-    OperatorCommand: {"dryRun": None, "includeHard": ""},
+    OperatorCommand: {"dryRun": None, "includeHard": "", "target": ""},
 }
 """The path prefix of each safety field, by message type. None: the message does not support it."""
 
@@ -56,19 +57,29 @@ _ALIASES = {
 _UNRELATED = frozenset({"projected"})
 """Kubernetes fields that happen to be one letter away from a safety field."""
 
+_TARGET_REMEDY = "use target"
+_TARGET_SYNONYM = re.compile(
+    r"(target|workload|pod|container|service|unit|namespace|selector|match).*"
+    r"|(name|app|application|project|stack|label|pattern|resource|subject|scope|filter)s?"
+    r"|ns|only|appliesto"
+)
+_WORKLOAD_NAME = re.compile(r"[^/\s.:]+/[^/\s]+")
+"""A namespace has no dot, unlike the domain of a requester or an API group."""
+_DESCRIPTIVE = frozenset({"apiversion", "comment", "description", "message", "note", "reason"})
+
 
 def explain_near_miss(message_type: type, key: str, *, nested: bool = False) -> str | None:
     """Return why the unknown field `key` must be rejected, or None if it can be ignored.
 
     `nested` means that the key is inside an object that is itself unknown.
     """
-    word = re.sub(r"[\W_]", "", key.lower()).removeprefix("is")
+    word = normalize_key(key).removeprefix("is")
     if word in _UNRELATED:
         return None
     for name, prefix in SAFETY_FIELDS.get(message_type, {}).items():
         if nested and name not in _UNAMBIGUOUS:
             continue
-        if word in _ALIASES.get(name, ()) or _is_within_one_edit(word, name.lower()):
+        if word in _ALIASES.get(name, ()) or is_within_one_edit(word, name.lower()):
             if prefix is None:
                 return f"{message_type.__name__} messages do not support {name}; remove the field"
             fault = "misplaced" if key == name else "misspelled"
@@ -76,7 +87,29 @@ def explain_near_miss(message_type: type, key: str, *, nested: bool = False) -> 
     return None
 
 
-def _is_within_one_edit(left: str, right: str) -> bool:
+def explain_other_target(key: str, value: object) -> str | None:
+    """Return why an unknown field of a command without a `target` must be rejected, or None.
+
+    Such a command covers every workload, which is not meant if the field selects some.
+    """
+    word, values = normalize_key(key), value if isinstance(value, list) else [value]
+    is_name = any(isinstance(item, str) and _WORKLOAD_NAME.fullmatch(item) for item in values)
+    if _TARGET_SYNONYM.fullmatch(word) or (is_name and word not in _DESCRIPTIVE):
+        return f"unknown field, so the command would cover every workload; {_TARGET_REMEDY}"
+    return None
+
+
+def is_target_mistyped(problems: Iterable[Problem]) -> bool:
+    """Return whether a command's problems show that it was meant to have a `target`."""
+    return any(problem.reason.endswith(_TARGET_REMEDY) for problem in problems)
+
+
+def normalize_key(key: str) -> str:
+    """Return a field name in lower case, without separators."""
+    return re.sub(r"[\W_]", "", key.lower())
+
+
+def is_within_one_edit(left: str, right: str) -> bool:
     """Return whether two words differ by at most one added, lost, changed or transposed letter."""
     while left and right and left[0] == right[0]:
         left, right = left[1:], right[1:]
