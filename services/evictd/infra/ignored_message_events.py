@@ -32,13 +32,14 @@ class Notices:
         self._expiry[topic, cause] = now_seconds + WINDOW_SECONDS
         return True
 
-    def publish(self, topic: str, cause: str, explanation: str) -> None:
+    def publish(self, topic: str, cause: str, explanation: str, *, variant: str = "") -> None:
         """Publish a rate-limited `MessageIgnored` event explaining why a message had no effect.
 
         The event goes to the node named in `topic`, where the sender is likely to be subscribed.
+        Each `variant` of a cause has its own limit, so that a sender's next mistake is answered.
         """
         topic = topic[:TEXT_CHARACTERS_MAX]
-        if not self.reserve(topic, cause):
+        if not self.reserve(topic, cause + variant[:TEXT_CHARACTERS_MAX]):
             return
         levels = topic.split("/")
         has_node = len(levels) > 3 and segment_problem(levels[2]) is None
@@ -50,7 +51,7 @@ class Notices:
             message=f"{topic}: {explanation[:TEXT_CHARACTERS_MAX]}",
             time=time,
             about=topic,
-            transition=f"{cause} {time}",
+            transition=f"{cause}{variant} {time}",
             details={"topic": topic, "cause": cause},
         )
         # The publisher keeps a counter per source, so arbitrary node names must not become sources.
