@@ -156,6 +156,69 @@ def test_command_may_have_descriptive_fields(fields: dict[str, Any]) -> None:
     assert read(OperatorCommand, {"verb": "Hold", **fields}).problems == ()
 
 
+def report(**fields: Any) -> dict[str, Any]:
+    return {"evictionUid": "a", **fields}
+
+
+@pytest.mark.parametrize(
+    ("message_type", "document", "intended"),
+    [
+        *(
+            (Report, report(**{key: "x"}), "completionTime")
+            for key in ("completion_time", "completedTime", "CompletionTime", "done", "completion")
+        ),
+        (Report, report(status={"completionTime": "x"}), "completionTime, outside status"),
+        (Report, report(mesage="x"), "message"),
+        (Report, report(heartbeat="x"), "heartbeatTime"),
+        (Observation, with_pod(priorty=1), "priority"),
+        (Observation, with_pod(restart_above="1Gi"), "restartAbove"),
+        (Observation, with_pod(memory={}), "stats.memory"),
+        (Observation, with_pod(resources={"requests": {}}), "requests, outside resources"),
+        (Observation, with_pod(stats={"memory": {"workingSet": 1}}), "workingSetBytes"),
+        (Observation, with_pod(stats={"processStats": {}}), "process_stats"),
+        (Observation, {"signals": {}, "workloads": []}, "pods"),
+        (EvictionRequest, {"type": "Hard", "spec": {}}, "spec.type"),
+        (EvictionRequest, {"spec": {"deadline": 5}}, "deadlineSeconds"),
+        (Registration, {"status": "ready", "heartbeatDeadline": 5}, "heartbeatDeadlineSeconds"),
+        (OperatorCommand, {"verb": "Hold", "untill": "x"}, "until"),
+        (OperatorCommand, {"verb": "Hold", "duration": "1h"}, "until"),
+    ],
+)
+def test_near_miss_of_another_field_is_described(
+    message_type: type, document: Any, intended: str
+) -> None:
+    decoded = read(message_type, document)
+    assert decoded.problems == ()
+    (text,) = decoded.near_misses
+    assert text.endswith(f"did you mean {intended}?")
+
+
+def test_pasted_kubelet_summary_has_no_near_miss() -> None:
+    disk = {"availableBytes": 1, "capacityBytes": 2, "inodesFree": 1, "inodes": 2}
+    usage = {
+        "startTime": "2026-01-01T00:00:00Z",
+        "cpu": {"usageNanoCores": 1},
+        "memory": {"workingSetBytes": 1, "pageFaults": 1, "majorPageFaults": 0, "psi": {}},
+        "swap": {"swapUsageBytes": 0},
+        "io": {},
+    }
+    stats = usage | {
+        "podRef": {"name": "web"},
+        "network": {"name": "eth0"},
+        "containers": [usage | {"userDefinedMetrics": None, "accelerators": []}],
+        "volume": [disk | {"pvcRef": {}}],
+        "ephemeral-storage": disk,
+    }
+    assert read(Observation, with_pod(stats=stats)).near_misses == ()
+
+
+def test_near_misses_are_bounded_and_not_repeated_for_each_pod() -> None:
+    pods = [{"namespace": "a", "name": f"p{n}", "priorty": 1} for n in range(50)]
+    assert len(read(Observation, {"signals": {}, "pods": pods}).near_misses) == 1
+    spellings = {f"completion{'_' * (n // 40)}time{'_' * (n % 40)}": 1 for n in range(400)}
+    assert len(read(Report, report(**spellings)).near_misses) == decoding.UNKNOWN_FIELDS_MAX
+
+
 def test_other_unknown_fields_are_ignored() -> None:
     document = with_pod(
         project="shop",

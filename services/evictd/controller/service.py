@@ -189,6 +189,7 @@ class Controller:
             Role.CONTROLLER, self.publisher, context.clock, self._validate
         )
         self.notices = Notices(context.node, Role.CONTROLLER, self.publisher, context.clock)
+        self.decoder.notices = self.notices
         self.cases: dict[str, TargetState] = {}
         """The current state of each target, by target key."""
         self.ignored = 0

@@ -14,8 +14,9 @@ from evictd.core.observations import (
 )
 from evictd.core.time import Now
 from evictd.core.validation.decoding import Decoded
-from evictd.core.validation.hand_published_samples import complete, describe_unknown_signals
+from evictd.core.validation.hand_published_samples import complete
 from evictd.core.validation_problem import Problem
+from evictd.evaluator.ignored_input import explain_ignored_input
 from evictd.evaluator.state import (
     EvaluatorInput,
     EvaluatorState,
@@ -45,10 +46,11 @@ class Evaluator:
     def __init__(self, context: WorkerContext[EvaluatorState, EvaluatorInput, BusEffect]) -> None:
         self._context = context
         self.publisher = Publisher(context.bus, context.epoch, self, context.inbox.wake_at)
+        self.notices = Notices(context.node, Role.EVALUATOR, self.publisher, context.clock)
         self.decoder = MessageDecoder(
             Role.EVALUATOR, self.publisher, context.clock, self._validate, self._complete
         )
-        self.notices = Notices(context.node, Role.EVALUATOR, self.publisher, context.clock)
+        self.decoder.notices = self.notices
         self.states: dict[str, EvaluatorState] = {}
         """The evaluator state of each node, exposed for status displays."""
         self._nodes: set[str] = {context.node}
@@ -140,10 +142,9 @@ class Evaluator:
 
     def _observe(self, node: str, decoded: DecodedMessage) -> None:
         if decoded.message is not None:
-            if not decoded.listed and (
-                text := "; ".join(describe_unknown_signals(decoded.message))
-            ):
-                self.notices.publish(topics.OBSERVATION.at(node), "UnknownSignal", text)
+            if not decoded.listed and (rules := self._context.rules(node)) is not None:
+                for cause, text in explain_ignored_input(rules, decoded.message):
+                    self.notices.publish(topics.OBSERVATION.at(node), cause, text, variant=text)
             self._observations[node] = merge_observation(
                 self._observations.get(node), decoded.message
             )

@@ -2,7 +2,7 @@
 
 msgspec stops at the first error and skips unknown fields. Payloads that evictd wrote need nothing
 more. Any other payload is also walked field by field to collect every error, to find near misses
-of safety fields, and to expand the shorthand that hand-written observations may use.
+of known fields, and to expand the shorthand that hand-written observations may use.
 """
 
 import json
@@ -19,6 +19,7 @@ from msgspec import inspect
 
 from evictd.core.signals import quantities
 from evictd.core.signals.quantities import fractional_bytes_problem
+from evictd.core.validation.misspelled_fields import suggest_field
 from evictd.core.validation.misspelled_safety_fields import explain_near_miss, explain_other_target
 from evictd.core.validation_problem import Problem
 from evictd_schemas import Decision, Observation, OperatorCommand, Pod, Pressure
@@ -26,6 +27,8 @@ from evictd_schemas.common import Timestamp
 
 PROBLEMS_MAX = 100
 """The number of problems reported for one message."""
+UNKNOWN_FIELDS_MAX = 100
+"""The number of distinct unknown fields per message that are compared with the known ones."""
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _ERRORS = (msgspec.MsgspecError, UnicodeError, RecursionError)
@@ -63,6 +66,8 @@ class Decoded:
     default_uids: frozenset[str] = frozenset()
     """The UIDs given to pods that had none."""
     invalid_paths: tuple[str, ...] = ()
+    near_misses: tuple[str, ...] = ()
+    """Describes the ignored fields that were probably meant to be known ones."""
 
     def is_placeholder(self, field: str) -> bool:
         """Return whether `field` failed to decode, so that rules about its value do not apply."""
@@ -94,6 +99,7 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
         has_default_time=walker.has_default_time,
         default_uids=frozenset(walker.default_uids),
         invalid_paths=tuple(walker.invalid_paths),
+        near_misses=tuple(walker.near_misses),
     )
 
 
@@ -150,6 +156,8 @@ class _Walker:
         self.default_uids: set[str] = set()
         self.is_shorthand = False
         self.has_default_time = False
+        self.near_misses: list[str] = []
+        self._unknown_fields: set[tuple[type, str]] = set()
         self._lacks_target = False
 
     def visit(self, expected: inspect.Type, value: Any, path: str) -> Any:
@@ -213,7 +221,21 @@ class _Walker:
                 result[name] = _placeholder(field.type)
         self._lacks_target = expected.cls is OperatorCommand and value.get("target") is None
         self._check_unknown(remaining, path, nested=False)
+        for key in remaining:
+            self._note_near_miss(expected, value, key, path)
         return result
+
+    def _note_near_miss(
+        self, struct: inspect.StructType, fields: dict[str, Any], key: str, path: str
+    ) -> None:
+        """Describe an unknown field that resembles a known one, once per type of object."""
+        seen = self._unknown_fields
+        if (struct.cls, key) in seen or len(seen) >= UNKNOWN_FIELDS_MAX:
+            return
+        seen.add((struct.cls, key))
+        if intended := suggest_field(struct, fields, key, fields[key]):
+            field = f"{path}.{key}".removeprefix("$.")
+            self.near_misses.append(f"unknown field {field} is ignored; did you mean {intended}?")
 
     def _defaults(self, struct: type, value: dict[str, Any], path: str) -> dict[str, Any]:
         defaults: dict[str, Any] = {}

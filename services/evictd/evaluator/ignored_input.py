@@ -1,0 +1,85 @@
+"""Explain which parts of a valid observation have no effect."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import islice
+
+from evictd.core.compiled_config import Rules
+from evictd.core.formatting import qualified_name
+from evictd.core.observations import is_hand_published
+from evictd.core.pods import FINAL_PHASES, MEMORY, STORAGE
+from evictd.core.restart_level import RestartLevelError, parse_restart_level
+from evictd.core.signals.filesystems import with_containerfs
+from evictd.core.signals.names import SIGNALS
+from evictd.core.validation.hand_published_samples import describe_unknown_signals
+from evictd.core.validation.misspelled_fields import find_similar
+from evictd.core.workload_policy import EvictionAction, RestorePolicy
+from evictd.evaluator.reading_plausibility import effective_readings
+from evictd_schemas import Observation, Pod
+
+EXPLANATIONS_MAX = 10
+"""Explanations per cause."""
+PODS_MAX = 100
+"""Pods checked per observation, because comparing names is slow."""
+CHOICES: Mapping[str, Sequence[str]] = {
+    "action": tuple(EvictionAction),
+    "restore": tuple(RestorePolicy),
+    "phase": ("Pending", "Running", *sorted(FINAL_PHASES), "Unknown"),
+}
+
+
+def explain_ignored_input(rules: Rules, observation: Observation) -> Iterator[tuple[str, str]]:
+    """Yield each cause for a `MessageIgnored` event with its explanation.
+
+    Only the signal names are checked in a collector's observation, which repeats every few seconds.
+    """
+    causes = {"UnknownSignal": describe_unknown_signals(observation)}
+    if rules.simulated or is_hand_published(observation):
+        causes["NoThreshold"] = _describe_unused_signals(rules, observation)
+        causes["InvalidValue"] = _describe_invalid_values(rules, observation)
+    for cause, explanations in causes.items():
+        if text := "; ".join(islice(explanations, EXPLANATIONS_MAX)):
+            yield cause, text
+
+
+def _describe_unused_signals(rules: Rules, observation: Observation) -> Iterator[str]:
+    """Name the signals without a threshold: any on a demo node, and elsewhere only if all are."""
+    thresholds = rules.thresholds
+    if observation.layout is not None:
+        thresholds = with_containerfs(thresholds, observation.layout).thresholds
+    used = {item.signal for item in thresholds}
+    used |= {part.signal for item in thresholds for part in (*item.all_of, *item.any_of)}
+    unused = [name for name in SIGNALS if name in observation.signals and name not in used]
+    if unused and (rules.simulated or used.isdisjoint(observation.signals)):
+        others = ", ".join(name for name in SIGNALS if name in used) or "no signal"
+        yield (
+            f"node {rules.node} has no threshold for {', '.join(unused)}; it has one for {others}."
+            " Add one to the node's evictionHard"
+        )
+
+
+def _describe_invalid_values(rules: Rules, observation: Observation) -> Iterator[str]:
+    for name in sorted(observation.signals.keys() - effective_readings(rules, observation).keys()):
+        yield f"{name} is not evaluated: available must be between 0 and a positive capacity"
+    for pod in (observation.pods or ())[:PODS_MAX]:
+        for field, problem in _check_pod(pod):
+            yield f"{field} of {qualified_name(pod)} has no effect: {problem}"
+
+
+def _check_pod(pod: Pod) -> Iterator[tuple[str, str]]:
+    """Yield each field whose value evictd does not understand, with the remedy."""
+    for field, choices in CHOICES.items():
+        if (value := getattr(pod, field)) not in choices:
+            yield field, f"{value[:80]!r} is not one of {', '.join(choices)}"
+    if pod.restart_above:
+        try:
+            parse_restart_level(pod.restart_above)
+        except RestartLevelError as error:
+            yield "restartAbove", str(error)
+    for name in pod.depends_on:
+        if "/" not in name:
+            yield "dependsOn", f"{name[:80]!r} is not in the form namespace/name"
+    for field, amounts in (("requests", pod.requests), ("limits", pod.limits)):
+        absent = [name for name in (MEMORY, STORAGE) if name not in amounts]
+        for name in islice(amounts, EXPLANATIONS_MAX):
+            if intended := find_similar(name, absent):
+                yield f"{field}.{name[:80]}", f"did you mean {intended}?"
