@@ -133,6 +133,39 @@ def test_misaddressed_reports_are_explained(deployment: Deployment) -> None:
         assert hint in await_event(deployment, user.node, reason, number)["message"]
 
 
+def test_near_misses_are_reported_by_the_worker_that_reads_the_message(
+    deployment: Deployment,
+) -> None:
+    user = NodeClient(deployment=deployment)
+    drain = {"name": "acme.io/drain", "priority": 10000}
+    user.observe({**WEB, "uid": uid("web"), "evictionResponders": [drain]})
+    user.await_decision()
+    user.request("move")
+    report = {"evictionUid": user.await_eviction()["metadata"]["uid"]}
+    report_path = "evictions/shop/pod-1-web/responders/acme.io/drain"
+    healthy = {"signals": {"memory.available": {"available": "3Gi", "capacity": "4Gi"}}}
+    for number, (path, message, hint) in enumerate(
+        (
+            (report_path, report | {"completion_time": "x"}, "did you mean completionTime?"),
+            (report_path, report | {"completedTime": "x"}, "field completedTime is ignored"),
+            ("wishes/acme.io/ann/hold", {"verb": "Hold", "untill": "x"}, "did you mean until?"),
+            ("observation", healthy | {"pods": [WEB | {"priorty": 1}]}, "pods[0].priorty"),
+            ("observation", healthy | {"pods": [WEB | {"restartAbove": "x"}]}, "restartAbove of"),
+        ),
+        start=1,
+    ):
+        deployment.publish(user.topic(path), message)
+        assert hint in await_event(deployment, user.node, "MessageIgnored", number)["message"]
+
+
+def test_wish_with_a_mistyped_target_is_rejected(deployment: Deployment) -> None:
+    wish = {"verb": "Hold", "workload": "shop/web", "includeHard": True}
+    deployment.publish("evictd/v1/demo-wish/wishes/acme.io/ann/hold", wish)
+    assert await_event(deployment, "demo-wish", "MessageRejected")["field"] == "$.workload"
+    deployment.publish("evictd/v1/demo-wish/observation", SHORTHAND)
+    assert await_event(deployment, "demo-wish", "Evicted")["pod"]["name"] == "web"
+
+
 async def test_acl_restricts_observation_publishers(broker: Mosquitto) -> None:
     await asyncio.to_thread(broker.kill)
     await asyncio.to_thread(broker.start, acl=ACL)

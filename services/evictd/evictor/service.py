@@ -46,6 +46,7 @@ from evictd.evictor.requests.outages import WorkerOutages
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
+from evictd.infra.ignored_message_events import Notices
 from evictd.infra.limits import REGISTRATION_BYTES_MAX, ByteBudget
 from evictd.infra.snapshot_file import SnapshotFile
 from evictd.infra.worker.context import WorkerContext
@@ -215,6 +216,7 @@ class Evictor:
         self._context = context
         self.publisher = Publisher(context.bus, context.epoch, self, context.inbox.wake_at)
         self.decoder = MessageDecoder(Role.EVICTOR, self.publisher, context.clock, self._validate)
+        self.decoder.notices = Notices(context.node, Role.EVICTOR, self.publisher, context.clock)
         self.plans: dict[str, EvictorState] = {}
         """The evictor's current state for each node, exposed for inspection."""
         self._pairings: dict[str, PressureJoiner] = {}

@@ -48,7 +48,7 @@ class ObservationDecoder:
         changed = [text for text in texts if text not in self._pods]
         reduced = msgspec.json.encode({**fields, "pods": list(map(Raw, changed))})
         decoded = decode(Observation, reduced, self._node, now)
-        if decoded.problems or decoded.is_shorthand:
+        if decoded.problems or decoded.is_shorthand or decoded.near_misses:
             return None
         known = self._pods | dict(zip(changed, decoded.message.pods, strict=True))
         self._pods = {text: known[text] for text in texts}

@@ -22,6 +22,7 @@ from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery
 from evictd.infra.bus.tombstones import Tombstones
 from evictd.infra.clock import Clock
+from evictd.infra.ignored_message_events import Notices
 from evictd.infra.limits import TokenBucket
 from evictd.infra.worker.decode_cache import SHARED_DECODER
 from evictd.infra.worker.publisher import Publisher
@@ -152,6 +153,8 @@ class MessageDecoder:
         self._suppressed = 0
         self.rejected = 0
         """Number of invalid messages received since startup."""
+        self.notices: Notices | None = None
+        """Reports misspelled fields in the live messages that this worker validates, if set."""
 
     def open(self, delivery: Delivery) -> DecodedMessage | None:
         """Decode and validate a message.
@@ -174,6 +177,9 @@ class MessageDecoder:
             delivery.topic, message
         ):
             return None
+        is_judge = parsed_topic.kind.judge is self._role and not delivery.listed
+        if self.notices and is_judge and (text := "; ".join(decoded.near_misses)):
+            self.notices.publish(delivery.topic, "UnknownField", text, variant=text)
         return DecodedMessage(
             parsed_topic=parsed_topic,
             message=message,
