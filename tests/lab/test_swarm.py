@@ -2,7 +2,8 @@
 
 import anyio
 import pytest
-from tests.lab.node import Node
+from tests.lab.compose_checkout import IDLE
+from tests.lab.node import Node, request
 from tests.lab.projects import act_mode_settings
 from tests.worker_processes import until
 
@@ -95,3 +96,25 @@ def test_label_of_the_service_protects_its_task(swarm):
     pod, outcome = stop_only_task(swarm)
     assert (pod.protected, outcome.result) == (True, StopResult.REFUSED)
     assert "deploy.labels" in pod.label_problems[0]
+
+
+def test_budget_holds_until_swarm_has_replaced_the_task(swarm, tmp_path):
+    selector = {"matchLabels": {"com.docker.swarm.service.name": "site_app"}}
+    budgets = [{"name": "app", "selector": selector, "maxUnavailable": 1}]
+    settings = act_mode_settings(swarm, 1, budgets=budgets, lastResort="none")
+    node = Node(directory=tmp_path, settings=settings)
+    names = ("site_app", "site_app-2", "site_app-3")
+    with node.run_single_process():
+        swarm.docker(
+            *("service", "create", "--detach", "--no-resolve-image", "--name=site_app"),
+            *("--replicas=3", "--restart-delay=10s", swarm.image, "sh", "-c", IDLE),
+        )
+        node.until("three tasks run", lambda: all(map(node.pod, names)))
+        first, second = (node.pod(name) for name in names[:2])
+        node.publish(*request(first))
+        node.until("the first task is evicted", lambda: node.subscriber.events("Evicted"))
+        node.publish(*request(second))
+        node.until("both are evicted", lambda: len(node.subscriber.events("Evicted")) == 2, 60)
+        reports = node.subscriber.all("evictions/_/pod-1-site_app-2/responders/")
+        assert "needs 2 healthy of 3, and 1 would be left" in reports[0].content["message"]
+        assert node.pod(names[0])["uid"] != first["uid"]

@@ -13,6 +13,8 @@ BUILD_RUNTIME = "build"
 BUILD_ENTRY = 'the entry `"build/*": {}` under `workloads:`'
 """How an operator opts builds in, which cannot have labels."""
 SWARM_SERVICE_LABEL = "com.docker.swarm.service.name"
+SWARM_TASK_LABEL = "com.docker.swarm.task.name"
+"""`SERVICE.SLOT.ID`, or `SERVICE.NODE.ID` for a global service."""
 
 
 class Kind(StrEnum):

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
 
 import pytest
 from msgspec import structs
@@ -17,9 +18,19 @@ from tests.responder.builtin.fake_node import (
 
 from evictd.core.compiled_config import Budget, Mode, Portion, Rules
 from evictd.core.effects import StopOutcome, StopResult
+from evictd.core.workload_kinds import SWARM_TASK_LABEL, Kind
+from evictd.responder.builtin.policy.replacements import REPLACEMENT_SECONDS
 from evictd.runtimes import Change, Listing
 from evictd.testing.fake_runtime import FakeRuntime
-from evictd_schemas import Eviction, PodReference, RequesterStatus, Stopped, topics
+from evictd_schemas import (
+    Eviction,
+    Observation,
+    Pod,
+    PodReference,
+    RequesterStatus,
+    Stopped,
+    topics,
+)
 
 pytestmark = pytest.mark.looptime
 
@@ -160,6 +171,97 @@ async def test_withdrawal_ends_budget_retries() -> None:
         node.runtime.begin(structs.replace(WEB, name="web-2", labels=LABELS))
         await asyncio.sleep(1200)
     assert node.runtime.stops == []
+
+
+def swarm_task(slot: int, task_id: str = "first") -> Pod:
+    labels = {**LABELS, SWARM_TASK_LABEL: f"shop_web.{slot}.{task_id}"}
+    name = "web" if slot == 1 else f"web-{slot}"
+    return structs.replace(WEB, name=name, service="web", kind=Kind.SWARM_TASK, labels=labels)
+
+
+def node_with_swarm_service() -> tuple[FakeNode, list[PodReference]]:
+    """Build a node with three tasks under `maxUnavailable: 1`."""
+    node, _ = node_with_budget(0, max_unavailable=1)
+    return node, [node.runtime.begin(swarm_task(slot), stops_in_seconds=2) for slot in (1, 2, 3)]
+
+
+def stopped_names(node: FakeNode) -> list[str]:
+    return list(dict.fromkeys(pod.name for pod, _ in node.runtime.stops))
+
+
+async def publish_observation(node: FakeNode) -> None:
+    pods = tuple(item.pod for item in (await node.runtime.list()).workloads)
+    observation = Observation(node=NODE, time=START, sequence=1, signals={}, pods=pods)
+    node.publish(observation, topics.OBSERVATION.at(NODE))
+
+
+@pytest.mark.parametrize("deleted_after", [1, 10])
+@pytest.mark.parametrize("restarts", [0, 2])
+async def test_swarm_task_is_unavailable_until_it_is_replaced(
+    deleted_after: int, restarts: int
+) -> None:
+    """The Eviction is deleted during or after the stop."""
+    node, tasks = node_with_swarm_service()
+    async with AsyncExitStack() as process:
+        await process.enter_async_context(node.run_responder())
+        request_eviction(node, tasks[0])
+        await asyncio.sleep(deleted_after)
+        node.publish(None, topic("web"))
+        await asyncio.sleep(5)
+        for _ in range(restarts):
+            await process.aclose()
+            await process.enter_async_context(node.run_responder())
+        request_eviction(node, tasks[1])
+        await asyncio.sleep(60)
+        assert "needs 2 healthy of 3" in node.reports(report_topic("web-2"))[-1].message
+        node.runtime.begin(structs.replace(swarm_task(1, "second"), ready=False))
+        await asyncio.sleep(60)
+        assert stopped_names(node) == ["web"]
+        node.runtime.begin(swarm_task(1, "third"))
+        await asyncio.sleep(60)
+    assert stopped_names(node) == ["web", "web-2"]
+    assert report_topic("web") not in node.bus.retained
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_task_that_is_never_replaced_blocks_for_a_limited_time(is_deleted: bool) -> None:
+    node, tasks = node_with_swarm_service()
+    async with node.run_responder() as responder:
+        request_eviction(node, tasks[2])
+        await asyncio.sleep(10)
+        if is_deleted:
+            node.publish(None, topic("web-3"))
+        request_eviction(node, tasks[1])
+        await asyncio.sleep(REPLACEMENT_SECONDS - 20)
+        assert stopped_names(node) == ["web-3"]
+        await asyncio.sleep(60)
+        assert stopped_names(node) == ["web-3", "web-2"]
+        assert ("shop/web-3" in responder.states) is not is_deleted
+
+
+async def test_scaling_down_after_a_replacement_blocks_nothing() -> None:
+    node, tasks = node_with_swarm_service()
+    async with node.run_responder():
+        request_eviction(node, tasks[2])
+        await asyncio.sleep(10)
+        node.runtime.begin(swarm_task(3, "second"))
+        await publish_observation(node)
+        node.runtime.end("shop", "web-3")
+        request_eviction(node, tasks[1])
+        await asyncio.sleep(1)
+    assert stopped_names(node) == ["web-3", "web-2"]
+
+
+async def test_removed_workload_leaves_the_budget_although_its_eviction_remains() -> None:
+    node, pods = node_with_budget(3, max_unavailable=1)
+    async with node.run_responder() as responder:
+        request_eviction(node, pods[2])
+        await asyncio.sleep(10)
+        await publish_observation(node)
+        responder.publisher.retract(topics.STOPPED.at(NODE, namespace="shop", name="web-3"))
+        request_eviction(node, pods[1])
+        await asyncio.sleep(1)
+    assert stopped_names(node) == ["web-3", "web-2"]
 
 
 class HungRuntime(FakeRuntime):

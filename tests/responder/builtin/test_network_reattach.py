@@ -9,6 +9,7 @@ import pytest
 from tests.responder.builtin.fake_node import NODE, FakeNode, eviction
 
 from evictd.core.effects import StartOutcome, StopOutcome
+from evictd.infra.clock import LoopClock
 from evictd.infra.journal.interface import MemoryJournal, Row
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads
 from evictd.responder.builtin.policy.state import ResponderEffect, StopState
@@ -195,7 +196,7 @@ async def test_pending_restart_counts_as_stopped_for_reclaim_and_budgets() -> No
         await asyncio.sleep(10)
         assert len(pending_restarts(node)) == 2
         assert responder.unavailable.runtime_ids() == {pod.runtime_id for pod in sharers}
-        away = responder.unavailable.add_to(NodeWorkloads()).away
+        away = responder.unavailable.add_to(NodeWorkloads(), LoopClock().now()).away
         assert {pod.uid for pod in away} == {pod.uid for pod in sharers}
         runtime.start_failure = None
         await asyncio.sleep(70)

@@ -31,6 +31,8 @@ from evictd.responder.builtin.disk_reclaim import Disks, ReclaimExecutor
 from evictd.responder.builtin.hold_file import HoldFile
 from evictd.responder.builtin.image_gc import ImageGarbageCollector
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads, stopped_pod
+from evictd.responder.builtin.policy.replacements import find_unavailable
+from evictd.responder.builtin.policy.replica_counts import is_healthy, replica_key
 from evictd.responder.builtin.policy.state import (
     LookupResult,
     LookUpWorkload,
@@ -66,8 +68,10 @@ class UnavailableWorkloads:
 
     def __init__(self, published: Mapping[str, OwnedMessage]) -> None:
         self._published = published
-        self._stopping: dict[str, Pod] = {}
-        """Workloads being stopped or just stopped, by inbox key."""
+        self._stopping: dict[str, StopState] = {}
+        """The states of workloads being stopped or just stopped, by inbox key."""
+        self._settled: set[str] = set()
+        """The UIDs among them that have had a `Stopped` record or a healthy replacement."""
         self.synced = False
 
     def track(self, key: str, state: StopState) -> None:
@@ -77,11 +81,26 @@ class UnavailableWorkloads:
         other's target as healthy.
         """
         if state.going and state.pod is not None:
-            self._stopping[key] = state.pod
+            self._stopping[key] = state
         else:
             self._stopping.pop(key, None)
 
-    def add_to(self, workloads: NodeWorkloads) -> NodeWorkloads:
+    def observe(self, pods: Sequence[Pod]) -> None:
+        """Stop awaiting the replacements that have arrived, so that a later scale-down is free."""
+        ended = [state.pod for state in self._stopping.values() if state.ended and state.pod]
+        self._settled &= {pod.uid for pod in ended}
+        if awaited := {pod.uid: pod for pod in ended if pod.uid not in self._settled}:
+            healthy = {
+                replica_key(pod) for pod in pods if pod.uid not in awaited and is_healthy(pod)
+            }
+            recorded = {item.uid for item in self._published.values() if isinstance(item, Stopped)}
+            self._settled |= {
+                uid
+                for uid, pod in awaited.items()
+                if uid in recorded or replica_key(pod) in healthy
+            }
+
+    def add_to(self, workloads: NodeWorkloads, now: Now) -> NodeWorkloads:
         """Return the workload list with the stopped and stopping workloads added."""
         if not self.synced:
             problem = "the list of stopped workloads has not been received from the broker yet"
@@ -91,7 +110,12 @@ class UnavailableWorkloads:
             for topic, record in self._published.items()
             if isinstance(record, Stopped) and (parsed_topic := topics.parse(topic)) is not None
         )
-        return structs.replace(workloads, away=(*self._stopping.values(), *stopped))
+        stopping = (
+            pod
+            for state in self._stopping.values()
+            if (pod := find_unavailable(state, now)) is not None and pod.uid not in self._settled
+        )
+        return structs.replace(workloads, away=(*stopping, *stopped))
 
     def runtime_ids(self) -> frozenset[str] | None:
         """Return the runtime IDs of stopped and stopping workloads, or None until synced."""
@@ -100,7 +124,8 @@ class UnavailableWorkloads:
         stopped = (
             record.runtime_id for record in self._published.values() if isinstance(record, Stopped)
         )
-        return frozenset((*stopped, *(pod.runtime_id for pod in self._stopping.values())))
+        stopping = (state.pod.runtime_id for state in self._stopping.values() if state.pod)
+        return frozenset((*stopped, *stopping))
 
 
 def validate_message(parsed_topic: ParsedTopic[Any], message: Any) -> Sequence[Problem]:
@@ -321,6 +346,7 @@ class DefaultResponder:
             if self._tasks is not None:
                 self.runtime_tasks.observe(observation.pods, self._tasks)
             if not decoded.listed:
+                self.unavailable.observe(observation.pods)
                 self.order_tasks.restorer.observe(observation, self._tasks)
 
     def _receive_order(self, decoded: DecodedMessage) -> None:
@@ -356,7 +382,7 @@ class DefaultResponder:
             pod = update.pod
             if pod is None or any(budget.covers(pod) for budget in rules.budgets):
                 update = structs.replace(
-                    update, neighbours=self.unavailable.add_to(update.neighbours)
+                    update, neighbours=self.unavailable.add_to(update.neighbours, now)
                 )
         after, effects = respond(rules, state, update, now)
         self.unavailable.track(key, after)

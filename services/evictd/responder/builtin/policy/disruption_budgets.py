@@ -6,12 +6,14 @@ workload anyway, and the ranking makes a better choice than the OOM killer.
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
 from evictd.core.compiled_config import Budget, Rules
 from evictd.core.formatting import qualified_name
-from evictd.core.pods import FINAL_PHASES
+from evictd.core.identity import identify_stopped
+from evictd.core.pods import FINAL_PHASES, is_active
 from evictd.core.protocol.constants import NODE_PRESSURE, Intent
+from evictd.responder.builtin.policy.replica_counts import count_expected, count_healthy
 from evictd_schemas import Eviction, Pod, Stopped
 
 PENDING = "Pending"
@@ -33,9 +35,8 @@ class NodeWorkloads(Struct, frozen=True, kw_only=True):
 
 def stopped_pod(names: Mapping[str, str], record: Stopped) -> Pod:
     """Build a minimal Pod for budget checks from a `Stopped` record and its topic's `names`."""
-    return Pod(
-        namespace=names["namespace"], name=names["name"], uid=record.uid, labels=record.labels
-    )
+    pod = identify_stopped(f"{names['namespace']}/{names['name']}", record)
+    return structs.replace(pod, runtime_id=record.runtime_id)
 
 
 def are_enforced(rules: Rules, eviction: Eviction | None) -> bool:
@@ -113,20 +114,10 @@ def _check_budget(budget: Budget, pod: Pod, workloads: NodeWorkloads) -> str | N
     """
     if workloads.problem is not None:
         return f"disruption budget {budget} cannot be evaluated: {workloads.problem}"
-    unavailable = {gone.uid for gone in workloads.away}
-    listed = [other for other in workloads.pods if other.phase not in FINAL_PHASES]
-    counted = [other for other in (*listed, *workloads.away) if budget.covers(other)]
-    expected = len({(other.namespace, other.name) for other in counted})
-    remaining = sum(
-        other.uid != pod.uid and other.uid not in unavailable and _is_healthy(other)
-        for other in listed
-        if budget.covers(other)
-    )
+    listed = [other for other in workloads.pods if is_active(other) and budget.covers(other)]
+    expected = count_expected(listed, filter(budget.covers, workloads.away))
+    remaining = count_healthy(listed, (pod, *workloads.away))
     needed = budget.healthy_needed(expected)
     if remaining >= needed:
         return None
     return f"budget {budget} needs {needed} healthy of {expected}, and {remaining} would be left"
-
-
-def _is_healthy(pod: Pod) -> bool:
-    return pod.phase == "Running" and pod.ready and pod.deletion_time is None

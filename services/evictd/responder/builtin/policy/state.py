@@ -48,7 +48,7 @@ class StopState(Struct, frozen=True, kw_only=True):
     - `held`: an operator's hold blocked the last attempt while the eviction was soft.
     - `found_gone`: the workload had already exited before evictd tried to stop it.
     - `left_boot_seconds`: when the wait for a webhook to stop the workload began.
-    - `dismissed`: the Eviction was deleted while the stop was in progress.
+    - `dismissed`: the Eviction was deleted while the stop was in progress or a budget counted it.
     """
 
     eviction: Eviction | None = None

@@ -35,6 +35,7 @@ from evictd.responder.builtin.policy import (
     network_reattach,
     pod_eviction,
     progress_reports,
+    replacements,
     unconfirmed_stops,
 )
 from evictd.responder.builtin.policy.state import (
@@ -176,11 +177,18 @@ def _on_eviction_deleted(rules: Rules, state: StopState, now: Now) -> Step:
     ):
         return _reconcile(rules, structs.replace(state, dismissed=True), now)
     deleted = structs.replace(state, dismissed=True)
-    return (
-        _track_unconfirmed_stop(rules, deleted, now)
-        if deleted.doubtful
-        else (StopState(), progress_reports.retract_report(rules, state))
-    )
+    if deleted.doubtful:
+        return _track_unconfirmed_stop(rules, deleted, now)
+    return _release(rules, deleted, now)
+
+
+def _release(rules: Rules, state: StopState, now: Now) -> Step:
+    """Clear the report of a deleted Eviction, and its state once no budget needs that."""
+    retracted = progress_reports.retract_report(rules, state)
+    if not replacements.outlives_eviction(rules, state, now):
+        return StopState(), retracted
+    wake = WakeAt(boot_seconds=now.boot_seconds + replacements.remaining_seconds(state, now))
+    return state, (*retracted, wake)
 
 
 def _on_lookup(rules: Rules, state: StopState, lookup: LookupResult, now: Now) -> Step:
@@ -347,8 +355,6 @@ def _on_stop_result(rules: Rules, state: StopState, result: StopEnded, now: Now)
         if _was_stopped_by_evictd(state, outcome)
         else ()
     )
-    if state.dismissed:
-        return StopState(), (*progress_reports.retract_report(rules, state), *record)
     state, effects = _reconcile(
         rules,
         progress_reports.report_completion(state, message, now, gone=True, oom_killed=oom_killed),
@@ -406,8 +412,6 @@ def _on_start_result(
     if state.phase is not Phase.STARTING or target is None or target.uid != uid:
         return _reconcile(rules, state, now)
     record = () if outcome.runs else progress_reports.record_stopped(rules, state, now, attempts=1)
-    if state.dismissed:
-        return StopState(), (*progress_reports.retract_report(rules, state), *record)
     state, effects = _reconcile(rules, structs.replace(state, phase=Phase.DONE), now)
     return state, (*effects, *record)
 
@@ -418,6 +422,8 @@ def _reconcile(rules: Rules, state: StopState, now: Now) -> Step:
     Retries and heartbeats that are due are applied first. The progress report is published only
     while the responder is Active.
     """
+    if state.dismissed and state.phase is Phase.DONE:
+        return _release(rules, state, now)
     waits = state.active or state.doubtful
     if state.phase is Phase.PAUSING and waits and progress_reports.is_retry_due(state, now):
         state = structs.replace(state, phase=Phase.LOOKING)
