@@ -12,6 +12,7 @@ import msgspec
 import pytest
 from tests.integration.conftest import Mosquitto
 from tests.integration.deployment import ROLES, TIMEOUT_SECONDS, Deployment, until
+from tests.pressure_examples import EXAMPLES, PressureExample
 
 ROOT = Path(__file__).parents[2]
 
@@ -115,6 +116,51 @@ def test_each_publish_gives_one_eviction(
     assert "simulated" in events[0]["data"]["message"]
     for reason in ("MessageRejected", "EvictionFailed", "EvictionLoop"):
         assert deployment.subscriber.events(node, reason) == []
+
+
+@pytest.mark.parametrize("documented", EXAMPLES, ids=lambda item: item.name)
+def test_pressure_example_has_its_documented_result_each_time(
+    deployment: Deployment, node: str, documented: PressureExample
+) -> None:
+    publish_burst(deployment, node, [example(documented.name)] * 3)
+    evicted = [
+        (item["subject"], item["data"]["signal"]) for item in all_evictions(deployment, node)
+    ]
+    assert evicted == [(documented.victim, documented.signal)] * 3
+    assert len(deployment.subscriber.events(node, documented.event)) == 1
+    assert deployment.subscriber.events(node, "MessageIgnored") == []
+
+
+@pytest.mark.parametrize(
+    "signal", ["nodefs.available", "nodefs.inodesFree", "imagefs.available", "pid.available"]
+)
+def test_any_shortage_evicts_even_without_matching_statistics(
+    deployment: Deployment, node: str, signal: str
+) -> None:
+    signals = {signal: {"available": "0", "capacity": "100Gi"}}
+    publish_burst(deployment, node, [example("memory-pressure") | {"signals": signals}])
+    assert [item["data"]["signal"] for item in all_evictions(deployment, node)] == [signal]
+
+
+def test_signal_without_a_threshold_gets_a_notice(deployment: Deployment, node: str) -> None:
+    signals = {"swap.available": {"available": 0, "capacity": "1Gi"}}
+    publish_burst(deployment, node, [example("memory-pressure") | {"signals": signals}])
+    assert all_evictions(deployment, node) == []
+    (notice,) = deployment.subscriber.events(node, "MessageIgnored")
+    assert notice["data"]["cause"] == "NoThreshold"
+
+
+def test_request_for_an_unknown_pod_fails_and_names_the_known_ones(
+    deployment: Deployment, node: str
+) -> None:
+    publish_burst(deployment, node, [example("workload-with-responders")])
+    until("the decision", lambda: deployment.subscriber.latest(f"evictd/v1/{node}/decision"))
+    request = example("request")
+    request["spec"]["target"]["pod"]["name"] = "wbe"
+    deployment.publish(f"evictd/v1/{node}/evictionrequests/example.com/admin/shop/typo", request)
+    until("the request fails", lambda: deployment.subscriber.events(node, "EvictionFailed"))
+    (failure,) = deployment.subscriber.events(node, "EvictionFailed")
+    assert failure["data"]["message"] == f"Target pod not found. Node {node} lists shop/web."
 
 
 def test_reporting_the_victim_gone_adds_no_eviction(deployment: Deployment, node: str) -> None:

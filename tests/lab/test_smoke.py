@@ -1,4 +1,4 @@
-"""The shipped docker-compose.yml with default thresholds: the README example, a leak, a restore.
+"""The shipped docker-compose.yml with default thresholds: example messages, a leak, a restore.
 
 `.ci/run` runs only this module of the lab, so keep it short.
 """
@@ -28,6 +28,7 @@ from tests.lab.compose_checkout import (
 )
 from tests.lab.compose_stack import ROOT, ComposeStack
 from tests.lab.timeouts import TIMEOUT_FACTOR
+from tests.pressure_examples import EXAMPLES, PUBLISH_ALL
 
 pytestmark = pytest.mark.timeout(480, func_only=True)
 
@@ -53,6 +54,18 @@ def test_three_publishes_from_the_host_give_three_evictions(
             stack.until(f"eviction {count}", lambda n=count: len(events("Evicted")) >= n)
         assert evicted_names(events) == ["web"] * 3
         assert len({event["id"] for event in events("Evicted")}) == 3
+
+
+def test_each_pressure_example_evicts_its_documented_workload(
+    stack: ComposeStack, tmp_path: Path
+) -> None:
+    with subscribe(stack, tmp_path) as events:
+        run_on_host(stack, PUBLISH_ALL)
+        stack.until("four evictions", lambda: len(events("Evicted")) >= 4)
+        evicted = [(event["subject"], event["data"]["signal"]) for event in events("Evicted")]
+        assert evicted == [(example.victim, example.signal) for example in EXAMPLES]
+        assert all(events(example.event) for example in EXAMPLES)
+        assert events("MessageIgnored") == []
 
 
 def start_project(stack: ComposeStack, directory: Path) -> set[str]:
