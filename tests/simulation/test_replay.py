@@ -1,6 +1,6 @@
 """Replay reproduces the workers' recorded decisions and reports any differences."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -45,6 +45,8 @@ evictionSoft: {{memory.available: 1Gi}}
 evictionSoftGracePeriod: {{memory.available: 5s}}
 evictionPressureTransitionPeriod: 20s
 """
+WISH = topics.OPERATOR_COMMAND.at(NODE, domain="acme.io", key="ann", name="backup")
+HOLD = b'{"verb": "Hold", "target": "shop/batch"}'
 START = datetime(2026, 1, 1, tzinfo=UTC)
 
 
@@ -81,8 +83,12 @@ async def record_run(
     seconds: float = 180,
     restarted: Role | None = None,
     burst: int = 0,
+    wishes: Sequence[tuple[float, bytes]] = (),
 ) -> Recording:
-    """Run the real workers on a simulated host and record their messages."""
+    """Run the real workers on a simulated host and record their messages.
+
+    Each of `wishes` is a delay and a payload to publish on the topic `WISH`.
+    """
     router, clock = Router(), LoopClock()
     recorder = Recorder(clock)
     router.attach(recorder)
@@ -97,6 +103,7 @@ async def record_run(
                 tasks.start_soon(node.worker(role).run)
         collector = SimulatedCollector(machine, router, clock)
         tasks.start_soon(collector.run)
+        tasks.start_soon(_publish_wishes, router, wishes)
         if burst:
             tasks.start_soon(_publish_bursts, collector, burst)
         if restarted is not None:
@@ -116,6 +123,12 @@ async def test_replay_says_when_the_configuration_differs() -> None:
     assert replay(recording, configuration()).other_rules is None
     other = replay(recording, configuration(hard="900Mi"))
     assert other.other_rules == f"the configuration of {NODE} differs"
+
+
+async def _publish_wishes(router: Router, wishes: Sequence[tuple[float, bytes]]) -> None:
+    for delay, payload in wishes:
+        await anyio.sleep(delay)
+        router.publish(WISH, payload, retain=True)
 
 
 async def _publish_bursts(collector: SimulatedCollector, count: int) -> None:
@@ -258,3 +271,53 @@ async def test_causes_that_arrive_after_their_decision_are_no_difference(
     report = replay(msgspec.structs.replace(recording, lines=tuple(lines)))
     assert report.differences == ()
     assert report.compared == replay(recording).compared
+
+
+def move_wish(recording: Recording, number: int, passes: int) -> Recording:
+    """Move a wish across `passes` new Decisions, forward or backward, as a race would."""
+    lines = list(recording.lines)
+    index = [at for at, line in enumerate(lines) if line.topic == WISH][number]
+    wish = lines.pop(index)
+    decisions = [
+        at
+        for at, line in enumerate(lines)
+        if line.topic == topics.DECISION.at(NODE) and line.boot_seconds != wish.boot_seconds
+    ]
+    if passes > 0:
+        at = [at for at in decisions if at >= index][passes - 1] + 1
+    else:
+        at = [at for at in decisions if at < index][passes]
+    neighbor = lines[at - 1 if passes > 0 else at]
+    moved = msgspec.structs.replace(wish, time=neighbor.time, boot_seconds=neighbor.boot_seconds)
+    lines.insert(at, moved)
+    return msgspec.structs.replace(recording, lines=tuple(lines))
+
+
+@pytest.mark.looptime
+@pytest.mark.parametrize("passes", [-1, 1])
+@pytest.mark.parametrize("number", [0, 1, 2], ids=["new", "changed", "deleted"])
+async def test_command_applies_from_when_the_evictor_accepted_it(number: int, passes: int) -> None:
+    other = HOLD.replace(b"batch", b"web")
+    recording = await record_run(configuration(), wishes=[(3.3, HOLD), (30, other), (30, b"")])
+    assert replay(recording).differences == ()
+    assert replay(move_wish(recording, number, passes)).differences == ()
+
+
+@pytest.mark.looptime
+async def test_command_that_the_evictor_never_received_is_a_difference() -> None:
+    recording = await record_run(configuration())
+    first, *rest = recording.lines
+    hold = to_recorded_message(Delivery(topic=WISH, payload=HOLD), first.time, first.boot_seconds)
+    report = replay(msgspec.structs.replace(recording, lines=(first, hold, *rest)))
+    assert any("wishes: live []" in text for item in report.differences for text in item.what)
+
+
+@pytest.mark.looptime
+@pytest.mark.parametrize(
+    "payload",
+    [b'{"verb": "Hold", "workload": "shop/x"}', b'{"verb": "hold"}', b'{"verb": "Forget"}', b"{"],
+)
+async def test_rejected_command_is_not_replayed(payload: bytes) -> None:
+    recording = await record_run(configuration(), wishes=[(3.3, payload)])
+    assert any(line.topic.endswith("/MessageRejected") for line in recording.lines)
+    assert replay(recording).differences == ()

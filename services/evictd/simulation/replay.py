@@ -37,6 +37,7 @@ from evictd.evictor.step import decide
 from evictd.infra.bus.presence import read_status
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.simulation.causal_order import restore_causal_order
+from evictd.simulation.command_order import order_commands
 from evictd.simulation.lost_statuses import LostStatuses
 from evictd.simulation.recording import RULES_REVISION, RecordedMessage, Recording
 from evictd_schemas import Decision, Observation, Pressure, topics
@@ -90,7 +91,7 @@ def replay(recording: Recording, configuration: Configuration | None = None) -> 
     """Recompute all decisions using `configuration`, or the recorded configuration if None."""
     effective = recording.header.configuration if configuration is None else configuration
     nodes: dict[str, _NodeReplay] = {}
-    for number, line in restore_causal_order(enumerate(recording.lines, start=2)):
+    for number, line in order_commands(restore_causal_order(enumerate(recording.lines, start=2))):
         parsed = topics.parse(line.topic)
         if parsed is not None:
             if parsed.node not in nodes:
