@@ -16,6 +16,7 @@ from evictd.core.identity import matches_name, matches_workload
 from evictd.core.signals.quantities import DurationError, parse_duration
 from evictd.core.time import add_seconds, in_utc
 from evictd.core.validation.decoding import decode
+from evictd.core.validation.misspelled_safety_fields import is_target_mistyped
 from evictd_schemas import OperatorCommand, Pod
 
 FILE_HOLD_SECONDS_MAX = 86_400.0
@@ -98,11 +99,15 @@ def _parse_commands(text: str, modified: datetime) -> tuple[OperatorCommand, ...
             return (hold_all,)
         commands = decoded if isinstance(decoded, tuple) else (decoded,)
         # A near miss of a safety field is invalid content, as on the bus. The decoded holds stay,
-        # so that a typo cannot lift a longer hold or one that includes hard evictions.
-        is_invalid = any(
-            decode(OperatorCommand, bytes(entry), node="").problems for entry in entries
+        # so that a typo cannot lift a longer hold or one that includes hard evictions. Only one
+        # with a mistyped target is dropped, because its terms were not meant for every workload.
+        problems = [decode(OperatorCommand, bytes(entry), node="").problems for entry in entries]
+        kept = tuple(
+            command
+            for command, found in zip(commands, problems, strict=True)
+            if command.target is not None or not is_target_mistyped(found)
         )
-        return (*commands, hold_all) if is_invalid else commands
+        return (*kept, hold_all) if any(problems) else kept
     return (OperatorCommand(verb=CommandVerb.HOLD, until=_parse_expiry(text, modified)),)
 
 
