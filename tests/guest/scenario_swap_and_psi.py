@@ -15,10 +15,12 @@ from tests.lab.workloads import MIB, MemoryLoad, workloads
 from evictd.collector import schedule
 from evictd.collector.schedule import KernelPsiTrigger
 from evictd.collector.sources import memory
-from evictd.collector.sources.workloads import read_memory_statistics
+from evictd.collector.sources.workloads import measure, read_memory_statistics
+from evictd.core.restart_level import measure_memory_use
 from evictd.infra.concurrency import in_thread
-from evictd.runtimes import WorkloadPaths
+from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.cgroup.mounts import locate
+from evictd_schemas import Pod
 
 PROC = Path("/proc")
 CGROUPS = Path("/sys/fs/cgroup")
@@ -67,6 +69,24 @@ def test_swapped_memory_is_counted_for_host_and_cgroup(
         assert signals["memory.available"].capacity == LIMIT_MIB * MIB
         assert signals["swap.available"].capacity == SWAP_MIB // 2 * MIB
         assert signals["swap.available"].available <= (SWAP_MIB // 2 - TAKEN_MIB + LIMIT_MIB) * MIB
+
+
+def test_workload_beyond_its_memory_limit_has_its_remaining_swap_as_headroom(
+    swap: None, capped_cgroup: Any, tmp_path: Path
+) -> None:
+    with workloads(capped_cgroup, tmp_path, {"web": MemoryLoad(peak_mib=TAKEN_MIB)}) as running:
+        cgroup = running["web"].cgroup.memory
+        _write(cgroup / "memory.max", LIMIT_MIB * MIB)
+        _write(cgroup / "memory.swap.max", 3 * LIMIT_MIB * MIB)
+        running["web"].begin()
+        until(lambda: _held_bytes(cgroup) >= TAKEN_MIB * MIB)
+        limits = {"memory": LIMIT_MIB * MIB}
+        pod = Pod(namespace="shop", name="web", uid="1", restart_above="80%", limits=limits)
+        paths = WorkloadPaths(memory_cgroup=str(cgroup))
+        (measured,) = measure([Workload(pod=pod, whereabouts=paths)], PROC)
+        use = measure_memory_use(measured.pod)
+        assert measured.kill_count == 0
+        assert use.usage + use.kill_headroom == pytest.approx(4 * LIMIT_MIB * MIB, abs=MIB)
 
 
 async def test_psi_trigger_fires_with_a_one_second_window(
