@@ -55,6 +55,8 @@ def find_exemption(rules: Rules, pod: Pod) -> tuple[Verdict, str] | None:
         return Verdict.PROTECTED, pod.protected_reason or "protected by a label or setting"
     if rules.candidates is Candidates.LABELLED and not pod.labelled:
         # `evictd.views.workloads` recognizes this reason by its first two words.
+        if pod.label_problems:
+            return Verdict.PROTECTED, "no candidate: none of its labels opts it in"
         if pod.restart_above:
             return Verdict.PROTECTED, "no candidate: restartAbove alone does not opt it in"
         return Verdict.PROTECTED, "no candidate: it has no evictd label and no `workloads:` entry"

@@ -117,13 +117,13 @@ def preview_restart(
     seconds = min(excess.seconds_until_due(use, per_second), PREVIEW_SECONDS_MAX)
     then = Now(boot_seconds=now.boot_seconds + seconds, utc=add_seconds(now.utc, seconds))
     is_blocked = _is_blocked(state, pod, then, hard=False)
-    may_be_hard = use.headroom is not None and RESTART_ABOVE in rules.hard_requesters
+    may_be_hard = use.kill_headroom is not None and RESTART_ABOVE in rules.hard_requesters
     is_hard = is_blocked and may_be_hard and not _is_blocked(state, pod, then, hard=True)
     instance = _Instance(pod=pod, use=use, excess=excess)
     _, reason = _plan_restart(structs.replace(context, now=then), state, instance)
     return RestartPreview(
         level=max(use.level, excess.raised_level),
-        seconds=(use.headroom or 0) / per_second if is_hard else seconds,
+        seconds=(use.kill_headroom or 0) / per_second if is_hard else seconds,
         reason=None if is_blocked and not is_hard else reason,
         is_hard=is_hard,
     )
@@ -147,7 +147,8 @@ def _restart(
     existing = max(own, key=attrgetter("hard"), default=None)
     if existing is None and _was_just_restarted(context, state, pod) and excess.is_steady(use):
         return _accept_size(rules, state, instance, now)
-    is_urgent = excess.seconds_to_limit(use) <= turns.URGENT_SECONDS
+    with_swap = structs.replace(use, headroom=use.kill_headroom)
+    is_urgent = excess.seconds_to_limit(with_swap) <= turns.URGENT_SECONDS
     if existing is None and not is_urgent and turns.must_wait(context, state, services, pod):
         return state, ()
     is_hard = excess.is_kill_imminent(use) and RESTART_ABOVE in rules.hard_requesters
