@@ -1,5 +1,7 @@
 """Recognizing, measuring, steering and stopping build steps, on constructed kernel files."""
 
+import shutil
+import signal
 from asyncio import run
 
 import pytest
@@ -7,12 +9,15 @@ import pytest
 from evictd.collector.sources import workloads
 from evictd.config import load_text
 from evictd.core.effects import StopResult
+from evictd.responder.builtin.runtime_executor import RuntimeExecutor
 from evictd.runtimes import oom_scores
 from evictd.runtimes.builds.runtime import BuildRuntime
 from evictd.runtimes.builds.steps import list_members
+from evictd.runtimes.processes import ProcessHandle
 from evictd.runtimes.settings import build_settings_lookup
 
 FIRST, SECOND = "q7x1c0b8w2m5k9d3f6h4j0n1p", "a7x1c0b8w2m5k9d3f6h4j0n1z"
+THIRD = "m7x1c0b8w2m5k9d3f6h4j0n1k"
 CONTAINER = "ab" * 32
 USER = "user.slice/user-{0}.slice/user@{0}.service/app.slice"
 
@@ -45,6 +50,11 @@ class Host:
             (process / "stat").write_text(f"{pid} ({name}) S{' 1' * 30}\n")
             (process / "oom_score_adj").write_text(f"{score:<4}")
 
+    def end(self, pid):
+        process = self.proc / str(pid)
+        shutil.rmtree(self.cgroups / (process / "cgroup").read_text().strip().removeprefix("0::/"))
+        shutil.rmtree(process)
+
     def runtime(self, settings="", scope=None):
         lookup = build_settings_lookup(load_text(settings or "{}", "test").configuration)
         return BuildRuntime(self.cgroups, scope=scope, settings_for=lookup, proc=self.proc)
@@ -56,6 +66,35 @@ class Host:
 @pytest.fixture
 def host(tmp_path):
     return Host(tmp_path)
+
+
+@pytest.fixture
+def killed(host, monkeypatch):
+    """The PIDs that were sent SIGKILL, which ends their steps."""
+    pids = []
+
+    def send_signal(process, number):
+        assert number == signal.SIGKILL
+        pids.append(process.pid)
+        host.end(process.pid)
+
+    monkeypatch.setattr(ProcessHandle, "send_signal", send_signal)
+    return pids
+
+
+def list_build(runtime):
+    (build,) = run(runtime.list()).workloads
+    return build
+
+
+def outlive_first_step(host, runtime):
+    """Return a build's listing with two steps. The step that gave it its UID has ended since."""
+    host.add(f"docker/buildkit/{FIRST}", 10)
+    list_build(runtime)
+    host.add(f"docker/buildkit/{SECOND}", 11)
+    build = list_build(runtime)
+    host.end(10)
+    return build
 
 
 @pytest.mark.parametrize(
@@ -105,16 +144,50 @@ def test_empty_steps_and_those_outside_the_monitored_cgroup_are_not_listed(host)
 
 def test_parallel_steps_add_up_and_keep_the_uid(host):
     host.add(f"docker/buildkit/{FIRST}", 10, 300)
-    (before,) = host.list()
+    runtime = host.runtime()
+    before = list_build(runtime)
     host.add(f"docker/buildkit/{SECOND}", 11, 200)
-    (after,) = host.list()
+    after = list_build(runtime)
     (measured,) = workloads.measure([after], host.proc)
     statistics = measured.pod.stats
     assert (statistics.memory.rss_bytes, statistics.process_stats.process_count) == (500, 2)
     assert sorted(workloads.list_pids(after.whereabouts, host.proc)) == [10, 11]
-    steps = host.cgroups / "docker/buildkit"
-    is_ascending = (steps / FIRST).stat().st_ino < (steps / SECOND).stat().st_ino
-    assert (after.pod.uid == before.pod.uid) is is_ascending  # always, in a real cgroup tree
+    assert after.pod.uid == before.pod.uid
+
+
+def test_instance_lasts_while_any_step_from_its_latest_listing_runs(host):
+    runtime = host.runtime()
+    build = outlive_first_step(host, runtime)
+    host.add(f"docker/buildkit/{THIRD}", 12)
+    assert list_build(runtime).reference == build.reference
+    host.end(11)
+    assert run(runtime.find(build.reference)) == list_build(runtime).pod
+    host.end(12)
+    host.add(f"docker/buildkit/{'n' * 25}", 13)
+    assert run(runtime.find(build.reference)) is None
+    assert list_build(runtime).reference != build.reference
+
+
+def test_build_is_stopped_after_its_oldest_step_has_ended(host, killed):
+    runtime = host.runtime()
+    build = outlive_first_step(host, runtime)
+    host.add(f"docker/buildkit/{THIRD}", 12)
+    assert run(runtime.stop(build.reference, 0)).result is StopResult.GONE
+    assert killed == [11, 12]
+
+
+def test_responder_without_cgroups_takes_the_steps_from_the_observation(host, killed, tmp_path):
+    build = outlive_first_step(host, host.runtime())
+    executor = RuntimeExecutor([BuildRuntime(tmp_path / "missing", proc=host.proc)])
+    executor.observe([build.pod])
+    assert run(executor.look_up(build.reference, None)).uid == build.pod.uid
+    assert run(executor.stop(build.reference, 0)).result is StopResult.GONE
+    assert killed == [11]
+
+
+def test_build_is_steered_after_its_oldest_step_has_ended(host):
+    arguments = (host.proc, outlive_first_step(host, host.runtime()).pod, [])
+    assert oom_scores.raise_scores(*arguments, oom_scores.plan_scores(*arguments, [])) == 1
 
 
 def test_builds_of_two_users_are_separate_and_share_their_settings(host):
@@ -125,7 +198,8 @@ def test_builds_of_two_users_are_separate_and_share_their_settings(host):
     assert {(b.pod.priority, b.pod.labelled, b.pod.action) for b in builds} == {
         (1000, True, "stop")
     }
-    assert [list(list_members(host.proc, build.pod.uid)) for build in builds] == [[1000], [1001]]
+    members = [list(list_members(host.proc, b.pod.uid, [b.pod.runtime_id])) for b in builds]
+    assert members == [[1000], [1001]]
 
 
 def test_build_is_found_from_another_cgroup_namespace(host):
@@ -144,9 +218,10 @@ def test_protected_build_is_not_stopped(host):
 
 def test_stop_of_an_earlier_build_leaves_the_next_one_alone(host):
     host.add(f"docker/buildkit/{FIRST}", 10)
-    (build,) = host.list()
+    runtime = host.runtime()
+    build = list_build(runtime)
     (host.proc / "10/cgroup").write_text(f"0::/docker/buildkit/{SECOND}\n")
-    assert run(host.runtime().stop(build.reference, 0)).result is StopResult.NOT_FOUND
+    assert run(runtime.stop(build.reference, 0)).result is StopResult.NOT_FOUND
 
 
 def test_steps_are_steered_whatever_their_name_or_inherited_score(host):

@@ -240,6 +240,15 @@ class Preloader(Protocol):
 
 
 @runtime_checkable
+class ObservationReceiver(Protocol):
+    """A runtime that needs the collector's description of an instance to find it again."""
+
+    def receive_observed(self, pods: Sequence[Pod]) -> None:
+        """Take the latest observation's workloads, of all runtimes. Does not block."""
+        ...
+
+
+@runtime_checkable
 class OomReporter(Protocol):
     """A runtime that can tell whether the kernel's OOM killer ended a workload."""
 

@@ -13,7 +13,7 @@ from msgspec import Struct
 from evictd.core.host_processes import explain_exemption, is_host_process, matches_name
 from evictd.core.pods import pod_reference
 from evictd.core.workload_kinds import BUILD_RUNTIME
-from evictd.runtimes.builds.steps import list_members, visit_members
+from evictd.runtimes.builds.steps import list_members, parse_runtime_id, visit_members
 from evictd.runtimes.process_runtime import open_target
 from evictd.runtimes.processes import (
     CONTAINER_ID,
@@ -129,7 +129,8 @@ def _visit_members(
             if not matches_name(process.identify("")[1], excluded):
                 visit(process)
 
-        visit_members(proc, list_members(proc, pod.uid), visit_if_allowed)
+        members = list_members(proc, pod.uid, parse_runtime_id(pod.runtime_id))
+        visit_members(proc, members, visit_if_allowed)
         return
 
     def visit_if_member(process: ProcessHandle) -> None:

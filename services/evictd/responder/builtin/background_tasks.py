@@ -200,6 +200,7 @@ class RuntimeTasks:
 
     def observe(self, pods: Sequence[Pod], tasks: TaskGroup) -> None:
         """Prepare to stop new workloads, and find out why targets of Evictions have vanished."""
+        self._executor.observe(pods)
         previous, self._observed = self._observed, {(pod.name, pod.uid) for pod in pods}
         self._needs_preload |= not self._observed <= previous
         if self._needs_preload and not self._preloading:

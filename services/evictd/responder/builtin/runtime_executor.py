@@ -33,7 +33,13 @@ from evictd.responder.builtin.policy.state import (
     StopEnded,
 )
 from evictd.runtimes import DetachedWorkloads, Listing, NetworkSharer, Runtime, StoppedLister
-from evictd.runtimes.interface import OomReporter, Preloader, RestartSuppressor, WorkloadFinder
+from evictd.runtimes.interface import (
+    ObservationReceiver,
+    OomReporter,
+    Preloader,
+    RestartSuppressor,
+    WorkloadFinder,
+)
 from evictd_schemas import Pod, PodReference, PodStatistics
 
 LIST_TIMEOUT_SECONDS = 10.0
@@ -82,7 +88,13 @@ class RuntimeExecutor:
         self._listings = {
             id(runtime): SharedRead(partial(self._index_runtime, runtime)) for runtime in runtimes
         }
+        self._receivers = [item for item in runtimes if isinstance(item, ObservationReceiver)]
         self.list_all = SharedRead(self._list_all)
+
+    def observe(self, pods: Sequence[Pod]) -> None:
+        """Pass the latest observation's workloads to the runtimes that need them."""
+        for runtime in self._receivers:
+            runtime.receive_observed(pods)
 
     async def preload(self, pods: Sequence[Pod]) -> bool:
         """Let each runtime read its observed workloads ahead of a stop. Return False on failure."""

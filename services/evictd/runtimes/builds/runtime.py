@@ -1,7 +1,7 @@
 """Implement `Runtime` for the builds of BuildKit and Podman: `build/buildkit`, `build/podman`."""
 
 import signal
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -12,7 +12,14 @@ from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResu
 from evictd.core.errors import HostError
 from evictd.core.workload_kinds import BUILD_NAMESPACE, BUILD_RUNTIME, Kind, apply_kind
 from evictd.infra.concurrency import RunBlocking, in_thread
-from evictd.runtimes.builds.steps import Step, find_steps, list_members, visit_members
+from evictd.runtimes.builds.steps import (
+    Step,
+    find_steps,
+    format_runtime_id,
+    list_members,
+    parse_runtime_id,
+    visit_members,
+)
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.interface import (
     KILL_SECONDS,
@@ -53,6 +60,10 @@ class BuildRuntime:
         self._settings_for = settings_for
         self._proc = proc
         self._run_blocking = run_blocking
+        self._listed: dict[str, frozenset[str]] = {}
+        """The names of each instance's steps in this runtime's latest listing, by UID."""
+        self._observed: dict[str, frozenset[str]] = {}
+        """The same in the latest observation. A responder in a container cannot list builds."""
 
     async def list(self) -> Listing:
         """List the builds that have a running step."""
@@ -69,20 +80,29 @@ class BuildRuntime:
             if name in workloads:  # as for the rootless builds of two users
                 name += f"-{instance_uid(*steps[0].build)[:SUFFIX_LENGTH]}"
             parts = tuple(_locate_step(hierarchies, step) for step in steps)
-            workloads[name] = Workload(
-                pod=self._describe(name, steps[0]), whereabouts=WorkloadPaths(parts=parts)
-            )
+            pod = self._describe(name, self._choose_uid(steps), steps)
+            workloads[name] = Workload(pod=pod, whereabouts=WorkloadPaths(parts=parts))
+        self._listed = _index_steps(workload.pod for workload in workloads.values())
         return tuple(workload for _, workload in sorted(workloads.items()))
 
-    def _describe(self, name: str, oldest: Step) -> Pod:
+    def _choose_uid(self, steps: Sequence[Step]) -> str:
+        """Return the UID of the listed instance that still runs one of the steps, or a new one."""
+        names = {step.name for step in steps}
+        return next((uid for uid, listed in self._listed.items() if listed & names), steps[0].uid)
+
+    def receive_observed(self, pods: Sequence[Pod]) -> None:
+        self._observed = _index_steps(pod for pod in pods if pod.runtime == BUILD_RUNTIME)
+
+    def _describe(self, name: str, uid: str, steps: Collection[Step]) -> Pod:
+        builder = next(iter(steps)).builder
         pod = Pod(
             namespace=BUILD_NAMESPACE,
             name=name,
-            uid=oldest.uid,
+            uid=uid,
             runtime=BUILD_RUNTIME,
-            runtime_id=oldest.name,
+            runtime_id=format_runtime_id(steps),
             termination_grace_period_seconds=0,
-            aliases=() if name == oldest.builder else (f"{BUILD_NAMESPACE}/{oldest.builder}",),
+            aliases=() if name == builder else (f"{BUILD_NAMESPACE}/{builder}",),
         )
         settings = find_settings(self._settings_for, pod)
         return apply_kind(apply_settings(pod, settings), Kind.BUILD)
@@ -94,16 +114,16 @@ class BuildRuntime:
             yield change
 
     async def find(self, pod: PodReference) -> Pod | None:
-        """Return the build if the step that gave it its UID is still running."""
+        """Return the build if any step from its latest listing is still running."""
         members = await self._list_members(pod)
-        oldest = next((step for step in members.values() if step.uid == pod.uid), None)
-        return None if oldest is None else self._describe(pod.name, oldest)
+        return self._describe(pod.name, pod.uid, members.values()) if members else None
 
     async def _list_members(self, pod: PodReference) -> dict[int, Step]:
         if pod.namespace != BUILD_NAMESPACE:
             return {}
+        listed = {*self._listed.get(pod.uid, ()), *self._observed.get(pod.uid, ())}
         try:
-            return await self._run_blocking(partial(list_members, self._proc, pod.uid))
+            return await self._run_blocking(partial(list_members, self._proc, pod.uid, listed))
         except OSError as error:
             raise HostError(f"cannot list the processes: {error}") from error
 
@@ -125,7 +145,7 @@ class BuildRuntime:
     async def _stop(self, pod: PodReference) -> StopOutcome:
         if not (members := await self._list_members(pod)):
             return StopOutcome(result=StopResult.NOT_FOUND)
-        if self._describe(pod.name, next(iter(members.values()))).protected:
+        if self._describe(pod.name, pod.uid, members.values()).protected:
             return StopOutcome(result=StopResult.REFUSED, why="the build is protected")
         deadline_seconds = anyio.current_time() + KILL_SECONDS
         while anyio.current_time() < deadline_seconds:
@@ -141,6 +161,10 @@ class BuildRuntime:
 
     async def close(self) -> None:
         """Do nothing, because no file stays open between calls."""
+
+
+def _index_steps(builds: Iterable[Pod]) -> dict[str, frozenset[str]]:
+    return {pod.uid: parse_runtime_id(pod.runtime_id) for pod in builds}
 
 
 def _group_by_build(root: Path, scope: str) -> Iterable[Sequence[Step]]:

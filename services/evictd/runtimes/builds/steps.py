@@ -1,11 +1,13 @@
 """Recognize build steps by the names that BuildKit and Buildah give their cgroups.
 
 Neither tells which build a step belongs to, so the steps that one builder runs under the same
-parent cgroup count as one build. All functions that read files block.
+parent cgroup count as one build. An instance of it lasts, and keeps its UID, while any step from
+its latest listing runs. `Pod.runtime_id` names those steps, so that a worker that cannot list
+builds still recognizes the instance. All functions that read files block.
 """
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -46,7 +48,7 @@ class Step(Struct, frozen=True, kw_only=True):
 
     @property
     def uid(self) -> str:
-        """The UID that a build has while this is its oldest step."""
+        """The UID of a build instance that is first listed with this as its oldest step."""
         return instance_uid(self.builder, self.name)
 
     @property
@@ -57,6 +59,15 @@ class Step(Struct, frozen=True, kw_only=True):
     @property
     def path(self) -> str:
         return f"{self.parent}/{self.name}".lstrip("/")
+
+
+def format_runtime_id(steps: Iterable[Step]) -> str:
+    return ",".join(sorted({step.name for step in steps}))
+
+
+def parse_runtime_id(runtime_id: str) -> frozenset[str]:
+    """Return the names of the steps that a build was listed with."""
+    return frozenset(runtime_id.split(","))
 
 
 def parse_step(cgroup: str) -> Step | None:
@@ -101,10 +112,12 @@ def read_step(process: ProcessHandle) -> Step | None:
     return next(filter(None, map(parse_step, process.read_cgroups())), None)
 
 
-def list_members(proc: Path, uid: str) -> dict[int, Step]:
+def list_members(proc: Path, uid: str, listed: Collection[str]) -> dict[int, Step]:
     """Return the step of each of a build's processes by PID; empty if this instance has ended.
 
-    This needs neither the cgroup file system nor the engine, which may be stalled.
+    `listed` names the steps of its latest listing. Without them, only the step that gave the
+    instance its UID identifies it. This needs neither the cgroup file system nor the engine, which
+    may be stalled.
     """
     steps = {}
     for pid in list_processes(proc):
@@ -112,7 +125,8 @@ def list_members(proc: Path, uid: str) -> dict[int, Step]:
             if (step := read_step(process)) is not None:
                 process.identify("")  # raises for a zombie
                 steps[pid] = step
-    build = next((step.build for step in steps.values() if step.uid == uid), None)
+    known = (step for step in steps.values() if step.name in listed or step.uid == uid)
+    build = next((step.build for step in known), None)
     return {pid: step for pid, step in steps.items() if step.build == build}
 
 
