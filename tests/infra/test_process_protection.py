@@ -1,7 +1,9 @@
 """Lowering the OOM score, and retrying and reporting protections that are not permitted."""
 
 import asyncio
+import ctypes
 import os
+import resource
 from unittest.mock import Mock
 
 import pytest
@@ -30,6 +32,15 @@ def test_only_the_default_cpu_priority_is_raised(monkeypatch, nice, is_raised):
     monkeypatch.setattr(os, "setpriority", lambda _, thread, value: changes.update({thread: value}))
     process_protection.raise_cpu_priority()
     assert (changes.get(os.getpid()) == -10) == is_raised
+
+
+@pytest.mark.parametrize("unlimited", [-1, 2**63 - 1, 2**64 - 1])
+def test_memory_is_locked_however_an_unlimited_limit_is_reported(monkeypatch, unlimited):
+    libc = Mock(**{"mlockall.return_value": 0})
+    monkeypatch.setattr(ctypes, "CDLL", lambda *_, **__: libc)
+    monkeypatch.setattr(resource, "getrlimit", lambda _: (unlimited, unlimited))
+    process_protection.lock_memory()
+    libc.mlockall.assert_called_once()
 
 
 @pytest.mark.parametrize(

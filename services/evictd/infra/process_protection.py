@@ -6,6 +6,7 @@ import gc
 import mmap
 import os
 import resource
+import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -76,7 +77,8 @@ def lock_memory() -> None:
         libc.malloc_trim(0)
     limit, _ = resource.getrlimit(resource.RLIMIT_MEMLOCK)
     with ExitStack() as stack:
-        if limit > 0:
+        # RLIM_INFINITY is -1 before Python 3.15, and larger than any address space since.
+        if 0 < limit < sys.maxsize:
             # With this much address space reserved, only a process exempt from the limit succeeds.
             stack.enter_context(mmap.mmap(-1, limit, flags=mmap.MAP_PRIVATE, prot=0))
         if libc.mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT) != 0:
