@@ -27,8 +27,11 @@ RUN install --mode 0644 scripts/* /opt/evictd/ \
 
 FROM ${BASE}
 # The broker of `evictd up`. Its user has the number that it has in Mosquitto's own image.
+# The host's AppArmor profiles attach by path, even in an unconfined container, and the one for
+# /usr/sbin/mosquitto denies the state directory. A symbolic link would resolve to that path.
 RUN { id mosquitto 2>/dev/null || useradd --uid 1883 --no-create-home --shell /usr/sbin/nologin mosquitto; } \
  && apt-get update && apt-get install --yes --no-install-recommends --reinstall mosquitto \
+ && mv /usr/sbin/mosquitto /usr/local/bin/mosquitto \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb
 # The user has a fixed number, so that files in volumes stay readable across images, and the group
 # root, so that a service which has to run as user 0 without any capability can write its state too.

@@ -6,6 +6,7 @@ The tests share one container and run in order, beside the neighbors of `scenari
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from tests.guest import machine
@@ -25,6 +26,24 @@ pytestmark = pytest.mark.timeout(900, func_only=True)
 def stock_host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StockHost]:
     with run_stock_host(SingleContainerHost(checkout=tmp_path_factory.mktemp("shop"))) as started:
         yield started
+
+
+def test_broker_runs_outside_the_enforced_apparmor_profile(host: StockHost) -> None:
+    profiles = Path("/sys/kernel/security/apparmor/profiles").read_text().splitlines()
+    assert "mosquitto (enforce)" in profiles
+    broker = PROC / str(host.services["mosquitto"])
+    assert (broker / "attr/current").read_text().strip() == "unconfined"
+
+    # At its packaged path, the same program is confined. Otherwise it would reject the setting.
+    script = (
+        'cp "$(command -v mosquitto)" /usr/sbin/ && echo invalid >/var/lib/evictd/test.conf'
+        " && ! /usr/sbin/mosquitto -c /var/lib/evictd/test.conf 2>&1"
+    )
+    options = ("--rm", "--network=none", "--user=root", "--security-opt=apparmor:unconfined")
+    output = run("docker", "run", *options, "--entrypoint=sh", "evictd:local", "-c", script)
+    assert "Unable to open config file" in output
+    denial = 'profile="mosquitto" name="/var/lib/evictd/test.conf"'
+    assert denial in "".join(machine.apparmor_denials())
 
 
 def test_is_protected_and_has_a_psi_trigger(host: StockHost) -> None:
@@ -56,3 +75,8 @@ def test_host_leak_is_evicted_after_a_reload(host: StockHost) -> None:
     host.shell("docker exec evictd evictd reload")
     with start_leak(host, "host", "evicted") as pid:
         assert_evicted_before_oom(host, pid)
+
+
+def test_is_healthy_after_the_incidents(host: StockHost) -> None:
+    inspect = ("docker", "inspect", "--format={{.State.Health.Status}}", "evictd")
+    host.until("the engine reports it as healthy", lambda: run(*inspect) == "healthy\n")

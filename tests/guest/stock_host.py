@@ -24,6 +24,7 @@ from tests.worker_processes import MosquittoSubscriber, ReceivedMessage, until
 NODE = "guest"
 IMAGE = "python:3.12-slim"
 LEAKER = ROOT / "tests/lab/leaker.py"
+BROKER_PROFILE = Path(__file__).with_name("mosquitto.apparmor")
 IMAGE_DISK = "/dev/vdc"
 DATA_ROOT = Path("/var/lib/docker")
 PINNED = Path("/run/pinned")
@@ -149,9 +150,13 @@ class StockHost:
 
 
 class SingleContainerHost(StockHost):
-    """The same host with `deploy/compose.single.yml`, in a directory that holds nothing else."""
+    """The same host with `deploy/compose.single.yml`, in a directory that holds nothing else.
+
+    Like Ubuntu 26.04, it enforces an AppArmor profile for /usr/sbin/mosquitto.
+    """
 
     def start(self) -> None:
+        run("apparmor_parser", "--replace", BROKER_PROFILE)
         shutil.copy(ROOT / "deploy/compose.single.yml", self.checkout / "compose.yml")
         self.shell("docker compose up -d")
         until(
@@ -167,7 +172,8 @@ class SingleContainerHost(StockHost):
     def wait_until_ready(self) -> None:
         self.until("the evictor has decided", lambda: self.messages("decision"))
         rows = run("docker", "top", "evictd", "-o", "pid,comm").splitlines()[1:]
-        self.services = {name: int(pid) for pid, name in map(str.split, rows)}
+        pids = {row.split()[1]: int(row.split()[0]) for row in rows}  # may include a health check
+        self.services = {name: pids[name] for name in ("evictd", "mosquitto")}
 
 
 def _report(text: str, boot_seconds: float | None = None) -> None:
