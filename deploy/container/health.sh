@@ -1,17 +1,24 @@
 #!/bin/sh
-# The Compose health check: `evictd health [WORKER]`, without starting Python while all is well.
-# Any doubt is left to `evictd health`, which explains the problem. This script need not look for
-# killed workers, because their container would have ended.
+# The containers' health check: health.sh [WORKER]. Fails unless each worker has a recent heartbeat.
+#
+# It starts no other program, because heartbeats are most likely to be late on a host that is short
+# of memory. Unlike `evictd health`, it need not look for killed workers, whose container would end.
 
 HEARTBEAT_TIMEOUT_SECONDS=30
 
-is_recent() { # FILE: both times count from boot
-  read -r heartbeat <"$1" && read -r now _ </proc/uptime || return 1
-  case ${heartbeat%.*} in "" | *[!0-9]*) return 1 ;; esac
-  age=$((${now%.*} - ${heartbeat%.*}))
-  [ "$age" -ge 0 ] && [ "$age" -lt "$HEARTBEAT_TIMEOUT_SECONDS" ]
+fail() {
+  echo "$1"
+  exit 1
 }
 
 for file in "$RUNTIME_DIRECTORY"/${1:-*}.alive; do
-  is_recent "$file" 2>/dev/null || exec evictd health "$@"
+  [ -e "$file" ] || fail "found no liveness file $file"
+  { read -r heartbeat <"$file"; } 2>/dev/null || heartbeat=
+  case ${heartbeat%.*} in "" | *[!0-9]*) fail "$file is damaged or cannot be read" ;; esac
+  read -r now _ </proc/uptime # both times count from boot
+  age=$((${now%.*} - ${heartbeat%.*}))
+  worker=${file##*/}
+  if [ "$age" -lt 0 ] || [ "$age" -ge "$HEARTBEAT_TIMEOUT_SECONDS" ]; then
+    fail "${worker%.alive} has written no heartbeat for $age s"
+  fi
 done

@@ -18,9 +18,7 @@ def check(value):
 
 
 def run_health_check(directory: Path, *arguments: str) -> str:
-    """Return the arguments with which the script ran `evictd`, or "" if it did not."""
-    (directory / "evictd").write_text('#!/bin/sh\necho "$@"\nexit 1\n')
-    (directory / "evictd").chmod(0o755)
+    """Return the problem that the script prints, or "" if it passes. It can start no program."""
     result = subprocess.run(
         ["/bin/sh", SCRIPTS / "health.sh", *arguments],
         env={"PATH": directory, "RUNTIME_DIRECTORY": directory},
@@ -37,21 +35,29 @@ def write_heartbeat(directory: Path, worker: str, age_seconds: float) -> None:
     (directory / f"{worker}.alive").write_text(f"{now - age_seconds:.3f}\n")
 
 
-def test_health_check_starts_python_only_for_a_doubtful_worker(tmp_path: Path) -> None:
-    assert run_health_check(tmp_path) == "health"
+def test_health_check_needs_a_liveness_file(tmp_path: Path) -> None:
+    assert "no liveness file" in run_health_check(tmp_path)
     write_heartbeat(tmp_path, "evictor", 0)
     assert run_health_check(tmp_path) == run_health_check(tmp_path, "evictor") == ""
-    assert run_health_check(tmp_path, "responder") == "health responder"
-    for age_seconds in (HEARTBEAT_TIMEOUT_SECONDS, -3600):
-        write_heartbeat(tmp_path, "responder", age_seconds)
-        assert run_health_check(tmp_path, "responder") == "health responder"
-        assert run_health_check(tmp_path) == "health"
+    assert "responder.alive" in run_health_check(tmp_path, "responder")
+
+
+@pytest.mark.parametrize("age_seconds", [HEARTBEAT_TIMEOUT_SECONDS, -3600])
+def test_health_check_names_one_stuck_worker_among_others(
+    tmp_path: Path, age_seconds: float
+) -> None:
+    write_heartbeat(tmp_path, "collector", 0)
+    write_heartbeat(tmp_path, "evictor", age_seconds)
+    write_heartbeat(tmp_path, "responder", 0)
+    for arguments in ((), ("evictor",)):
+        assert run_health_check(tmp_path, *arguments).startswith("evictor has written no heartbeat")
+    assert run_health_check(tmp_path, "responder") == ""
 
 
 @pytest.mark.parametrize("content", ["", "\n", "nan\n", "1 + 1\n"])
-def test_health_check_doubts_a_damaged_file(tmp_path: Path, content: str) -> None:
+def test_health_check_fails_for_a_damaged_file(tmp_path: Path, content: str) -> None:
     (tmp_path / "evictor.alive").write_text(content)
-    assert run_health_check(tmp_path, "evictor") == "health evictor"
+    assert "evictor.alive is damaged" in run_health_check(tmp_path, "evictor")
 
 
 @pytest.mark.parametrize(
