@@ -3,6 +3,7 @@
 services:
   evictd:
     image: evictd:local # docker build --tag evictd:local .
+    pull_policy: never
     container_name: evictd
     command: up
     environment: {EVICTD_SINGLE_CONTAINER: "true"}
@@ -18,6 +19,7 @@ services:
     mem_limit: 384m
     cpu_shares: 4096
     logging: {driver: json-file, options: {max-size: 5m, max-file: "3"}}
+    healthcheck: {test: sh /opt/evictd/health.sh, interval: 60s, timeout: 10s, start_period: 30s}
     tmpfs: [/run/evictd, /tmp]
     volumes:
       - ./evictd-config:/etc/evictd

@@ -20,7 +20,11 @@ esac
 # The state volume is on the file system of the engine's data root.
 imagefs=/var/lib/evictd
 [ -z "${EVICTD_IMAGEFS:-}" ] || imagefs=/host$EVICTD_IMAGEFS
-sources="{procPath: /host/proc, cgroupPath: /host/sys/fs/cgroup, rootPath: /host,
+# The host's procfs is preferred, because in LXC only it has that container's memory. Under Docker
+# Desktop on WSL, it belongs to another PID namespace than the engine's, and so has no `self`.
+proc=/host/proc
+[ -d "$proc/self" ] || proc=/proc
+sources="{procPath: $proc, cgroupPath: /host/sys/fs/cgroup, rootPath: /host,
   fileSystems: {nodefs: \"/host${EVICTD_FOLDER:-/var/lib}\", imagefs: \"$imagefs\"}}"
 
 export EVICTD_SOURCES="${EVICTD_SOURCES:-$sources}"
@@ -34,7 +38,7 @@ export EVICTD_LOG_FORMAT="${EVICTD_LOG_FORMAT:-text}"
 [ "$PWD" != /var/lib/evictd ] || cd /etc/evictd
 
 if [ "${1:-}" = up ]; then
-  [ -d /host/proc/self ] || fail "the host is not visible; add the volume /:/host:ro"
+  [ -d /host/etc ] || fail "the host is not visible; add the volume /:/host:ro"
   read -r score </proc/self/oom_score_adj
   if [ "$score" -ge 0 ]; then
     # At boot, the engine answers only once it has started every container. The guard then finishes

@@ -43,6 +43,16 @@ class SingleContainer(ComposeStack):
         document = yaml.safe_load(self.configuration.read_text()) | settings
         self.configuration.write_text(yaml.safe_dump(document))
 
+    @contextmanager
+    def edit_service(self) -> Iterator[dict[str, Any]]:
+        """Yield the service's definition, and then recreate the container with its changes."""
+        file = self.checkout / self.files[0]
+        document = yaml.safe_load(file.read_text())
+        yield document["services"]["evictd"]
+        file.write_text(yaml.safe_dump(document))
+        self.compose("up", "-d")
+        self.wait_until_healthy()
+
     def read_log(self) -> str:
         return self.attempt("docker", "logs", "evictd").stderr
 

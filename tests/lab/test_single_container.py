@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shutil
+import signal
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -29,6 +31,7 @@ from tests.lab.compose_checkout import (
     write_configuration,
 )
 from tests.lab.compose_stack import FULL, ROOT, SMALL, ComposeStack, build_stack
+from tests.lab.conftest import ENGINE_SCRIPT
 from tests.lab.single_container import CONNECT, SingleContainer, run_single_container
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
@@ -100,7 +103,13 @@ def test_leak_is_stopped_and_restored_and_its_history_survives(
 
 
 def test_has_the_protection_and_measurements_of_the_default_stack(shop: SingleContainer) -> None:
-    rows = shop.engine.docker("top", "evictd", "-o", "pid,uid,comm").splitlines()[1:]
+    rows: list[str] = []
+
+    def has_two_processes() -> bool:
+        rows[:] = shop.engine.docker("top", "evictd", "-o", "pid,uid,comm").splitlines()[1:]
+        return len(rows) == 2
+
+    shop.until("no health check is running", has_two_processes)
     processes = {name: (Path("/proc", pid), user) for pid, user, name in map(str.split, rows)}
     assert {name: user for name, (_, user) in processes.items()} == {
         "evictd": "0",
@@ -136,7 +145,7 @@ def test_has_the_protection_and_measurements_of_the_default_stack(shop: SingleCo
 def test_docker_run_creates_the_same_container(shop: SingleContainer) -> None:
     def describe() -> dict[str, Any]:
         [container] = json.loads(shop.engine.docker("inspect", "evictd"))
-        config = {key: container["Config"][key] for key in ("Cmd", "User", "Image")}
+        config = {key: container["Config"][key] for key in ("Cmd", "User", "Image", "Healthcheck")}
         host = {key: value for key, value in container["HostConfig"].items() if value}
         mounts = {(item["Source"], item["Destination"], item["RW"]) for item in container["Mounts"]}
         for key in ("Binds", "Mounts", "MemorySwappiness"):
@@ -156,18 +165,66 @@ def test_docker_run_creates_the_same_container(shop: SingleContainer) -> None:
 
 
 def test_serves_the_host_and_other_containers_on_a_compose_network(shop: SingleContainer) -> None:
-    file = shop.checkout / "compose.yml"
-    document = yaml.safe_load(file.read_text())
-    del document["services"]["evictd"]["network_mode"]
-    document["services"]["evictd"] |= yaml.safe_load(find_example(MANUAL, "ports:"))
-    file.write_text(yaml.safe_dump(document))
-    shop.compose("up", "-d")
-    shop.wait_until_healthy()
+    with shop.edit_service() as service:
+        del service["network_mode"]
+        service.update(yaml.safe_load(find_example(MANUAL, "ports:")))
     wait_until_observed(shop, "app")
     run_on_host(shop, "curl -sf http://127.0.0.1:18880/api/v1/nodes")
     url = shop.evictd("client-config", "-o", "url").strip().replace("127.0.0.1", "evictd")
     client = ("run", "--rm", "--network=shop_default", "evictd:local", "get", "workloads")
     assert "app" in shop.engine.docker(*client, f"--broker={url}")
+
+
+def test_is_unhealthy_while_its_workers_are_stuck(shop: SingleContainer) -> None:
+    def read_health() -> dict[str, Any]:
+        return dict(shop.inspect("evictd")["State"]["Health"])
+
+    with shop.edit_service() as service:
+        service["healthcheck"]["interval"] = "1s"
+    shop.until("it is healthy", lambda: read_health()["Status"] == "healthy")
+    pid = shop.inspect("evictd")["State"]["Pid"]
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        shop.until("it is unhealthy", lambda: read_health()["Status"] == "unhealthy", seconds=90)
+        assert "has written no heartbeat" in read_health()["Log"][-1]["Output"]
+    finally:
+        os.kill(pid, signal.SIGCONT)
+    shop.until("it is healthy again", lambda: read_health()["Status"] == "healthy")
+
+
+def test_pull_skips_the_locally_built_image(shop: SingleContainer) -> None:
+    pulled = shop.attempt(*shop.command, "pull", "evictd")
+    assert (pulled.returncode, "Skipped" in pulled.stderr) == (0, True), pulled.stderr
+
+
+def test_measures_workloads_although_the_mounted_procfs_is_foreign(
+    shop: SingleContainer, tmp_path: Path
+) -> None:
+    """As under Docker Desktop on WSL, /host/proc belongs to another PID namespace."""
+
+    def read_proc_path() -> str:
+        return str(yaml.safe_load(shop.evictd("config", "show"))["sources.procPath"])
+
+    assert read_proc_path() == "/host/proc"
+    foreign, beside = tmp_path / "proc", (str(ENGINE_SCRIPT), "beside")
+    foreign.mkdir()
+    shop.engine.run(*beside, "unshare", "--pid", "--fork", "mount", "-tproc", "proc", str(foreign))
+    try:
+        with shop.edit_service() as service:
+            service["volumes"].append(f"{foreign}:/host/proc:ro")
+    finally:
+        shop.engine.run(*beside, "umount", str(foreign))
+    assert read_proc_path() == "/proc"
+    observation = host_observation(shop)
+    assert {"memory.available", "pid.available", "nodefs.available"} <= set(observation["signals"])
+    [app] = (pod for pod in observation["pods"] if pod["name"] == "app")
+    assert app["stats"]["memory"]["workingSetBytes"] > 0
+
+
+def test_asks_for_the_missing_host_volume(built: ComposeStack) -> None:
+    options = ("--rm", "--network=none", "--env=EVICTD_SINGLE_CONTAINER=true")
+    started = built.attempt("docker", "run", *options, "evictd:local", "up")
+    assert (started.returncode, "add the volume /:/host:ro" in started.stderr) == (3, True)
 
 
 @pytest.mark.parametrize("files", [FULL, SMALL], ids="".join)

@@ -197,7 +197,7 @@ def test_bus_init_creates_every_acl_user() -> None:
     assert all(re.search(rf"\b{user}\b", script) for user in USERS)
 
 
-@pytest.mark.parametrize("file", [SYSTEM, SMALL])
+@pytest.mark.parametrize("file", [SYSTEM, SMALL, SINGLE])
 def test_long_running_services_have_a_health_check_every_minute(file: str) -> None:
     checks = {
         name: service.get("healthcheck")
@@ -207,6 +207,16 @@ def test_long_running_services_have_a_health_check_every_minute(file: str) -> No
     }
     assert all(check and check["interval"] == "60s" for check in checks.values()), checks
     assert all("start_period" in check for check in checks.values() if check)
+
+
+@pytest.mark.parametrize("file", [SYSTEM, SMALL, SINGLE])
+def test_locally_built_image_is_not_pulled(file: str) -> None:
+    """A failed pull would cancel those of the project's other services."""
+    local = [item for item in services(file).values() if "evictd:local" in item["image"]]
+    assert {item.get("pull_policy") for item in local} in (
+        {"never"},
+        {"${EVICTD_PULL_POLICY:-never}"},
+    )
 
 
 def test_both_compose_files_have_the_same_broker() -> None:
@@ -227,7 +237,7 @@ def test_ports_are_fixed_and_published_on_loopback_only(file: str) -> None:
     ]
 
 
-@pytest.mark.parametrize("file", [SYSTEM, SMALL, "deploy/compose.socket-proxy.yml"])
+@pytest.mark.parametrize("file", [SYSTEM, SMALL, SINGLE, "deploy/compose.socket-proxy.yml"])
 def test_files_are_compatible_with_compose_v1(file: str) -> None:
     """`start_interval` and `include` are refused by docker-compose 1.29; `version` is obsolete."""
     text = (ROOT / file).read_text()
