@@ -1,5 +1,5 @@
-# Runs the stages of .ci/run that need no container engine, as parallel jobs. The README's test
-# command runs on the oldest and the newest supported Python.
+# Runs the stages of .ci/run that need no root, and checks the image on its real base. The README's
+# test command runs on the oldest and the newest supported Python, and on that of the image.
 name: test
 
 on:
@@ -36,6 +36,7 @@ jobs:
       matrix:
         include:
           - {command: ./test, python: "3.11"}
+          - {command: ./test, python: "3.12"}
           - {command: ./test, python: "3.14"}
           - {command: ./test integration, python: "3.11"}
     steps:
@@ -52,3 +53,19 @@ jobs:
           sudo apt-get install --yes --no-install-recommends mosquitto mosquitto-clients
           sudo systemctl stop mosquitto
       - run: ${{ matrix.command }}
+
+  deployments:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - name: Install the MQTT clients
+        run: |
+          sudo apt-get update
+          sudo apt-get install --yes --no-install-recommends mosquitto-clients
+      # tests/lab/test_deployments_job.py runs the same commands on stand-in base images.
+      - run: .ci/deployments build
+      - run: .ci/deployments stack
+      - run: .ci/deployments single

@@ -1,6 +1,7 @@
 """`.ci/run` and `.ci/lint` run the documented stages once each, and report every failure."""
 
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -103,3 +104,12 @@ def test_workflow_runs_the_stages_that_need_no_engine() -> None:
     commands = {entry["command"] for entry in jobs["test"]["strategy"]["matrix"]["include"]}
     assert commands == {"./test", "./test integration"}
     assert {"run": ".ci/lint"} in jobs["lint"]["steps"]
+
+
+def test_workflow_tests_the_image_and_its_python() -> None:
+    jobs = yaml.safe_load((ROOT / ".github/workflows/test.yml").read_text())["jobs"]
+    [version] = re.findall(r"\nARG BASE=python:([\d.]+)", (ROOT / "Dockerfile").read_text())
+    assert {"command": "./test", "python": version} in jobs["test"]["strategy"]["matrix"]["include"]
+    assert jobs["deployments"]["steps"][-3:] == [
+        {"run": f".ci/deployments {step}"} for step in ("build", "stack", "single")
+    ]
