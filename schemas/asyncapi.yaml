@@ -2498,7 +2498,7 @@ components:
         its first eviction since it\n  last ran for ten minutes.\n- `lastDownTime`:
         when the workload was last seen stopping or stopped.\n- `optionalDependencies`:
         Compose dependencies that were not stopped with it. A cause does not\n  wait
-        for them."
+        for them.\n- `wasStarting`: the instance had run for less than ten minutes."
       type: object
       properties:
         pod:
@@ -2545,6 +2545,9 @@ components:
           items:
             type: string
           default: []
+        wasStarting:
+          type: boolean
+          default: false
       required:
       - pod
       - leader

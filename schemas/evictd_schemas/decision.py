@@ -65,6 +65,7 @@ class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
     - `last_down_time`: when the workload was last seen stopping or stopped.
     - `optional_dependencies`: Compose dependencies that were not stopped with it. A cause does not
       wait for them.
+    - `was_starting`: the instance had run for less than ten minutes.
     """
 
     pod: PodReference
@@ -78,6 +79,7 @@ class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
     why: str = ""
     last_down_time: Timestamp | None = None
     optional_dependencies: tuple[str, ...] = ()
+    was_starting: bool = False
 
 
 class Fall(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -1,7 +1,9 @@
 """The restore rule: when a cause and other victims start again. Samples are 5 s apart."""
 
+from datetime import timedelta
+
 import pytest
-from tests.evictor.harness import NODE, uid_of
+from tests.evictor.harness import NODE, START, uid_of
 from tests.evictor.restore_harness import RestoreHarness, only_order, restored_names
 
 from evictd.config import load_text, rules_of
@@ -457,3 +459,20 @@ def test_with_a_transition_period_every_repeated_stop_backs_off(profile, action,
     for seconds in downtimes:
         host.leak()
         assert host.wait_for("app") == seconds
+
+
+@pytest.mark.parametrize(("age_seconds", "is_restored"), [(0, False), (3_600, True)])
+def test_victim_that_was_still_starting_waits_for_room_for_its_last_usage(age_seconds, is_restored):
+    """Four workloads grow together, as after a reboot. Only the victim's median would fit."""
+    started = {"start_time": START - timedelta(seconds=age_seconds)}
+    host = Host(app={"priority": -1, **started}, b=started, c=started, d=started)
+    host.run(120)
+    while not host.stops:
+        host.usage = {name: usage + 100 for name, usage in host.usage.items()}
+        host.run(5)
+    host.run(120)
+    assert [name for name, _ in host.stops] == ["app"]
+    assert ("app" in host.usage) is is_restored
+    host.usage["b"] = 100
+    host.run(40)
+    assert "app" in host.usage

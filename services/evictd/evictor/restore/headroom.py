@@ -153,8 +153,9 @@ def estimate_usage(
         return before if 2 * before <= last else before >> halvings
     if plan is not None and plan.wait_seconds and not plan.is_cause:
         # With less room than it has freed, a victim of lasting pressure would be evicted again.
+        # So would one that was still starting, because its next start needs as much.
         median = min(plan.median_usage or 0, last)
-        is_lasting = plan.yielded_to is not None or bool(plan.previous_wait_seconds)
+        is_lasting = plan.yielded_to is not None or plan.was_starting
         return median if median and not is_lasting else max(median, last >> halvings)
     return last >> (1 + halvings) if normal is None else normal
 

@@ -96,6 +96,7 @@ def _plan_unit(
             why=why,
             last_down_time=context.now.utc,
             optional_dependencies=tuple(sorted({*pod.inferred_dependencies} - names)),
+            was_starting=uptime_seconds < waits.HEALTHY_SECONDS,
         )
 
 
