@@ -87,6 +87,17 @@ def test_error_names_the_cause(secured: Broker, origin: str, settings: Any, caus
         asyncio.run(log_in(configure(directory, broker=f"{origin}:{port}", brokerTls=settings)))
 
 
+def test_inline_key_works_without_memfd_create(
+    secured: Broker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delattr("os.memfd_create", raising=False)
+    directory, port = secured
+    tls = {key: (directory / name).read_text() for key, name in VALID.items()}
+    earlier_logins = (directory / "log").read_text().count("New client connected")
+    asyncio.run(log_in(configure(directory, broker=f"mqtts://127.0.0.1:{port}", brokerTls=tls)))
+    assert (directory / "log").read_text().count("New client connected") > earlier_logins
+
+
 @pytest.mark.parametrize("is_inline", [False, True])
 def test_bridge_and_client_use_certificates(
     secured: Broker, tmp_path: Path, is_inline: bool

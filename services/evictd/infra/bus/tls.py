@@ -3,7 +3,6 @@
 import os
 import socket
 import ssl
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -88,8 +87,11 @@ def create_context(settings: Tls, section: str = "brokerTls") -> ssl.SSLContext:
 
 @contextmanager
 def _open_as_file(content: bytes) -> Iterator[str]:
-    """Yield a path with this content, for the ssl module. On Linux it needs no disk space."""
-    if sys.platform == "linux":
+    """Yield a path with this content, for the ssl module.
+
+    It needs no disk space, unless Python was built without `memfd_create`, as conda-forge's can be.
+    """
+    if hasattr(os, "memfd_create"):
         with os.fdopen(os.memfd_create("evictd-tls"), "wb", buffering=0) as memory:
             memory.write(content)
             yield f"/proc/self/fd/{memory.fileno()}"
