@@ -91,6 +91,13 @@ def test_lists_each_swarm_service_once_and_no_build(offline_run: Run, pods: list
     assert list(load(FILE).configuration.workloads) == ["shop/app"]
 
 
+def test_workload_with_an_invalid_label_is_not_opted_in(offline_run: Run, pods: list[Pod]) -> None:
+    problem = "label evictd.priority=critical: expected an integer"
+    pods[:] = [pod("web", label_problems=(problem,))]
+    assert offline_run("init").exit_code == 0
+    assert not read_settings(pods[0]).labelled
+
+
 def replicas(service: str, count: int, **fields: Any) -> list[Pod]:
     """Return the containers of a Compose service, named as the Docker runtime names them."""
     if count == 1:

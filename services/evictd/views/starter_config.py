@@ -36,7 +36,7 @@ WORKLOADS_COMMENT = """\
 # and overrides labels. Names may contain wildcards, as in "shop/worker-*".
 #   priority: low      low, normal, high or a number; lower is evicted first
 #   protect: true      never evict this workload
-#   action: restart    start it again immediately, which suits a memory leak
+#   action: restart    start it again at once, without checking that it fits
 #   restore: manual    keep it stopped until `evictd restore`
 #   restartAbove: 80%  restart it before it reaches its own memory limit
 # Image builds have priority low, and match "build/*".

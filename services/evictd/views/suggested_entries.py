@@ -135,6 +135,8 @@ def _describe_own_settings(pod: Pod) -> str | None:
     if pod.protected or is_critical(pod):
         reason = pod.protected_reason or ("protected" if pod.protected else "critical")
         return f"is never evicted: {reason}"
+    if pod.label_problems and not pod.labelled:
+        return f"is not listed until its label is corrected: {pod.label_problems[0]}"
     return f"is opted in by its labels; priority {pod.priority or 0}" if pod.labelled else None
 
 
