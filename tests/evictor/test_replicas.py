@@ -280,3 +280,11 @@ def test_replacement_pod_that_needs_more_than_the_level_is_left_running():
     assert [event for result in service.results for event in result.events] == [
         "RestartAboveIgnored"
     ]
+
+
+def test_request_for_a_held_victim_says_that_it_returns_after_the_hold():
+    host = DefaultHost(HARD + 900, {"web": leak(100, 1000, HOUR, HOUR)})
+    command = OperatorCommand(verb="Hold", target="shop/web")
+    host.harness.deliver(CommandUpdate(topic="wishes/one", wish=command))
+    assert host.run(3 * HOUR) == ["web"]
+    assert host.requests[0].spec.reason.annotations["restore"].startswith("after its hold")

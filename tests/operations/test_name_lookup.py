@@ -6,9 +6,10 @@ from tests.views.bus import NODE, WEB, FakeBus, pod
 
 from evictd.core.errors import NotFoundError
 from evictd.operations import name_lookup
+from evictd.operations.holds import is_related
 from evictd.operations.name_lookup import find_one, find_running_pod
 from evictd.operations.operator_commands import resolve_hold_target
-from evictd_schemas import topics
+from evictd_schemas import OperatorCommand, topics
 
 OTHER = "5b0e3a56-9a51-4c7e-8f2b-0f3f6f7d2b10"
 
@@ -78,3 +79,14 @@ def test_hold_names_a_service_or_a_replica_at_any_scale(replicas, text, target) 
     pods = (pod(name, uid=uid) for name, uid in zip(replicas, (WEB, OTHER), strict=False))
     bus.observe(*(item | {"service": "web"} | single for item in pods))
     assert resolve_hold_target(bus.cache, text, NODE) == (NODE, target)
+
+
+@pytest.mark.parametrize(
+    ("target", "expected"),
+    [("shop/web", True), ("shop/db", False), ("shop/web-2", False), (None, True)],
+)
+def test_only_holds_that_cover_a_replica_are_related_to_it(target, expected) -> None:
+    bus = FakeBus()
+    bus.observe(pod("web-1") | {"service": "web"}, pod("db", uid=OTHER))
+    hold = OperatorCommand(verb="Hold", target=target)
+    assert is_related(bus.cache, NODE, hold, "shop/web-1") is expected

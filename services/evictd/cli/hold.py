@@ -21,6 +21,7 @@ from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.restore import print_reply
 from evictd.client import Cache
 from evictd.core.errors import HostError, InputError, NotFoundError, PeerError
+from evictd.core.formatting import sanitize_text
 from evictd.core.holds import CommandVerb
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.signals.quantities import DurationError, DurationRangeError, parse_duration
@@ -32,6 +33,7 @@ from evictd.operations.holds import (
     find_retained_holds,
     find_sampling_seconds,
     find_unretained_holds,
+    is_related,
     wait_for_file_report,
     wait_until_ended,
 )
@@ -254,9 +256,11 @@ async def _end_on_bus(
     unretained = find_unretained_holds(cache, PARTICIPANT, node, pod)
     holds = [*find_retained_holds(cache, PARTICIPANT, bus.node, pod), *unretained]
     clear_holds(cache, holds)
+    ended = {hold.message.target for hold in holds}
     for other in list_holds(cache, node, utc_now()):
-        if other.sender != PARTICIPANT:
-            print_notice(f"still held by {other.sender}")
+        is_ended = other.sender == PARTICIPANT and (pod is None or other.message.target in ended)
+        if not is_ended and is_related(cache, node, other.message, pod):
+            print_notice(f"still held by {other.sender}: {sanitize_text(other.description)}")
     removal.removed.extend(hold.message for hold in holds)
     removal.result = "removed from the broker, but not confirmed."
     removal.warnings = {hold.node: "the command was interrupted" for hold in holds}

@@ -7,7 +7,8 @@ import anyio
 
 from evictd.app.hold_file import matches_target
 from evictd.client import Cache
-from evictd.core.holds import CommandVerb
+from evictd.core.holds import CommandVerb, is_covered
+from evictd.core.identity import matches_workload
 from evictd.operations.operator_commands import AddressedCommand, list_own_commands
 from evictd.views.holds import get_file_holds, list_file_holds, list_holds_in_force
 from evictd.views.node_health import explain_unresponsive
@@ -88,6 +89,15 @@ async def wait_until_ended(
         for hold in holds
         if _is_in_force(cache, hold) or cache.is_bridge_down(hold.node)
     }
+
+
+def is_related(cache: Cache, node: str, hold: OperatorCommand, name: str | None) -> bool:
+    """Whether a hold covers a running workload that `name` refers to. None stands for all."""
+    if name is None or is_covered(hold, name):
+        return True
+    observation = cache.get(topics.OBSERVATION, node)
+    pods = () if observation is None else observation.pods or ()
+    return any(matches_workload(name, pod) and is_covered(hold, pod) for pod in pods)
 
 
 def find_file_holds(cache: Cache, node: str, target: str | None) -> list[OperatorCommand]:

@@ -12,8 +12,10 @@ from uuid import NAMESPACE_URL, uuid5
 import msgspec
 
 from evictd.client import Cache, CacheEntry, Change
+from evictd.core.errors import NotFoundError
 from evictd.core.formatting import qualified_name
 from evictd.core.holds import CommandVerb
+from evictd.core.identity import is_pattern
 from evictd.evictor.operator_commands import FINAL_COMMAND_STATES, CommandState
 from evictd.operations.name_lookup import (
     find_one,
@@ -105,8 +107,11 @@ def resolve_hold_target(cache: Cache, pod: str | None, node: str) -> tuple[str, 
     """
     if pod is None:
         return node, None
-    workloads = [*list_known_pods(cache), *list_stopped_pods(cache), *list_services(cache)]
     name = resolve_hold_name(cache, pod)
+    services = (item for item in list_services(cache) if name in pod_names(item))
+    workloads = [*list_known_pods(cache), *list_stopped_pods(cache), *services]
+    if is_pattern(name) and not any(name in pod_names(item) for item in workloads):
+        raise NotFoundError(f"{pod[:80]!r} is a pattern; name one workload or service, or none")
     workload_node, workload = find_one("workload", name, workloads, pod_names)
     return workload_node, qualified_name(workload)
 

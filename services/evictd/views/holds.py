@@ -25,6 +25,7 @@ class Hold:
     name: str
     message: OperatorCommand
     description: str
+    warning: str | None = None
 
 
 def list_holds_in_force(cache: Cache, node: str) -> Iterator[Hold]:
@@ -36,7 +37,13 @@ def list_holds_in_force(cache: Cache, node: str) -> Iterator[Hold]:
             command = OperatorCommand(
                 verb=CommandVerb.HOLD, target=answer.target, until=answer.until
             )
-            yield Hold(sender=sender, name=name, message=command, description=answer.message)
+            yield Hold(
+                sender=sender,
+                name=name,
+                message=command,
+                description=answer.message,
+                warning=answer.warning,
+            )
 
 
 def list_holds(cache: Cache, node: str, now: datetime) -> Iterator[Hold]:
@@ -98,4 +105,5 @@ def _describe_commands(cache: Cache, node: str, now: datetime) -> Iterator[str]:
     in_force = set(list_holds_in_force(cache, node))
     for hold in list_holds(cache, node, now):
         note = " (not confirmed by the node)" if has_decision and hold not in in_force else ""
+        note += f" ({hold.warning})" if hold.warning else ""
         yield f"{hold.description}, by {hold.sender}{note}"

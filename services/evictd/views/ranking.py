@@ -16,6 +16,7 @@ from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.workload_kinds import BUILD_ENTRY, is_build
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, find_last_resort
+from evictd.evictor.operator_commands import describe_hold
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
 from evictd.evictor.selection.groups import ONLY_AS_CAUSE, SMALL_UNIT_MAX
 from evictd.evictor.selection.ranking import explain_order as ranking_explain_order
@@ -404,6 +405,8 @@ def format_explanation(
         if setting is not LastResort.NONE:
             yield f"  lastResort: if it causes memory pressure in act mode, {LAST_RESORTS[setting]}"
     pod = _index_pods(explanation)[row.pod.uid]
+    if (hold := snapshot.state.hold(pod, hard=False, now=snapshot.now)) and not hold.include_hard:
+        yield f"  {sanitize_text(describe_hold(hold))}"
     yield from (f"  warning: {sanitize_text(text)}" for text in pod.label_problems)
     if pod.restart_above:
         why = describe_ignored_level(pod)

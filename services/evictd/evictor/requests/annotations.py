@@ -2,8 +2,9 @@
 
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
+from evictd.core.holds import format_hold_expiry
 from evictd.core.restart_level import RESTART_SIGNAL
-from evictd.core.restore_outlook import annotate_plan
+from evictd.core.restore_outlook import RESTORE_ANNOTATION, annotate_plan
 from evictd.core.time import Now
 from evictd.core.workload_policy import (
     ACTION_ANNOTATION,
@@ -35,6 +36,10 @@ def restore_annotations(
             must_wait = plan.wait_seconds > 0 if plan.is_cause else is_repeat
         elif signal == RESTART_SIGNAL:
             must_wait &= is_repeat
+    if (hold := state.hold(pod, hard=False, now=now)) is not None:
+        annotations = {
+            RESTORE_ANNOTATION: f"after its hold, which lasts {format_hold_expiry(hold)}"
+        }
     if must_wait and is_restarted(pod, Reason(signal=signal)):
         annotations[ACTION_ANNOTATION] = EvictionAction.STOP
     return annotations
