@@ -94,7 +94,8 @@ def test_upgrade_keeps_settings_and_records_and_survives_a_typo(docker_engine, t
         assert after | {"workloads": None} == before | {"workloads": None}
         assert COMMENT in local.read_text()
         available = host_observation(current)["signals"]["memory.available"]["available"]
-        local.write_text(local.read_text().replace("50Mi", str(available - (100 << 20))))
+        # A restore needs a tenth of the threshold above it, which is up to 140Mi here.
+        local.write_text(local.read_text().replace("50Mi", str(available - (180 << 20))))
         assert "leak" in run_cli(current, "reload")
 
         local.write_text(local.read_text().replace("priority: -100", "priorty: -100"))
