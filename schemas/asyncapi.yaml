@@ -212,6 +212,15 @@ channels:
       node:
         description: The name of the node in evictd.
     description: 'Published by: operator. Invalid messages are reported by: no worker.'
+  disk:
+    address: evictd/v1/{node}/disk
+    messages:
+      DiskInventory:
+        $ref: '#/components/messages/DiskInventory'
+    parameters:
+      node:
+        description: The name of the node in evictd.
+    description: 'Published by: collector. Invalid messages are reported by: no worker.'
 operations:
   sendObservation:
     action: send
@@ -485,6 +494,23 @@ operations:
       mqtt:
         qos: 1
         bindingVersion: 0.2.0
+  sendDisk:
+    action: send
+    channel:
+      $ref: '#/channels/disk'
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  receiveDisk:
+    action: receive
+    channel:
+      $ref: '#/channels/disk'
+    bindings:
+      mqtt:
+        qos: 1
+        bindingVersion: 0.2.0
 components:
   messages:
     Observation:
@@ -582,6 +608,12 @@ components:
       contentType: application/json
       payload:
         $ref: '#/components/schemas/ReloadRequest'
+      description: One UTF-8 JSON object of at most 1048576 bytes.
+    DiskInventory:
+      name: DiskInventory
+      contentType: application/json
+      payload:
+        $ref: '#/components/schemas/DiskInventory'
       description: One UTF-8 JSON object of at most 1048576 bytes.
   schemas:
     Observation:
@@ -1297,6 +1329,12 @@ components:
           - type: 'null'
           default: null
         shared:
+          type: boolean
+          default: false
+        deleted:
+          type: boolean
+          default: false
+        infrequent:
           type: boolean
           default: false
       required: []
@@ -3720,3 +3758,152 @@ components:
           default: ''
       required:
       - uid
+    DiskInventory:
+      title: DiskInventory
+      description: What uses a node's disks. `problems` says what is unmeasured, and
+        so part of the `Rest`.
+      type: object
+      properties:
+        time:
+          type: string
+          format: date-time
+        fileSystems:
+          type: array
+          items:
+            $ref: '#/components/schemas/FileSystemInventory'
+          default: []
+        problems:
+          type: array
+          items:
+            type: string
+          default: []
+      required:
+      - time
+    FileSystemInventory:
+      title: FileSystemInventory
+      description: 'The `items` on one file system, largest first. They add up to
+        `usedBytes`.
+
+
+        `names` are its roles: `nodefs`, `imagefs` and `containerfs` can be one file
+        system. Space that
+
+        is reserved for root is neither used nor available. Without an inode limit,
+        `inodes` is unset.'
+      type: object
+      properties:
+        names:
+          type: array
+          items:
+            type: string
+        capacityBytes:
+          type: integer
+        availableBytes:
+          type: integer
+        usedBytes:
+          type: integer
+        inodes:
+          anyOf:
+          - type: integer
+          - type: 'null'
+          default: null
+        inodesUsed:
+          anyOf:
+          - type: integer
+          - type: 'null'
+          default: null
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/DiskItem'
+          default: []
+      required:
+      - names
+      - capacityBytes
+      - availableBytes
+      - usedBytes
+    DiskItem:
+      title: DiskItem
+      description: "One consumer of disk space. No byte belongs to two items.\n\n-
+        `kind`: a container's writable `Layer` or its `Logs`, a `Volume`, a `BindMount`,
+        the\n  `DeletedFiles` that a workload holds open, `Images`, `BuildCache`,
+        the sum of the\n  `SmallItems` that are not listed, or the `Rest` of the used
+        space.\n- `name`: the workload, the volume's name or the bind mount's host
+        path. Empty for other kinds.\n- `workloads`: up to five workloads that use
+        it, as `namespace/name`.\n- `state`: `Running` if one of them runs, otherwise
+        `Stopped` by evictd or `Exited`. `Unused`\n  for a volume without a container.
+        Empty for other kinds.\n- `path`: where it is on the host, if that is one
+        place.\n- `time`: when it was measured.\n- `recent`: its change since the
+        previous measurement.\n- `trend`: its change in about the last day, or since
+        it was first measured.\n- `remedy`: what frees it, in a sentence. `command`
+        is a shell command to go with it."
+      type: object
+      properties:
+        kind:
+          type: string
+        usedBytes:
+          type: integer
+        inodesUsed:
+          anyOf:
+          - type: integer
+          - type: 'null'
+          default: null
+        name:
+          type: string
+          default: ''
+        workloads:
+          type: array
+          items:
+            type: string
+          default: []
+        state:
+          type: string
+          default: ''
+        path:
+          type: string
+          default: ''
+        time:
+          anyOf:
+          - type: string
+            format: date-time
+          - type: 'null'
+          default: null
+        recent:
+          anyOf:
+          - $ref: '#/components/schemas/UsageChange'
+          - type: 'null'
+          default: null
+        trend:
+          anyOf:
+          - $ref: '#/components/schemas/UsageChange'
+          - type: 'null'
+          default: null
+        remedy:
+          type: string
+          default: ''
+        command:
+          type: string
+          default: ''
+      required:
+      - kind
+      - usedBytes
+    UsageChange:
+      title: UsageChange
+      description: How much an item grew in the `seconds` before its measurement.
+        Negative if it shrank.
+      type: object
+      properties:
+        seconds:
+          anyOf:
+          - type: integer
+          - type: number
+        bytes:
+          type: integer
+        inodes:
+          anyOf:
+          - type: integer
+          - type: 'null'
+          default: null
+      required:
+      - seconds
+      - bytes

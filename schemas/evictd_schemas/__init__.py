@@ -48,6 +48,7 @@ from evictd_schemas.eviction import (
     TargetResponder,
 )
 from evictd_schemas.forecast import GrowthForecast
+from evictd_schemas.inventory import DiskInventory, DiskItem, FileSystemInventory, UsageChange
 from evictd_schemas.observation import (
     Container,
     ContainerStatistics,
@@ -104,6 +105,10 @@ __all__ = [
     "ContainerStatistics",
     "Decision",
     "DeclaredResponder",
+    "DiskInventory",
+    "DiskItem",
+    "FileSystemInventory",
+    "UsageChange",
     "Event",
     "Eviction",
     "EvictionRequest",

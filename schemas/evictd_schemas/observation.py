@@ -60,6 +60,10 @@ class VolumeStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_d
     """`nodefs`, `imagefs` or `containerfs`. If unset, a pod's local volumes count toward nodefs."""
     shared: bool = False
     """True if others can write to it too. Growth then counts up to the pod's `writtenBytes`."""
+    deleted: bool = False
+    """True if this is no volume, but the space held by deleted files that the pod has open."""
+    infrequent: bool = False
+    """True if it is too large to measure in every scan, and repeated with its `time` in between."""
 
 
 class ContainerStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

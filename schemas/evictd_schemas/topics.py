@@ -19,6 +19,7 @@ from evictd_schemas.eviction import (
     Report,
     RequestStatus,
 )
+from evictd_schemas.inventory import DiskInventory
 from evictd_schemas.observation import Observation
 from evictd_schemas.orders import AcceptedHolds, Order, OrderStatus, Stopped, Wish
 from evictd_schemas.pressure import Pressure
@@ -125,6 +126,7 @@ class ParsedTopic(Generic[M]):
 OBSERVATION = Topic(
     path="observation", message=Observation, writer=Role.COLLECTOR, judge=Role.EVALUATOR
 )
+DISK = Topic(path="disk", message=DiskInventory, writer=Role.COLLECTOR, judge=None)
 PRESSURE = Topic(path="pressure", message=Pressure, writer=Role.EVALUATOR, judge=Role.EVICTOR)
 DECISION = Topic(path="decision", message=Decision, writer=Role.EVICTOR, judge=None)
 REQUEST = Topic(
@@ -198,6 +200,7 @@ TOPICS: tuple[Topic[Any], ...] = (
     EVENT,
     WORKER,
     RELOAD,
+    DISK,
 )
 
 

@@ -45,7 +45,7 @@ from evictd.views.ranking import (
 )
 from evictd.views.status import NodeStatus, build_status, find_next_victim
 from evictd.views.status import get_ranking as get_published_ranking
-from evictd_schemas import RankedPod, topics
+from evictd_schemas import DiskInventory, RankedPod, topics
 
 
 async def check_liveness(_call: Call) -> Probe:
@@ -106,6 +106,12 @@ async def get_ranking(call: Call) -> Ranking:
     with field_errors("signal"):
         signal = parse_signal(call.query.signal or None)
     return _build_ranking(call.state, call.node, signal)
+
+
+async def get_disk(call: Call) -> DiskInventory:
+    """List what uses a node's disks, largest first. Without a disk usage scan, it is empty."""
+    inventory = call.state.cache.get(topics.DISK, call.node)
+    return inventory or DiskInventory(time=datetime.now(UTC))
 
 
 async def list_evictions(call: Call) -> EvictionList:
@@ -187,6 +193,7 @@ ROUTES = (
     Route("GET", "/api/v1/nodes", list_nodes, NodeList),
     Route("GET", NODE_PATH, get_node, NodeDetail),
     Route("GET", f"{NODE_PATH}/ranking", get_ranking, Ranking, query=RankingQuery),
+    Route("GET", f"{NODE_PATH}/disk", get_disk, DiskInventory),
     Route("GET", f"{NODE_PATH}/evictions", list_evictions, EvictionList),
     Route("GET", f"{NODE_PATH}/signals", get_signals, SignalSeries, query=SeriesQuery),
     Route("GET", f"{NODE_PATH}/history", get_history, History, query=LimitQuery),

@@ -96,7 +96,8 @@ class BridgeSettings:
 
     def _topic_rules(self) -> Iterator[str]:
         node, root = self.node, bridge_topics.build(self.node, "")
-        for kind in (topics.OBSERVATION, topics.PRESSURE, topics.DECISION, topics.WORKER):
+        states = (topics.OBSERVATION, topics.DISK, topics.PRESSURE, topics.DECISION, topics.WORKER)
+        for kind in states:
             yield f"topic {kind.everywhere(node)} out 0"
         yield f"topic {topics.EVENT.everywhere(node)} out 1"
         # The prefix also keeps the node's own requests from returning through the wildcards below.
