@@ -171,6 +171,7 @@ services:
       - DAC_OVERRIDE # writable layers and OOM scores belong to any user
       - IPC_LOCK # stays in memory while the host thrashes
       - KILL # lets a hard eviction signal a container while the engine hangs
+      - SYS_PTRACE # finds deleted files that workloads hold open
     init: true # reaps the children of `command` responders
     pids_limit: 256
     stop_grace_period: 30s # lets a stop in progress finish

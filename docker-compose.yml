@@ -182,6 +182,7 @@ services:
     cap_add:
       - DAC_OVERRIDE # writable layers contain directories of any user
       - IPC_LOCK # stays in memory while the host thrashes
+      - SYS_PTRACE # finds deleted files that workloads hold open
     environment:
       <<: *environment
       EVICTD_BROKERUSER: collector

@@ -14,7 +14,7 @@ services:
     userns_mode: host
     read_only: true
     cap_drop: [ALL]
-    cap_add: [CHOWN, DAC_OVERRIDE, IPC_LOCK, KILL, SETGID, SETUID]
+    cap_add: [CHOWN, DAC_OVERRIDE, IPC_LOCK, KILL, SETGID, SETUID, SYS_PTRACE]
     security_opt: ["label=disable", "apparmor:unconfined"]
     mem_limit: 384m
     cpu_shares: 4096
@@ -26,5 +26,6 @@ services:
       - evictd-state:/var/lib/evictd
       - /:/host:ro
       - ${DOCKER_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock
+      - ${DOCKER_CONTAINERS:-/var/lib/docker/containers}:/engine/containers # for truncateLogs
 volumes:
   evictd-state: {name: evictd-state}

@@ -67,7 +67,12 @@ def run_single_container(
     (directory / "compose.yml").write_text(yaml.safe_dump(document))
     (directory / "evictd-config").mkdir(exist_ok=True)
     os.chown(directory / "evictd-config", OWNER, OWNER)
-    variables = {"XDG_CONFIG_HOME": str(directory / "clients"), **built.variables}
+    data_root = built.engine.docker("info", "--format={{.DockerRootDir}}").strip()
+    variables = {
+        "XDG_CONFIG_HOME": str(directory / "clients"),
+        "DOCKER_CONTAINERS": f"{data_root}/containers",
+        **built.variables,
+    }
     project = SingleContainer(
         engine=built.engine, variables=variables, tool=built.tool, checkout=directory
     )

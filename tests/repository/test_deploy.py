@@ -249,7 +249,7 @@ def test_files_are_compatible_with_compose_v1(file: str) -> None:
 @pytest.mark.parametrize("service", EACH_SERVICE)
 def test_services_need_no_entitlement_that_an_engine_may_refuse(service: dict[str, Any]) -> None:
     assert "network" not in service.get("build", {})
-    allowed = {"CHOWN", "DAC_OVERRIDE", "IPC_LOCK", "KILL", "SETUID", "SETGID"}
+    allowed = {"CHOWN", "DAC_OVERRIDE", "IPC_LOCK", "KILL", "SETUID", "SETGID", "SYS_PTRACE"}
     assert set(service.get("cap_add", [])) <= allowed
 
 
