@@ -7,9 +7,10 @@ from evictd_schemas.section import Section
 
 
 class BuildCache(Section, frozen=True, kw_only=True):
-    """Prune build cache that no build has used for a while."""
+    """Prune build cache that no build is using, oldest first."""
 
-    unused_for: str = "24h"
+    unused_for: str | None = None
+    """Keep cache that was used within this time. Default: none, or `24h` in profile `kubelet`."""
 
 
 class UnusedImages(Section, frozen=True, kw_only=True):
@@ -46,7 +47,7 @@ class TruncateLogs(Section, frozen=True, kw_only=True):
 
 
 class Reclaim(Section, frozen=True, kw_only=True):
-    """The cleanup steps. Dangling images and old build cache are always pruned, and first."""
+    """The cleanup steps. Dangling images and build cache are always pruned, and first."""
 
     unused_images: UnusedImages = UnusedImages()
     dead_containers: DeadContainers = DeadContainers()

@@ -85,3 +85,16 @@ def test_default_grace_period_does_not_exceed_unused_for(options: str, seconds: 
     compiled = compile_reclaim_settings(load_text(text, "f").configuration)
     assert compiled.unused_images is not None
     assert (compiled.unused_images.grace_seconds, compiled.build_cache_seconds) == (seconds, 3600)
+
+
+@pytest.mark.parametrize(
+    ("text", "seconds"),
+    [
+        ("mode: act", 0),
+        ("reclaim: {buildCache: {unusedFor: 24h}}", 86_400),
+        ("profile: kubelet", 86_400),
+    ],
+)
+def test_build_cache_of_any_age_is_pruned_by_default(text: str, seconds: int) -> None:
+    configuration = load_text(text, "f").configuration
+    assert compile_reclaim_settings(configuration).build_cache_seconds == seconds

@@ -63,7 +63,11 @@ def _create_docker_runtime(
         own_names=broker_container_names(configuration),
         broker=None if is_owned(configuration.broker) else configuration.broker,
         systemd=Manager(Systemctl(of_user=os.geteuid() != 0)),
-        paths=DockerPaths(cgroup=Path(sources.cgroup_path), proc=Path(sources.proc_path)),
+        paths=DockerPaths(
+            cgroup=Path(sources.cgroup_path),
+            proc=Path(sources.proc_path),
+            root=Path(sources.root_path),
+        ),
         settings_for=settings_for,
         reclaims=compile_reclaim_settings(configuration),
         image_memory=state_directory_of(configuration) / image_usage_file.FILE_NAME,

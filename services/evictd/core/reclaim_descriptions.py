@@ -2,9 +2,26 @@
 
 from collections.abc import Callable, Iterable, Sequence
 
+from evictd.core.orders import (
+    BUILD_CACHE,
+    DANGLING_IMAGES,
+    DEAD_CONTAINERS,
+    TRUNCATE_LOGS,
+    UNUSED_IMAGES,
+)
 from evictd.core.signals.names import NODEFS_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd_schemas import Kept, StepOutcome
+
+NAMES_MAX = 10
+"""Maximum names in a message, per step. The event's data has more."""
+ACTIONS = {
+    DANGLING_IMAGES: "deleted the dangling image",
+    UNUSED_IMAGES: "deleted the image",
+    DEAD_CONTAINERS: "deleted the exited container",
+    TRUNCATE_LOGS: "truncated the log",
+}
+LOGS_SECTION = "reclaim.truncateLogs"
 
 
 def unit_of(signal: str) -> Callable[[StepOutcome], int]:
@@ -14,6 +31,28 @@ def unit_of(signal: str) -> Callable[[StepOutcome], int]:
 
 
 def describe_freed(signal: str, outcomes: Sequence[StepOutcome]) -> str:
+    """Describe what a reclaim deleted or truncated, and how much that freed."""
+    taken = [_describe_taken(step) for step in outcomes if step.taken]
+    return "; ".join((*taken, _describe_amounts(signal, outcomes)))
+
+
+def list_names(names: Sequence[str], total: int) -> str:
+    """Join the first names of `total` items, and count the rest."""
+    shown = names[:NAMES_MAX]
+    return ", ".join(shown) + (f" and {total - len(shown)} more" if total > len(shown) else "")
+
+
+def _describe_taken(step: StepOutcome) -> str:
+    total = max(step.taken_total, len(step.taken))
+    plural = "" if total == 1 else "s"
+    if step.step == BUILD_CACHE:  # the IDs of its records mean nothing to an operator
+        return f"deleted {total} build cache record{plural}"
+    action = ACTIONS.get(step.step, "deleted the item")
+    owner = " of" if step.step == TRUNCATE_LOGS else ""
+    return f"{action}{plural}{owner} {list_names(step.taken, total)}"
+
+
+def _describe_amounts(signal: str, outcomes: Sequence[StepOutcome]) -> str:
     """Describe how much a reclaim freed, broken down by step if there were several."""
     freed = unit_of(signal)
     total = format_rounded(signal, sum(freed(step) for step in outcomes))
@@ -43,17 +82,30 @@ def format_reclaimed(step: StepOutcome) -> str:
 
 
 def list_releasable(outcomes: Iterable[StepOutcome]) -> list[Kept]:
-    """Return what the steps kept because of a setting, largest first."""
+    """Return what the steps kept because of a setting: logs, and then the rest by size.
+
+    Logs come first because they keep growing, and their size is not inflated by shared layers.
+    """
     kept = (item for step in outcomes for item in step.kept if item.setting is not None)
-    return sorted(kept, key=lambda item: -item.listed_bytes)
+    return sorted(kept, key=lambda item: (not _is_log(item), -item.listed_bytes))
 
 
 def describe_kept(outcomes: Iterable[StepOutcome]) -> str:
-    """Describe what other settings would let a reclaim remove; empty if there is nothing."""
-    kept = list_releasable(outcomes)
-    return f"reclaim kept {', '.join(map(format_kept, kept))}" if kept else ""
+    """Describe what would let a reclaim remove more; empty if there is nothing."""
+    steps = tuple(outcomes)
+    parts = [
+        f"{step.step}: {step.error}" for step in steps if step.step == TRUNCATE_LOGS and step.error
+    ]
+    if kept := list_releasable(steps):
+        parts.append(f"reclaim kept {', '.join(map(format_kept, kept))}")
+    return "; ".join(parts)
+
+
+def _is_log(kept: Kept) -> bool:
+    return (kept.setting or "").startswith(LOGS_SECTION)
 
 
 def format_kept(kept: Kept) -> str:
     """Format the size and reason of kept items. Shared layers make the size an upper bound."""
-    return f"up to {format_rounded(NODEFS_AVAILABLE, kept.listed_bytes)} in {kept.message}"
+    size = format_rounded(NODEFS_AVAILABLE, kept.listed_bytes)
+    return f"{'' if _is_log(kept) else 'up to '}{size} in {kept.message}"

@@ -13,6 +13,7 @@ import msgspec
 from msgspec import Struct, structs
 
 from evictd.config import bytes_of, seconds_of
+from evictd.config.profiles import profile_of
 from evictd.config.workload_entries import sets_only_restart
 from evictd.core.identity import is_pattern, list_names, matches_name
 from evictd.core.protocol.responders import REGISTERED_PRIORITY
@@ -23,7 +24,7 @@ from evictd_schemas.configuration import Configuration, Requests, Workload
 from evictd_schemas.reclaim import UnusedImages as UnusedImagesSection
 
 BUILD_CACHE_SECONDS = 86_400.0
-"""Build cache used within this period is kept by default, as later builds probably need it."""
+"""How long profile `kubelet` keeps unused build cache by default."""
 IMAGE_GRACE_SECONDS = 120.0
 """The default time between an image's arrival and its removal, as the kubelet's minimum age."""
 
@@ -69,7 +70,7 @@ class ReclaimOptions(Struct, frozen=True, kw_only=True):
     unused_images: UnusedImages | None = None
     dead_containers: DeadContainers | None = None
     long_logs: LongLogs | None = None
-    build_cache_seconds: float = BUILD_CACHE_SECONDS
+    build_cache_seconds: float = 0.0
 
 
 def compile_reclaim_settings(configuration: Configuration) -> ReclaimOptions:
@@ -77,7 +78,7 @@ def compile_reclaim_settings(configuration: Configuration) -> ReclaimOptions:
     reclaim = configuration.reclaim
     images, dead, logs = reclaim.unused_images, reclaim.dead_containers, reclaim.truncate_logs
     return ReclaimOptions(
-        build_cache_seconds=seconds_of(reclaim.build_cache.unused_for) or 0.0,
+        build_cache_seconds=_compile_build_cache_age(configuration),
         unused_images=_compile_unused_images(images) if images.enabled else None,
         dead_containers=DeadContainers(
             exited_seconds=seconds_of(dead.exited_for) or 0.0, kept=KeepList(patterns=dead.keep)
@@ -88,6 +89,12 @@ def compile_reclaim_settings(configuration: Configuration) -> ReclaimOptions:
         if logs.enabled
         else None,
     )
+
+
+def _compile_build_cache_age(configuration: Configuration) -> float:
+    if (unused_for := configuration.reclaim.build_cache.unused_for) is not None:
+        return seconds_of(unused_for) or 0.0
+    return BUILD_CACHE_SECONDS if profile_of(configuration).reclaim_steps is None else 0.0
 
 
 def _compile_unused_images(section: UnusedImagesSection) -> UnusedImages:

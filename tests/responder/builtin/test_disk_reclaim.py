@@ -150,3 +150,18 @@ async def test_runtime_receives_ids_of_stopped_workloads(stopped: frozenset[str]
     runtime = ReclaimingRuntime(Disk(0), images=[1], logs=[])
     await make_executor(runtime, stopped).execute(ORDER)
     assert runtime.stopped == stopped
+
+
+@pytest.mark.parametrize(("bytes_per_second", "is_truncated"), [(10, True), (1, False)])
+async def test_truncation_overtakes_slow_steps_only_if_the_disk_is_about_to_fill(
+    bytes_per_second: int, is_truncated: bool
+) -> None:
+    disk = Disk(90)
+    runtime = ReclaimingRuntime(disk, images=[0] * 8 + [500], truncateLogs=[1000])
+    order = structs.replace(ORDER, steps=("images", "truncateLogs"))
+    for number in range(3):
+        asyncio.get_running_loop().call_later(number + 0.5, disk.free, -bytes_per_second)
+    outcomes = {item.step: item for item in await make_executor(runtime).execute(order)}
+    assert ("truncateLogs" in outcomes) is is_truncated
+    assert (outcomes["images"].taken_total < 9) is is_truncated
+    assert (outcomes["images"].freed_bytes == 0) is is_truncated

@@ -1,18 +1,22 @@
 """Which images, containers and logs the reclaim steps remove, and which they keep."""
 
+import re
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from urllib.parse import unquote
 
 import anyio
 import pytest
 from tests.runtimes.docker.image_engine import ImageEngine
 
-from evictd.runtimes.docker import DockerRuntime, Engine, runtime
-from evictd.runtimes.docker.log_truncation import measure_log, truncate_log
+from evictd.core.reclaim_descriptions import describe_kept
+from evictd.runtimes.docker import DockerRuntime, Engine, log_truncation, runtime
+from evictd.runtimes.docker.log_truncation import truncate_log
 from evictd.runtimes.docker.models import parse_timestamp
 from evictd.runtimes.settings import (
     DeadContainers,
+    KeepList,
     LongLogs,
     ReclaimOptions,
     UnusedImages,
@@ -25,6 +29,7 @@ ALL = ReclaimOptions(
     unused_images=UnusedImages(unused_seconds=0, minimum_age_seconds=0),
     dead_containers=DeadContainers(exited_seconds=WEEK_SECONDS),
     long_logs=LongLogs(above_bytes=8192),
+    build_cache_seconds=86_400,
 )
 
 
@@ -141,47 +146,84 @@ async def test_no_container_is_removed_until_stopped_workloads_are_known(
 
 
 @pytest.fixture
-def logs(tmp_path: Path) -> dict[str, Path]:
+def logs(store: ImageEngine, tmp_path: Path) -> dict[str, Path]:
     """Two large logs and a small one below the engine's data root."""
+    store.information["DockerRootDir"] = str(tmp_path / "engine")
     paths = {}
-    for name, size in (("chatty", 20_000), ("quiet", 100), ("local", 20_000)):
-        paths[name] = tmp_path / "engine" / "containers" / name / "json.log"
+    for number, (name, size) in enumerate(
+        {"protected": 20_000, "quiet": 100, "local": 20_000}.items()
+    ):
+        container_id = store.container(str(number), name, "i")
+        file = "container.log" if name == "local" else f"{container_id}-json.log"
+        paths[name] = tmp_path / "engine/containers" / container_id / file
         paths[name].parent.mkdir(parents=True)
         paths[name].write_bytes(b"x" * size)
     return paths
 
 
+@pytest.mark.parametrize("is_mounted", [False, True])
 async def test_only_large_json_file_logs_are_truncated(
-    store: ImageEngine, docker: DockerRuntime, logs: dict[str, Path], tmp_path: Path
+    store: ImageEngine,
+    docker: DockerRuntime,
+    logs: dict[str, Path],
+    monkeypatch: pytest.MonkeyPatch,
+    is_mounted: bool,
 ) -> None:
-    store.information["DockerRootDir"] = str(tmp_path / "engine")
-    drivers = {"chatty": "json-file", "quiet": "json-file", "local": "local"}
-    for number, (name, driver) in enumerate(drivers.items()):
-        container_id = store.container(str(number), name, "i")
-        store.inspections[container_id]["LogPath"] = str(logs[name])
-        store.inspections[container_id]["HostConfig"] = {"LogConfig": {"Type": driver}}
+    if is_mounted:
+        monkeypatch.setattr(log_truncation, "MOUNTED_DATA_ROOT", store.information["DockerRootDir"])
+        store.information["DockerRootDir"] = "/nowhere/docker"
     outcome = await run_step(docker, "truncateLogs")
-    assert outcome.taken == ("_/chatty",)
+    assert (outcome.taken, outcome.error) == (("_/protected",), None)
     assert outcome.listed_bytes >= 20_000
-    sizes = {name: await anyio.Path(log).stat() for name, log in logs.items()}
-    assert [sizes[name].st_size for name in drivers] == [0, 100, 20_000]
+    assert [(await anyio.Path(log).stat()).st_size for log in logs.values()] == [0, 100, 20_000]
 
 
-async def test_inaccessible_data_root_is_reported(
-    store: ImageEngine, docker: DockerRuntime
+@pytest.mark.parametrize("mounted", ["missing", "empty"])
+async def test_missing_or_wrong_mount_is_reported_before_any_log_is_large(
+    store: ImageEngine,
+    docker: DockerRuntime,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    mounted: str,
 ) -> None:
+    await anyio.Path(tmp_path / "empty/containers").mkdir(parents=True)
+    monkeypatch.setattr(log_truncation, "MOUNTED_DATA_ROOT", str(tmp_path / mounted))
     store.information["DockerRootDir"] = "/nowhere/docker"
+    store.container("1", "web", "i")
     outcome = await run_step(docker, "truncateLogs")
-    assert outcome.error == "the engine's data root /nowhere/docker is not accessible to evictd"
+    assert (outcome.error or "").startswith("cannot write to /nowhere/docker/containers; ")
+    assert describe_kept([outcome]) == f"truncateLogs: {outcome.error}"
+
+
+@pytest.mark.parametrize(
+    ("settings", "advice"),
+    [
+        (None, "set reclaim.truncateLogs.enabled"),
+        (LongLogs(above_bytes=100 << 20), "lower reclaim.truncateLogs.above"),
+        (
+            LongLogs(above_bytes=1 << 20, kept=KeepList(patterns=("q*",))),
+            "listed in reclaim.truncateLogs.keep",
+        ),
+    ],
+)
+async def test_setting_that_keeps_a_large_log_is_advised_first(
+    store: ImageEngine, logs: dict[str, Path], settings: LongLogs | None, advice: str
+) -> None:
+    await anyio.Path(logs["quiet"]).write_bytes(b"x" * (12 << 20))
+    store.image("old", size=1 << 30)
+    docker = DockerRuntime(Engine(store.address), reclaims=ReclaimOptions(long_logs=settings))
+    text = describe_kept([await run_step(docker, step) for step in docker.reclaim_steps])
+    await docker.close()
+    assert text.startswith(f"reclaim kept 12Mi in the log of _/quiet ({advice}), up to 1Gi in ")
 
 
 def test_open_log_continues_at_start_after_truncation(
     logs: dict[str, Path], tmp_path: Path
 ) -> None:
-    with logs["chatty"].open("ab") as engine_handle:
-        assert truncate_log(str(tmp_path / "engine"), str(logs["chatty"]))
+    with logs["protected"].open("ab") as engine_handle:
+        assert truncate_log(str(tmp_path / "engine"), str(logs["protected"]))
         engine_handle.write(b"after\n")
-    assert logs["chatty"].read_bytes() == b"after\n"
+    assert logs["protected"].read_bytes() == b"after\n"
 
 
 @pytest.mark.parametrize(
@@ -208,7 +250,6 @@ def test_only_regular_files_below_data_root_are_truncated(trick: str, tmp_path: 
             log.hardlink_to(precious)
         case "directory":
             log.mkdir()
-    assert measure_log(str(data_root), str(log)) is None
     assert not truncate_log(str(data_root), str(log))
     assert precious.stat().st_size == 20_000
 
@@ -235,7 +276,7 @@ async def test_dry_run_lists_items_without_deleting(
 
 
 async def test_default_steps_name_the_settings_that_release_more(store: ImageEngine) -> None:
-    docker = DockerRuntime(Engine(store.address))
+    docker = DockerRuntime(Engine(store.address), reclaims=ReclaimOptions(build_cache_seconds=60))
     store.image("old", size=70)
     store.container("1", "web", store.image("web"))
     steps = [await run_step(docker, step) for step in ("danglingImages", "buildCache")]
@@ -254,6 +295,23 @@ async def test_build_cache_age_is_configurable(store: ImageEngine, has_legacy_us
     outcome = await docker.preview_reclaim("buildCache", stopped=())
     assert (outcome.taken, outcome.kept) == (("old", "never", "fresh"), ())
     await docker.close()
+
+
+@pytest.mark.parametrize(
+    ("unused_seconds", "ages"),
+    [(0, [604_800, 86_400, 3_600, 600, 60, 0]), (7_200, [604_800, 86_400, 7_200])],
+)
+async def test_build_cache_is_pruned_oldest_first_and_rarely_listed(
+    store: ImageEngine, unused_seconds: int, ages: list[int]
+) -> None:
+    options = ReclaimOptions(build_cache_seconds=unused_seconds)
+    docker = DockerRuntime(Engine(store.address), reclaims=options)
+    for _ in range(2):
+        await run_step(docker, "buildCache")
+    await docker.close()
+    calls = unquote(" ".join(store.calls))
+    assert [int(age) for age in re.findall(r'"(\d+)s"', calls)] == ages * 2
+    assert calls.count("system/df") == bool(unused_seconds)
 
 
 async def test_disabled_step_is_unsupported(store: ImageEngine) -> None:

@@ -151,12 +151,32 @@ async def test_podman_pull_counts_only_for_a_new_image(store: ImageEngine) -> No
 async def test_pulling_a_present_image_again_restarts_its_grace(store: ImageEngine) -> None:
     add_tagged(store, "rollback")
     async with tracking(store, grace_seconds=120) as harness:
-        assert await harness.list_candidates() == ["rollback:1"]
-        await arrive(store, harness, "pull", "rollback:1")
-        harness.seconds = 110
-        assert await harness.list_candidates() == []
         harness.seconds = 120
         assert await harness.list_candidates() == ["rollback:1"]
+        await arrive(store, harness, "pull", "rollback:1")
+        harness.seconds = 230
+        assert await harness.list_candidates() == []
+        harness.seconds = 240
+        assert await harness.list_candidates() == ["rollback:1"]
+
+
+async def test_image_from_before_the_start_gets_a_whole_grace_period(store: ImageEngine) -> None:
+    add_tagged(store, "release")
+    async with tracking(store, grace_seconds=120) as harness:
+        harness.seconds = 119
+        assert await harness.list_candidates() == []
+        harness.seconds = 120
+        assert await harness.list_candidates() == ["release:1"]
+
+
+async def test_tag_without_an_event_starts_a_grace_period(store: ImageEngine) -> None:
+    add_tagged(store, "release")
+    async with tracking(store, grace_seconds=120) as harness:
+        harness.seconds = 500
+        store.image_listing[0]["RepoTags"].append("release:2")
+        assert await harness.list_candidates() == []
+        harness.seconds = 620
+        assert await harness.list_candidates() == ["release:1"]
 
 
 @pytest.mark.parametrize("change", ["pull", "tag", "container"])

@@ -3,6 +3,9 @@
 Steps run in order until the filesystem under pressure has the requested amount available. The
 runtimes choose what to delete, and `statvfs` measures the result. A dry run only estimates what
 each step would free.
+
+Log truncation is last, because it loses data, but it does not wait for slow steps while the disk
+is about to fill.
 """
 
 import os
@@ -15,6 +18,7 @@ from msgspec import Struct, structs
 
 from evictd.core.errors import HostError
 from evictd.core.observations import AMOUNT_MAX
+from evictd.core.orders import TAKEN_NAMES_MAX, TRUNCATE_LOGS
 from evictd.core.signals.filesystems import path_for_signal
 from evictd.core.signals.names import Resource, resource_of
 from evictd.infra.concurrency import RunBlocking, in_thread
@@ -37,6 +41,10 @@ SETTLE_SECONDS = 2.0
 """How long to wait for deleted data to appear as free space; some filesystems free it lazily."""
 
 SETTLE_POLL_SECONDS = 0.1
+
+FLOOD_POLL_SECONDS = 1.0
+FLOOD_SECONDS = 30.0
+"""Logs are truncated ahead of their turn if the disk would be full within this time."""
 
 
 class FreeSpace(Struct, frozen=True, kw_only=True):
@@ -139,13 +147,40 @@ class ReclaimExecutor:
         seconds = order.deadline_seconds or ORDER_SECONDS
         deadline = anyio.current_time() + seconds
         outcomes: list[StepOutcome] = []
-        async with self._lock:
-            for step in order.steps:
-                before = await self._disks.free_space(order.signal)
-                if _has_enough(before, order) or anyio.current_time() >= deadline:
-                    break
-                outcomes.append(await self._run_step(step, order, before, deadline))
-        return tuple(outcomes)
+        truncations: list[StepOutcome] = []
+        is_done = anyio.Event()
+        async with anyio.create_task_group() as tasks:
+            if TRUNCATE_LOGS in order.steps:
+                tasks.start_soon(self._truncate_in_flood, order, deadline, truncations, is_done)
+            async with self._lock:
+                for step in order.steps:
+                    before = await self._disks.free_space(order.signal)
+                    if _has_enough(before, order) or anyio.current_time() >= deadline:
+                        break
+                    if step == TRUNCATE_LOGS:
+                        is_done.set()
+                    earlier = len(truncations)
+                    outcome = await self._run_step(step, order, before, deadline)
+                    overlap = sum(item.freed_bytes for item in truncations[earlier:])
+                    freed = max(0, outcome.freed_bytes - overlap)
+                    outcomes.append(structs.replace(outcome, freed_bytes=freed))
+            is_done.set()
+        return _merge_by_step((*outcomes, *truncations))
+
+    async def _truncate_in_flood(
+        self, order: Order, deadline: float, outcomes: list[StepOutcome], is_done: anyio.Event
+    ) -> None:
+        """Until `is_done`, truncate logs whenever the disk is about to fill. Adds to `outcomes`."""
+        while anyio.current_time() < deadline:
+            before = await self._disks.free_space(order.signal)
+            with anyio.move_on_after(FLOOD_POLL_SECONDS):
+                await is_done.wait()
+                return
+            free = await self._disks.free_space(order.signal)
+            if before is None or free is None or _has_enough(free, order):
+                continue
+            if (before.bytes - free.bytes) / FLOOD_POLL_SECONDS * FLOOD_SECONDS >= free.bytes:
+                outcomes.append(await self._run_step(TRUNCATE_LOGS, order, free, deadline))
 
     async def estimate(self, order: Order) -> tuple[StepOutcome, ...]:
         """Estimate how much each disk cleanup step would free, without deleting anything."""
@@ -238,3 +273,21 @@ class StepProgress:
 
 def _has_enough(free: FreeSpace | None, order: Order) -> bool:
     return free is not None and free.meets_target(order.signal, order.until_available)
+
+
+def _merge_by_step(outcomes: Sequence[StepOutcome]) -> tuple[StepOutcome, ...]:
+    """Add up the outcomes of a step that ran several times."""
+    merged: dict[str, StepOutcome] = {}
+    for outcome in outcomes:
+        first = merged.setdefault(outcome.step, outcome)
+        if first is not outcome:
+            added = [name for name in outcome.taken if name not in first.taken]
+            merged[outcome.step] = structs.replace(
+                first,
+                freed_bytes=first.freed_bytes + outcome.freed_bytes,
+                freed_inodes=first.freed_inodes + outcome.freed_inodes,
+                listed_bytes=first.listed_bytes + outcome.listed_bytes,
+                taken=(*first.taken, *added)[:TAKEN_NAMES_MAX],
+                taken_total=first.taken_total + len(added),
+            )
+    return tuple(merged.values())

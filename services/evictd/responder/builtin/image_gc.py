@@ -31,6 +31,8 @@ POLL_SECONDS = 2.0
 RETRY_SECONDS = 10.0
 RETRY_SECONDS_MAX = 300.0
 """While usage stays high without rising, the delay doubles up to the kubelet's period."""
+GRACE_PERIOD = "GracePeriod"
+"""The delay does not grow while images are kept for this reason, which soon ends."""
 
 
 class ImageGarbageCollector:
@@ -49,7 +51,7 @@ class ImageGarbageCollector:
         self._reclaimer = reclaimer
         self._disks = disks
         self._hold_file = hold_file
-        self._reported: object = None
+        self._reported: list[tuple[str | None, set[str]]] | None = None
         """The last errors and reasons for keeping images, which are not reported again."""
 
     async def run(self) -> None:
@@ -82,7 +84,8 @@ class ImageGarbageCollector:
             after = await self._collect(policy, rules.mode, free)
             is_still_due = policy.is_due(after.bytes, after.capacity)
             tried_percent = usage_percent(after.bytes, after.capacity) if is_still_due else 0
-            delay = RETRY_SECONDS if has_risen else doubled_seconds(delay, RETRY_SECONDS_MAX, 1)
+            is_soon = has_risen or any(GRACE_PERIOD in kept for _, kept in self._reported or ())
+            delay = RETRY_SECONDS if is_soon else doubled_seconds(delay, RETRY_SECONDS_MAX, 1)
             retry_at = anyio.current_time() + delay
 
     async def _collect(self, policy: ImageGCPolicy, mode: Mode, before: FreeSpace) -> FreeSpace:

@@ -2,21 +2,30 @@
 
 from collections.abc import Collection, Sequence
 from datetime import UTC, datetime
+from math import inf
+
+import anyio
 
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.models import CacheRecord, parse_timestamp
-from evictd.runtimes.docker.reclaim_step import PRUNE, ReclaimItem, ReclaimStep, list_pruned
+from evictd.runtimes.docker.reclaim_step import ReclaimItem, ReclaimStep, list_pruned
 from evictd_schemas import Kept
 
 SETTING = "reclaim.buildCache.unusedFor"
+AGES_SECONDS = (604_800.0, 86_400.0, 3_600.0, 600.0, 60.0)
+"""The cache is pruned down to each of these ages in turn, so that the newest part can stay."""
+LISTING_INTERVAL_SECONDS = 60.0
+"""Minimum time between summaries of the kept cache. Old engines scan all storage to list it."""
 
 
 class BuildCacheStep(ReclaimStep):
-    """Prunes build cache that has been unused for `unused_seconds`."""
+    """Prunes build cache that has been unused for `unused_seconds`, oldest first."""
 
     def __init__(self, engine: Engine, unused_seconds: float) -> None:
         self._engine = engine
         self._unused_seconds = unused_seconds
+        self._recent_sizes: Sequence[int] = ()
+        self._listed_seconds = -inf
 
     async def list_candidates(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
         """List the build cache records that a prune would delete."""
@@ -28,19 +37,24 @@ class BuildCacheStep(ReclaimStep):
         )
 
     async def plan(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
-        """Leave the selection to the engine, which is slow to list its cache."""
+        """Return one item per age, and leave the selection of records to the engine."""
         del stopped
-        return (PRUNE,)
+        ages = (*(age for age in AGES_SECONDS if age > self._unused_seconds), self._unused_seconds)
+        return [ReclaimItem(name="build cache", key=str(age)) for age in ages]
 
     async def reclaim(self, item: ReclaimItem) -> Sequence[ReclaimItem]:
-        """Prune all old build cache in one engine call."""
-        del item
-        return list_pruned(await self._engine.prune_build_cache(self._unused_seconds))
+        """Prune all build cache of the item's age in one engine call."""
+        return list_pruned(await self._engine.prune_build_cache(float(item.key)))
 
     async def list_kept(self, stopped: Collection[str] | None) -> Sequence[Kept]:
         """Summarize the records that no build is using but that are too recent to prune."""
         del stopped
-        sizes = [item.size for item in await self._engine.build_cache() if not self._is_old(item)]
+        now = anyio.current_time()
+        if self._unused_seconds and now - self._listed_seconds >= LISTING_INTERVAL_SECONDS:
+            self._listed_seconds = now  # also if the listing times out
+            records = await self._engine.build_cache()
+            self._recent_sizes = [item.size for item in records if not self._is_old(item)]
+        sizes = self._recent_sizes
         if not sum(sizes):
             return ()
         return (

@@ -69,7 +69,7 @@ class DanglingImagesStep(ReclaimStep):
     async def reclaim(self, item: ReclaimItem) -> Sequence[ReclaimItem]:
         """Prune all dangling images in one engine call."""
         del item
-        return list_pruned(await self._engine.prune_dangling_images())
+        return await _prune_dangling(self._engine)
 
     async def list_kept(self, stopped: Collection[str] | None) -> Sequence[Kept]:
         """Summarize the unused tagged images, which only `unusedImages` removes."""
@@ -94,6 +94,8 @@ class UnusedImagesStep(ReclaimStep):
         self._engine = engine
         self._settings = settings
         self._tracker = tracker
+        self._selection: ImageSelection | None = None
+        """The last selection. Making one inspects every image."""
 
     async def list_candidates(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
         """List removable images. Raises `PeerError` while a gap in the events is unresolved."""
@@ -118,8 +120,8 @@ class UnusedImagesStep(ReclaimStep):
         return (item,) if any(results) or await self._engine.remove_image(image.id) else ()
 
     async def list_kept(self, stopped: Collection[str] | None) -> Sequence[Kept]:
-        """Summarize the images that the settings keep."""
-        kept = (await self._select(stopped)).kept
+        """Summarize the images that the settings kept at the last listing."""
+        kept = (self._selection or await self._select(stopped)).kept
         return summarize_kept(
             (image, reason) for image, reason in kept if image.is_dangling == self.handles_dangling
         )
@@ -165,12 +167,14 @@ class UnusedImagesStep(ReclaimStep):
                     unused_seconds=age.unused_seconds,
                     idle_seconds=age.idle_seconds,
                     arrived_seconds=age.arrived_seconds,
+                    watched_seconds=self._tracker.uses.watched_seconds,
                     tagged_seconds=max(0.0, (now - tagged).total_seconds()) if tagged else None,
                     created_seconds=now.timestamp()
                     - (created.timestamp() if created else image.created),
                 )
             )
-        return select_images(facts, self._settings)
+        self._selection = select_images(facts, self._settings)
+        return self._selection
 
     def _is_pulled(self, information: EngineInfo, image: ImageSummary, details: Image) -> bool:
         """Return whether the image is known to come from a registry.
@@ -202,6 +206,9 @@ class TrackedDanglingImagesStep(UnusedImagesStep):
 
     async def plan(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
         """Prune if that spares everything that must be kept, because it is much faster."""
+        if not await self._engine.dangling_images():
+            self._selection = ImageSelection(removable=(), kept=())
+            return ()
         selection = await self._select(stopped)
         items = self._list_items(selection)
         kept = {image.id for image, _ in selection.kept if image.is_dangling}
@@ -211,5 +218,12 @@ class TrackedDanglingImagesStep(UnusedImagesStep):
     async def reclaim(self, item: ReclaimItem) -> Sequence[ReclaimItem]:
         """Remove one dangling image, or all of them."""
         if item is PRUNE:
-            return list_pruned(await self._engine.prune_dangling_images())
+            return await _prune_dangling(self._engine)
         return await super().reclaim(item)
+
+
+async def _prune_dangling(engine: Engine) -> Sequence[ReclaimItem]:
+    """Prune dangling images. The engine's response also lists their layers, which are left out."""
+    images = {normalize_id(image.id)[:ID_LENGTH] for image in await engine.dangling_images()}
+    pruned = await engine.prune_dangling_images()
+    return list_pruned(pruned, [name for name in pruned.names if name in images])

@@ -40,6 +40,8 @@ class ImageFacts(Struct, frozen=True, kw_only=True):
     tagged_seconds: float | None = None
     """The time since it was last tagged according to the engine; None if that is not reported."""
     created_seconds: float = inf
+    watched_seconds: float = inf
+    """For how long every use or arrival would have been seen."""
 
 
 class KeepReason(StrEnum):
@@ -66,7 +68,10 @@ EXPLANATIONS = {
     KeepReason.NOT_PULLED: ("not known to come from a registry (add a pattern to {})", "remove"),
     KeepReason.RECENTLY_USED: ("not yet unused for long enough (lower {})", "unusedFor"),
     KeepReason.RECENTLY_ADDED: ("not yet on this host for long enough (lower {})", "minimumAge"),
-    KeepReason.GRACE_PERIOD: ("just pulled, built or used (wait, or lower {})", "gracePeriod"),
+    KeepReason.GRACE_PERIOD: (
+        "just pulled, built, used or found (wait, or lower {})",
+        "gracePeriod",
+    ),
     KeepReason.BASE: ("on which kept images are built", None),
 }
 """For each reason, its description and the key in `SECTION` that releases the images."""
@@ -123,7 +128,9 @@ def find_reason_to_keep(
     is_matched = bool(matches) and all(matches)
     if not (is_matched or image.is_dangling) and (reason := _check_long_unused(image, settings)):
         return KeepReason.PARTLY_MATCHED if any(matches) else reason
-    return KeepReason.GRACE_PERIOD if image.idle_seconds < settings.grace_seconds else None
+    # Engines do not date every pull or build, so one may have happened just before evictd started.
+    idle_seconds = min(image.idle_seconds, inf if image.is_dangling else image.watched_seconds)
+    return KeepReason.GRACE_PERIOD if idle_seconds < settings.grace_seconds else None
 
 
 def summarize_kept(kept: Iterable[tuple[ImageFacts, KeepReason]]) -> tuple[Kept, ...]:

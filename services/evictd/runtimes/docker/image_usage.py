@@ -304,7 +304,9 @@ class ImageUsageTracker:
             await self._record_arrival(event)
         elif event.type != "image" and (name := event.actor.image):
             image = await self._engine.image(name) if event.action in START_ACTIONS else None
-            self.uses.mark_used(image.id if image and image.id else name, _seconds_since(event))
+            used = image.id if image and image.id else name
+            if not self.uses.mark_used(used, _seconds_since(event)) and image is not None:
+                await self.take_inventory()  # it was built without an event, so date it now
             if event.action == "commit":
                 await self._note_present_images()
         self.last_event = _identify_event(event)

@@ -46,6 +46,12 @@ class ImageUses:
         self._records: dict[str, _Record] = {}
         self._ids: Mapping[str, str] = {}
         self._has_baseline = False
+        self._listed = self._watched_since = seconds()
+
+    @property
+    def watched_seconds(self) -> float:
+        """The time since tracking began, or since events were last missed."""
+        return self.clock() - self._watched_since
 
     def load_ages(
         self,
@@ -80,7 +86,12 @@ class ImageUses:
             new = _Record(used=now, active=arrived, arrived=arrived, appeared=arrived)
             records[image_id] = self._records.get(image_id, new)
         self._records = dict(sorted(records.items(), key=lambda item: item[1].used)[-IMAGES_MAX:])
-        self._ids, self._has_baseline = names, True
+        for name, image_id in names.items():  # BuildKit in Docker 20.10 tags without an event
+            record = records.get(image_id)
+            is_new_name = bool(self._ids) and self._ids.get(name) != image_id
+            if record is not None and is_new_name and record.arrived < self._listed:
+                record.used = record.active = now
+        self._ids, self._has_baseline, self._listed = names, True, now
 
     def mark_used(self, image: str, seconds_ago: float = 0.0) -> bool:
         """Record a use of an image, by ID or name. Return False if the image is unknown."""
@@ -102,7 +113,7 @@ class ImageUses:
 
     def mark_all_used(self) -> None:
         """Treat every image as just used, because events may have been missed."""
-        now = self.clock()
+        now = self._watched_since = self.clock()
         for record in self._records.values():
             record.used = now
 

@@ -1,23 +1,35 @@
-"""The `truncateLogs` reclaim step."""
+"""The `truncateLogs` reclaim step.
+
+Only logs of the `json-file` driver are truncated. It writes with O_APPEND, so the engine continues
+at the start of the file. Their names follow from the container IDs, so that no container has to be
+inspected.
+"""
 
 import errno
 import os
 import stat
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from pathlib import PurePosixPath
+from pathlib import Path, PurePosixPath
 
-from evictd.core.errors import HostError, PeerError
+from evictd.core.errors import HostError
+from evictd.core.reclaim_descriptions import LOGS_SECTION, list_names
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
-from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.docker.reclaim_step import ReclaimItem, ReclaimStep
 from evictd.runtimes.settings import LongLogs
+from evictd_schemas import Kept
 
-LOG_DRIVER = "json-file"
-"""This log driver writes with O_APPEND, so the engine continues correctly after truncation."""
+MOUNTED_DATA_ROOT = "/engine"
+"""Where evictd's container has the engine's `containers` directory, wherever the host has it."""
+PODMAN_LOGS = "Podman's logs cannot be truncated; limit them with `--log-opt max-size=10m`"
+IMAGE_VARIABLE = "EVICTD_CONFIG_COPY"
+"""Set only by evictd's container image."""
+RUNNING_STATES = frozenset({"running", "restarting"})
+NOTABLE_BYTES = 10 << 20
+"""Smaller logs are not reported as kept, because truncating them would not help."""
 BLOCK_BYTES = 512
 """The unit of `st_blocks`."""
 DIRECTORY_FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
@@ -27,59 +39,125 @@ NOT_A_LOG = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.EISDIR, e
 
 
 class TruncateLogsStep(ReclaimStep):
-    """Truncates oversized logs of running containers in place, discarding their content.
-
-    Only `json-file` logs below the engine's data root are touched. Rotated files are kept.
-    """
+    """Truncates oversized logs of running containers in place. Rotated files are kept."""
 
     def __init__(self, engine: Engine, settings: LongLogs, run_blocking: RunBlocking) -> None:
         self._engine = engine
         self._settings = settings
         self._run_blocking = run_blocking
+        self._root = ""
+        self._logs: Sequence[ReclaimItem] = ()
+        """All logs at the last listing, which found them below `_root`."""
 
     async def list_candidates(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
         """List oversized logs, largest first.
 
-        Raises `PeerError` if the data root is inaccessible.
+        Raises `HostError` if logs cannot be truncated, even if none is oversized yet.
         """
         del stopped
-        root = (await self._engine.information()).docker_root_dir
-        if not await self._run_blocking(partial(os.path.isdir, root)):
-            raise PeerError(f"the engine's data root {root} is not accessible to evictd")
-        summaries = await self._engine.containers()
-        names = naming.assign_names(summaries)
-        candidates: list[ReclaimItem] = []
-        for summary in summaries:
-            name = names[summary.id]
-            if summary.state != "running" or self._settings.kept.matches(
-                f"{name.namespace}/{name.name}", name.name
-            ):
-                continue
-            container = await self._engine.inspect(summary.id)
-            if container is None or not _has_json_file_log(container):
-                continue
-            size = await self._run_blocking(partial(measure_log, root, container.log_path))
-            if size is not None and size > self._settings.above_bytes:
-                item = f"{name.namespace}/{name.name}"
-                candidates.append(ReclaimItem(name=item, key=container.log_path, listed_bytes=size))
-        return sorted(candidates, key=lambda item: -item.listed_bytes)
+        information = await self._engine.information()
+        if information.is_podman:
+            raise HostError(PODMAN_LOGS)
+        names = await _name_running(self._engine)
+        self._root = await self._run_blocking(
+            partial(find_writable_root, information.docker_root_dir, names)
+        )
+        self._logs = await self._run_blocking(partial(_measure_logs, self._root, names))
+        return [log for log in self._logs if self._find_key_that_keeps(log) is None]
 
     async def reclaim(self, item: ReclaimItem) -> Sequence[ReclaimItem]:
         """Truncate the log to zero bytes."""
-        root = (await self._engine.information()).docker_root_dir
-        emptied = await self._run_blocking(partial(truncate_log, root, item.key))
+        emptied = await self._run_blocking(partial(truncate_log, self._root, item.key))
         return (item,) if emptied else ()
 
+    async def list_kept(self, stopped: Collection[str] | None) -> Sequence[Kept]:
+        """Summarize the logs that the last listing spared."""
+        del stopped
+        small, listed = (
+            [log for log in self._logs if self._find_key_that_keeps(log) == key]
+            for key in ("above", "keep")
+        )
+        return (
+            *_summarize(small, "BelowSize", "lower", "above"),
+            *_summarize(listed, "KeepPattern", "listed in", "keep"),
+        )
 
-def measure_log(root: str, log: str) -> int | None:
-    """Return a log's disk usage in bytes, or None unless it is a regular file below `root`."""
-    descriptor = _open_log(root, log)
-    if descriptor is None:
-        return None
-    try:
-        return os.fstat(descriptor).st_blocks * BLOCK_BYTES
-    finally:
-        os.close(descriptor)
+    def _find_key_that_keeps(self, log: ReclaimItem) -> str | None:
+        if self._settings.kept.matches(log.name, log.name.partition("/")[2]):
+            return "keep"
+        return None if log.listed_bytes > self._settings.above_bytes else "above"
+
+
+async def list_untruncated(
+    engine: Engine, host_root: Path, run_blocking: RunBlocking
+) -> Sequence[Kept]:
+    """Summarize the logs that enabling the step would shrink, as seen below `host_root`."""
+    root = str(host_root / (await engine.information()).docker_root_dir.lstrip("/"))
+    logs = await run_blocking(partial(_measure_logs, root, await _name_running(engine)))
+    return _summarize(logs, "Disabled", "set", "enabled")
+
+
+def find_writable_root(data_root: str, container_ids: Collection[str]) -> str:
+    """Return the path at which the engine's `containers` directory is writable, without that name.
+
+    A directory that has none of the containers belongs to another engine, or was created by a
+    mount of the wrong path. Raises `HostError`, with the remedy.
+    """
+    for root in (data_root, MOUNTED_DATA_ROOT):
+        directory = f"{root}/containers"
+        found = (os.path.isdir(f"{directory}/{name}") for name in container_ids)  # noqa: PTH112
+        if os.access(directory, os.W_OK) and (not container_ids or any(found)):
+            return root
+    raise HostError(f"cannot write to {data_root}/containers; {advise_log_access(data_root)}")
+
+
+async def _name_running(engine: Engine) -> dict[str, str]:
+    """Map the ID of each running container to its workload's name."""
+    summaries = await engine.containers()
+    names = naming.assign_names(summaries)
+    return {
+        summary.id: f"{names[summary.id].namespace}/{names[summary.id].name}"
+        for summary in summaries
+        if summary.state in RUNNING_STATES
+    }
+
+
+def _measure_logs(root: str, names: Mapping[str, str]) -> list[ReclaimItem]:
+    """List the containers' `json-file` logs with their disk usage, largest first."""
+    logs = []
+    for container_id, name in names.items():
+        path = f"{root}/containers/{container_id}/{container_id}-json.log"
+        with suppress(OSError):  # another log driver, or the container has been removed
+            size = os.lstat(path).st_blocks * BLOCK_BYTES
+            logs.append(ReclaimItem(name=name, key=path, listed_bytes=size))
+    return sorted(logs, key=lambda log: -log.listed_bytes)
+
+
+def _summarize(logs: Sequence[ReclaimItem], reason: str, verb: str, key: str) -> Sequence[Kept]:
+    notable = [log for log in logs if log.listed_bytes >= NOTABLE_BYTES]
+    if not notable:
+        return ()
+    names, setting = [log.name for log in notable], f"{LOGS_SECTION}.{key}"
+    noun = "log" if len(names) == 1 else "logs"
+    kept = Kept(
+        reason=reason,
+        count=len(names),
+        listed_bytes=sum(log.listed_bytes for log in notable),
+        message=f"the {noun} of {list_names(names, len(names))} ({verb} {setting})",
+        setting=setting,
+    )
+    return (kept,)
+
+
+def advise_log_access(data_root: str) -> str:
+    """Say how to make the engine's logs writable in this kind of deployment."""
+    directory = f"{data_root}/containers"
+    if IMAGE_VARIABLE in os.environ:
+        return (
+            f"add `- {directory}:{MOUNTED_DATA_ROOT}/containers` to the volumes of evictd's "
+            "service (`responder` in docker-compose.yml), replacing any line with that target"
+        )
+    return f"give evictd write access to it; under systemd, add `ReadWritePaths={directory}`"
 
 
 def truncate_log(root: str, log: str) -> bool:
@@ -97,16 +175,8 @@ def truncate_log(root: str, log: str) -> bool:
 
 
 def _truncation_error(root: str, log: str, error: OSError) -> HostError:
-    remedy = {
-        errno.EROFS: f"; mount it read-write, or add ReadWritePaths={root}/containers to the unit",
-        errno.EACCES: f"; give evictd write access to {root}/containers",
-    }.get(error.errno or 0, "")
+    remedy = f"; {advise_log_access(root)}" if error.errno in (errno.EROFS, errno.EACCES) else ""
     return HostError(f"cannot truncate {log}: {error.strerror}{remedy}")
-
-
-def _has_json_file_log(container: ContainerDetails) -> bool:
-    logging = container.host_config.log_config
-    return logging is not None and logging.type == LOG_DRIVER and bool(container.log_path)
 
 
 def _open_log(root: str, log: str) -> int | None:

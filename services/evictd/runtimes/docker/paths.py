@@ -135,8 +135,9 @@ def _slice_path(name: str) -> str:
 
 
 class DockerPaths(Struct, frozen=True, kw_only=True):
-    """Locations of the host's kernel file systems, which differ when running in a container."""
+    """Locations of the host's file systems, which differ when running in a container."""
 
     cgroup: Path = Path("/sys/fs/cgroup")
     proc: Path = Path("/proc")
     own_process: Path = Path("/proc/self")
+    root: Path = Path("/")

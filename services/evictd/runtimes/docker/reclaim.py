@@ -1,12 +1,14 @@
 """Reclaim disk space through a container engine.
 
-Dangling images and old build cache can always be pruned. Removing unused images, removing dead
+Dangling images and unused build cache can always be pruned. Removing unused images, removing dead
 containers and truncating logs are opt-in. Volumes, images in use and running containers are never
 removed. The caller chooses the steps and decides before each item whether to continue.
 """
 
 from collections.abc import Collection, Sequence
 from contextlib import suppress
+from functools import partial
+from pathlib import Path
 
 import anyio
 
@@ -15,6 +17,7 @@ from evictd.core.orders import (
     BUILD_CACHE,
     DANGLING_IMAGES,
     DEAD_CONTAINERS,
+    TAKEN_NAMES_MAX,
     TRUNCATE_LOGS,
     UNUSED_IMAGES,
 )
@@ -30,15 +33,13 @@ from evictd.runtimes.docker.image_removal import (
 from evictd.runtimes.docker.image_usage import ImageUsageTracker
 from evictd.runtimes.docker.image_usage_file import ImageUsageStore
 from evictd.runtimes.docker.image_uses import ImageUses
-from evictd.runtimes.docker.log_truncation import TruncateLogsStep
+from evictd.runtimes.docker.log_truncation import TruncateLogsStep, list_untruncated
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.docker.reclaim_step import ReclaimItem, ReclaimStep
 from evictd.runtimes.interface import ShouldContinue
 from evictd.runtimes.settings import ReclaimOptions
 from evictd_schemas import Kept, StepOutcome
 
-NAMES_MAX = 20
-"""Maximum item names in an outcome, to bound the payload. The total count is also reported."""
 KEPT_SECONDS = 3.0
 """How long finding out what a step has kept may delay the next step or an eviction."""
 DRY_RUN_KEPT_SECONDS = 20.0
@@ -54,7 +55,10 @@ class EngineReclaimer:
         check_protection: ProtectionCheck,
         usage_store: ImageUsageStore,
         run_blocking: RunBlocking,
+        *,
+        host_root: Path = Path("/"),
     ) -> None:
+        self._list_untruncated = partial(list_untruncated, engine, host_root, run_blocking)
         steps: dict[str, ReclaimStep] = {
             DANGLING_IMAGES: DanglingImagesStep(engine),
             BUILD_CACHE: BuildCacheStep(engine, options.build_cache_seconds),
@@ -93,7 +97,7 @@ class EngineReclaimer:
             candidates = await handler.list_candidates(stopped)
         except EvictdError as error:
             return StepOutcome(step=step, error=str(error))
-        kept = await _list_kept(handler, stopped, DRY_RUN_KEPT_SECONDS)
+        kept = await self._list_kept(step, stopped, DRY_RUN_KEPT_SECONDS)
         return _build_outcome(step, candidates, kept=kept)
 
     async def reclaim(
@@ -110,17 +114,22 @@ class EngineReclaimer:
                 reclaimed += await handler.reclaim(item)
         except EvictdError as error:
             return _build_outcome(step, reclaimed, error=str(error))
-        kept = await _list_kept(handler, stopped, KEPT_SECONDS)
+        kept = await self._list_kept(step, stopped, KEPT_SECONDS)
         return _build_outcome(step, reclaimed, kept=kept)
 
+    async def _list_kept(
+        self, step: str, stopped: Collection[str] | None, seconds: float
+    ) -> Sequence[Kept]:
+        """Return what a step keeps, as far as the engine answers in time.
 
-async def _list_kept(
-    handler: ReclaimStep, stopped: Collection[str] | None, seconds: float
-) -> Sequence[Kept]:
-    """Return what a step keeps, or nothing if the engine does not answer in time."""
-    with suppress(EvictdError), anyio.move_on_after(seconds):
-        return await handler.list_kept(stopped)
-    return ()
+        A disabled step has no outcome, so the first step also reports the logs that stay.
+        """
+        kept: list[Kept] = []
+        with suppress(EvictdError), anyio.move_on_after(seconds):
+            if step == DANGLING_IMAGES and TRUNCATE_LOGS not in self._steps:
+                kept += await self._list_untruncated()
+            kept += await self._steps[step].list_kept(stopped)
+        return kept
 
 
 def _build_outcome(
@@ -138,7 +147,7 @@ def _build_outcome(
     return StepOutcome(
         step=step,
         listed_bytes=listed,
-        taken=tuple(item.name for item in reclaimed[:NAMES_MAX]),
+        taken=tuple(item.name for item in reclaimed[:TAKEN_NAMES_MAX]),
         taken_total=len(reclaimed),
         error=error,
         kept=tuple(kept),

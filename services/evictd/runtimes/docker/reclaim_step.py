@@ -45,9 +45,12 @@ class ReclaimStep(ABC):
         return ()
 
 
-def list_pruned(pruned: PruneResult) -> Sequence[ReclaimItem]:
-    """Convert a prune result to items. The first carries the total size, as no other is known."""
-    names = pruned.names or ((PRUNE.name,) if pruned.space_reclaimed else ())
+def list_pruned(pruned: PruneResult, names: Sequence[str] = ()) -> Sequence[ReclaimItem]:
+    """Convert a prune result to items. The first carries the total size, as no other is known.
+
+    `names` replaces the names in the result, unless it is empty.
+    """
+    names = names or pruned.names or ((PRUNE.name,) if pruned.space_reclaimed else ())
     return tuple(
         ReclaimItem(name=name, key=name, listed_bytes=0 if index else pruned.space_reclaimed)
         for index, name in enumerate(names)

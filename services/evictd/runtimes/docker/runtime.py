@@ -119,6 +119,7 @@ class DockerRuntime:
             self._check_removal,
             ImageUsageStore(image_memory, paths.proc, run_blocking),
             run_blocking,
+            host_root=paths.root,
         )
         self._settings_for = settings_for
         self._statistics = StatsReader(engine=engine)
