@@ -38,23 +38,35 @@ def enter_docker_host(images: Path | None) -> tuple[Host, DockerEngine, Path]:
 
 def start_engine(host: Host, directory: Path) -> DockerEngine:
     """Start dockerd and load the images. It runs until the sandbox ends."""
+    engine, _ = start_dockerd(host.name, directory, directory / "data")
+    load_images(engine, directory)
+    host.drop_caches()
+    return engine
+
+
+def start_dockerd(
+    cgroup: str, directory: Path, data_root: Path
+) -> tuple[DockerEngine, subprocess.Popen[bytes]]:
     client = directory / "client"
     client.mkdir()
     (client / "cli-plugins").symlink_to(ENGINE_CACHE / "client/cli-plugins")
     (directory / "daemon.json").write_text("{}")
-    options = (f"--config-file={directory}/daemon.json", f"--data-root={directory}/data")
+    options = (f"--config-file={directory}/daemon.json", f"--data-root={data_root}")
     with (directory / "dockerd.log").open("wb") as log:
-        dockerd = subprocess.Popen([LAUNCHER, host.name, *options], stdout=log, stderr=log)
+        dockerd = subprocess.Popen([LAUNCHER, cgroup, *options], stdout=log, stderr=log)
     until("dockerd listens", lambda: SOCKET.exists() or dockerd.poll() is not None)
     if dockerd.poll() is not None:
         raise RuntimeError(f"dockerd exited: {(directory / 'dockerd.log').read_text()}")
     variables = {"DOCKER_HOST": f"unix://{SOCKET}", "DOCKER_CONFIG": str(client)}
-    engine = DockerEngine(socket=SOCKET, cgroup=host.name, environment={**os.environ, **variables})
+    environment = {**os.environ, **variables}
+    return DockerEngine(socket=SOCKET, cgroup=cgroup, environment=environment), dockerd
+
+
+def load_images(engine: DockerEngine, directory: Path) -> None:
+    """Load the archive of `build_images`, and add the image `empty`."""
     engine.docker("load", f"--input={os.environ[ARCHIVE_VARIABLE]}", seconds=PREPARATION_SECONDS)
     (directory / "empty.tar").write_bytes(EMPTY_TAR)
     engine.docker("import", str(directory / "empty.tar"), "empty")
-    host.drop_caches()
-    return engine
 
 
 def is_running(pid: int) -> bool:

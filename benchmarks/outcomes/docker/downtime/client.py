@@ -11,7 +11,6 @@ from typing import TextIO
 from tests.worker_processes import until
 
 from benchmarks.outcomes.docker.downtime.outages import Probe, is_steady
-from benchmarks.outcomes.docker.downtime.services import Service
 from benchmarks.outcomes.docker.engine import PROGRAMS
 from benchmarks.outcomes.runs import run_logged
 from benchmarks.sandbox import MEMORY_CGROUPS
@@ -42,9 +41,9 @@ class Client:
 
 
 @contextmanager
-def run_client(services: Mapping[str, Service], logs: Path) -> Iterator[Client]:
+def run_client(ports: Mapping[str, int], logs: Path) -> Iterator[Client]:
     """Probe from the host's namespaces, but outside its memory limit, so as not to stall too."""
-    targets = (f"{name}={service.port}" for name, service in services.items())
+    targets = (f"{name}={port}" for name, port in ports.items())
     command = ("nice", "-n-10", sys.executable, "-I", str(PROGRAMS / "probe.py"), *targets)
     path = logs / "probes.log"
     with run_logged(command, path) as process, path.open() as log:

@@ -28,7 +28,8 @@ POLL_SECONDS = 0.05
 def measure(host: Host, project: Project, scenario: Scenario, policy: Policy, logs: Path) -> Result:
     with ExitStack() as stack:
         stack.enter_context(project.run(scenario.services, policy, logs))
-        client = stack.enter_context(run_client(scenario.services, logs))
+        ports = {name: service.port for name, service in scenario.services.items()}
+        client = stack.enter_context(run_client(ports, logs))
         client.wait_until_steady(0)
         established = time.monotonic() + ESTABLISHED_SECONDS
         # The ballast precedes the daemon, which would take it for growth.

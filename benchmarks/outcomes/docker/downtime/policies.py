@@ -1,17 +1,16 @@
 """The ways to protect the host: settings in the Compose file, or a daemon."""
 
-import shutil
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
 import yaml
-from tests.lab.compose_stack import ROOT, ComposeStack
 from tests.lab.conftest import DockerEngine
 
 from benchmarks.outcomes.docker.downtime.services import APP, DB, PROJECT, Service
+from benchmarks.outcomes.docker.single_container import CONFIGURATION, run_single_container
 from benchmarks.outcomes.runs import run_logged
-from benchmarks.reaction.compose import IN_SINGLE, SINGLE
+from benchmarks.reaction.compose import IN_SINGLE
 
 
 class Policy:
@@ -60,22 +59,9 @@ class Evictd(Policy):
 
     @contextmanager
     def run_daemon(self, engine: DockerEngine, logs: Path, /) -> Iterator[int | None]:
-        file = str(shutil.copy(ROOT / SINGLE, logs))
-        configuration = logs / "evictd-config/evictd.yaml"
-        stack = ComposeStack(engine=engine, variables={}, files=(file,), project="evictd")
-        stack.start()
-        try:
-            engine.docker(*IN_SINGLE, "wait")
-            self._enable_evictions(engine, configuration)
-            shutil.copy(configuration, logs)
+        with run_single_container(engine, logs) as stack:
+            self._enable_evictions(engine, logs / CONFIGURATION)
             yield stack.inspect("evictd")["State"]["Pid"]
-        finally:
-            engine.docker("stop", "--time=2", "evictd")
-            (logs / "evictd.log").write_text(stack.attempt("docker", "logs", "evictd").stderr)
-            state = engine.docker("volume", "inspect", "--format={{.Mountpoint}}", "evictd-state")
-            for events in Path(state.strip()).rglob("events.jsonl"):
-                shutil.copy(events, logs)
-            stack.compose("down", "--volumes")
 
     def _enable_evictions(self, engine: DockerEngine, configuration: Path) -> None:
         engine.docker(*IN_SINGLE, "init", "--update")

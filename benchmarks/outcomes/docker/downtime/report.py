@@ -29,20 +29,26 @@ def format_table(results: Mapping[tuple[str, str], Sequence[Result]]) -> str:
         | _summarize(runs)
         for (scenario, policy), runs in results.items()
     ]
-    headings = list(dict.fromkeys(heading for row in rows for heading in row))
-    lines = [f"| {' | '.join(headings)} |", "|---" * len(headings) + "|"]
-    lines += (f"| {' | '.join(row.get(heading, '') for heading in headings)} |" for row in rows)
+    lines = format_rows(rows)
     for (scenario, policy), runs in results.items():
         lines += (f"\n`{scenario}`, `{policy}`: {text}" for run in runs for text in run.warnings)
     return "\n".join(lines)
 
 
+def format_rows(rows: Sequence[Mapping[str, str]]) -> list[str]:
+    """Return the lines of a Markdown table. Each row maps headings to cells."""
+    headings = list(dict.fromkeys(heading for row in rows for heading in row))
+    lines = [f"| {' | '.join(headings)} |", "|---" * len(headings) + "|"]
+    lines += (f"| {' | '.join(row.get(heading, '') for heading in headings)} |" for row in rows)
+    return lines
+
+
 def _summarize(runs: Sequence[Result]) -> dict[str, str]:
-    cells = {name: _format_totals([run.outages[name] for run in runs]) for name in runs[0].outages}
+    cells = {name: format_totals([run.outages[name] for run in runs]) for name in runs[0].outages}
     return cells | {
-        "Stops of app": _format_range(run.app_stops for run in runs),
-        "Longest outage": _format_totals([_select_longest(run) for run in runs]),
-        "Kernel kills": _format_range(run.oom_kills for run in runs),
+        "Stops of app": format_range(run.app_stops for run in runs),
+        "Longest outage": format_totals([_select_longest(run) for run in runs]),
+        "Kernel kills": format_range(run.oom_kills for run in runs),
     }
 
 
@@ -52,12 +58,12 @@ def _select_longest(run: Result) -> list[Outage]:
     return sorted(outages, key=lambda outage: outage.seconds)[-1:]
 
 
-def _format_totals(runs: Sequence[Sequence[Outage]]) -> str:
-    totals = _format_range(sum(outage.seconds for outage in run) for run in runs)
+def format_totals(runs: Sequence[Sequence[Outage]]) -> str:
+    totals = format_range(sum(outage.seconds for outage in run) for run in runs)
     return f"{totals}+" if any(outage.is_open for run in runs for outage in run) else totals
 
 
-def _format_range(values: Iterable[float]) -> str:
+def format_range(values: Iterable[float]) -> str:
     rounded = [round(value, 1) for value in values]
     low, high = min(rounded), max(rounded)
     return f"{low:g}" if low == high else f"{low:g} to {high:g}"
