@@ -249,6 +249,21 @@ async def test_kills_from_before_the_start_and_earlier_exits_are_ignored(harness
     assert watcher.events[0].subject is None
 
 
+@pytest.mark.parametrize("is_inside", [False, True])
+async def test_system_container_reports_only_its_own_kills(harness, host, kernel, is_inside):
+    host.write("cgroup/cgroup.events", "populated 1\n")
+    host.write("cgroup/slice/cgroup.procs", "")
+    host.memory(20 if is_inside else 3000)
+    kernel.start("app", 100)
+    kernel._count(".", 0, 0)
+    async with harness.running() as watcher:
+        await asyncio.sleep(25)
+        kernel.kill()
+        kernel._count(".", 0, is_inside)
+        await asyncio.sleep(25)
+    assert messages(watcher) == [f"{HOST} {UNIDENTIFIED}"] * is_inside
+
+
 @pytest.mark.parametrize("first", ["host", "cgroup"])
 async def test_counters_that_are_read_at_different_times_count_one_kill(harness, kernel, first):
     kernel.start("app", 390, 400)

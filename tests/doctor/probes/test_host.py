@@ -99,6 +99,12 @@ def test_container_cgroup_root_is_distinguished_from_host_root(write_tree: Write
     assert not host.probe_cgroups(sources(root), root).machine_root
 
 
+def test_system_container_with_its_own_cgroups_is_a_host(write_tree: WriteTree) -> None:
+    files = {"cgroup/cgroup.events": "populated 1\n", "cgroup/docker/cgroup.procs": ""}
+    root = write_tree(V2 | files)
+    assert host.probe_cgroups(sources(root), root).machine_root
+
+
 def test_missing_or_invalid_sysctls_are_none(write_tree: WriteTree) -> None:
     root = write_tree({"proc/sys/vm/panic_on_oom": "1\n", "proc/sys/kernel/pid_max": "odd"})
     result = host.probe_sysctls(root / "proc")

@@ -74,6 +74,15 @@ def read_counts(directories: Iterable[Path]) -> dict[Path, AncestorCounts]:
     return counts
 
 
+def is_outside_nested_host(host: HostMemory, root: Path) -> bool:
+    """Return whether a kill without a known victim happened outside a system container.
+
+    The kernel's counter covers the whole machine. `root` is the container's root cgroup.
+    """
+    rises = host.rises.get(root)
+    return find_limit(host) is Limit.UNKNOWN if rises is None else rises.kills <= 0
+
+
 def find_limit(
     host: HostMemory,
     cgroup: str | None = None,

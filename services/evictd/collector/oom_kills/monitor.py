@@ -10,10 +10,17 @@ from pathlib import Path
 
 import anyio
 
-from evictd.collector.oom_kills.limits import AncestorCounts, HostMemory, read_counts
+from evictd.collector.oom_kills.limits import (
+    AncestorCounts,
+    HostMemory,
+    is_outside_nested_host,
+    read_counts,
+)
 from evictd.collector.oom_kills.reports import KillReporter
 from evictd.collector.oom_kills.victims import Instance, RecentPeak, VictimFinder
 from evictd.collector.sampler import Sample
+from evictd.collector.sources.kernel_files import is_nested_host
+from evictd.collector.sources.memory import is_meminfo_virtualized
 from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core.effects import Emit
 from evictd.core.errors import EvictdError, HostError
@@ -23,6 +30,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes import Runtime, Workload
+from evictd.runtimes.cgroup.mounts import locate
 from evictd.runtimes.interface import OomReporter
 from evictd.runtimes.processes import PROCESS_ERRORS, open_process
 from evictd_schemas import Cause, Pod, TrackedProcess
@@ -118,13 +126,27 @@ class OomKillMonitor:
             rises={path: counts[path].subtract(self._baselines[path]) for path in counts},
         )
         is_informed = has_answers and sample.readings.pods_complete
+        is_foreign = is_outside_nested_host(host, self._root) and await self._is_nested()
         events = []
         for kill in finder.take_kills(
             host, confirmed, sample.readings.now, is_informed=is_informed
         ):
+            if kill.pod is None and is_foreign:
+                continue
             pod = None if kill.pod is None else finder.instances[kill.pod.uid].pod
             events += self.reporter.report(kill, pod)
         return events
+
+    async def _is_nested(self) -> bool:
+        """Return whether the host is a system container, which shares the machine's kernel."""
+
+        def check() -> bool:
+            root = locate(self._root).memory
+            return is_meminfo_virtualized(self._proc) or (root is not None and is_nested_host(root))
+
+        with suppress(HostError, OSError):
+            return await self._run_blocking(check)
+        return False
 
     def _list_parents(self) -> set[str]:
         cgroups = (item.cgroup for item in self._finder.instances.values())

@@ -151,3 +151,11 @@ def is_host_root(root: Path) -> bool:
     if (root / "cgroup.controllers").exists():
         return not (root / "cgroup.events").exists()
     return (root / "release_agent").exists()
+
+
+def is_nested_host(root: Path) -> bool:
+    """Return whether this is the root cgroup of a system container, such as LXC.
+
+    Unlike an application container, it has cgroups of its own for services and containers.
+    """
+    return not is_host_root(root) and any(root.glob("*/cgroup.procs"))

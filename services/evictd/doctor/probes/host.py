@@ -10,7 +10,7 @@ from typing import Any
 
 from evictd.collector.schedule import STALL_MICROSECONDS, SYSTEM_PRESSURE, WINDOWS_MICROSECONDS
 from evictd.collector.sources import disk, memory, psi
-from evictd.collector.sources.kernel_files import is_host_root
+from evictd.collector.sources.kernel_files import is_host_root, is_nested_host
 from evictd.collector.sources.mounts import find_mount, parse_mounts
 from evictd.controller.state import TargetState
 from evictd.core.errors import HostError
@@ -206,7 +206,7 @@ def probe_cgroups(sources: Sources, directory: Path = Path("/")) -> CgroupFacts:
     return CgroupFacts(
         version=_version(root, hierarchies),
         root=str(root),
-        machine_root=not roots or any(map(is_host_root, roots)),
+        machine_root=not roots or any(is_host_root(path) or is_nested_host(path) for path in roots),
         memory=hierarchies.memory is not None,
         pids=hierarchies.pids is not None,
         swap=_has_swap_accounting(hierarchies),
