@@ -57,6 +57,16 @@ def test_suggests_an_entry_per_unconfigured_workload(offline_run: Run, pods: lis
     assert offline_run("init", "-").stdout == FILE.read_text()
 
 
+def test_comments_recommend_truncation_and_explain_the_demo_entry(offline_run: Run) -> None:
+    offline_run("init", "--config", str(SHIPPED))
+    text = FILE.read_text()
+    assert "never to this host.\nnodes:\n" in text
+    assert "log lines are lost" in text
+    assert not load(FILE).configuration.reclaim.truncate_logs.enabled
+    FILE.write_text(text.replace("# reclaim:", "reclaim:"))
+    assert load(FILE).configuration.reclaim.truncate_logs.enabled
+
+
 def test_protects_servers_by_their_image_and_says_why(offline_run: Run, pods: list[Pod]) -> None:
     pods += [pod("job-queue", image="redis:7"), pod("edge", image="traefik:v3")]
     pods += [pod("store", image="postgres:16"), pod("backup", image="postgres:16")]

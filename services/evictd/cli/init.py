@@ -1,5 +1,6 @@
 """`evictd init`: list the running workloads in a new or existing configuration file."""
 
+import asyncio
 import os
 import shlex
 import stat
@@ -25,6 +26,8 @@ from evictd.config.parser import read_file
 from evictd.config.validation.patterns import coverage_warnings
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import HostError
+from evictd.doctor.checks.logs import ROTATION_REMEDY, describe_unrotated
+from evictd.doctor.probes.logs import probe_logs
 from evictd.views.starter_config import add_new_workloads, format_starter_config
 from evictd.views.suggested_entries import list_partly_protected
 from evictd.views.ties import tie_warnings
@@ -71,6 +74,8 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
         text, count = add_new_workloads(read_file(continued), base, pods)
         summary = f"wrote {target}, with {count} new {'entry' if count == 1 else 'entries'}"
     is_acting = _print_warnings(text, target, node, observation)
+    if (logs := asyncio.run(probe_logs(configuration))) is not None and logs.unrotated:
+        print_notice(f"warning: {describe_unrotated(logs.unrotated)}; {ROTATION_REMEDY}")
     if target == STDOUT:
         redacted = replace(base, configuration=redact_for_display(base.configuration))
         if redacted != base:

@@ -11,7 +11,7 @@ from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import host_identity, node_name_for_checks
 from evictd.config import rules_of
 from evictd.core.protocol.constants import ONLINE_STATUSES
-from evictd.doctor.checks import broker, disks, engine, oom, running_workers
+from evictd.doctor.checks import broker, disks, engine, logs, oom, running_workers
 from evictd.doctor.checks import config as config_checks
 from evictd.doctor.checks import host as host_checks
 from evictd.doctor.checks.bridge import BridgeFacts, check_bridge
@@ -23,6 +23,7 @@ from evictd.doctor.checks.findings import Finding
 from evictd.doctor.checks.host import CgroupFacts, ClockFacts, EnvironmentFacts, PsiFacts, Sysctls
 from evictd.doctor.checks.kubernetes import KubernetesFacts, check_kubernetes
 from evictd.doctor.checks.last_resort import LastResortFacts, check_last_resort
+from evictd.doctor.checks.logs import LogFacts
 from evictd.doctor.checks.oom import OomKiller, ProtectionFacts
 from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import config, host, processes
@@ -37,6 +38,7 @@ from evictd.doctor.probes.engine import (
     query_engine,
 )
 from evictd.doctor.probes.kubernetes import probe_kubernetes
+from evictd.doctor.probes.logs import is_single_container, probe_logs
 from evictd.doctor.probes.processes import Process
 from evictd.runtimes import Listing
 from evictd_schemas.configuration import Configuration
@@ -71,6 +73,8 @@ class InstallationFacts:
     bridge: BridgeFacts | None = None
     certificates: tuple[CertificateFacts, ...] = ()
     kubernetes: KubernetesFacts | None = None
+    logs: LogFacts | None = None
+    collector_capabilities: int | None = None
 
 
 def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> InstallationFacts:
@@ -88,8 +92,13 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
     engine_settings = locate_engine(
         configuration, rules_of(configuration, node), surroundings.container
     )
-    engine_facts, listing, broker_facts = asyncio.run(
-        _probe_services(configuration, engine_settings, running)
+    # In the single container, this process has the mounts and capabilities of every worker.
+    collector, responder = (
+        Path("/proc/self") if is_single_container() else processes.find_worker(running, proc, name)
+        for name in ("collector", "responder")
+    )
+    engine_facts, listing, broker_facts, log_facts = asyncio.run(
+        _probe_services(configuration, engine_settings, running, responder)
     )
     problems, workloads = (listing.problems, listing.workloads) if listing else ((), ())
     layer = next(filter(None, (item.whereabouts.writable_layer for item in workloads)), None)
@@ -135,17 +144,23 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
         bridge=asyncio.run(probe_bridge(configuration)),
         certificates=probe_certificates(configuration),
         kubernetes=asyncio.run(probe_kubernetes(configuration, node)),
+        logs=log_facts,
+        collector_capabilities=processes.read_capabilities(collector),
     )
 
 
 async def _probe_services(
-    configuration: Configuration, engine_settings: EngineFacts, running: Sequence[Process]
-) -> tuple[EngineFacts, Listing | None, BrokerFacts]:
+    configuration: Configuration,
+    engine_settings: EngineFacts,
+    running: Sequence[Process],
+    responder: Path | None,
+) -> tuple[EngineFacts, Listing | None, BrokerFacts, LogFacts | None]:
     """Probe the engine and broker concurrently, so that their timeouts do not add up."""
     return await asyncio.gather(
         query_engine(engine_settings),
         list_containers(configuration),
         gather_broker_facts(configuration, running),
+        probe_logs(configuration, responder),
     )
 
 
@@ -186,6 +201,10 @@ def _check_host(facts: InstallationFacts) -> Iterator[Finding]:
     yield from oom.check_oom_killers(facts.killers, facts.config.thresholds)
     yield from oom.check_oom_protection(facts.protection)
     yield from check_last_resort(facts.last_resort)
+    if facts.logs is not None:
+        yield from logs.check_logs(facts.logs)
+    is_container = facts.surroundings.container in ("docker", "podman")
+    yield from logs.check_deleted_files(facts.collector_capabilities, is_container=is_container)
 
 
 def _check_node_name(facts: InstallationFacts) -> Iterator[Finding]:

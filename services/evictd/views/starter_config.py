@@ -11,6 +11,7 @@ import yaml
 from evictd.config import Loaded
 from evictd.config.errors import KeyPath
 from evictd.config.file_editing import add_entries, replace_settings
+from evictd.core.demo_node_detection import DEMO_PATTERN
 from evictd.core.formatting import sanitize_text
 from evictd.views.formatting import format_yaml
 from evictd.views.ranking import format_workload_key
@@ -31,6 +32,12 @@ LAST_RESORT_COMMENT = """\
 # kernel's first victim. Recommended: stop it before the host stalls.
 # lastResort: evict
 """
+TRUNCATION_COMMENT = """\
+# Recommended: under disk pressure, empty container logs above 100Mi, also those of protected and
+# unlisted containers. Their log lines are lost. Restart evictd after changing this.
+# reclaim: {truncateLogs: {enabled: true}}
+"""
+DEMO_COMMENT = "# The entry for demo-* applies only to simulated nodes, never to this host."
 WORKLOADS_COMMENT = """\
 # Listed workloads can be evicted unless protected. The first matching entry applies
 # and overrides labels. Names may contain wildcards, as in "shop/worker-*".
@@ -51,6 +58,8 @@ def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
     kept = _keep_explicit(msgspec.to_builtins(base.configuration), base, ())
     kept.pop("mode", None)
     header = HEADER if "lastResort" in kept else f"{HEADER}\n{LAST_RESORT_COMMENT}"
+    if "reclaim" not in kept:
+        header += f"\n{TRUNCATION_COMMENT}"
     existing = kept.pop("workloads", None)
     suggested = list(suggest_entries(base.configuration, pods))
     entries = [
@@ -71,9 +80,14 @@ def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
         lines += [
             "",
             "# Other settings that were in effect when this file was written.",
-            format_yaml(kept),
+            *(line for key, value in kept.items() for line in _format_setting(key, value)),
         ]
     return _add("\n".join(lines) + "\n", [item for item in suggested if item.restart_entry])
+
+
+def _format_setting(key: str, value: Any) -> list[str]:
+    has_demo = key == "nodes" and any(entry.get("match") == DEMO_PATTERN for entry in value or ())
+    return [*[DEMO_COMMENT] * has_demo, format_yaml({key: value})]
 
 
 def add_new_workloads(text: str, base: Loaded, pods: Sequence[Pod]) -> tuple[str, int]:

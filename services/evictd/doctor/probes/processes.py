@@ -177,19 +177,32 @@ def find_essential_processes(
         )
 
 
-def read_responder_rights(running: Iterable[Process], proc: Path) -> ResponderRights | None:
-    """Return the rights of the process that runs the responder; None if none is visible."""
+def find_worker(running: Iterable[Process], proc: Path, worker: str) -> Path | None:
+    """Return the `/proc` directory of the process that runs a worker; None if none is visible."""
     for process in running:
         command, path = process.evictd_command, proc / str(process.pid)
-        if command[:1] != ("up",) and command[:2] != ("run", "responder"):
-            continue
-        if capabilities := CAPABILITIES.search(try_read_text(path / "status") or ""):
-            return ResponderRights(
-                capabilities=int(capabilities[1], 16),
-                sees_host_processes=not _is_nested(path),
-                apparmor_profile=read_apparmor_profile(path),
-            )
+        if (command[:1] == ("up",) or command[:2] == ("run", worker)) and exists(path):
+            return path
     return None
+
+
+def read_capabilities(process: Path | None) -> int | None:
+    """Return a process's effective capabilities as a bit mask; None if they are unknown."""
+    status = None if process is None else try_read_text(process / "status")
+    found = CAPABILITIES.search(status or "")
+    return None if found is None else int(found[1], 16)
+
+
+def read_responder_rights(running: Iterable[Process], proc: Path) -> ResponderRights | None:
+    """Return the rights of the process that runs the responder; None if none is visible."""
+    path = find_worker(running, proc, "responder")
+    if path is None or (capabilities := read_capabilities(path)) is None:
+        return None
+    return ResponderRights(
+        capabilities=capabilities,
+        sees_host_processes=not _is_nested(path),
+        apparmor_profile=read_apparmor_profile(path),
+    )
 
 
 def read_apparmor_profile(process: Path) -> str | None:

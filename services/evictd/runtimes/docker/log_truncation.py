@@ -58,7 +58,7 @@ class TruncateLogsStep(ReclaimStep):
         information = await self._engine.information()
         if information.is_podman:
             raise HostError(PODMAN_LOGS)
-        names = await _name_running(self._engine)
+        names = await name_running(self._engine)
         self._root = await self._run_blocking(
             partial(find_writable_root, information.docker_root_dir, names)
         )
@@ -93,25 +93,26 @@ async def list_untruncated(
 ) -> Sequence[Kept]:
     """Summarize the logs that enabling the step would shrink, as seen below `host_root`."""
     root = str(host_root / (await engine.information()).docker_root_dir.lstrip("/"))
-    logs = await run_blocking(partial(_measure_logs, root, await _name_running(engine)))
+    logs = await run_blocking(partial(_measure_logs, root, await name_running(engine)))
     return _summarize(logs, "Disabled", "set", "enabled")
 
 
-def find_writable_root(data_root: str, container_ids: Collection[str]) -> str:
+def find_writable_root(data_root: str, container_ids: Collection[str], view: str = "") -> str:
     """Return the path at which the engine's `containers` directory is writable, without that name.
 
     A directory that has none of the containers belongs to another engine, or was created by a
-    mount of the wrong path. Raises `HostError`, with the remedy.
+    mount of the wrong path. `view` is another process's root directory.
+    Raises `HostError`, with the remedy.
     """
     for root in (data_root, MOUNTED_DATA_ROOT):
-        directory = f"{root}/containers"
+        directory = f"{view}{root}/containers"
         found = (os.path.isdir(f"{directory}/{name}") for name in container_ids)  # noqa: PTH112
         if os.access(directory, os.W_OK) and (not container_ids or any(found)):
             return root
     raise HostError(f"cannot write to {data_root}/containers; {advise_log_access(data_root)}")
 
 
-async def _name_running(engine: Engine) -> dict[str, str]:
+async def name_running(engine: Engine) -> dict[str, str]:
     """Map the ID of each running container to its workload's name."""
     summaries = await engine.containers()
     names = naming.assign_names(summaries)

@@ -90,9 +90,10 @@ class ContainerConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
 
 
 class LogConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """A container's logging driver."""
+    """A container's logging driver and its options, including the engine's defaults."""
 
     type: str = ""
+    config: dict[str, Any] | None = None
 
 
 class RestartPolicy(Struct, frozen=True, kw_only=True, rename="pascal"):

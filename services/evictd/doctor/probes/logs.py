@@ -1,0 +1,95 @@
+"""Find the containers without log rotation, and test whether the responder can truncate logs."""
+
+import os
+from collections.abc import Collection
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+import anyio
+from msgspec import structs
+
+from evictd.app.host_discovery import engine_address
+from evictd.core.errors import EvictdError, HostError
+from evictd.doctor.checks.logs import LogFacts
+from evictd.infra.concurrency import in_thread
+from evictd.runtimes.cgroup.mounts import try_read_text
+from evictd.runtimes.docker import Engine
+from evictd.runtimes.docker.log_truncation import (
+    MOUNTED_DATA_ROOT,
+    PODMAN_LOGS,
+    advise_log_access,
+    find_writable_root,
+    name_running,
+)
+from evictd_schemas.configuration import Configuration
+
+TIMEOUT_SECONDS = 5.0
+
+
+def is_single_container() -> bool:
+    """Return whether this process runs in the container of deploy/compose.single.yml."""
+    return os.environ.get("EVICTD_SINGLE_CONTAINER") == "true"
+
+
+async def probe_logs(
+    configuration: Configuration, responder: Path | None = None
+) -> LogFacts | None:
+    """Inspect the engine's logs; None without an engine that answers in time.
+
+    `responder` is that worker's directory in `/proc`. Without it, this process's access is tested.
+    """
+    address = await in_thread(partial(engine_address, configuration))
+    if address is None or configuration.sources.runtimes.kubernetes.enabled:
+        return None
+    engine = Engine(address)
+    try:
+        with anyio.move_on_after(TIMEOUT_SECONDS), suppress(EvictdError):  # reported elsewhere
+            return await _probe(
+                engine, responder, truncates=configuration.reclaim.truncate_logs.enabled
+            )
+    finally:
+        await engine.close()
+    return None
+
+
+async def _probe(engine: Engine, responder: Path | None, *, truncates: bool) -> LogFacts | None:
+    information, facts = await engine.information(), LogFacts(truncates=truncates)
+    if information.is_podman:
+        obstacle, _, remedy = PODMAN_LOGS.partition("; ")
+        return structs.replace(facts, obstacle=obstacle, remedy=remedy) if truncates else None
+    root, names = information.docker_root_dir, await name_running(engine)
+    unrotated = [name for key, name in names.items() if await _is_unrotated(engine, key)]
+    is_writable = await in_thread(partial(_is_writable, root, names, responder))
+    return structs.replace(
+        facts,
+        unrotated=tuple(sorted(unrotated)),
+        obstacle="" if is_writable else f"cannot write to {root}/containers",
+        remedy=advise_log_access(root),
+        is_single_container=is_single_container(),
+    )
+
+
+async def _is_unrotated(engine: Engine, container_id: str) -> bool:
+    container = await engine.inspect(container_id)
+    log = None if container is None else container.host_config.log_config
+    return log is not None and log.type == "json-file" and not (log.config or {}).get("max-size")
+
+
+def _is_writable(data_root: str, container_ids: Collection[str], responder: Path | None) -> bool:
+    """Test in the responder's mount namespace, or judge by its mounts if that is closed."""
+    view = "" if responder is None else f"{responder}/root"
+    if responder is not None and not os.access(view, os.X_OK):
+        rows = map(str.split, (try_read_text(responder / "mountinfo") or "").splitlines())
+        options = {row[4]: row[5] for row in rows if len(row) > 5}
+        for root in (data_root, MOUNTED_DATA_ROOT):
+            directory = Path(root, "containers")
+            found = (options.get(str(path)) for path in (directory, *directory.parents))
+            if next(filter(None, found), "").startswith("rw"):
+                return True
+        return False
+    try:
+        find_writable_root(data_root, container_ids, view)
+    except HostError:
+        return False
+    return True
