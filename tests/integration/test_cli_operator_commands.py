@@ -124,8 +124,10 @@ def test_blocked_restore_is_explained_and_can_be_cancelled(operator: Operator, s
     assert (process.returncode, out) == (6, "")
     assert "is waiting: its eviction has not finished" in err
     assert "timed out after 8 s; the restore is still pending" in err
-    (topic,) = operator.pending_commands()
-    assert operator.run("restore", "--end", *name).stdout == f"{topic}\n"
+    assert len(operator.pending_commands()) == 1
+    cancelled = operator.run("restore", "--end", *name).stdout
+    target = f"shop/{operator.name}" if name else "all workloads"
+    assert cancelled.startswith(f"cancelled the restore of {target} on ")
     until("the restore command is cleared", lambda: not operator.pending_commands())
     operator.deployment.publish(operator.record, b"", retain=True)
 

@@ -174,7 +174,11 @@ async def _cancel_restores(bus: BusOptions, pod: str | None, output: str) -> int
         for command in pending:
             cache.clear(topics.OPERATOR_COMMAND, command.place.node, **command.place.names)
     cleared = [command.topic for command in pending]
-    print_result(output, {"removed": cleared}, *cleared)
+    lines = (
+        f"cancelled the restore of {item.message.target or 'all workloads'} on {item.place.node}"
+        for item in pending
+    )
+    print_result(output, {"removed": cleared}, *lines)
     if not pending:
         print_notice("no matching restore is pending")
     return 0
