@@ -83,6 +83,16 @@ async def test_without_a_saved_history_only_observations_are_served(
     assert [set(filter(None, item["values"])) for item in usage["items"]] == [{300 * MIB}]
 
 
+async def test_workers_of_a_former_stack_are_part_of_evictd(gateway: RunningGateway) -> None:
+    stack = [measured(name, 40) | {"namespace": "old"} for name in ("bus", "evictor", "gateway")]
+    gateway.bus.observe(*stack, measured("gateway", 300))
+    await gateway.call(f"{NODE_URL}/usage")
+    gateway.bus.observe(measured("db", 400))
+    _, usage = await gateway.call(f"{NODE_URL}/usage")
+    own = {item["workload"] for item in usage["items"] if item.get("partOfEvictd")}
+    assert own == {"old/bus", "old/evictor", "old/gateway"}
+
+
 async def test_workload_names_are_resolved(gateway: RunningGateway) -> None:
     async def select(name: str) -> Any:
         status, body = await gateway.call(f"{NODE_URL}/usage?workload={name}")

@@ -108,6 +108,13 @@ def _resolve_workload(cache: Cache, text: str, recorded: Collection[str]) -> str
     return find_one("workload", text, known, lambda name: (name, *known[name]))
 
 
+def _find_former_stack(ended: Collection[str]) -> set[str]:
+    """Return the ended workloads of a Compose project that ran evictd, as before a move."""
+    projects = {name.partition("/")[0] for name in ended if name.endswith(("/evictor", "/evictd"))}
+    stacks = {project for project in projects if f"{project}/bus" in ended}
+    return {name for name in ended if name.partition("/")[0] in stacks}
+
+
 async def _build_usage(call: Call, saved: UsageHistory) -> Usage:
     node, query = call.node, call.query
     recent, decision = call.state.usage.read(node), call.state.cache.get(topics.DECISION, node)
@@ -120,6 +127,7 @@ async def _build_usage(call: Call, saved: UsageHistory) -> Usage:
     pods = () if observation is None else observation.pods or ()
     own = {qualified_name(pod) for pod in pods if pod.managed_by in OWN_COMPONENTS}
     names = {*saved.series, *recent.series} - {OUTSIDE}
+    own |= _find_former_stack(names - set(map(qualified_name, pods)))
     if query.workload:
         with field_errors("workload"):
             names &= {_resolve_workload(call.state.cache.select(node), query.workload, names)}
