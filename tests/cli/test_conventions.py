@@ -49,6 +49,7 @@ def bus(monkeypatch: pytest.MonkeyPatch) -> FakeBus:
     bus.publish(topics.STOPPED, stopped, namespace="shop", name="batch")
     bus.publish(topics.WORKER, {"worker": "all", "status": "ready"}, worker="all")
     bus.publish_pressure()
+    bus.publish_inventory({"kind": "Rest", "usedBytes": 1})
     bus.request()
     bus.evict()
 

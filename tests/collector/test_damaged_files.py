@@ -18,6 +18,7 @@ from hypothesis import strategies as st
 from msgspec import Struct
 from tests.corruption import random_corruptions, single_corruptions
 
+from evictd.collector.disk_usage import DiskScanner
 from evictd.collector.sources import disk, memory, pids, psi, workloads
 from evictd.core.errors import HostError
 from evictd.core.observations import observation_problems
@@ -244,7 +245,7 @@ def test_implausible_filesystem_size_is_rejected(
     """Publishing it would get the whole observation rejected."""
     real = os.statvfs(host.root)
     claims = SimpleNamespace(
-        f_blocks=2**63, f_frsize=4096, f_bavail=5, f_ffree=5, f_files=9, f_flag=0
+        f_blocks=2**63, f_frsize=4096, f_bfree=1, f_bavail=5, f_ffree=5, f_files=9, f_flag=0
     )
     monkeypatch.setattr(os, "statvfs", lambda _: claims)
     with pytest.raises(
@@ -274,7 +275,7 @@ def test_invalid_layer_or_log_path_is_not_measured(path: str) -> None:
     pod = Pod(namespace="shop", name="web", uid=UID, runtime="stub")
     for field in ("writable_layer", "log_file"):
         workload = Workload(pod=pod, whereabouts=WorkloadPaths(**{field: path}))
-        counted = disk.measure(workload, TIME)
+        counted = DiskScanner(10).scan([workload], TIME).get(UID)
         assert counted is not None
         assert counted.layer is None
 

@@ -1,14 +1,17 @@
 """Scheduling and time limits of disk usage scans."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from msgspec import structs
 
+from evictd.collector import tree_sizes
 from evictd.collector.disk_usage import DiskScanner
 from evictd.collector.sources.disk import FileSystem
+from evictd.collector.sources.tree_walk import TreeWalk
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd_schemas import Pod
 
@@ -42,13 +45,30 @@ def test_idle_host_is_scanned_once_a_minute() -> None:
     ids=["bytes", "inodes"],
 )
 def test_filling_disk_is_scanned_at_the_next_sample(shrunk: FileSystem) -> None:
-    """Only a loss of over 0.1% of capacity since the last scan counts; freed space does not."""
+    """Only a change of over 0.1% of capacity since the last scan counts."""
     scanner = DiskScanner(10)
     assert scanner.start_if_due(0, 0, {"/": DISK})
     assert not scanner.start_if_due(4.9, 0, {"/": shrunk})
     assert scanner.start_if_due(10, 0, {"/": shrunk})
     assert not scanner.start_if_due(20, 0, {"/": shrunk})
-    assert not scanner.start_if_due(30, 0, {"/": structs.replace(DISK, available_bytes=9_000)})
+    assert scanner.start_if_due(30, 0, {"/": DISK}), "the inventory must show freed space"
+
+
+def test_large_disk_is_scanned_early_for_a_log_flood() -> None:
+    large = structs.replace(DISK, available_bytes=1 << 39, capacity_bytes=1 << 40)
+    scanner = DiskScanner(10)
+    assert scanner.start_if_due(0, 0, {"/": large})
+    for seconds, mebibytes, is_due in ((10, 30, False), (20, 40, True)):
+        shrunk = structs.replace(large, available_bytes=(1 << 39) - (mebibytes << 20))
+        assert scanner.start_if_due(seconds, 0, {"/": shrunk}) is is_due
+
+
+def test_first_workload_and_an_exit_bring_the_scan_forward() -> None:
+    scanner = DiskScanner(10)
+    assert scanner.start_if_due(0, 0, {})
+    assert scanner.start_if_due(1, 0, {}, frozenset("a"))
+    assert not scanner.start_if_due(11, 0, {}, frozenset("ab"))
+    assert scanner.start_if_due(21, 0, {}, frozenset("b"))
 
 
 def test_scans_use_at_most_five_percent_of_a_core() -> None:
@@ -61,16 +81,13 @@ def test_scans_use_at_most_five_percent_of_a_core() -> None:
 
 
 def test_scan_stops_at_its_time_limit_and_resumes_with_skipped_workloads(
-    writer: Callable[[str], Workload],
+    writer: Callable[[str], Workload], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Each workload takes 1 s and the limit is 2 s. Skipped workloads keep their last result."""
     workloads = [writer(name) for name in ("a", "b", "c")]
-
-    def ticking() -> Iterator[float]:
-        yield from range(1_000)
-
-    clock = ticking()
-    scanner = DiskScanner(10, lambda: next(clock))
+    measure = Mock(wraps=TreeWalk)
+    monkeypatch.setattr(tree_sizes, "TreeWalk", measure)
+    scanner = DiskScanner(10, lambda: measure.call_count)
     assert scanner.start_if_due(0, 0, {})
     assert set(scanner.scan(workloads, TIME)) == {"a", "b"}
     assert scanner.start_if_due(10, 0, {}), "an incomplete scan resumes early"

@@ -243,33 +243,6 @@ def test_workload_without_a_cgroup_is_measured_by_its_process_tree(
     assert result.pod.stats.process_stats.process_count == 4
 
 
-def test_writable_layer_is_measured_recursively(tmp_path: Path) -> None:
-    """Hard links count as one inode, and symlinks are not followed."""
-    layer = tmp_path / "layer"
-    (layer / "deep").mkdir(parents=True)
-    (layer / "deep" / "data").write_bytes(b"x" * 100_000)
-    (layer / "again").hardlink_to(layer / "deep" / "data")
-    (layer / "out").symlink_to("/")
-    usage = disk.measure_tree(layer, TIME)
-    assert usage is not None
-    assert usage.time == TIME
-    assert usage.inodes_used == 3
-    assert 100_000 <= (usage.used_bytes or 0) < 120_000
-
-
-def test_layer_with_too_many_entries_reports_an_error(
-    tmp_path: Path, workload: Callable[..., Workload], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(disk, "ENTRIES_MAX", 2)
-    for number in range(3):
-        (tmp_path / str(number)).touch()
-    big = workload("big", writable_layer=str(tmp_path))
-    usage = disk.measure(big, TIME)
-    assert usage is not None
-    assert usage.layer is None
-    assert usage.layer_error == "the layer has over 2 entries"
-
-
 def test_log_usage_includes_rotated_files(
     tmp_path: Path, workload: Callable[..., Workload]
 ) -> None:

@@ -18,6 +18,7 @@ from evictd.runtimes.interface import WritableMount
 from evictd_schemas import Pod, PodStatistics
 
 TIME = datetime(2026, 1, 1, tzinfo=UTC)
+EARLIER = datetime(2025, 12, 31, tzinfo=UTC)
 DEVICES = {"nodefs": "8:1", "imagefs": "8:2", "containerfs": "8:2"}
 MIB = 1 << 20
 
@@ -133,16 +134,19 @@ def test_missing_volume_is_reported(host: Host) -> None:
     )
 
 
-def test_slow_walk_is_abandoned_and_retried_later(host: Host) -> None:
+def test_slow_walk_moves_to_the_background_until_a_scan_can_finish_it(host: Host) -> None:
     host.tick_seconds = 0.4
-    assert (
-        host.scan(["/srv"])[0].disk_usage_error
-        == "volume size unknown: /srv has too many files to scan"
-    )
+    error = host.scan(["/srv"])[0].disk_usage_error
+    assert error == "volume size unknown: /srv is still being measured"
     host.tick_seconds = 0
     assert sizes(host.scan(["/srv"])[0]) == []
+    assert host.scanner.trees.advance(EARLIER, 1, lambda: False)
+    (pod,) = host.scan(["/srv"])
+    assert (sizes(pod), pod.disk_usage_error) == ([("nodefs", 2)], None)
+    assert [(item.infrequent, item.time) for item in stats(pod).volume] == [(True, EARLIER)]
     host.seconds += 60
-    assert sizes(host.scan(["/srv"])[0]) == [("nodefs", 2)]
+    (volume,) = stats(host.scan(["/srv"])[0]).volume
+    assert (volume.infrequent, volume.time) == (False, TIME)
 
 
 @pytest.mark.parametrize(
@@ -175,8 +179,10 @@ def test_only_writable_mounts_are_listed(tmp_path: Path) -> None:
         {"Type": "bind", "Source": "/srv", "Destination": "/write", "RW": True},
         {"Type": "volume", "Source": "/docker/v", "Destination": "/data", "RW": True},
         {"Type": "tmpfs", "Source": "", "Destination": "/run", "RW": True},
+        {"Type": "bind", "Source": "/docker/containers", "Destination": "/logs", "RW": True},
     ]
-    container = msgspec.convert({"Id": "a" * 64, "State": {}, "Mounts": mounts}, ContainerDetails)
+    details = {"Id": "a" * 64, "Mounts": mounts, "LogPath": f"/docker/containers/{'a' * 64}/a.log"}
+    container = msgspec.convert(details, ContainerDetails)
     paths = find_workload_paths(container, "cgroupfs", locate(tmp_path), tmp_path)
     assert [(item.destination, item.is_bind) for item in paths.mounts] == [
         ("/write", True),

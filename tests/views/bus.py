@@ -97,6 +97,19 @@ class FakeBus:
         }
         self.publish(topics.PRESSURE, message)
 
+    def publish_inventory(self, *items: dict[str, Any], problems: tuple[str, ...] = ()) -> None:
+        """Publish the inventory of one disk of 4Gi."""
+        system = {
+            "names": ["nodefs", "imagefs", "containerfs"],
+            "capacityBytes": 4096 * MIB,
+            "availableBytes": 300 * MIB,
+            "usedBytes": sum(item["usedBytes"] for item in items),
+            "inodes": 100_000,
+            "inodesUsed": sum(item.get("inodesUsed", 0) for item in items),
+            "items": items,
+        }
+        self.publish(topics.DISK, {"time": ago(10), "fileSystems": [system], "problems": problems})
+
     def decide(self, *rows: dict[str, Any], **fields: Any) -> None:
         """Publish a decision with the given ranking."""
         message = {

@@ -33,7 +33,6 @@ from evictd.infra.worker.supervisor import Process, Worker, WorkerSpec, run_work
 from evictd.runtimes import Runtime
 from evictd.runtimes.interface import SettingsCache
 from evictd_schemas.configuration import Configuration
-from evictd_schemas.sources import Sources
 from evictd_schemas.topics import ALL, Role
 
 ROLES = (Role.COLLECTOR, Role.EVALUATOR, Role.EVICTOR, Role.CONTROLLER, Role.RESPONDER)
@@ -142,7 +141,7 @@ class Application:
         if Role.COLLECTOR in self.roles:
             yield WorkerSpec(
                 role=Role.COLLECTOR,
-                build=lambda context: _create_collector(context, sources, runtimes),
+                build=lambda context: _create_collector(context, self.configuration, runtimes),
                 home_only=True,
             )
         if Role.EVALUATOR in self.roles:
@@ -197,15 +196,20 @@ class Application:
 
 
 def _create_collector(
-    context: WorkerContext[None, Any, Any], sources: Sources, runtimes: Sequence[Runtime]
+    context: WorkerContext[None, Any, Any],
+    configuration: Configuration,
+    runtimes: Sequence[Runtime],
 ) -> Worker:
+    sources = configuration.sources
     if sources.runtimes.kubernetes.enabled:
         from evictd.app.kubernetes import create_collector
 
         return create_collector(context, sources, runtimes)
+    from evictd.collector.inventory.service import FILE_NAME
     from evictd.collector.service import Collector
 
-    return Collector(context, sources, runtimes)
+    history_path = state_directory_of(configuration) / FILE_NAME
+    return Collector(context, sources, runtimes, history_path=history_path)
 
 
 def build_application(

@@ -8,6 +8,7 @@ from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option, print_notice
 from evictd.cli.resource_selection import (
+    DISK,
     EVENTS,
     KINDS,
     Selection,
@@ -19,6 +20,7 @@ from evictd.cli.watch import watch
 from evictd.client import Cache
 from evictd.core.errors import PeerError
 from evictd.operations.name_lookup import find_one
+from evictd.views.disk_inventory import describe_disks
 from evictd.views.formatting import STRUCTURED, Item, Output, format_document, format_items
 
 UNREADABLE_SHOWN_MAX = 5
@@ -49,13 +51,15 @@ def get_command(
     """List resources, or only those with the given NAMEs.
 
     KIND is nodes, workloads (pods, containers), evictions, requests (evictionrequests), responders,
-    signals, conditions, workers, events or all. Singular forms work too.
+    signals, conditions, workers, events, disk or all. Singular forms work too. `disk` lists what
+    uses the disk, and how to free it.
 
     \b
     Examples:
       evictd get pods -n shop
       evictd get workload shop-web-1 -o yaml
       evictd get events --watch
+      evictd get disk
     """
     selections = parse_selections(kind, names, namespace, selector)
     if follow:
@@ -103,6 +107,9 @@ async def fetch(bus: BusOptions, selections: Sequence[Selection]) -> Results:
         async with bus.connect(bus.connect_seconds) as cache:
             for line in format_unreadable(cache):
                 print_notice(line)
+            if any(selection.kind == DISK for selection in selections):
+                for line in describe_disks(cache, utc_now()):
+                    print_notice(line)
             resolved = [selection.resolve(cache) for selection in selections]
             return [(one, await select(bus, cache, one)) for one in resolved]
     except PeerError as error:

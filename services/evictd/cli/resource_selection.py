@@ -12,7 +12,7 @@ from evictd.cli.parameter_types import Choice, Command
 from evictd.client import Cache
 from evictd.infra.concurrency import in_thread
 from evictd.operations.name_lookup import compose_names, resolve_name
-from evictd.views import evictions, nodes, responders, workloads
+from evictd.views import disk_inventory, evictions, nodes, responders, workloads
 from evictd.views.formatting import Item, ResourceTable
 from evictd.views.history import (
     EVENT_COLUMNS,
@@ -22,6 +22,7 @@ from evictd.views.history import (
 )
 
 EVENTS = "events"
+DISK = "disk"
 KINDS = {
     "nodes": nodes.NODES,
     "workloads": workloads.WORKLOADS,
@@ -31,6 +32,7 @@ KINDS = {
     "signals": nodes.SIGNALS,
     "conditions": nodes.CONDITIONS,
     "workers": nodes.WORKERS,
+    DISK: disk_inventory.DISK,
     # The broker retains no events.
     EVENTS: ResourceTable(
         columns=EVENT_COLUMNS, wide_columns=EVENT_WIDE_COLUMNS, items=lambda _cache, _now: iter(())
@@ -44,6 +46,7 @@ ALIASES = {
     **dict.fromkeys(("pods", "pod", "po", "containers", "container"), "workloads"),
     **dict.fromkeys(("evictionrequests", "evictionrequest", "er"), "requests"),
     "no": "nodes",
+    "disks": DISK,
     "ev": EVENTS,
 }
 _KIND = Choice((*KINDS, "all"), ALIASES)
@@ -93,6 +96,10 @@ class Selection:
         full_name = f"{item.cells[2]}/{item.name}" if self.kind == "requests" else item.name
         yield full_name if self.kind == "nodes" else f"{item.cells[0]} {full_name}"
         yield from (full_name, item.name)
+        if self.kind == DISK:
+            users = document.get("workloads", ())
+            yield from (document["kind"].lower(), document.get("name", ""), *users)
+            yield from (user.partition("/")[2] for user in users)
         if self.kind == "conditions":
             yield item.name.lower()
         if self.kind in NAMESPACED:

@@ -30,6 +30,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.infra.concurrency import in_thread
 from evictd.infra.runtime_directory import runtime_directory
 from evictd.views import workloads
+from evictd.views.disk_inventory import format_excerpt
 from evictd.views.formatting import STRUCTURED, Output, format_age, format_deadline, format_list
 from evictd.views.freed_resources import format_relief
 from evictd.views.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
@@ -64,6 +65,10 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
         yield f"forecast:    {sanitize_text(item.summary)}"
         yield f"             {sanitize_text(item.detail)}"
     yield from _format_conditions(status, now)
+    for excerpt in status.disk:
+        head, *rows = format_excerpt(excerpt)
+        yield f"disk:        {head}"
+        yield from (f"             {row}" for row in rows)
     yield from format_relief(status.signal, status.shortfall, status.reliefs, now)
     yield from (f"leak:        {describe_leak(leak, now)}" for leak in status.leaks)
     for cause in status.steered:

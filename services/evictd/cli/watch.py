@@ -40,6 +40,7 @@ COLUMN_WIDTHS = {
     "signals": (12, 24),
     "conditions": (12, 14, 7, 26),
     "nodes": (12, 8, 16),
+    "disk": (12, 7, 8, 9, 12, 18, 40),
     EVENTS: (20, 12, 10, 25),
 }
 """Minimum widths of the leading columns. Rows are printed before later ones are known."""
@@ -54,9 +55,12 @@ MULTI_TOPIC_KINDS: dict[str, tuple[Topic[Any], ...]] = {
     "signals": (topics.OBSERVATION, topics.PRESSURE),
     "conditions": (topics.PRESSURE,),
     "workers": (topics.WORKER,),
+    "disk": (topics.DISK,),
 }
 """The MQTT topics on which any message causes a resource type's rows to be rebuilt."""
-VOLATILE_COLUMNS = frozenset({"AGE", "SINCE", "OBSERVED", "UP", "LAG", "MEMORY"})
+VOLATILE_COLUMNS = frozenset(
+    {"AGE", "SINCE", "OBSERVED", "UP", "LAG", "MEMORY", "TREND", "MEASURED"}
+)
 """Columns that change with almost every sample, and so do not cause a row to be printed again."""
 DELETED = "Deleted"
 

@@ -1,8 +1,8 @@
 """Schedule and run scans of each workload's disk usage.
 
 Scans are slow, so they run in the background with a time limit and a small share of one core. They
-run more often while a file system is filling up, when the evictor needs to know which workload is
-growing.
+run more often while a file system's usage is changing, when the evictor needs to know which
+workload is growing. `tree_sizes` takes over the layers and volumes that are too large for a scan.
 
 If a writable layer cannot be read, its size is requested from the container engine. The engine
 walks the layer for each query, so queries run one at a time and count toward the scan's time
@@ -10,19 +10,28 @@ budget. Engines report bytes only, not inodes.
 """
 
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from pathlib import Path
 
 from msgspec import Struct, structs
 
 from evictd.collector.sources import disk
+from evictd.collector.sources.deleted_files import (
+    DeletedFile,
+    assign_to_holders,
+    find_deleted_files,
+)
 from evictd.collector.sources.disk import DiskUsage, FileSystem
+from evictd.collector.sources.host_paths import HostPaths
+from evictd.collector.sources.mounts import read_mounts
+from evictd.collector.tree_sizes import DENIED, ENTRIES_MAX, PENDING, UNREADABLE, TreeSizes
 from evictd.collector.volume_usage import VolumeScanner
 from evictd.core.errors import PeerError
+from evictd.core.signals.filesystems import CONTAINERFS
 from evictd.infra.clock import Clock
 from evictd.runtimes import LayerMeter, Runtime, Workload
-from evictd_schemas import FileSystemStatistics
+from evictd_schemas import FileSystemStatistics, VolumeStatistics
 
 SCAN_INTERVAL_SECONDS = 60.0
 """The normal interval between disk usage scans, the same as the kubelet's."""
@@ -31,11 +40,37 @@ CORE_SHARE = 0.05
 SCAN_SECONDS_MAX = 2.0
 """Time limit for one disk usage scan. Workloads that it did not reach go first in the next."""
 RESCAN_CAPACITY_FRACTION = 0.001
-"""Scan early if free space or inodes fell by this fraction of capacity since the last scan."""
+"""Scan early if free space or inodes changed by this fraction of capacity since the last scan."""
+RESCAN_BYTES_MAX = 32 << 20
+"""On a large disk this much is enough, so that a log flood shows within two samples."""
+RESCAN_INODES_MAX = 8_192
+
+LAYER_ERRORS = {
+    DENIED: "no permission to read the layer directory",
+    UNREADABLE: "cannot read the layer directory (check sources.rootPath)",
+    PENDING: f"the layer has over {ENTRIES_MAX} entries",
+}
+LARGE_LAYER_NAME = "/"
+DELETED_FILES_NAME = "deleted files"
 
 RETRY_STEP_SECONDS = 120.0
 """Delay added to the next layer size query by each consecutive failure after the first."""
 RETRY_SECONDS_MAX = 600.0
+
+
+class Scan(Struct, frozen=True, kw_only=True):
+    """A finished disk usage scan, with the `file_systems` by name as they were at its start.
+
+    `usage` is keyed by UID. `hidden` has the UIDs of workloads whose open files may not be read.
+    """
+
+    time: datetime
+    host: HostPaths
+    file_systems: Mapping[str, FileSystem]
+    workloads: Sequence[Workload]
+    usage: Mapping[str, DiskUsage]
+    deleted: Sequence[DeletedFile] = ()
+    hidden: frozenset[str] = frozenset()
 
 
 class DiskScanner:
@@ -52,31 +87,38 @@ class DiskScanner:
         root: Path = Path("/"),
         proc: Path = Path("/proc"),
     ) -> None:
-        self._volumes = VolumeScanner(root, proc, seconds)
-        self._root = root
+        self.trees = TreeSizes(seconds)
+        self._volumes = VolumeScanner(self.trees, seconds)
+        self._host = HostPaths(root, {}, {})
+        self._proc = proc
         self._pause_seconds = interval_seconds / 2
         self._seconds = seconds
         self._usage: dict[str, DiskUsage] = {}
+        self._open_files: dict[str, list[DeletedFile] | None] = {}
+        self._deleted: list[DeletedFile] = []
         self._is_complete = True
         self._started_seconds: float | None = None
         self._filesystems: dict[str, FileSystem] = {}
+        self._uids: frozenset[str] = frozenset()
 
     def start_if_due(
         self,
         now_seconds: float,
         last_duration_seconds: float,
         filesystems: Mapping[str, FileSystem],
+        uids: frozenset[str] = frozenset(),
     ) -> bool:
-        """Return whether a scan is due and, if so, record it as started."""
+        """Return whether a scan of the workloads `uids` is due and, if so, record it as started."""
         started = self._started_seconds
-        if started is not None:
+        if started is not None and (self._uids or not uids):
             elapsed = now_seconds - started
-            is_urgent = not self._is_complete or self._is_filling_up(filesystems)
+            is_current = self._is_complete and self._uids <= uids
+            is_urgent = not is_current or has_changed(self._filesystems, filesystems)
             pause = self._pause_seconds if is_urgent else SCAN_INTERVAL_SECONDS
             if elapsed < max(pause, last_duration_seconds / CORE_SHARE):
                 return False
         self._started_seconds = now_seconds
-        self._filesystems = dict(filesystems)
+        self._filesystems, self._uids = dict(filesystems), uids
         return True
 
     def scan(
@@ -87,42 +129,130 @@ class DiskScanner:
     ) -> dict[str, DiskUsage]:
         """Measure workloads, least recently measured first, until the time limit. Blocking.
 
-        Workloads that are not reached keep their previous result. Volumes are measured if they are
-        on one of the `devices`, which are keyed by file system name.
+        Workloads that are not reached keep their previous result. Volumes and deleted files are
+        measured if they are on one of the `devices`, which are keyed by file system name.
         """
-        self._volumes.begin_scan(workloads, devices or {})
+        mounts = read_mounts(self._proc) if devices else {}
+        self._host = HostPaths(self._host.root, mounts, devices or {})
+        self._volumes.begin_scan(workloads, self._host)
+        self.trees.drop_unused()
         uids = {workload.pod.uid for workload in workloads}
         self._usage = {uid: usage for uid, usage in self._usage.items() if uid in uids}
-        positions = {uid: index for index, uid in enumerate(self._usage)}
+        self._open_files = {uid: files for uid, files in self._open_files.items() if uid in uids}
+        positions = {uid: index for index, uid in enumerate(self._open_files)}
         waiting = sorted(workloads, key=lambda workload: positions.get(workload.pod.uid, -1))
         end_seconds = self._seconds() + SCAN_SECONDS_MAX
-        for index, workload in enumerate(waiting):
-            if index and self._seconds() >= end_seconds:
-                self._is_complete = False
-                return dict(self._usage)
-            result = disk.measure(workload, time, self._root)
-            result = self._volumes.add_volumes(result, workload, time)
-            self._usage.pop(workload.pod.uid, None)
+        earlier = dict(self._usage)
+        reached: list[str] = []
+        for workload in waiting:
+            if reached and self._seconds() >= end_seconds:
+                break
+            reached.append(uid := workload.pod.uid)
+            result = self._volumes.add_volumes(self._measure(workload, time), workload, time)
+            self._usage.pop(uid, None)
             if result is not None:
-                self._usage[workload.pod.uid] = result
-        self._is_complete = True
+                self._usage[uid] = result
+            self._open_files.pop(uid, None)
+            self._open_files[uid] = find_deleted_files(workload, self._proc, self._host)
+        self._is_complete = len(reached) == len(waiting)
+        self._add_deleted_files(reached, earlier, time)
         return dict(self._usage)
+
+    def summarize(
+        self, workloads: Sequence[Workload], time: datetime, usage: Mapping[str, DiskUsage]
+    ) -> Scan:
+        """Return the last scan, given its arguments and its completed result."""
+        return Scan(
+            time=time,
+            host=self._host,
+            file_systems=self._filesystems,
+            workloads=workloads,
+            usage=usage,
+            deleted=self._deleted,
+            hidden=frozenset(uid for uid, files in self._open_files.items() if files is None),
+        )
 
     def mark_unfinished(self) -> None:
         """Mark the scan as incomplete, so the next starts as soon as its CPU budget allows."""
         self._is_complete = False
 
-    def _is_filling_up(self, filesystems: Mapping[str, FileSystem]) -> bool:
-        return any(
-            _has_dropped(before.available_bytes, now.available_bytes, now.capacity_bytes)
-            or _has_dropped(before.inodes_free, now.inodes_free, now.inodes)
-            for name, now in filesystems.items()
-            if (before := self._filesystems.get(name)) is not None
+    def _measure(self, workload: Workload, time: datetime) -> DiskUsage | None:
+        """Scan a workload's layer and logs; return None if it has neither."""
+        paths = workload.whereabouts
+        if paths.writable_layer is None and paths.log_file is None:
+            return None
+        usage = DiskUsage()
+        if paths.writable_layer is not None:
+            usage = self._measure_layer(paths.writable_layer, time)
+        if paths.log_file is None:
+            return usage
+        logs = disk.measure_logs(disk.join_host_path(self._host.root, paths.log_file), time)
+        error = "cannot read the log file (check sources.rootPath)" if logs is None else None
+        return structs.replace(usage, logs=logs, logs_error=error)
+
+    def _measure_layer(self, directory: str, time: datetime) -> DiskUsage:
+        path = disk.join_host_path(self._host.root, directory)
+        size = self.trees.measure(path, time)
+        if not isinstance(size, str) and not path.is_dir():
+            size = UNREADABLE
+        if isinstance(size, str):
+            return DiskUsage(layer_error=LAYER_ERRORS[size])
+        if not size.infrequent:
+            return DiskUsage(
+                layer=FileSystemStatistics(
+                    time=time, used_bytes=size.used_bytes, inodes_used=size.inodes_used
+                )
+            )
+        large_layer = VolumeStatistics(
+            name=LARGE_LAYER_NAME, file_system=CONTAINERFS, **structs.asdict(size)
         )
+        return DiskUsage(layer_error=LAYER_ERRORS[PENDING], large_layer=large_layer)
+
+    def _add_deleted_files(
+        self, uids: Iterable[str], earlier: Mapping[str, DiskUsage], time: datetime
+    ) -> None:
+        """Add the deleted files that the workloads can write to. A reader causes no growth.
+
+        An entry stays at zero after its files are closed, so that the next one counts in full.
+        """
+        self._deleted = assign_to_holders(
+            file for files in self._open_files.values() for file in files or ()
+        )
+        held: dict[str, dict[str | None, list[int]]] = {
+            uid: {entry.file_system: [] for entry in earlier.get(uid, DiskUsage()).deleted}
+            for uid in uids
+        }
+        for file in self._deleted:
+            if file.is_writable and file.uid in held:
+                held[file.uid].setdefault(file.file_system, []).append(file.used_bytes)
+        for uid, file_systems in held.items():
+            if entries := tuple(
+                VolumeStatistics(
+                    name=DELETED_FILES_NAME,
+                    used_bytes=sum(sizes),
+                    inodes_used=len(sizes),
+                    time=time,
+                    file_system=file_system,
+                    deleted=True,
+                )
+                for file_system, sizes in file_systems.items()
+            ):
+                self._usage[uid] = structs.replace(
+                    self._usage.get(uid, DiskUsage()), deleted=entries
+                )
 
 
-def _has_dropped(before: int, now: int, capacity: int) -> bool:
-    return before - now > capacity * RESCAN_CAPACITY_FRACTION
+def has_changed(before: Mapping[str, FileSystem], now: Mapping[str, FileSystem]) -> bool:
+    """Return whether a file system's free space or inodes differ by enough to measure again."""
+    return any(_differs(before[name], now[name]) for name in before.keys() & now.keys())
+
+
+def _differs(before: FileSystem, now: FileSystem) -> bool:
+    space = min(now.capacity_bytes * RESCAN_CAPACITY_FRACTION, RESCAN_BYTES_MAX)
+    inodes = min(now.inodes * RESCAN_CAPACITY_FRACTION, RESCAN_INODES_MAX)
+    return abs(before.available_bytes - now.available_bytes) > space or (
+        bool(now.inodes) and abs(before.inodes_free - now.inodes_free) > inodes
+    )
 
 
 class _Query(Struct, frozen=True, kw_only=True):

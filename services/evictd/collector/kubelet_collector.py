@@ -5,6 +5,9 @@ from contextlib import suppress
 
 import anyio
 
+from evictd.collector.disk_usage import SCAN_INTERVAL_SECONDS, has_changed
+from evictd.collector.inventory.accounting import Accountant, Survey
+from evictd.collector.inventory.pods import survey_pods
 from evictd.collector.listings import Coverage
 from evictd.collector.sampler import Sample
 from evictd.collector.service import Collector, SampleRequest
@@ -74,6 +77,8 @@ class KubeletCollector(Collector):
         self._runtime = runtime
         self._read_seconds: dict[str, float] = {}
         """The boot time at which each source last supplied data."""
+        self._accountant = Accountant()
+        self._survey: Survey | None = None
 
     def statistics(self) -> dict[str, float]:
         return {"looks": self.samples, "pods cut": self.pods_cut}
@@ -99,6 +104,17 @@ class KubeletCollector(Collector):
         if sample.readings.pods_complete:
             self._read_seconds[KUBERNETES_RUNTIME] = sample.readings.now.boot_seconds
 
+    def _update_inventory(self, survey: Survey) -> None:
+        """Publish the inventory as often as another host would scan its disks."""
+        last = self._survey
+        if survey.file_systems and (
+            last is None
+            or abs((survey.moment.time - last.moment.time).total_seconds()) >= SCAN_INTERVAL_SECONDS
+            or has_changed(last.file_systems, survey.file_systems)
+        ):
+            self._survey = survey
+            self._publish_inventory(self._accountant.build(survey))
+
     async def _run_loop(self) -> None:
         clock, interval = self._context.clock, self._sources.interval_seconds
         pause = max(min(PAUSE_SECONDS, interval), self._sources.minimum_interval_seconds)
@@ -115,5 +131,6 @@ class KubeletCollector(Collector):
                 sample = await sample_node(self._runtime, clock)
                 self._record_reads(sample)
                 self._publish_events(sample, self._publish(sample))
+                self._update_inventory(survey_pods(sample.readings))
                 self._schedule_sample(now_seconds + interval)
             tasks.cancel_scope.cancel()

@@ -16,7 +16,7 @@ from msgspec import Struct, structs
 
 from evictd.collector import events, observation, partial_sample
 from evictd.collector.background_reader import Probe
-from evictd.collector.disk_usage import DiskScanner, LayerSizes
+from evictd.collector.disk_usage import DiskScanner, LayerSizes, Scan
 from evictd.collector.listings import Coverage, Listings
 from evictd.collector.observation import Readings
 from evictd.collector.runtime_memory_fallback import RuntimeUsage
@@ -70,7 +70,8 @@ class Sample(Struct, frozen=True, kw_only=True):
 class Sampler:
     """Samples the host's signals and workloads.
 
-    `answered` is called with a source's name when its result arrives too late for the sample.
+    `answered` is called with a source's name when its result arrives too late for the sample, and
+    `on_scan` with each finished disk usage scan.
     """
 
     def __init__(
@@ -81,7 +82,9 @@ class Sampler:
         clock: Clock,
         run_blocking: RunBlocking,
         answered: Callable[[str], None],
+        on_scan: Callable[[Scan], None] = lambda _scan: None,
     ) -> None:
+        self._on_scan = on_scan
         self._sources = sources
         self._clock = clock
         self._run_blocking = run_blocking
@@ -110,6 +113,7 @@ class Sampler:
         self._scanner = DiskScanner(
             sources.interval_seconds, root=Path(sources.root_path), proc=self._proc
         )
+        self.trees = self._scanner.trees
         self._memory_bytes: dict[str, int] = {}
         self._accounted = True
         self._pid_warning: str | None = None
@@ -391,13 +395,15 @@ class Sampler:
         """Return the latest disk usage results, and start a background scan if one is due."""
         self._storage.consume()
         systems = {
-            path: probe.value
-            for path, probe in self._filesystems.items()
-            if probe.value is not None
+            name: system
+            for name, path in self._paths.items()
+            if (system := self._filesystems[path].value) is not None
         }
         duration_seconds = self._storage.duration_seconds
-        is_idle = bool(self._listings.workloads) and not self._storage.waiting_seconds
-        if is_idle and self._scanner.start_if_due(now.boot_seconds, duration_seconds, systems):
+        uids = frozenset(workload.pod.uid for workload in self.workloads)
+        if not self._storage.waiting_seconds and self._scanner.start_if_due(
+            now.boot_seconds, duration_seconds, systems, uids
+        ):
             self._storage.start(tasks)
         return self._storage.value or {}
 
@@ -408,6 +414,7 @@ class Sampler:
         disk_usage = await self._layer_sizes.fill_in(listed, scanned)
         if self._layer_sizes.has_backlog:
             self._scanner.mark_unfinished()
+        self._on_scan(self._scanner.summarize(listed, time, disk_usage))
         return disk_usage
 
     def _read_pids(self) -> Signals:

@@ -15,6 +15,7 @@ from msgspec import Struct, structs
 
 from evictd.collector import events, observation, schedule
 from evictd.collector.host_processes import ProcessScanner
+from evictd.collector.inventory.service import InventoryService
 from evictd.collector.listings import TerminationTracker
 from evictd.collector.memory_watcher import MemoryWatcher
 from evictd.collector.oom_kills.monitor import OomKillMonitor
@@ -32,7 +33,7 @@ from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.decoder import MessageDecoder
 from evictd.infra.worker.publisher import Publisher
 from evictd.runtimes import Change, Runtime
-from evictd_schemas import Decision, Observation, OrderStatus, Pressure, topics
+from evictd_schemas import Decision, DiskInventory, Observation, OrderStatus, Pressure, topics
 from evictd_schemas.sources import Sources
 from evictd_schemas.topics import ParsedTopic, Role
 
@@ -68,7 +69,7 @@ class Collector:
     """The worker that measures this host's and its workloads' resource usage and publishes it.
 
     `context` supplies the message bus, clock and input queue. `stalls` replaces the kernel's PSI
-    trigger.
+    trigger. `history_path` stores the history of the disk inventory.
     """
 
     role = Role.COLLECTOR
@@ -79,6 +80,7 @@ class Collector:
         sources: Sources,
         runtimes: Sequence[Runtime],
         stalls: PsiTrigger | None = None,
+        history_path: Path | None = None,
     ) -> None:
         self._context = context
         self._sources = sources
@@ -96,7 +98,19 @@ class Collector:
             clock=context.clock,
             run_blocking=context.run_blocking,
             answered=self._request_sample,
+            on_scan=lambda scan: self._inventory.on_scan(scan),  # noqa: PLW0108 - created below
         )
+        self._inventory: InventoryService = InventoryService(
+            runtimes=runtimes,
+            trees=self.sampler.trees,
+            clock=context.clock,
+            run_blocking=context.run_blocking,
+            publish=self._publish_inventory,
+            is_memory_low=lambda: self._is_memory_low,
+            history_path=history_path,
+        )
+        self._is_memory_low = False
+        """Set from a breach until a sample above all thresholds. Background threads read it."""
         self.samples = 0
         """Number of observations published since startup."""
         self.pods_cut = 0
@@ -110,7 +124,7 @@ class Collector:
             sources,
             context.clock,
             context.run_blocking,
-            on_breach=lambda: self._request_sample("available memory is below a threshold"),
+            on_breach=self._on_breach,
             on_drop=lambda: self._request_sample("available memory dropped"),
         )
         self._recent_breaches: dict[int, float] = {}
@@ -135,6 +149,7 @@ class Collector:
             topics.DECISION.at(node),
             topics.EVICTION.everywhere(node),
             topics.ORDER_STATUS.everywhere(node),
+            topics.STOPPED.everywhere(node),
         )
 
     def deliver(self, delivery: Delivery) -> None:
@@ -153,6 +168,8 @@ class Collector:
                 self._on_decision(decision)
             case OrderStatus(state=state) if not decoded.listed and state != OrderState.RUNNING:
                 self._request_sample("an order finished")
+            case record if decoded.parsed_topic.kind is topics.STOPPED:
+                self._inventory.on_stopped(decoded.parsed_topic.namespaced_name, record)
             case _ if decoded.parsed_topic.kind is topics.EVICTION and not decoded.listed:
                 self.sampler.invalidate()
                 if self._admit_change():
@@ -178,6 +195,7 @@ class Collector:
             for runtime in self._runtimes:
                 tasks.start_soon(self._watch_runtime, runtime)
             tasks.start_soon(self._watcher.run)
+            tasks.start_soon(self._inventory.run)
             tasks.start_soon(
                 self._oom_kills.run,
                 lambda effect: self.publisher.emit(effect.topic, effect.event),
@@ -235,7 +253,8 @@ class Collector:
         else:
             self._oom_kills.observe_memory(sample)
         end_seconds = clock.now().boot_seconds
-        if self._watcher.is_memory_low:
+        self._is_memory_low = self._watcher.is_memory_low
+        if self._is_memory_low:
             pause_seconds = schedule.pause_under_pressure(end_seconds - now_seconds)
             self._resume_seconds = end_seconds + pause_seconds
         if partial is not None:
@@ -312,6 +331,9 @@ class Collector:
         self.publisher.publish(topics.OBSERVATION.at(full.node), truncated.observation)
         return (*warnings, TOO_MANY_PODS) if truncated.cut else warnings
 
+    def _publish_inventory(self, inventory: DiskInventory) -> None:
+        self.publisher.publish(topics.DISK.at(self._context.node), inventory)
+
     def _publish_events(self, sample: Sample, problems: tuple[str, ...]) -> None:
         """Publish events for the failures and warnings that are new in this sample."""
         node, time = self._context.node, sample.readings.now.utc
@@ -323,6 +345,10 @@ class Collector:
         self._failures, self._problems = sample.failures, problems
         for effect in effects:
             self.publisher.emit(effect.topic, effect.event)
+
+    def _on_breach(self) -> None:
+        self._is_memory_low = True
+        self._request_sample("available memory is below a threshold")
 
     def _on_pressure(self, pressure: Pressure) -> None:
         self._watcher.on_pressure(pressure)

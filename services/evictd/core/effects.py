@@ -15,6 +15,7 @@ from msgspec import Struct, structs
 from evictd.core.protocol.constants import RetryCause
 from evictd_schemas import (
     Decision,
+    DiskInventory,
     Event,
     Eviction,
     EvictionRequest,
@@ -100,6 +101,7 @@ class StartOutcome(Struct, frozen=True, kw_only=True):
 
 OwnedMessage: TypeAlias = (
     Observation
+    | DiskInventory
     | Pressure
     | Decision
     | EvictionRequest

@@ -13,9 +13,10 @@ from typing import Any, Literal, get_args, get_origin
 import msgspec
 from aiohttp import web
 from aiohttp.http import HttpProcessingError
+from msgspec import Struct
 
 from evictd.core.errors import InputError, NotFoundError
-from evictd.gateway.models import Input, Output
+from evictd.gateway.models import Input
 from evictd.gateway.state import GatewayState
 from evictd.infra.concurrency import DECODE_ERRORS
 
@@ -72,8 +73,8 @@ class Route:
 
     method: str
     path: str
-    handler: Callable[[Call], Awaitable[Output | web.StreamResponse]]
-    response: type[Output] | str
+    handler: Callable[[Call], Awaitable[Struct | web.StreamResponse]]
+    response: type[Struct] | str
     _: KW_ONLY
     body: type[Input] | None = None
     query: type[Input] | None = None

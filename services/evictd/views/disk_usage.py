@@ -85,15 +85,18 @@ def format_disk_usage(pod: Pod) -> str:
     containers = () if pod.stats is None else pod.stats.containers
     layers = [item.rootfs.used_bytes for item in containers if item.rootfs is not None]
     logs = [item.logs.used_bytes for item in containers if item.logs is not None]
-    volumes = (
-        []
-        if pod.stats is None
-        else [item.used_bytes for item in pod.stats.volume if item.file_system]
-    )
+    mounted = [] if pod.stats is None else [item for item in pod.stats.volume if item.file_system]
+    volumes = [item.used_bytes for item in mounted if not item.deleted]
+    deleted = [item.used_bytes or None for item in mounted if item.deleted]
     total = None if pod.stats is None else pod.stats.ephemeral_storage
     text = format_list(
         f"{what} {format_rounded(NODEFS_AVAILABLE, sum(known))}"
-        for what, sizes in (("layer", layers), ("logs", logs), ("volumes", volumes))
+        for what, sizes in (
+            ("layer", layers),
+            ("logs", logs),
+            ("volumes", volumes),
+            ("deleted files", deleted),
+        )
         if (known := [size for size in sizes if size is not None])
     )
     if text != EMPTY_CELL or total is None or total.used_bytes is None:

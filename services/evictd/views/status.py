@@ -21,6 +21,7 @@ from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.state import EvictorState
 from evictd.views import workloads
+from evictd.views.disk_inventory import DiskExcerpt, list_excerpts
 from evictd.views.eligibility import collect_label_problems, list_ignored_restarts
 from evictd.views.evictions import end_time, next_deadline, target_name
 from evictd.views.forecasts import DescribedForecast, describe_forecasts
@@ -132,6 +133,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `runs_gateway`: whether a gateway works, in its own process or beside the other workers.
     - `steered`: the causes whose OOM score is raised.
     - `oom_kills`: the last day's latest kernel kill of each workload.
+    - `disk`: during a disk incident, the top of each affected file system's inventory.
     - `bridge`: the state of the bridge to the central broker, or None without one.
     - `journal`: why the journal could not be read, or empty.
     """
@@ -166,6 +168,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     ignored_restarts: tuple[str, ...] = ()
     runs_gateway: bool = False
     label_problems: dict[str, tuple[str, ...]] = {}
+    disk: tuple[DiskExcerpt, ...] = ()
 
 
 def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeStatus:
@@ -209,6 +212,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         ignored_restarts=tuple(list_ignored_restarts(observation, decision)),
         label_problems=collect_label_problems(observation),
         runs_gateway=bool(gateway) or any(map(is_gateway_working, statuses)),
+        disk=tuple(list_excerpts(cache.get(topics.DISK, node), pressure, decision)),
     )
 
 

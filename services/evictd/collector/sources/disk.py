@@ -6,7 +6,7 @@ directories and is slow, so the results carry their own timestamp.
 """
 
 import os
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from pathlib import Path
 
@@ -14,11 +14,11 @@ from msgspec import Struct, structs
 
 from evictd.collector.sources import kernel_files
 from evictd.collector.sources.mounts import Mount, find_mount, parse_mounts, read_mounts
+from evictd.collector.sources.tree_walk import BLOCK_BYTES
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX
 from evictd.core.signals.filesystems import CONTAINERFS, IMAGEFS, NODEFS
-from evictd.runtimes import Workload
 from evictd_schemas import (
     ContainerStatistics,
     FileSystemStatistics,
@@ -29,19 +29,11 @@ from evictd_schemas import (
     VolumeStatistics,
 )
 
-ENTRIES_MAX = 200_000
-"""Number of entries scanned per writable layer or volume, about one second of work.
-
-The scan of a larger directory is discarded, because a partial total would be misleading.
-"""
-BLOCK_BYTES = 512
-"""The unit of `st_blocks`."""
-
 
 class FileSystem(Struct, frozen=True, kw_only=True):
     """A file system's capacity and free space.
 
-    `inodes` is 0 if it has no fixed limit, as on btrfs.
+    `inodes` is 0 if it has no fixed limit, as on btrfs. `reserved_bytes` are free only for root.
     """
 
     device: str
@@ -49,6 +41,7 @@ class FileSystem(Struct, frozen=True, kw_only=True):
     capacity_bytes: int
     inodes_free: int
     inodes: int
+    reserved_bytes: int = 0
     read_only: bool = False
     device_number: int | None = None
     """The directory's `st_dev`, which changes if another file system is mounted there."""
@@ -93,6 +86,7 @@ def read(directory: str, proc: Path, previous: FileSystem | None = None) -> File
         device_number=number,
         available_bytes=min(stats.f_bavail, stats.f_blocks) * stats.f_frsize,
         capacity_bytes=capacity_bytes,
+        reserved_bytes=max(0, min(stats.f_bfree, stats.f_blocks) - stats.f_bavail) * stats.f_frsize,
         inodes_free=min(stats.f_ffree, stats.f_files),
         inodes=stats.f_files,
     )
@@ -155,66 +149,19 @@ class DiskUsage(Struct, frozen=True, kw_only=True):
     volumes: tuple[VolumeStatistics, ...] = ()
     volumes_error: str | None = None
     written_bytes: int | None = None
-
-
-def measure(workload: Workload, time: datetime, root: Path = Path("/")) -> DiskUsage | None:
-    """Scan a workload's layer and logs; return None if it has neither. Slow and blocking.
-
-    `root` is where the host's root directory is mounted.
-    """
-    paths = workload.whereabouts
-    if paths.writable_layer is None and paths.log_file is None:
-        return None
-    usage = DiskUsage()
-    if paths.writable_layer is not None:
-        usage = _scan_layer(_resolve_host_path(root, paths.writable_layer), time)
-    if paths.log_file is None:
-        return usage
-    logs = measure_logs(_resolve_host_path(root, paths.log_file), time)
-    error = "cannot read the log file (check sources.rootPath)" if logs is None else None
-    return structs.replace(usage, logs=logs, logs_error=error)
+    large_layer: VolumeStatistics | None = None
+    """The last size of a layer that is too large for a scan. It stands in for a missing `layer`."""
+    deleted: tuple[VolumeStatistics, ...] = ()
+    """The deleted files that the workload can still write to, by file system."""
 
 
 def describe_failures(pods: Iterable[Pod], storage: Mapping[str, DiskUsage]) -> Iterator[str]:
     """Yield a warning for each workload whose writable layer could not be measured at all."""
     for pod in pods:
         usage = storage.get(pod.uid)
-        if usage is not None and usage.layer is None and usage.layer_error is not None:
+        if usage is not None and usage.layer_error and not (usage.layer or usage.large_layer):
             name = qualified_name(pod)
             yield f"the writable layer size of {name} is unknown: {usage.layer_error}"
-
-
-def measure_tree(
-    directory: Path,
-    time: datetime,
-    *,
-    excluded: Container[str] = (),
-    is_overdue: Callable[[], bool] = lambda: False,
-) -> FileSystemStatistics | None:
-    """Return the bytes and inodes that a directory tree uses, without the `excluded` paths.
-
-    Returns None if the tree exceeds `ENTRIES_MAX` or the walk becomes overdue.
-    """
-    used = entries = 0
-    links: set[int] = set()
-    for entry in _walk(directory, excluded):
-        if is_overdue():
-            return None
-        try:
-            stats = entry.stat(follow_symlinks=False)
-        except PermissionError:
-            raise
-        except OSError:  # removed since it was listed
-            continue
-        if stats.st_nlink > 1 and not entry.is_dir(follow_symlinks=False):
-            if stats.st_ino in links:
-                continue
-            links.add(stats.st_ino)
-        entries += 1
-        used += stats.st_blocks * BLOCK_BYTES
-        if entries > ENTRIES_MAX:
-            return None
-    return FileSystemStatistics(time=time, used_bytes=used, inodes_used=entries)
 
 
 def measure_logs(file: Path, time: datetime) -> FileSystemStatistics | None:
@@ -239,10 +186,9 @@ def with_storage(pod: Pod, storage: Mapping[str, DiskUsage]) -> Pod:
         return pod
     pod = structs.replace(pod, disk_usage_error=_describe_unknown(usage))
     statistics = pod.stats or PodStatistics()
-    if usage.volumes:
-        statistics = structs.replace(
-            statistics, volume=usage.volumes, written_bytes=usage.written_bytes
-        )
+    large_layer = (usage.large_layer,) if usage.large_layer and usage.layer is None else ()
+    if volumes := (*usage.volumes, *large_layer, *usage.deleted):
+        statistics = structs.replace(statistics, volume=volumes, written_bytes=usage.written_bytes)
         pod = structs.replace(pod, stats=statistics)
     if usage.layer is None and usage.logs is None:
         return pod
@@ -259,45 +205,16 @@ def with_storage(pod: Pod, storage: Mapping[str, DiskUsage]) -> Pod:
 def _describe_unknown(usage: DiskUsage) -> str | None:
     missing = "layer size" if usage.layer is None else "inode count"
     errors = (
-        (missing, usage.layer_error),
+        (missing, None if usage.large_layer and usage.layer is None else usage.layer_error),
         ("log size", usage.logs_error),
         ("volume size", usage.volumes_error),
     )
     return ", ".join(f"{what} unknown: {why}" for what, why in errors if why) or None
 
 
-def _resolve_host_path(root: Path, host_path: str) -> Path:
+def join_host_path(root: Path, host_path: str) -> Path:
+    """Return where a host path is visible, given that the host's `/` is mounted at `root`."""
     return root / host_path.lstrip("/") if host_path.startswith("/") else Path(host_path)
-
-
-def _scan_layer(directory: Path, time: datetime) -> DiskUsage:
-    try:
-        os.scandir(directory).close()  # `measure_tree` treats a missing directory as empty
-        layer = measure_tree(directory, time)
-    except PermissionError:
-        return DiskUsage(layer_error="no permission to read the layer directory")
-    except (OSError, ValueError):
-        return DiskUsage(layer_error="cannot read the layer directory (check sources.rootPath)")
-    if layer is None:
-        return DiskUsage(layer_error=f"the layer has over {ENTRIES_MAX} entries")
-    return DiskUsage(layer=layer)
-
-
-def _walk(directory: Path, excluded: Container[str]) -> Iterator["os.DirEntry[str]"]:
-    waiting = [os.fspath(directory)]
-    while waiting:
-        try:
-            with os.scandir(waiting.pop()) as entries:
-                for entry in entries:
-                    if entry.path in excluded:
-                        continue
-                    if entry.is_dir(follow_symlinks=False):
-                        waiting.append(entry.path)
-                    yield entry
-        except PermissionError:  # a partial count would hide growth
-            raise
-        except OSError:  # removed since it was listed
-            continue
 
 
 def _find_log_files(file: Path) -> list["os.DirEntry[str]"]:

@@ -1,7 +1,7 @@
 """Estimate from cgroup statistics how much a workload writes to files.
 
 A directory's size does not show which of its users made it grow. `/proc/PID/io` would, but reading
-it requires `CAP_SYS_PTRACE`, which the collector does not have.
+it requires `CAP_SYS_PTRACE`, which the collector may lack.
 """
 
 from pathlib import Path

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from functools import lru_cache
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 
 from msgspec import Struct
 
@@ -14,11 +14,12 @@ class Mount(Struct, frozen=True, kw_only=True):
     """A mounted file system. `device` is `major:minor`.
 
     `read_only` describes the file system itself, so it is false for a read-only bind mount of a
-    writable disk.
+    writable disk. `root` is the directory of the file system that is mounted.
     """
 
     device: str
     read_only: bool
+    root: str = "/"
 
 
 def read_mounts(proc: Path) -> Mapping[str, Mount]:
@@ -30,7 +31,11 @@ def read_mounts(proc: Path) -> Mapping[str, Mount]:
 def parse_mounts(mountinfo: str) -> Mapping[str, Mount]:
     """Map each mount point to the latest mount on it."""
     return {
-        _unescape(words[4]): Mount(device=words[2], read_only=words[-1].partition(",")[0] == "ro")
+        _unescape(words[4]): Mount(
+            device=words[2],
+            read_only=words[-1].partition(",")[0] == "ro",
+            root=_unescape(words[3]),
+        )
         for line in split_lines(mountinfo)
         if len(words := line.rstrip().split(" ")) >= 5
     }
@@ -38,8 +43,16 @@ def parse_mounts(mountinfo: str) -> Mapping[str, Mount]:
 
 def find_mount(mounts: Mapping[str, Mount], path: str | Path) -> Mount | None:
     """Return the deepest mount that contains a path. Symbolic links are not resolved."""
-    points = map(str, (path, *PurePosixPath(path).parents, "/"))
-    return next((mounts[point] for point in points if point in mounts), None)
+    point = find_mount_point(mounts, path)
+    return None if point is None else mounts[point]
+
+
+def find_mount_point(mounts: Mapping[str, Mount], path: str | Path) -> str | None:
+    """Return the mount point of `find_mount`. The path must be normalized."""
+    point = str(path)
+    while point and point not in mounts:
+        point = point.rpartition("/")[0]
+    return point or ("/" if "/" in mounts else None)
 
 
 def _unescape(mount_point: str) -> str:

@@ -6,7 +6,7 @@ Calls have timeouts, and every failure raises a `PeerError` that names the opera
 import json
 import math
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import AbstractAsyncContextManager, suppress
 from datetime import datetime
 from functools import partial
@@ -67,6 +67,8 @@ REMOVE_SECONDS = 60.0
 """Timeout for removing one image or container on slow storage."""
 CACHE_SECONDS = 20.0
 """Timeout for listing the build cache. Old engines scan all storage for this."""
+DISK_USAGE_SECONDS = 600.0
+"""Timeout for measuring the engine's storage, for which it may walk every layer and volume."""
 SUMMARY_KEYS = ("Id", "Names", "Labels", "State", "Status", "ImageID", "HostConfig")
 REQUEST_ERRORS = (aiodocker.DockerError, aiohttp.ClientError, OSError)
 """Raised when the engine rejects a request or is unreachable."""
@@ -91,6 +93,7 @@ class Engine:
         self.address = address
         self._client: aiodocker.Docker | None = None
         self._stops = 0
+        self._disk_usage_lock = anyio.Lock()
 
     @property
     def is_local(self) -> bool:
@@ -209,13 +212,23 @@ class Engine:
 
     async def build_cache(self) -> tuple[CacheRecord, ...]:
         """List the build cache records that are not in use."""
+        usage = await self._read_disk_usage("build cache", CACHE_SECONDS, ("build-cache",))
+        return tuple(record for record in usage.cache_records if not record.in_use)
+
+    async def measure_disk_usage(self, types: Iterable[str]) -> DiskUsage:
+        """Measure these types of objects. Docker before 23 and Podman measure all types."""
+        return await self._read_disk_usage("disk usage", DISK_USAGE_SECONDS, types)
+
+    async def _read_disk_usage(
+        self, operation: str, seconds: float, types: Iterable[str]
+    ) -> DiskUsage:
+        query = "".join(f"type={name}&" for name in sorted(types))
 
         async def request() -> Any:
-            params = {"type": "build-cache", "verbose": "1"}
-            return await self._query_json("system/df", params=params)
+            async with self._disk_usage_lock:  # Docker 20.10 refuses a second call meanwhile.
+                return await self._query_json(f"system/df?{query}verbose=1")
 
-        usage = await self._fetch("build cache", CACHE_SECONDS, DiskUsage, request)
-        return tuple(record for record in usage.cache_records if not record.in_use)
+        return await self._fetch(operation, seconds, DiskUsage, request)
 
     async def remove_image(self, name: str) -> bool:
         """Remove an image reference. The image is deleted with its last reference.

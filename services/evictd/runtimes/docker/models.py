@@ -6,7 +6,7 @@ Podman and older Docker versions omit many fields, so most are optional.
 import re
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, Generic, TypeVar
 
 from msgspec import Struct, field
 
@@ -16,6 +16,7 @@ from evictd_schemas import MemoryStatistics
 NANOSECONDS = re.compile(r"(\.\d{6})\d+")
 """Matches fractional seconds beyond the microsecond precision of `datetime`."""
 
+T = TypeVar("T")
 
 STOPPING = "stopping"
 """Podman's status for a container that is in its grace period."""
@@ -345,27 +346,77 @@ class CacheRecord(Struct, frozen=True, kw_only=True, rename="pascal"):
     id: str = field(default="", name="ID")
     size: int = 0
     in_use: bool = False
+    shared: bool = False
+    """Whether an image has the same layer."""
     last_used_at: str | None = None
 
 
-class CacheUsage(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """The build cache's summary. The engine lists `items` only if `verbose` was requested."""
+class ImageSize(Struct, frozen=True, kw_only=True, rename="pascal"):
+    """An image's size, of which other images have `shared_size` too; -1 if that is unknown."""
 
-    items: tuple[CacheRecord, ...] | None = None
+    size: int = 0
+    shared_size: int = 0
+
+
+class ContainerSize(Struct, frozen=True, kw_only=True, rename="pascal"):
+    """The size of a container's writable layer."""
+
+    id: str
+    size_rw: int = 0
+
+
+class VolumeUsage(Struct, frozen=True, kw_only=True, rename="pascal"):
+    """A volume's size; -1 unless its driver is `local`."""
+
+    size: int = -1
+
+
+class VolumeSize(Struct, frozen=True, kw_only=True, rename="pascal"):
+    """A volume with its usage."""
+
+    name: str
+    usage_data: VolumeUsage | None = None
+
+
+class UsageSummary(Struct, Generic[T], frozen=True, kw_only=True, rename="pascal"):
+    """One type of object. The engine lists `items` only if `verbose` was requested."""
+
+    total_size: int = 0
+    items: tuple[T, ...] | None = None
 
 
 class DiskUsage(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """The build cache section of the response to `GET /system/df`.
+    """The response to `GET /system/df`. API version 1.52 replaced the lists with summaries."""
 
-    API version 1.52 introduced `build_cache_usage` to replace `build_cache`.
-    """
-
-    build_cache_usage: CacheUsage | None = None
+    build_cache_usage: UsageSummary[CacheRecord] | None = None
     build_cache: tuple[CacheRecord, ...] | None = None
+    image_usage: UsageSummary[ImageSize] | None = None
+    images: tuple[ImageSize, ...] | None = None
+    layers_size: int = 0
+    container_usage: UsageSummary[ContainerSize] | None = None
+    containers: tuple[ContainerSize, ...] | None = None
+    volume_usage: UsageSummary[VolumeSize] | None = None
+    volumes: tuple[VolumeSize, ...] | None = None
 
     @property
     def cache_records(self) -> tuple[CacheRecord, ...]:
-        return (self.build_cache_usage or CacheUsage()).items or self.build_cache or ()
+        return _get_items(self.build_cache_usage, self.build_cache)
+
+    @property
+    def image_sizes(self) -> tuple[ImageSize, ...]:
+        return _get_items(self.image_usage, self.images)
+
+    @property
+    def container_sizes(self) -> tuple[ContainerSize, ...]:
+        return _get_items(self.container_usage, self.containers)
+
+    @property
+    def volume_sizes(self) -> tuple[VolumeSize, ...]:
+        return _get_items(self.volume_usage, self.volumes)
+
+
+def _get_items(summary: UsageSummary[T] | None, legacy: tuple[T, ...] | None) -> tuple[T, ...]:
+    return (summary and summary.items) or legacy or ()
 
 
 class EngineInfo(Struct, frozen=True, kw_only=True, rename="pascal"):
@@ -383,6 +434,7 @@ class EngineInfo(Struct, frozen=True, kw_only=True, rename="pascal"):
     buildah_version: str = ""
     cgroup_version: str = ""
     docker_root_dir: str = ""
+    driver: str = ""
     driver_status: tuple[tuple[str, ...], ...] | None = None
 
     @property

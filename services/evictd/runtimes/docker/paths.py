@@ -77,13 +77,22 @@ def find_workload_paths(
         main_process_id=container.state.pid or None,
         writable_layer=find_writable_layer(container, proc),
         log_file=container.log_path or None,
-        mounts=tuple(
-            WritableMount(
-                source=mount.source, destination=mount.destination, is_bind=not mount.is_volume
-            )
-            for mount in container.mounts or ()
-            if mount.is_writable and mount.source.startswith("/")
-        ),
+        mounts=list_writable_mounts(container),
+    )
+
+
+def list_writable_mounts(container: ContainerDetails) -> tuple[WritableMount, ...]:
+    """Return a container's writable volumes and bind mounts.
+
+    The engine's `containers` directory is left out: the logs in it count for their own containers.
+    """
+    logs = container.log_path.partition(f"/{container.id}/")[0]
+    return tuple(
+        WritableMount(
+            source=mount.source, destination=mount.destination, is_bind=not mount.is_volume
+        )
+        for mount in container.mounts or ()
+        if mount.is_writable and mount.source.startswith("/") and mount.source != logs
     )
 
 

@@ -5,6 +5,7 @@ from collections.abc import (
     Collection,
     Iterable,
     Sequence,
+    Set,
 )
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -45,9 +46,11 @@ from evictd.runtimes.docker.start import (
     find_by_name,
 )
 from evictd.runtimes.docker.stats import StatsReader
+from evictd.runtimes.docker.storage import StorageReader
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits, is_unit
 from evictd.runtimes.interface import Change, ChangeKind, DetachedWorkloads, Listing, ShouldContinue
 from evictd.runtimes.settings import ReclaimOptions, SettingsFor, no_settings
+from evictd.runtimes.storage import EngineStorage, EngineUsage, UsagePart
 from evictd.runtimes.systemd import Manager
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome
 
@@ -123,6 +126,7 @@ class DockerRuntime:
         )
         self._settings_for = settings_for
         self._statistics = StatsReader(engine=engine)
+        self._storage = StorageReader(engine, self._cache, paths.proc, run_blocking)
 
     @property
     def name(self) -> str:
@@ -215,6 +219,14 @@ class DockerRuntime:
         """Return the engine's size of the writable layer, or None if the container is gone."""
         container_id = self._discovery.container_ids.get(pod)
         return None if container_id is None else await self._engine.measure_layer(container_id)
+
+    async def list_storage(self) -> EngineStorage:
+        """List all containers with their layers, logs and mounts, and locate the images."""
+        return await self._storage.list_storage()
+
+    async def measure_storage(self, parts: Set[UsagePart]) -> EngineUsage:
+        """Return the sizes that `docker system df` shows."""
+        return await self._storage.measure_storage(parts)
 
     async def stop(self, pod: PodReference, grace_seconds: int | None) -> StopOutcome:
         """Stop a container through the engine or its systemd unit, which merge concurrent stops.

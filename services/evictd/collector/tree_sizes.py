@@ -1,0 +1,236 @@
+"""Keep the size of every directory tree that the collector measures.
+
+A disk usage scan walks the layers and volumes of running workloads in one go. Trees that are too
+large for that, and those that only the disk inventory needs, are walked in the background, in short
+slices. Such a walk is repeated if the disk has changed in a way that the scans do not explain, and
+otherwise rarely. Both pauses grow with the time that the walk took.
+
+Scans and slices run in different threads. They share only whole values, and no walk.
+"""
+
+import math
+from collections.abc import Callable, Container
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+
+from msgspec import Struct, structs
+
+from evictd.collector.sources.tree_walk import TreeWalk
+from evictd.core.backoff import doubled_seconds
+
+ENTRIES_MAX = 200_000
+"""Number of entries that a scan walks per layer or volume, about one second of work."""
+RETRY_SECONDS_MIN = 60.0
+"""Delay before a scan tries a tree again that took too long. It doubles with each attempt."""
+RETRY_SECONDS_MAX = 3_600.0
+CHANGED_SHARE = 0.05
+"""The fraction of the time that repeats of one walk may take while the disk keeps changing."""
+CHANGED_SECONDS_MIN = 10.0
+DOUBLINGS_MAX = 4
+"""How often that pause doubles, once for each repeat that found the same size."""
+IDLE_SHARE = 0.0005
+IDLE_SECONDS_MIN = 600.0
+OPEN_WALKS_MAX = 4
+UNUSED_SECONDS = 900.0
+"""A tree is forgotten once its size has not been asked for in this time."""
+
+DENIED = "cannot be read (permission denied)"
+UNREADABLE = "cannot be read (check sources.rootPath)"
+PENDING = "is still being measured"
+
+
+class TreeSize(Struct, frozen=True, kw_only=True):
+    """The usage of a tree. It is `infrequent` unless it comes from the latest scan."""
+
+    time: datetime
+    used_bytes: int
+    inodes_used: int
+    infrequent: bool = False
+
+
+class RepeatTimer:
+    """Decides when a costly measurement is repeated. Times are monotonic seconds."""
+
+    def __init__(self) -> None:
+        self.is_outdated = False
+        """Whether the disk has changed since the last measurement began."""
+        self._end_seconds = -math.inf
+        self._cost_seconds = 0.0
+        self._doublings = 0
+
+    @property
+    def due_seconds(self) -> float:
+        pause = max(IDLE_SECONDS_MIN, self._cost_seconds / IDLE_SHARE)
+        if self.is_outdated:
+            shortest = max(CHANGED_SECONDS_MIN, self._cost_seconds / CHANGED_SHARE)
+            pause = min(pause, shortest * 2**self._doublings)
+        return self._end_seconds + pause
+
+    def record(self, end_seconds: float, cost_seconds: float, *, has_changed: bool) -> None:
+        """Note a finished measurement, and whether its result differs from the previous one."""
+        self._end_seconds, self._cost_seconds = end_seconds, cost_seconds
+        self._doublings = 0 if has_changed else min(self._doublings + 1, DOUBLINGS_MAX)
+
+
+@dataclass(slots=True)
+class _Tree:
+    """`timer` is set while the tree is measured in the background."""
+
+    used_seconds: float = 0.0
+    size: TreeSize | str = PENDING
+    excluded: Container[str] = ()
+    stays_on_device: bool = False
+    timer: RepeatTimer | None = None
+    retry_seconds: float = -math.inf
+    retry_delay_seconds: float = RETRY_SECONDS_MIN
+
+
+@dataclass(slots=True)
+class _OpenWalk:
+    walk: TreeWalk
+    cost_seconds: float = 0.0
+
+
+class TreeSizes:
+    """Sizes by path. Where a size is unknown, methods return the reason as a predicate."""
+
+    def __init__(self, seconds: Callable[[], float]) -> None:
+        self._seconds = seconds
+        self._trees: dict[Path, _Tree] = {}
+        self._walks: dict[Path, _OpenWalk] = {}
+
+    def measure(
+        self,
+        path: Path,
+        time: datetime,
+        excluded: Container[str] = (),
+        seconds_max: float = math.inf,
+    ) -> TreeSize | str:
+        """Walk a tree for a scan, or if it is too large, return its last size. Blocking."""
+        tree, start = self._use(path, excluded), self._seconds()
+        is_large = isinstance(tree.size, TreeSize) and tree.size.inodes_used > ENTRIES_MAX
+        if not is_large and start >= tree.retry_seconds:
+            walk = TreeWalk(path, excluded)
+            size = _advance(
+                walk,
+                time,
+                lambda: walk.inodes_used > ENTRIES_MAX or self._seconds() - start > seconds_max,
+            )
+            walk.close()
+            if size is not None:
+                self._trees[path] = _Tree(used_seconds=start, size=size)
+                return size
+            tree.retry_seconds = start + tree.retry_delay_seconds
+            tree.retry_delay_seconds = doubled_seconds(
+                tree.retry_delay_seconds, RETRY_SECONDS_MAX, 1
+            )
+        return self.request(path, excluded)
+
+    def request(
+        self, path: Path, excluded: Container[str] = (), *, stays_on_device: bool = False
+    ) -> TreeSize | str:
+        """Return a tree's last size, and keep it up to date in the background."""
+        tree = self._use(path, excluded)
+        tree.stays_on_device = stays_on_device
+        tree.timer = tree.timer or RepeatTimer()
+        size = tree.size
+        return size if isinstance(size, str) else structs.replace(size, infrequent=True)
+
+    def get(self, path: Path) -> TreeSize | str | None:
+        """Return the size that scans keep up to date, or None if they do not measure the tree."""
+        tree = self._trees.get(path)
+        return None if tree is None or tree.timer is not None else tree.size
+
+    def mark_outdated(self) -> None:
+        """Repeat the background walks as soon as their budgets allow."""
+        for tree in list(self._trees.values()):
+            if (timer := tree.timer) is not None:
+                timer.is_outdated = True
+
+    def find_delay_seconds(self) -> float:
+        """Return the time until `advance` has work, which is infinite without any."""
+        if self._walks:
+            return 0.0
+        timers = [tree.timer for tree in list(self._trees.values())]
+        due = min((timer.due_seconds for timer in timers if timer is not None), default=math.inf)
+        return max(0.0, due - self._seconds())
+
+    def advance(self, time: datetime, seconds: float, should_yield: Callable[[], bool]) -> bool:
+        """Continue the background walks for `seconds`; return whether a size changed. Blocking.
+
+        The walk that has run least goes first, so that small trees do not wait for large ones.
+        """
+        end_seconds, has_changed = self._seconds() + seconds, False
+
+        def should_pause() -> bool:
+            return self._seconds() >= end_seconds or should_yield()
+
+        due = self._list_due()
+        while not should_pause():
+            if due and len(self._walks) < OPEN_WALKS_MAX:
+                self._open(*due.pop())
+            if not self._walks:
+                break
+            path = min(self._walks, key=lambda path: self._walks[path].cost_seconds)
+            current, start = self._walks[path], self._seconds()
+            size = _advance(current.walk, time, should_pause)
+            current.cost_seconds += self._seconds() - start
+            if size is not None:
+                has_changed |= self._finish(path, size)
+        return has_changed
+
+    def drop_unused(self) -> None:
+        """Forget the trees that are no longer asked for."""
+        oldest_seconds = self._seconds() - UNUSED_SECONDS
+        for path, tree in list(self._trees.items()):
+            if tree.used_seconds < oldest_seconds:
+                self._trees.pop(path, None)
+
+    def _use(self, path: Path, excluded: Container[str]) -> _Tree:
+        now = self._seconds()
+        tree = self._trees.setdefault(path, _Tree(used_seconds=now))
+        tree.used_seconds, tree.excluded = now, excluded
+        return tree
+
+    def _list_due(self) -> list[tuple[Path, _Tree, RepeatTimer]]:
+        """Return the walks to start, with the most overdue last."""
+        now = self._seconds()
+        due = [
+            (path, tree, timer)
+            for path, tree in list(self._trees.items())
+            if (timer := tree.timer) and timer.due_seconds <= now and path not in self._walks
+        ]
+        return sorted(due, key=lambda item: -item[2].due_seconds)
+
+    def _open(self, path: Path, tree: _Tree, timer: RepeatTimer) -> None:
+        timer.is_outdated = False
+        walk = TreeWalk(path, tree.excluded, stays_on_device=tree.stays_on_device)
+        self._walks[path] = _OpenWalk(walk)
+
+    def _finish(self, path: Path, size: TreeSize | str) -> bool:
+        cost_seconds, tree = self._walks.pop(path).cost_seconds, self._trees.get(path)
+        if tree is None or (timer := tree.timer) is None:  # Scans have taken it over.
+            return False
+        has_changed = _without_time(tree.size) != _without_time(size)
+        timer.record(self._seconds(), cost_seconds, has_changed=has_changed)
+        tree.size = size
+        return has_changed
+
+
+def _advance(
+    walk: TreeWalk, time: datetime, should_pause: Callable[[], bool]
+) -> TreeSize | str | None:
+    """Return the walk's result, or None if it has paused."""
+    try:
+        if not walk.advance(should_pause):
+            return None
+    except PermissionError:
+        return DENIED
+    except (OSError, ValueError):
+        return UNREADABLE
+    return TreeSize(time=time, used_bytes=walk.used_bytes, inodes_used=walk.inodes_used)
+
+
+def _without_time(size: TreeSize | str) -> object:
+    return size if isinstance(size, str) else (size.used_bytes, size.inodes_used)
