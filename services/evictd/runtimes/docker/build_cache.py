@@ -2,9 +2,6 @@
 
 from collections.abc import Collection, Sequence
 from datetime import UTC, datetime
-from math import inf
-
-import anyio
 
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.models import CacheRecord, parse_timestamp
@@ -14,18 +11,16 @@ from evictd_schemas import Kept
 SETTING = "reclaim.buildCache.unusedFor"
 AGES_SECONDS = (604_800.0, 86_400.0, 3_600.0, 600.0, 60.0)
 """The cache is pruned down to each of these ages in turn, so that the newest part can stay."""
-LISTING_INTERVAL_SECONDS = 60.0
-"""Minimum time between summaries of the kept cache. Old engines scan all storage to list it."""
 
 
 class BuildCacheStep(ReclaimStep):
     """Prunes build cache that has been unused for `unused_seconds`, oldest first."""
 
+    is_summary_slow = True  # old engines scan all storage to list the cache
+
     def __init__(self, engine: Engine, unused_seconds: float) -> None:
         self._engine = engine
         self._unused_seconds = unused_seconds
-        self._recent_sizes: Sequence[int] = ()
-        self._listed_seconds = -inf
 
     async def list_candidates(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
         """List the build cache records that a prune would delete."""
@@ -49,12 +44,8 @@ class BuildCacheStep(ReclaimStep):
     async def list_kept(self, stopped: Collection[str] | None) -> Sequence[Kept]:
         """Summarize the records that no build is using but that are too recent to prune."""
         del stopped
-        now = anyio.current_time()
-        if self._unused_seconds and now - self._listed_seconds >= LISTING_INTERVAL_SECONDS:
-            self._listed_seconds = now  # also if the listing times out
-            records = await self._engine.build_cache()
-            self._recent_sizes = [item.size for item in records if not self._is_old(item)]
-        sizes = self._recent_sizes
+        records = await self._engine.build_cache() if self._unused_seconds else ()
+        sizes = [item.size for item in records if not self._is_old(item)]
         if not sum(sizes):
             return ()
         return (

@@ -48,6 +48,8 @@ class SelectedImage(ReclaimItem, frozen=True, kw_only=True):
 class DanglingImagesStep(ReclaimStep):
     """Prunes untagged images that no container uses, while `unusedImages` is disabled."""
 
+    is_summary_slow = True  # the containerd store adds up each image's size to list it
+
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
 

@@ -43,6 +43,8 @@ from evictd_schemas import Kept, StepOutcome
 KEPT_SECONDS = 3.0
 """How long finding out what a step has kept may delay the next step or an eviction."""
 DRY_RUN_KEPT_SECONDS = 20.0
+SUMMARY_REUSE_SECONDS = 60.0
+"""How long a slow summary of what a step keeps is reused. It only serves as advice."""
 
 
 class EngineReclaimer:
@@ -73,6 +75,7 @@ class EngineReclaimer:
         if (logs := options.long_logs) is not None:
             steps[TRUNCATE_LOGS] = TruncateLogsStep(engine, logs, run_blocking)
         self._steps = steps
+        self._summaries: dict[str, tuple[float, Sequence[Kept]]] = {}
 
     @property
     def steps(self) -> tuple[str, ...]:
@@ -113,7 +116,7 @@ class EngineReclaimer:
                     break
                 reclaimed += await handler.reclaim(item)
         except EvictdError as error:
-            return _build_outcome(step, reclaimed, error=str(error))
+            return _build_outcome(step, reclaimed, error=" ".join(str(error).split()))
         kept = await self._list_kept(step, stopped, KEPT_SECONDS)
         return _build_outcome(step, reclaimed, kept=kept)
 
@@ -128,7 +131,16 @@ class EngineReclaimer:
         with suppress(EvictdError), anyio.move_on_after(seconds):
             if step == DANGLING_IMAGES and TRUNCATE_LOGS not in self._steps:
                 kept += await self._list_untruncated()
-            kept += await self._steps[step].list_kept(stopped)
+            kept += await self._summarize(step, stopped)
+        return kept
+
+    async def _summarize(self, step: str, stopped: Collection[str] | None) -> Sequence[Kept]:
+        handler, now = self._steps[step], anyio.current_time()
+        expiry, kept = self._summaries.get(step, (now, ()))
+        if now >= expiry or not handler.is_summary_slow:
+            self._summaries[step] = (now + SUMMARY_REUSE_SECONDS, kept)  # in case of a timeout
+            kept = await handler.list_kept(stopped)
+            self._summaries[step] = (now + SUMMARY_REUSE_SECONDS, kept)
         return kept
 
 

@@ -27,6 +27,9 @@ class ReclaimStep(ABC):
     `stopped` holds the runtime IDs of workloads stopped by evictd, or None if they are unknown.
     """
 
+    is_summary_slow = False
+    """Whether `list_kept` is too expensive to repeat with every reclaim."""
+
     @abstractmethod
     async def list_candidates(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
         """List the items that can be reclaimed now, in removal order."""
