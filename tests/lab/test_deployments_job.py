@@ -29,10 +29,14 @@ def engine(docker_engine: DockerEngine, tmp_path_factory: pytest.TempPathFactory
 
 @pytest.mark.parametrize("command", TRIALS)
 def test_trial_passes_and_leaves_nothing_behind(engine: DockerEngine, command: str) -> None:
+    data_root = engine.docker("info", "--format={{.DockerRootDir}}").strip()
     output = engine.run(
         *(str(ENGINE_SCRIPT), "inside", *command.split()),
         directory=ROOT,
-        variables={"DOCKER_SOCKET": str(engine.socket)},
+        variables={
+            "DOCKER_SOCKET": str(engine.socket),
+            "DOCKER_CONTAINERS": f"{data_root}/containers",
+        },
         seconds=TRIAL_SECONDS,
     )
     assert "evictd/v1/demo-7/events/controller/Evicted" in output.splitlines()

@@ -155,7 +155,8 @@ def test_docker_run_creates_the_same_container(shop: SingleContainer) -> None:
 
     expected = describe()
     shop.compose("rm", "--stop", "--force", "evictd")
-    command = find_example(MANUAL, "docker run")
+    logs = shop.variables["DOCKER_CONTAINERS"]
+    command = find_example(MANUAL, "docker run").replace("/var/lib/docker/containers", logs)
     try:
         run_on_host(shop, command.replace(" /var/run/docker.sock:", f" {shop.engine.socket}:"))
         shop.wait_until_healthy()

@@ -114,9 +114,10 @@ def test_full_disk_keeps_what_is_protected_and_says_why(host: Host, store: str) 
     host.docker("tag", "local/job:job", "shop/job:used")
     build(host, "built:built", 2 << 20)
     images = {"enabled": True, "remove": ["shop/*"], "keepNewest": 1, "gracePeriod": "0s"}
+    reclaim = {"unusedImages": images, "buildCache": {"unusedFor": "24h"}}
     before = host.list_tags()
     for mode, removed in (("observe", set()), ("act", {"old", "twice", "alias"})):
-        node = host.build_node(mode=mode, reclaim={"unusedImages": images})
+        node = host.build_node(mode=mode, reclaim=reclaim)
         with node.run_single_process():
             (host.disk / "foreign").write_bytes(bytes(host.available_bytes() - TENTH // 4))
             events = node.subscriber.events
