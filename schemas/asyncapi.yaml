@@ -2194,6 +2194,9 @@ components:
         volumes:
           type: integer
           default: 0
+        deleted:
+          type: integer
+          default: 0
         sustained:
           type: integer
           default: 0
@@ -2217,6 +2220,9 @@ components:
           - type: integer
           - type: 'null'
           default: null
+        truncated:
+          type: boolean
+          default: false
       required:
       - pod
       - grown
@@ -2536,7 +2542,9 @@ components:
         its first eviction since it\n  last ran for ten minutes.\n- `lastDownTime`:
         when the workload was last seen stopping or stopped.\n- `optionalDependencies`:
         Compose dependencies that were not stopped with it. A cause does not\n  wait
-        for them.\n- `wasStarting`: the instance had run for less than ten minutes."
+        for them.\n- `wasStarting`: the instance had run for less than ten minutes.\n-
+        `leftFiles`: it was stopped for a disk, and that did not free enough. Free
+        space must then be\n  steady for `waitSeconds`."
       type: object
       properties:
         pod:
@@ -2586,6 +2594,9 @@ components:
         wasStarting:
           type: boolean
           default: false
+        leftFiles:
+          type: boolean
+          default: false
       required:
       - pod
       - leader
@@ -2612,18 +2623,21 @@ components:
     GrowthForecast:
       title: GrowthForecast
       description: "What happens at `expectedTime` if a workload or host process keeps
-        growing by `perSecond`.\n\nAmounts are in the unit of `signal`. For a disk,
-        `usage` is the sustained growth so far.\n\n- `boundary`: what it reaches:
+        growing by `perSecond`.\n\nAmounts are in the unit of `signal`. `pod` is `host/unattributed`
+        if no workload explains the\ngrowth of a disk.\n\n- `boundary`: what it reaches:
         a `Threshold` of the signal, or its own `Limit` or\n  `RestartAbove`. `level`
-        is the amount of that.\n- `outcome`: evictd's `Stop` or `Restart` of `victims`,
-        their eviction by `Webhook`, a `Kill`\n  by the kernel, or `None`.\n- `victims`:
+        is the amount of that. A disk that is below its threshold gets `Full`.\n-
+        `outcome`: evictd's `Stop` or `Restart` of `victims`, their eviction by `Webhook`,
+        a `Kill`\n  by the kernel, `Truncate` for its log, or `None`.\n- `victims`:
         the workloads that are evicted, in order. They need not include `pod`.\n-
         `exemption`: why `pod` is not among them: `Held`, `Protected`, `NotOptedIn`,
-        `HostProcess`,\n  `Needed` by another workload, or `Failed` to stop. Empty
-        if it is eligible.\n- `hard`: the eviction is hard, so that only a hold with
-        `includeHard` prevents it.\n- `dryRun`: the node is not in `act` mode, so
-        evictd only reports the eviction.\n- `steered`: its OOM score is raised.\n-
-        `reclaimsFirst`: disk space is reclaimed first, which may avoid the eviction."
+        `HostProcess`,\n  `Needed` by another workload, `Failed` to stop or `Unattributed`.
+        Empty if it is eligible.\n- `hard`: the eviction is hard, so that only a hold
+        with `includeHard` prevents it.\n- `dryRun`: the node is not in `act` mode,
+        so evictd only reports the eviction.\n- `steered`: its OOM score is raised.\n-
+        `reclaimsFirst`: disk space is reclaimed first, which may avoid the eviction.\n-
+        `fullTime`: when the disk will be full if nothing is done. Null for other
+        resources."
       type: object
       properties:
         pod:
@@ -2663,6 +2677,12 @@ components:
         reclaimsFirst:
           type: boolean
           default: false
+        fullTime:
+          anyOf:
+          - type: string
+            format: date-time
+          - type: 'null'
+          default: null
       required:
       - pod
       - signal

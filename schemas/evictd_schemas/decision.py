@@ -66,6 +66,8 @@ class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
     - `optional_dependencies`: Compose dependencies that were not stopped with it. A cause does not
       wait for them.
     - `was_starting`: the instance had run for less than ten minutes.
+    - `left_files`: it was stopped for a disk, and that did not free enough. Free space must then be
+      steady for `wait_seconds`.
     """
 
     pod: PodReference
@@ -80,6 +82,7 @@ class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
     last_down_time: Timestamp | None = None
     optional_dependencies: tuple[str, ...] = ()
     was_starting: bool = False
+    left_files: bool = False
 
 
 class Fall(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -23,6 +23,8 @@ class Growth(Struct, frozen=True, kw_only=True, rename="camel"):
     logs: int = 0
     volumes: int = 0
     """The part of `grown` that is in volumes and bind mounts."""
+    deleted: int = 0
+    """The part of `grown` that is in deleted files which the pod still has open."""
     sustained: int = 0
     """The pod's steady growth beyond its earlier peak. Zero for a burst of up to a minute."""
     latest_seconds: Number = 0
@@ -35,6 +37,8 @@ class Growth(Struct, frozen=True, kw_only=True, rename="camel"):
     """How much more the pod can write within an earlier peak that fits, as a cache or a rotated
     log does. Null if it has no such peak.
     """
+    truncated: bool = False
+    """`until_peak` is what the pod can write before a reclaim truncates its log."""
 
 
 class Loss(Struct, frozen=True, kw_only=True, rename="camel"):

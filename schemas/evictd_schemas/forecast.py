@@ -8,19 +8,21 @@ from evictd_schemas.common import PodReference, Timestamp
 class GrowthForecast(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """What happens at `expected_time` if a workload or host process keeps growing by `per_second`.
 
-    Amounts are in the unit of `signal`. For a disk, `usage` is the sustained growth so far.
+    Amounts are in the unit of `signal`. `pod` is `host/unattributed` if no workload explains the
+    growth of a disk.
 
     - `boundary`: what it reaches: a `Threshold` of the signal, or its own `Limit` or
-      `RestartAbove`. `level` is the amount of that.
+      `RestartAbove`. `level` is the amount of that. A disk that is below its threshold gets `Full`.
     - `outcome`: evictd's `Stop` or `Restart` of `victims`, their eviction by `Webhook`, a `Kill`
-      by the kernel, or `None`.
+      by the kernel, `Truncate` for its log, or `None`.
     - `victims`: the workloads that are evicted, in order. They need not include `pod`.
     - `exemption`: why `pod` is not among them: `Held`, `Protected`, `NotOptedIn`, `HostProcess`,
-      `Needed` by another workload, or `Failed` to stop. Empty if it is eligible.
+      `Needed` by another workload, `Failed` to stop or `Unattributed`. Empty if it is eligible.
     - `hard`: the eviction is hard, so that only a hold with `includeHard` prevents it.
     - `dry_run`: the node is not in `act` mode, so evictd only reports the eviction.
     - `steered`: its OOM score is raised.
     - `reclaims_first`: disk space is reclaimed first, which may avoid the eviction.
+    - `full_time`: when the disk will be full if nothing is done. Null for other resources.
     """
 
     pod: PodReference
@@ -37,3 +39,4 @@ class GrowthForecast(Struct, frozen=True, kw_only=True, rename="camel", omit_def
     dry_run: bool = False
     steered: bool = False
     reclaims_first: bool = False
+    full_time: Timestamp | None = None

@@ -5,7 +5,15 @@ from typing import Literal, get_args
 from evictd_schemas.section import Section
 
 NotificationKind = Literal[
-    "evicted", "restored", "unrelieved", "degraded", "wouldEvict", "oomKill", "leak"
+    "evicted",
+    "restored",
+    "unrelieved",
+    "degraded",
+    "wouldEvict",
+    "oomKill",
+    "leak",
+    "disk",
+    "reclaimed",
 ]
 
 
@@ -51,7 +59,7 @@ class Notifications(Section, frozen=True, kw_only=True):
     """Up to 10 Apprise URLs, such as `ntfys://ntfy.example.com/evictd`. Default: none."""
     events: tuple[NotificationKind, ...] = get_args(NotificationKind)
     """What to notify about: `evicted`, `restored`, `unrelieved`, `degraded`, `wouldEvict`,
-    `oomKill` and `leak`. Default: all.
+    `oomKill`, `leak`, `disk` and `reclaimed`. Default: all.
     """
     repeat_interval: str = "1h"
     """The shortest time between two notifications about the same problem. Default `1h`."""

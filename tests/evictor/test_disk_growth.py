@@ -9,7 +9,7 @@ from tests.evictor.harness import START, EvictorHarness, StepResult, amount, pod
 from evictd.core.compiled_config import Mode
 from evictd.core.pods import pod_reference
 from evictd.evictor.attribution.disk.forecast import find_writers
-from evictd.evictor.disk.selection import describe_growth
+from evictd.evictor.disk.descriptions import describe_growth
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd_schemas import (
     ContainerStatistics,
@@ -256,8 +256,8 @@ def test_request_message_describes_writes() -> None:
             "8Gi",
             True,
             (
-                "shop/a wrote 8Gi in 30 s (273.1Mi/s) and is filling the disk,"
-                " but cannot be evicted (Protected)"
+                "shop/a wrote 8Gi in 30 s (273.1Mi/s), and will fill the disk in about 4 s,"
+                " but it is protected"
             ),
         ),
         (

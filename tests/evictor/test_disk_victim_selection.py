@@ -94,9 +94,7 @@ def test_no_further_stop_while_free_space_is_steady() -> None:
         result = harness.observe(signals={"nodefs.available": "512Mi"}, after=30)
         assert result.victims == []
     assert result.decision is not None
-    assert result.decision.reason.endswith(
-        "no workload is known to be filling the disk; stopping frees no space"
-    )
+    assert result.decision.reason.endswith("shop/small was stopped, but its files remain")
 
 
 def test_new_breach_allows_another_stop() -> None:
@@ -174,7 +172,17 @@ def test_growth_and_loss_are_measured_between_scans() -> None:
     result = observe_scan(harness, "1Gi", "4Gi", 95)
     assert result.victims == ["small"]
     assert result.decision is not None
-    assert result.decision.ranking[0].why.endswith("wrote 3Gi in 80 s (38.4Mi/s)")
+    assert result.decision.ranking[0].why.endswith("wrote 3Gi in 75 s (41Mi/s)")
+
+
+def test_rate_is_measured_between_scans_however_late_their_results_arrive() -> None:
+    harness = EvictorHarness(rules_of(DISK, reclaim_steps=()))
+    harness.pods = [pod_of("small")]
+    harness.observe(signals={"nodefs.available": "2200Mi"})
+    observe_scan(harness, "2120Mi", "0", 10)
+    result = observe_scan(harness, "2119Mi", "80Mi", 20, after=0.1)
+    (loss,) = result.decision.losses
+    assert (round(loss.seconds), loss.lost, loss.unattributed) == (10, amount("80Mi"), 0)
 
 
 def test_waits_for_scan_before_reporting_no_victim() -> None:

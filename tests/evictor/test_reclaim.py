@@ -154,8 +154,8 @@ def test_reclaim_pauses_after_pass_without_victim() -> None:
     (order,) = observe_disk(harness).orders
     harness.finish(order, freed_bytes=1)
     assert "NothingLeftToEvict" in observe_disk(harness, after=0).events
-    assert observe_disk(harness, after=1).orders == []
-    assert observe_disk(harness, after=10).orders != []
+    assert observe_disk(harness, after=59).orders == []
+    assert observe_disk(harness, after=1).orders != []
 
 
 def test_observe_mode_previews_reclaim_then_selects_victim() -> None:
@@ -301,19 +301,18 @@ def host_disk(**fields: object) -> EvictorHarness:
     return harness
 
 
-def test_step_that_freed_nothing_is_skipped_for_ten_minutes() -> None:
+def test_steps_that_freed_nothing_are_repeated_once_free_space_has_fallen() -> None:
     harness = host_disk()
     (order,) = observe_disk(harness).orders
-    harness.finish(order, freed_bytes=1)
+    harness.finish(order)
     observe_disk(harness, after=0)
-    (again,) = observe_disk(harness).orders
-    assert again.steps == ("danglingImages",), "only this step freed space"
+    assert observe_disk(harness, nodefs="950Mi").orders == []
+    (again,) = observe_disk(harness, nodefs="900Mi").orders
+    assert again.steps == ("danglingImages", "buildCache")
     harness.finish(again)
-    observe_disk(harness, after=0)
-    assert observe_disk(harness).orders == []
-    assert observe_disk(harness, after=569).orders == []
-    (later,) = observe_disk(harness, after=11).orders
-    assert later.steps == ("buildCache",), "its retry delay began first"
+    assert observe_disk(harness, nodefs="900Mi", after=0).events == []
+    assert observe_disk(harness, nodefs="500Mi", after=1).orders == []
+    assert observe_disk(harness, nodefs="500Mi", after=4).orders != []
 
 
 def test_new_breach_retries_steps_that_freed_nothing() -> None:

@@ -384,7 +384,7 @@ def test_pressure_does_not_cancel_a_start_that_has_begun() -> None:
 @pytest.mark.parametrize(
     ("fields", "why"),
     [
-        ({"signal": "nodefs.available", "restore": "manual"}, "not stopped for memory or PID"),
+        ({"signal": "nodefs.available", "restore": "manual"}, "manual restore required"),
         ({"restore": "manual"}, "restore: manual"),
         ({"used": "900Gi"}, "not enough headroom"),
     ],

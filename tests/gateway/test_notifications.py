@@ -59,6 +59,13 @@ async def running_outbox(failures=0):
         ("SystemOOM", {"repeated": True}, None),
         ("OOMKillLoop", {}, "oomKill"),
         ("LeakSuspected", {}, "leak"),
+        ("DiskFilling", {}, "disk"),
+        ("DiskFull", {}, "unrelieved"),
+        ("ReclaimFinished", {"steps": [{"step": "truncateLogs", "taken": ["a/b"]}]}, "reclaimed"),
+        ("ImageGCFinished", {"steps": [{"step": "unusedImages", "taken": ["a:1"]}]}, "reclaimed"),
+        ("ImageGCFinished", {"steps": [{"step": "x", "taken": ["a:1"]}], "dryRun": True}, None),
+        ("ReclaimFinished", {"steps": [{"step": "buildCache"}]}, None),
+        ("ReclaimFinished", {"steps": "none"}, None),
         ("EvictionFailed", {"signal": "memory.available"}, "unrelieved"),
         ("EvictionFailed", {"signal": None}, None),
         ("ProtectionDegraded", {}, "degraded"),
@@ -88,6 +95,26 @@ def test_a_problem_is_repeated_only_after_the_interval():
         if repeats.accept(notice("NothingLeftToEvict", str(seconds)), seconds)
     ]
     assert accepted == [0, 3600, 7200]
+
+
+def test_repeat_interval_never_hides_worse_news_about_a_disk():
+    repeats, disk = RepeatFilter(3600), {"signal": "nodefs.available"}
+    notices = [
+        notice("DiskFilling", "1", **disk),
+        notice("NothingLeftToEvict", "2", **disk),
+        notice("NothingLeftToEvict", "3", writer="shop/web", **disk),
+        notice("DiskFilling", "4", urgent=True, **disk),
+        notice("DiskFull", "5", **disk),
+    ]
+    assert all(repeats.accept(item, 0) for item in notices)
+    assert notices[3].title == "shop/web is filling the disk, and little time is left"
+
+
+def test_each_deleted_image_is_reported_but_a_truncated_log_only_once_per_interval():
+    repeats = RepeatFilter(3600)
+    steps = [("truncateLogs", "shop/web")] * 2 + [("unusedImages", "a:1"), ("unusedImages", "a:2")]
+    notices = [notice("ReclaimFinished", steps=[{"step": s, "taken": [n]}]) for s, n in steps]
+    assert [repeats.accept(item, 0) for item in notices] == [True, False, True, True]
 
 
 def test_kill_is_not_taken_for_a_repeat_of_an_unrelated_one():

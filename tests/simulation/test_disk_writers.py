@@ -59,21 +59,20 @@ def test_substantial_writer_is_stopped_beside_a_faster_critical_one(
 
 
 @pytest.mark.parametrize("others", [{"web": 0}, {}])
-def test_possible_burst_is_reported_again_once_confirmed(
+def test_possible_burst_is_reported_only_once_confirmed(
     tmp_path: Path, others: dict[str, int]
 ) -> None:
     events = [text for entry in run_writers(tmp_path, db=22, **others) for text in entry.happened]
-    first, second = (text for text in events if text.startswith("NothingLeftToEvict"))
-    assert "may be a burst" in first
-    assert "default/db wrote" in second
-    assert "is filling the disk, but cannot be evicted (Critical); nodefs.available is " in second
+    (report,) = (text for text in events if text.startswith("NothingLeftToEvict"))
+    assert "default/db wrote" in report
+    assert " min, but it is critical; nodefs.available is " in report
 
 
 def test_critical_writer_is_named_after_the_last_candidate_is_stopped(tmp_path: Path) -> None:
     events = [text for entry in run_writers(tmp_path, db=12, web=20) for text in entry.happened]
     reports = [text for text in events if text.startswith("NothingLeftToEvict")]
     assert "default/db wrote" in reports[-1]
-    assert "cannot be evicted (Critical)" in reports[-1]
+    assert "but it is critical" in reports[-1]
 
 
 def test_second_writer_is_stopped_with_its_own_growth_as_the_reason(tmp_path: Path) -> None:

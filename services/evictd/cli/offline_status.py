@@ -21,7 +21,7 @@ from evictd.config import rules_of
 from evictd.core.errors import HostError
 from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import RequestConditionType
-from evictd.core.workload_policy import is_auto_restorable
+from evictd.core.workload_policy import allows_restore
 from evictd.evictor.operator_commands import describe_hold
 from evictd.evictor.selection.explanation import explain_ranking
 from evictd.infra.runtime_directory import runtime_directory
@@ -195,7 +195,7 @@ def _infer_stopped(
         if (namespace, name) in running or since is None:
             continue
         signal = None if item.status.reason is None else item.status.reason.signal
-        automatic = is_auto_restorable(signal) and (namespace, name) not in manual
+        automatic = allows_restore(item.status.reason) and (namespace, name) not in manual
         yield StoppedWorkload(
             namespace=namespace,
             name=name,

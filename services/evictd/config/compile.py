@@ -15,6 +15,7 @@ from evictd.config.profiles import (
     DEMO_ENTRY,
     OWNED,
     SHIPPED_DEMO_ENTRY,
+    bytes_of,
     merge_settings,
     profile_of,
     resolve_thresholds,
@@ -22,7 +23,7 @@ from evictd.config.profiles import (
     with_defaults,
 )
 from evictd.config.validation.budgets import compile_budgets
-from evictd.core.compiled_config import Candidates, LastResort, Mode, Profile, Rules
+from evictd.core.compiled_config import Candidates, LastResort, LogTruncation, Mode, Profile, Rules
 from evictd.core.demo_node_detection import DEMO_PATTERN, NodeKind, node_kind
 from evictd.core.hosts import ALL_INTERFACES, is_loopback_host
 from evictd.core.orders import OPT_IN_RECLAIM_STEPS
@@ -143,6 +144,7 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
         maximum_pod_grace_seconds=settings.eviction_max_pod_grace_period or 0,
         local_storage_capacity_isolation=settings.local_storage_capacity_isolation is not False,
         reclaim_steps=() if simulated else _compile_reclaim_steps(configuration, settings),
+        log_truncation=None if simulated else _compile_log_truncation(configuration),
         image_gc=None if simulated else compile_image_gc(configuration),
         hard_requesters=settings.hard_requesters or (),
         budgets=compile_budgets(configuration),
@@ -195,6 +197,13 @@ def _compile_reclaim_steps(
     )
     optional = zip(OPT_IN_RECLAIM_STEPS, switches, strict=True)
     return defaults + tuple(step for step, is_enabled in optional if is_enabled)
+
+
+def _compile_log_truncation(configuration: Configuration) -> LogTruncation | None:
+    logs = configuration.reclaim.truncate_logs
+    if not logs.enabled or configuration.sources.runtimes.kubernetes.enabled:
+        return None
+    return LogTruncation(above_bytes=bytes_of(logs.above) or 0, keep=logs.keep)
 
 
 def _skips_unhelpful(settings: NodeSettings) -> bool:

@@ -98,8 +98,8 @@ class Profile(Struct, frozen=True, kw_only=True):
     useless and a service without its database only fails.
     """
     reclaim_pause_seconds: float = 0
-    """Pause reclaim for this long after a pass that found no victim. The kubelet reclaims in every
-    pass, ten seconds apart; a host under pressure is sampled far more often.
+    """The shortest pause between two reclaims. The kubelet reclaims in every pass, ten seconds
+    apart; a host under pressure is sampled far more often.
     """
     goes_on_to_next_shortage: bool = False
     """If the most urgent pressure cannot be relieved, handle the next resource in the same pass.
@@ -153,7 +153,7 @@ HOST = Profile(
     checks_relief=True,
     failed_victim_moves_on=True,
     goes_together=True,
-    reclaim_pause_seconds=10,
+    reclaim_pause_seconds=5,
     goes_on_to_next_shortage=True,
     stop_one_growing_writer=True,
     one_event_a_crossing=True,
@@ -214,6 +214,13 @@ class Budget(Struct, frozen=True, kw_only=True):
         return f"{self.name} (maxUnavailable {self.maximum_unavailable})"
 
 
+class LogTruncation(Struct, frozen=True, kw_only=True):
+    """The size above which a reclaim truncates a log, and the patterns of workloads to `keep`."""
+
+    above_bytes: int
+    keep: tuple[str, ...] = ()
+
+
 class Rules(Struct, frozen=True, kw_only=True):
     """All configuration that affects decisions about one node. Durations are in seconds."""
 
@@ -229,6 +236,7 @@ class Rules(Struct, frozen=True, kw_only=True):
     """The KubeletSeparateDiskGC feature gate. If off, a split image filesystem aborts the pass."""
     reclaim_steps: tuple[str, ...] | None = None
     """Disk cleanup steps to run before evicting. None uses the kubelet's steps for the layout."""
+    log_truncation: LogTruncation | None = None
     hard_requesters: tuple[str, ...] = PRESSURE_REQUESTERS
     budgets: tuple[Budget, ...] = ()
     """Disruption budgets. They limit every requester except node pressure."""

@@ -7,10 +7,11 @@ A workload's name changes when its service is scaled or redeployed. Its service 
 that must outlast an instance is keyed by `service_key`.
 """
 
+import glob
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
-from evictd.core.formatting import qualified_name
+from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.pods import COMPOSE_SERVICE_LABEL, is_active
 from evictd.core.workload_kinds import SWARM_SERVICE_LABEL
 from evictd_schemas import Pod, PodReference, Stopped
@@ -97,6 +98,18 @@ def group_by_service(pods: Iterable[Pod]) -> dict[str, list[Pod]]:
     for pod in pods:
         services.setdefault(service_key(pod), []).append(pod)
     return services
+
+
+def name_entry(pod: Pod) -> str:
+    """Return the name for a workload's entry: that of its service, if an entry can match it."""
+    service = service_key(pod)
+    return service if service in list_names(pod) else qualified_name(pod)
+
+
+def format_workload_key(name: str) -> str:
+    """Format a quoted YAML key for `workloads:` that matches this name and no other."""
+    escaped = glob.escape(name).replace("\\", "\\\\").replace('"', '\\"')
+    return f'"{sanitize_text(escaped)}"'
 
 
 def _service_name(pod: Pod) -> str:

@@ -31,6 +31,8 @@ KUBELET_OPENING = "The node was low on resource: "
 FOLLOWER_OPENING = "Evicted together with "
 
 EVENT_TITLES = {
+    "DiskFilling": "Disk filling",
+    "DiskFull": "Disk full",
     "DryRunFinished": "Dry run finished",
     "Evicted": "Evicted",
     "EvictionCanceled": "Eviction canceled",

@@ -12,12 +12,10 @@ from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import PROCESS_RUNTIME
 from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.workload_kinds import Kind
-from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
+from evictd.core.workload_policy import RESTORE_ANNOTATION, RestorePolicy, allows_restore
 from evictd_schemas import Pod, Reason
 from evictd_schemas.decision import RestorePlan
 
-RESTORE_ANNOTATION = "restore"
-"""In a request's reason: when the workload starts again, such as `as soon as it fits`."""
 BACK_OFF_ANNOTATION = "back_off"
 """In a request's reason: why the cause backs off. Absent if it does not."""
 UNSTARTABLE_RUNTIMES = ("cgroup", PROCESS_RUNTIME)
@@ -46,6 +44,20 @@ def annotate_plan(plan: RestorePlan) -> dict[str, str]:
     return {RESTORE_ANNOTATION: "right away, if it fits"}
 
 
+def annotate_disk_plan(plan: RestorePlan, usage: str) -> dict[str, str]:
+    """Like `annotate_plan`, for a stop under disk pressure. `usage` is what the workload stores."""
+    if plan.pod != plan.leader:
+        return annotate_plan(plan)
+    name, period = shlex.quote(qualified_name(plan.pod)), format_period(plan.wait_seconds)
+    return {
+        RESTORE_ANNOTATION: (
+            "right away if the stop has freed enough, or else once there is room and free space "
+            f"has been steady for {period}. `evictd get disk` shows {usage}, and "
+            f"`evictd hold 2h {name}` keeps it stopped while you work on them"
+        )
+    }
+
+
 def describe_outlook(
     pod: Pod, reason: Reason, *, is_stopped_by_evictd: bool
 ) -> tuple[Outlook, str]:
@@ -59,7 +71,7 @@ def describe_outlook(
     remedy = suggest_restore(qualified_name(pod))
     if pod.restore == RestorePolicy.NEVER:  # as for a `--rm` container or a transient unit
         return Outlook.MANUAL, f"it stays stopped; {remedy}, unless the stop has removed it"
-    if pod.restore != RestorePolicy.AUTO or not is_auto_restorable(reason.signal):
+    if pod.restore != RestorePolicy.AUTO or not allows_restore(reason):
         return Outlook.MANUAL, f"it stays stopped; {remedy}"
     when = reason.annotations.get(RESTORE_ANNOTATION, "once the pressure has ended and it fits")
     if why := reason.annotations.get(BACK_OFF_ANNOTATION):

@@ -1,4 +1,4 @@
-"""Keep 15 days of each consumer's memory or PID usage in a fixed number of intervals.
+"""Keep 15 days of each consumer's usage of a resource in a fixed number of intervals.
 
 A consumer is a workload, by `namespace/name`, or everything outside the workloads. Each sample adds
 an interval. Once the history is full, two neighbors are merged and keep their higher usage, so that
@@ -67,7 +67,7 @@ class UsageHistory(Struct, frozen=True, kw_only=True):
 
 
 UsageHistories: TypeAlias = Mapping[str, UsageHistory]
-"""The histories of memory and PIDs by signal, and that of `HOST_PROCESSES`."""
+"""The histories of memory, PIDs and disks by signal, and that of `HOST_PROCESSES`."""
 
 
 def find_next_time(history: UsageHistory, moment: Moment) -> float:

@@ -17,14 +17,31 @@ would resume if the workload were restarted.
 
 ACTION_ANNOTATION = "action"
 """The request annotation that overrides the workload's eviction action for one eviction."""
+RESTORE_ANNOTATION = "restore"
+"""In a request's reason: when the workload starts again, such as `as soon as it fits`."""
 
 PRIORITIES = {"low": -1000, "normal": 0, "high": 1000}
 """Named priority levels. Workloads with a higher priority are evicted later."""
 
 
+def is_freed_by_stop(signal: str | None) -> bool:
+    """Whether stopping a workload frees what this signal measures."""
+    return signal == RESTART_SIGNAL or resource_of(signal or "") in RESOURCES_FREED_BY_STOP
+
+
 def is_auto_restorable(signal: str | None) -> bool:
     """Whether a workload evicted for this signal may be restored automatically."""
-    return signal == RESTART_SIGNAL or resource_of(signal or "") in RESOURCES_FREED_BY_STOP
+    return signal == RESTART_SIGNAL or resource_of(signal or "") is not None
+
+
+def allows_restore(reason: Reason | None) -> bool:
+    """Whether an eviction with this reason is followed by an automatic restore.
+
+    For a disk, that needs the evictor's plan. The kubelet profile and other requesters have none.
+    """
+    if reason is None or not is_auto_restorable(reason.signal):
+        return False
+    return is_freed_by_stop(reason.signal) or RESTORE_ANNOTATION in reason.annotations
 
 
 class RestorePolicy(StrEnum):
@@ -58,7 +75,7 @@ def allows_restart(reason: Reason | None) -> bool:
     """
     if reason is None or reason.annotations.get(ACTION_ANNOTATION) == EvictionAction.STOP:
         return False
-    return is_auto_restorable(reason.signal)
+    return is_freed_by_stop(reason.signal)
 
 
 def is_restarted(pod: Pod, reason: Reason | None) -> bool:

@@ -20,6 +20,7 @@ from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.restores import StoppedWorkload
 from evictd_schemas import (
+    GrowthForecast,
     OperatorCommandStatus,
     OrderStatus,
     Pod,
@@ -45,6 +46,8 @@ class EventReason(StrEnum):
     WOULD_EVICT = "WouldEvict"
     LOOP = "EvictionLoop"
     LEAK_SUSPECTED = "LeakSuspected"
+    DISK_FILLING = "DiskFilling"
+    DISK_FULL = "DiskFull"
     RESTART_IGNORED = "RestartAboveIgnored"
     RESTORED = "Restored"
     STILL_STOPPED = "StillStopped"
@@ -249,6 +252,42 @@ def leak_suspected(rules: Rules, leak: SuspectedLeak, now: Now, *, advice: str =
         transition=f"{leak.signal}|{leak.before}",
         subject=qualified_name(leak.pod),
         details=to_builtins(leak),
+    )
+
+
+def disk_filling(
+    rules: Rules,
+    forecast: GrowthForecast,
+    now: Now,
+    *,
+    message: str,
+    subject: str | None,
+    is_urgent: bool,
+) -> Emit:
+    """Build the `DiskFilling` event. Its subject is the writer, if a workload is to blame."""
+    return _build_event(
+        rules,
+        now,
+        reason=EventReason.DISK_FILLING,
+        message=message,
+        transition=f"{forecast.signal}|{now.utc.isoformat()}",
+        subject=subject,
+        details={**to_builtins(forecast), "urgent": is_urgent},
+    )
+
+
+def disk_full(
+    rules: Rules, details: EventDetails, now: Now, *, message: str, subject: str | None
+) -> Emit:
+    """Build the `DiskFull` event. `details` has the signal and its reading."""
+    return _build_event(
+        rules,
+        now,
+        reason=EventReason.DISK_FULL,
+        message=message,
+        transition=f"{details['signal']}|{now.utc.isoformat()}",
+        subject=subject,
+        details=details,
     )
 
 

@@ -88,8 +88,8 @@ def synchronize(context: PassContext, state: EvictorState) -> Step:
         # 5. Wait if pods cannot be ranked, or if act mode has only just begun.
         choice = select(threshold) if context.rankable else Selection()
         state, effects = _wait(context, state, threshold, reason, choice)
-    elif steps := _available_reclaim_steps(context, state, threshold):
-        # 6. Reclaim disk space first. `disk.recheck` runs step 7 if that is not enough.
+    elif steps := _available_reclaim_steps(context, state, threshold, select):
+        # 6. Reclaim disk space first. `reclaim_recheck` runs step 7 if that is not enough.
         state, effects = _start_reclaim(context, state, threshold, steps, select(threshold))
     else:
         # 7. Select one victim with the resource's policy, and request its eviction.
@@ -203,7 +203,9 @@ def _can_be_relieved(
         > context.now.boot_seconds
     ):
         return False
-    return bool(_available_reclaim_steps(context, state, threshold) or select(threshold).unit)
+    return bool(
+        _available_reclaim_steps(context, state, threshold, select) or select(threshold).unit
+    )
 
 
 def _report_idle(context: PassContext, state: EvictorState, select: Select) -> Step:
@@ -352,25 +354,25 @@ def _start_reclaim(
 
 
 def _available_reclaim_steps(
-    context: PassContext, state: EvictorState, threshold: ThresholdStatus
+    context: PassContext, state: EvictorState, threshold: ThresholdStatus, select: Select
 ) -> tuple[str, ...]:
     """Return the disk cleanup steps, such as image pruning, to try before evicting a pod.
 
-    Reclaim pauses after a pass that found no pod to evict. A dry run is ordered only once per
-    threshold breach, because it changes nothing.
+    A dry run is ordered only once per threshold breach, because it changes nothing.
     """
-    if context.rules.mode is not Mode.ACT and reclaim.has_dry_run_result(
-        state.disk.reclaim_outcomes, threshold.signal
+    rules, signal = context.rules, threshold.signal
+    if rules.mode is not Mode.ACT and reclaim.has_dry_run_result(
+        state.disk.reclaim_outcomes, signal
     ):
         return ()
-    tried = state.breaches.no_victim_boot_seconds.get(threshold.signal)
-    pause_seconds = context.rules.profile.reclaim_pause_seconds
-    if tried is not None and context.now.boot_seconds - tried < pause_seconds:
-        return ()
-    steps = reclaim.steps_for(context.rules, context.layout, threshold.signal)
-    return reclaim.drop_empty_steps(
-        steps, state.disk.empty_reclaim_steps.get(threshold.signal, {}), context.now
-    )
+    if (attempt := state.disk.reclaim_attempts.get(signal)) is not None:
+        choice, available = select(threshold), threshold.available or 0
+        is_final = bool(choice.unit) or _is_unreported(
+            state, signal, explain_no_victim(context, state, threshold, choice)
+        )
+        if not reclaim.is_repeat_due(rules, attempt, available, context.now, is_final=is_final):
+            return ()
+    return reclaim.steps_for(rules, context.layout, signal)
 
 
 def _wait(
@@ -410,6 +412,13 @@ def _publish_decision(
     return state, (publish,)
 
 
+def _is_unreported(state: EvictorState, signal: str, result: NoVictim) -> bool:
+    """Return whether the lack of a victim calls for a `NothingLeftToEvict` event."""
+    has_new_cause = result.is_cause_known and f"{signal}/cause" not in state.breaches.announced
+    is_first = signal not in state.breaches.no_victim_boot_seconds
+    return not result.is_waiting and (is_first or has_new_cause)
+
+
 def _report_nothing_left(
     context: PassContext,
     state: EvictorState,
@@ -422,13 +431,10 @@ def _report_nothing_left(
     While that remains so, the event is repeated only once, if the cause becomes known later: host
     processes are measured, or disk growth is confirmed.
     """
-    already_reported = threshold.signal in state.breaches.no_victim_boot_seconds
-    if (
-        result.is_cause_known
-        and (key := f"{threshold.signal}/cause") not in state.breaches.announced
-    ):
-        state = state.with_breaches(announced={**state.breaches.announced, key: ""})
-        already_reported = False
+    is_news = _is_unreported(state, threshold.signal, result)
+    if result.is_cause_known:
+        announced = {**state.breaches.announced, f"{threshold.signal}/cause": ""}
+        state = state.with_breaches(announced=announced)
     exhausted = {
         **state.breaches.no_victim_boot_seconds,
         threshold.signal: context.now.boot_seconds,
@@ -438,7 +444,7 @@ def _report_nothing_left(
     state, effects = _publish_decision(
         context, state, threshold, Action.WAIT, reason=reason, choice=choice
     )
-    if already_reported:
+    if not is_news:
         return state, effects
     event = events.nothing_left_to_evict(
         context.rules,

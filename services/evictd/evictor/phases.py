@@ -5,6 +5,9 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, observation_moment
 from evictd.evictor import eviction_pass, operator_commands, reclaim_recheck
 from evictd.evictor.attribution.disk import growth as disk_growth
+from evictd.evictor.disk.losses import update_losses
+from evictd.evictor.forecast.disk_warnings import warn_of_disks
+from evictd.evictor.forecast.disks import update_disk_trends
 from evictd.evictor.forecast.update import update_forecasts
 from evictd.evictor.inputs import PassContext, PressureUpdate, build_context, observation_times
 from evictd.evictor.mode import effective_rules
@@ -26,7 +29,7 @@ from evictd_schemas import Layout, Moment
 def run_phases(
     rules: Rules, before: EvictorState, update: PressureUpdate, layout: Layout, now: Now
 ) -> Step:
-    """Observe, reconcile, measure, select, steer and restore.
+    """Observe, reconcile, measure, select, steer, warn and restore.
 
     Each phase needs the one before it: the measurement must know which victims have exited, and
     nothing may be restored for a resource that this pass has just requested an eviction for.
@@ -36,8 +39,9 @@ def run_phases(
     state, leak_warnings = _measure(context, state)
     state, evictions = _select(context, state)
     state = _steer(context, state, before)
+    state, disk_warnings = warn_of_disks(context, state)
     state, restores = _restore(context, state)
-    return state, (*withdrawals, *evictions, *restores, *leak_warnings)
+    return state, (*withdrawals, *evictions, *restores, *leak_warnings, *disk_warnings)
 
 
 def _observe(
@@ -82,20 +86,18 @@ def _record_disk_growth(
     if not context.rules.profile.stop_one_growing_writer:
         return state
     observation, layout = context.update.observation, context.layout
-    tracker = disk_growth.record_observation(
-        state.disk.growth_tracker, observation, layout, observed
-    )
-    if tracker is state.disk.growth_tracker:  # there is no new disk usage scan
-        return state
-    return state.with_disk(
-        growth_tracker=tracker, declines=disk_growth.compute_losses(tracker, layout)
-    )
+    before = state.disk.growth_tracker
+    tracker = disk_growth.record_observation(before, observation, layout, observed)
+    if before and (tracker.tracks, tracker.ended) == (before.tracks, before.ended):
+        return state.with_disk(growth_tracker=tracker)  # There is no new disk usage scan.
+    return update_losses(context.rules, state.with_disk(growth_tracker=tracker))
 
 
 def _measure(context: PassContext, state: EvictorState) -> Step:
-    """Record memory and PID usage, verify what earlier evictions freed, and warn of leaks."""
+    """Record usage in the history, verify what earlier evictions freed, and warn of leaks."""
     rules, update, now = context.rules, context.update, context.now
     state = verification.update_reliefs(state, recording.observe(rules, state, update))
+    state = update_disk_trends(context, state)
     return check_for_leaks(rules, age_plans(state, now), update, now)
 
 

@@ -17,6 +17,7 @@ from evictd.evictor import mode as mode_fallback
 from evictd.evictor.attribution.disk import growth as disk_growth
 from evictd.evictor.decision import Action
 from evictd.evictor.disk import reclaim
+from evictd.evictor.disk.losses import update_losses
 from evictd.evictor.eviction_pass import evict, synchronize
 from evictd.evictor.inputs import (
     PassContext,
@@ -28,7 +29,7 @@ from evictd.evictor.inputs import (
 )
 from evictd.evictor.selection.victim import select_victim
 from evictd.evictor.state import EvictorState, Step
-from evictd.evictor.state.disk import PendingReclaim
+from evictd.evictor.state.disk import PendingReclaim, ReclaimAttempt
 from evictd_schemas import Layout, OrderStatus, ReclaimOutcome, StepOutcome
 
 
@@ -66,7 +67,13 @@ def handle_order_status(
     if dropped:
         return state, dropped
     deadline = now.boot_seconds + reclaim.RECHECK_SECONDS
-    reclaiming = structs.replace(reclaiming, outcome=status, deadline_boot_seconds=deadline)
+    earlier = state.disk.reclaim_outcomes.get(reclaiming.signal)
+    reclaiming = structs.replace(
+        reclaiming,
+        outcome=status,
+        deadline_boot_seconds=deadline,
+        is_routine=not (rules.reclaims_like_kubelet or reclaim.is_news(earlier, status.steps)),
+    )
     state = _record_order_result(rules, state.with_disk(pending_reclaim=reclaiming), status, now)
     latest = reclaiming.latest
     if status.state != OrderState.FINISHED:
@@ -127,7 +134,7 @@ def _recheck_thresholds(
     """After a disk cleanup, report whether it freed enough space, and go on to evict if not."""
     enough = reclaim.is_pressure_resolved(rules, reclaiming.signal, update)
     effects: tuple[Emit, ...] = ()
-    if reclaiming.outcome is not None:
+    if reclaiming.outcome is not None and not reclaiming.is_routine:
         event = events.reclaim_finished(
             rules, reclaiming.signal, reclaiming.outcome, enough=enough, now=now
         )
@@ -147,7 +154,7 @@ def _resume_eviction(
 
     Like the kubelet, the kubelet profile ranks with the statistics from before the cleanup.
     """
-    state = state.with_disk(pending_reclaim=None)
+    state = _record_attempt(rules, state, reclaiming, newest, now).with_disk(pending_reclaim=None)
     retraction = (reclaim.retract_order(rules),)
     if newest is not None and reclaim.is_pressure_resolved(rules, reclaiming.signal, newest):
         reason = f"reclaim resolved the pressure on {reclaiming.signal}"
@@ -179,27 +186,40 @@ def _resume_eviction(
 def _record_order_result(
     rules: Rules, state: EvictorState, status: OrderStatus, now: Now
 ) -> EvictorState:
-    """Record a reclaim's result, correct disk growth for it and note the steps that freed nothing.
-
-    The kubelet profile skips the last two, because the kubelet reclaims on every pass.
-    """
+    """Record a reclaim's result, and correct the disk growth for it."""
     reclaiming = state.disk.pending_reclaim
     if reclaiming is None:
         return state
     why = None if status.steps else status.message or None
     state = _store_outcome(state, reclaiming, now, steps=status.steps, error=why)
+    if (tracker := state.disk.growth_tracker) is None or reclaiming.dry_run:
+        return state
+    state = state.with_disk(growth_tracker=disk_growth.record_reclaim(tracker, status.steps))
+    return update_losses(rules, state)
+
+
+def _record_attempt(
+    rules: Rules,
+    state: EvictorState,
+    reclaiming: PendingReclaim,
+    newest: PressureUpdate | None,
+    now: Now,
+) -> EvictorState:
+    """Note when a reclaim ended, unless the profile reclaims on every pass, as the kubelet does."""
     if rules.reclaims_like_kubelet or reclaiming.dry_run:
         return state
-    signal = reclaiming.signal
-    tried = {
-        **state.disk.empty_reclaim_steps.get(signal, {}),
-        **reclaim.find_empty_steps(status.steps, now),
-    }
-    writing = state.disk.growth_tracker and disk_growth.record_reclaim(
-        state.disk.growth_tracker, status.steps
+    signal, attempts = reclaiming.signal, state.disk.reclaim_attempts
+    steps = reclaiming.outcome.steps if reclaiming.outcome else ()
+    has_removed = reclaim.has_removed(steps) or (
+        signal in attempts and attempts[signal].has_removed
     )
-    fruitless = {**state.disk.empty_reclaim_steps, signal: tried}
-    return state.with_disk(empty_reclaim_steps=fruitless, growth_tracker=writing)
+    attempts = {
+        **attempts,
+        signal: ReclaimAttempt(boot_seconds=now.boot_seconds, has_removed=has_removed),
+    }
+    if update := newest or reclaiming.given:
+        attempts = reclaim.follow_attempts(attempts, update.pressure)
+    return state.with_disk(reclaim_attempts=attempts)
 
 
 def _store_outcome(
@@ -215,7 +235,7 @@ def _store_outcome(
         signal=reclaiming.signal,
         time=now.utc,
         dry_run=reclaiming.dry_run,
-        steps=reclaim.carry_over_kept(state.disk.reclaim_outcomes.get(reclaiming.signal), steps),
+        steps=steps,
         error=error,
     )
     return state.with_disk(

@@ -15,7 +15,7 @@ from evictd.core.reclaim_descriptions import format_kept, format_reclaimed, unit
 from evictd.core.signals.names import DISK_RESOURCES, NODEFS_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit
 from evictd.evictor.attribution.disk.growth import growth_of
-from evictd.evictor.disk.selection import describe_growth, format_rate, format_writes
+from evictd.evictor.disk.descriptions import describe_growth, format_rate, format_writes
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot
 from evictd.views.formatting import EMPTY_CELL, format_age, format_list
 from evictd_schemas import DiskDecline, Pod, ReclaimOutcome, StepOutcome

@@ -1,6 +1,5 @@
 """Present the eviction order as a table, a JSON document or a configuration block."""
 
-import glob
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import filterfalse, islice, pairwise
 from typing import Any
@@ -10,7 +9,7 @@ import msgspec
 from evictd.core.causes import describe_cause, format_amount
 from evictd.core.compiled_config import LastResort
 from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.core.identity import list_names, service_key
+from evictd.core.identity import format_workload_key, name_entry
 from evictd.core.restart_level import describe_ignored_level
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
@@ -325,18 +324,6 @@ def _name_entries(pods: Sequence[Pod], entries: Mapping[str, tuple[str, str]]) -
         name = name_entry(pod)
         names.setdefault(name if len(settings[name]) == 1 else qualified_name(pod), pod.uid)
     return names
-
-
-def name_entry(pod: Pod) -> str:
-    """Return the name for a workload's entry: that of its service, if an entry can match it."""
-    service = service_key(pod)
-    return service if service in list_names(pod) else qualified_name(pod)
-
-
-def format_workload_key(name: str) -> str:
-    """Format a quoted YAML key for `workloads:` that matches this name and no other."""
-    escaped = glob.escape(name).replace("\\", "\\\\").replace('"', '\\"')
-    return f'"{sanitize_text(escaped)}"'
 
 
 def _is_protected(snapshot: NodeSnapshot, row: RankedPod) -> bool:

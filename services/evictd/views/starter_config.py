@@ -13,8 +13,8 @@ from evictd.config.errors import KeyPath
 from evictd.config.file_editing import add_entries, replace_settings
 from evictd.core.demo_node_detection import DEMO_PATTERN
 from evictd.core.formatting import sanitize_text
+from evictd.core.identity import format_workload_key
 from evictd.views.formatting import format_yaml
-from evictd.views.ranking import format_workload_key
 from evictd.views.suggested_entries import SuggestedEntry, suggest_entries
 from evictd_schemas import Pod
 

@@ -55,6 +55,20 @@ def record_samples(
     return {**histories, **recorded}
 
 
+def record_disk(
+    history: UsageHistory, sample: UsageSample, observation: Observation
+) -> UsageHistory:
+    """Add a sample of a disk.
+
+    Workloads can share files, so the usage outside them is unknown. Its series has the usage of the
+    whole file system instead.
+    """
+    running = {qualified_name(pod): pod for pod in observation.pods or ()}
+    is_complete = observation.pods is not None and observation.pods_complete
+    history = follow_renames(history, running)
+    return _record(history, sample, running, is_complete=is_complete, total=sample.used)
+
+
 def follow_renames(history: UsageHistory, running: Mapping[str, Pod]) -> UsageHistory:
     """Move the usage of each renamed workload to its present name.
 
@@ -95,7 +109,12 @@ def _record_processes(
 
 
 def _record(
-    history: UsageHistory, sample: UsageSample, pods: Mapping[str, Pod], *, is_complete: bool
+    history: UsageHistory,
+    sample: UsageSample,
+    pods: Mapping[str, Pod],
+    *,
+    is_complete: bool,
+    total: int | None = None,
 ) -> UsageHistory:
     """Add one sample. Usage that is unknown stays at its last value.
 
@@ -110,7 +129,9 @@ def _record(
     ended = [name for name in missing if is_complete or name in pods]
     for name in ended:
         series[name], usage[name] = structs.replace(series[name], uid=None), 0
-    if len(ended) == len(missing):
+    if total is not None:
+        usage[OUTSIDE] = _clamp(total)
+    elif len(ended) == len(missing):
         usage[OUTSIDE] = _clamp(sample.outside - sample.unattributed_swap)
     for name, pod in listed.items():
         known, amount = series.get(name), sample.usage[pod.uid]

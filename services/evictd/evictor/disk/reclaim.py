@@ -6,6 +6,8 @@ Corresponds to the kubelet's `reclaimNodeLevelResources`. The responder runs the
 from collections.abc import Iterable, Mapping, Sequence
 from uuid import NAMESPACE_URL, uuid5
 
+from msgspec import structs
+
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish, Retract
 from evictd.core.orders import OrderKind, OrderState
@@ -14,11 +16,13 @@ from evictd.core.signals.filesystems import NODEFS_SIGNALS, reclaim_steps
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.time import Now, is_same_boot
 from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.state.disk import PendingReclaim
+from evictd.evictor.state.disk import PendingReclaim, ReclaimAttempt
 from evictd_schemas import (
     Layout,
+    Number,
     Order,
     OrderStatus,
+    Pressure,
     ReclaimOutcome,
     StepOutcome,
     ThresholdStatus,
@@ -32,11 +36,10 @@ RECLAIM_SECONDS = 60.0
 RECHECK_SECONDS = 30.0
 """How long to wait for a new sample after a reclaim: three default sampling intervals."""
 
-EMPTY_STEP_RETRY_SECONDS = 600.0
-"""Delay before a reclaim step that freed nothing is repeated while the pressure lasts.
-
-Images take hours to become unused, so retrying on every sample is pointless.
-"""
+REPEAT_SECONDS = 60.0
+"""A reclaim is repeated this often while the pressure lasts."""
+REPEAT_DECLINE = 0.1
+"""It is repeated sooner once this fraction of the remaining space has been used."""
 
 
 def steps_for(rules: Rules, layout: Layout, signal: str) -> tuple[str, ...]:
@@ -51,39 +54,40 @@ def steps_for(rules: Rules, layout: Layout, signal: str) -> tuple[str, ...]:
     return () if elsewhere or resource_of(signal) not in DISK_RESOURCES else rules.reclaim_steps
 
 
-def drop_empty_steps(
-    steps: Sequence[str], empty_steps: Mapping[str, float], now: Now
-) -> tuple[str, ...]:
-    """Filter out the reclaim steps that recently freed nothing for this signal."""
-    return tuple(
-        step
-        for step in steps
-        if step not in empty_steps
-        or now.boot_seconds - empty_steps[step] >= EMPTY_STEP_RETRY_SECONDS
-    )
+def is_repeat_due(
+    rules: Rules, attempt: ReclaimAttempt, available: Number, now: Now, *, is_final: bool
+) -> bool:
+    """Return whether to reclaim again.
 
-
-def find_empty_steps(outcomes: Iterable[StepOutcome], now: Now) -> dict[str, float]:
-    """Map each reclaim step that freed nothing to the current boot-clock time.
-
-    This uses the measured change in free space, not what the engine reports as deleted.
+    `is_final` means that the alternative is to stop a workload, or to report that nothing helps.
     """
+    seconds = now.boot_seconds - attempt.boot_seconds
+    is_needed = is_final or available < attempt.available * (1 - REPEAT_DECLINE)
+    return seconds >= (rules.profile.reclaim_pause_seconds if is_needed else REPEAT_SECONDS)
+
+
+def follow_attempts(
+    attempts: Mapping[str, ReclaimAttempt], pressure: Pressure
+) -> dict[str, ReclaimAttempt]:
+    """Note any rise in free space since each attempt, and drop those whose breach has ended."""
+    met = {item.signal: item.available or 0 for item in pressure.thresholds if item.met}
     return {
-        step.step: now.boot_seconds
-        for step in outcomes
-        if step.freed_bytes <= 0 and step.freed_inodes <= 0
+        signal: structs.replace(attempt, available=max(attempt.available, met[signal]))
+        for signal, attempt in attempts.items()
+        if signal in met
     }
 
 
-def carry_over_kept(
-    earlier: ReclaimOutcome | None, steps: tuple[StepOutcome, ...]
-) -> tuple[StepOutcome, ...]:
-    """Add the earlier results of steps that were skipped because they had kept everything."""
-    if earlier is None or earlier.dry_run or not steps:
-        return steps
-    ran = {step.step for step in steps}
-    skipped = (step for step in earlier.steps if step.step not in ran and not step.taken_total)
-    return (*steps, *(step for step in skipped if step.kept))
+def is_news(earlier: ReclaimOutcome | None, steps: Sequence[StepOutcome]) -> bool:
+    """Return whether a reclaim is the first, has removed something or has failed in a new way."""
+    if earlier is None or earlier.dry_run or has_removed(steps):
+        return True
+    known = {step.error for step in earlier.steps}
+    return any(step.error and step.error not in known for step in steps)
+
+
+def has_removed(steps: Iterable[StepOutcome]) -> bool:
+    return any(step.taken_total for step in steps)
 
 
 def describe_steps(steps: Sequence[str], mode: Mode) -> str:

@@ -2,6 +2,7 @@
 
 `growers` finds steady growth, `thresholds` the time that it leaves, and `outcomes` runs the victim
 selection on a `projection` of the node at that time. Only the first step runs on an idle host.
+`disks` does the same for each file system.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -9,11 +10,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec import structs
 
 from evictd.core.compiled_config import Mode
-from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.signals.names import MEMORY_AVAILABLE, resource_of
-from evictd.evictor.attribution.disk.forecast import DiskForecast, forecast, significant_writers
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS
-from evictd.evictor.attribution.trend import Trend
+from evictd.evictor.forecast.disks import forecast_disk, list_filling_disks
 from evictd.evictor.forecast.growers import Grower, find_growers, is_heading_for
 from evictd.evictor.forecast.outcomes import forecast_own_boundary, forecast_threshold
 from evictd.evictor.forecast.thresholds import measure_headroom
@@ -42,13 +41,15 @@ def update_forecasts(
         kept = tuple(item for item in earlier.published if not _is_under_way(state, item))
         return structs.replace(state, forecasts=structs.replace(earlier, published=kept))
     growers = {signal: found for signal, found in _list_growers(context, state) if found}
-    if not growers:
+    disks = list_filling_disks(context, state)
+    if not growers and not disks:
         return structs.replace(state, forecasts=ForecastState()) if earlier.basis else state
     trends = {
         (signal, item.pod.uid): item.trend for signal, found in growers.items() for item in found
     }
     basis = (
         frozenset(trends),
+        tuple((disk.signal, bool(disk.headroom), trend) for disk, trend in disks),
         context.rules.mode,
         len(context.active_pods),
         tuple(
@@ -59,7 +60,11 @@ def update_forecasts(
     )
     if basis == earlier.basis and now.boot_seconds < earlier.renewal_boot_seconds:
         return structs.replace(state, forecasts=structs.replace(earlier, trends=trends))
-    found = (item for item in _forecast(context, state, growers) if not _is_under_way(state, item))
+    made = (
+        *_forecast(context, state, growers),
+        *(forecast_disk(context, state, disk, trend) for disk, trend in disks),
+    )
+    found = (item for item in made if item and not _is_under_way(state, item))
     published = tuple(sorted(found, key=lambda item: item.expected_time))[:FORECASTS_MAX]
     left = (published[0].expected_time - now.utc).total_seconds() if published else 0
     pause = min(max(left * RENEWAL_FRACTION, RENEWAL_SECONDS_MIN), RENEWAL_SECONDS_MAX)
@@ -76,9 +81,10 @@ def update_forecasts(
 
 def _is_under_way(state: EvictorState, item: GrowthForecast) -> bool:
     """Return whether the workload, or another one for the same threshold, is being evicted."""
+    is_hosts = item.boundary in (Boundary.THRESHOLD, Boundary.FULL)
     return any(
         request.pod.uid == item.pod.uid
-        or (item.boundary == Boundary.THRESHOLD and request.resource is resource_of(item.signal))
+        or (is_hosts and request.resource is resource_of(item.signal))
         for request in state.evictions.requests
         if not (request.withdrawn or request.dry_run or request.gone)
     )
@@ -88,25 +94,6 @@ def _list_growers(context: PassContext, state: EvictorState) -> Iterator[tuple[s
     pressure = context.update.pressure
     for signal in filter(state.usage.growth.__contains__, TRACKED_SIGNALS):
         yield signal, list(find_growers(context, state, signal, measure_headroom(pressure, signal)))
-    for loss in state.disk.declines:
-        if forecast(writers := significant_writers(loss)) is not DiskForecast.FILLING:
-            continue
-        signals = signals_on_same_disk(context.layout, loss.signal)
-        signal = min(signals, key=lambda name: measure_headroom(pressure, name))
-        pods = {pod.uid: pod for pod in context.active_pods}
-        known = {item.pod.uid for item in state.forecasts.published if item.signal == signal}
-        found = (
-            Grower(
-                pod=pods[item.pod.uid],
-                usage=max(item.sustained, item.grown),
-                growth=max(item.sustained, item.grown),
-                trend=Trend(item.latest_per_second, item.latest_seconds),
-                is_known=item.pod.uid in known,
-            )
-            for item in writers
-            if item.pod.uid in pods
-        )
-        yield signal, list(found)
 
 
 def _forecast(

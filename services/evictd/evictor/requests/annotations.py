@@ -4,18 +4,23 @@ from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.holds import format_hold_expiry
 from evictd.core.restart_level import RESTART_SIGNAL
-from evictd.core.restore_outlook import RESTORE_ANNOTATION, annotate_plan
+from evictd.core.restore_outlook import annotate_disk_plan, annotate_plan
+from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.quantities import format_rounded
 from evictd.core.time import Now
 from evictd.core.workload_policy import (
     ACTION_ANNOTATION,
+    RESTORE_ANNOTATION,
     EvictionAction,
     RestorePolicy,
+    is_freed_by_stop,
     is_restarted,
 )
+from evictd.evictor.attribution.disk.locations import measure_usage
 from evictd.evictor.requests.loops import LOOP_EVICTIONS
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.history import recent_evictions
-from evictd_schemas import Pod, Reason
+from evictd_schemas import Layout, Pod, Reason
 
 
 def restore_annotations(
@@ -29,7 +34,13 @@ def restore_annotations(
     name, annotations = qualified_name(pod), {}
     plan = state.restores.plans.get(name)
     must_wait = len(recent_evictions(state.evictions.history, name, now)) >= LOOP_EVICTIONS - 1
-    if plan is not None and plan.pod.uid == pod.uid and rules.restores_early(signal):
+    if plan is not None and plan.pod.uid != pod.uid:
+        plan = None
+    if not is_freed_by_stop(signal):
+        if plan is None or pod.restore != RestorePolicy.AUTO:
+            return {}
+        annotations = annotate_disk_plan(plan, _describe_files(state, pod, signal))
+    elif plan is not None and rules.restores_early(signal):
         is_repeat = plan.previous_wait_seconds is not None
         if pod.restore == RestorePolicy.AUTO:
             annotations = annotate_plan(plan)
@@ -43,3 +54,10 @@ def restore_annotations(
     if must_wait and is_restarted(pod, Reason(signal=signal)):
         annotations[ACTION_ANNOTATION] = EvictionAction.STOP
     return annotations
+
+
+def _describe_files(state: EvictorState, pod: Pod, signal: str) -> str:
+    usage = measure_usage(pod, state.last_pass.layout or Layout(), signal)
+    if not usage or resource_of(signal) is Resource.INODES:
+        return "its files"
+    return f"its {format_rounded(signal, usage)} of files"

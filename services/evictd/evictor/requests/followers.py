@@ -12,7 +12,8 @@ from evictd.core.effects import BusEffect, Retract
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active
 from evictd.core.time import Now
-from evictd.evictor.disk.selection import describe_disk_victim, victim_growth
+from evictd.evictor.disk.descriptions import describe_disk_victim
+from evictd.evictor.disk.selection import victim_growth
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.requests.annotations import restore_annotations

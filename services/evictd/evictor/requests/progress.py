@@ -26,9 +26,10 @@ from evictd.core.protocol.constants import (
     RetryCause,
 )
 from evictd.core.restart_level import RESTART_SIGNAL
-from evictd.core.signals.names import condition_of, resource_of
+from evictd.core.signals.names import DISK_RESOURCES, condition_of, resource_of
 from evictd.core.time import Now, elapsed_seconds, has_rebooted, observation_moment
 from evictd.core.workload_policy import allows_restart
+from evictd.evictor.disk.reclaim import follow_attempts
 from evictd.evictor.inputs import (
     EvictionUpdate,
     PassContext,
@@ -138,8 +139,12 @@ def _mark_gone_targets(
 def _watch_for_restart(
     rules: Rules, state: EvictorState, request: TrackedRequest, now: Now
 ) -> EvictorState:
-    """Remember an evicted pod, if the profile skips workloads that are restarted externally."""
-    if not rules.profile.failed_victim_moves_on or request.signal == RESTART_SIGNAL:
+    """Remember an evicted pod, if the profile skips workloads that are restarted externally.
+
+    Skipping makes way for another victim, which cannot help if this one alone was at fault.
+    """
+    is_irreplaceable = request.signal == RESTART_SIGNAL or request.resource in DISK_RESOURCES
+    if not rules.profile.failed_victim_moves_on or is_irreplaceable:
         return state
     name, reason = qualified_name(request.pod), request.request.spec.reason
     victim = Victim(
@@ -236,7 +241,7 @@ def _track_cleared_signals(
     ).with_disk(
         stopped_writers=keep_unresolved(state.disk.stopped_writers),
         reclaim_outcomes=keep_unresolved(state.disk.reclaim_outcomes),
-        empty_reclaim_steps=keep_unresolved(state.disk.empty_reclaim_steps),
+        reclaim_attempts=follow_attempts(state.disk.reclaim_attempts, pressure),
     )
 
 

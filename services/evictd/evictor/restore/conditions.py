@@ -32,8 +32,14 @@ from evictd.core.signals.quantities import format_rounded
 from evictd.core.time import Now, elapsed_seconds, observation_moment
 from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
-from evictd.evictor.restore.headroom import estimate_usage, measure_headroom, relevant_resource
-from evictd.evictor.restore.waits import FULL_HOST
+from evictd.evictor.restore.disks import find_space_blockers, has_left_files
+from evictd.evictor.restore.headroom import (
+    estimate_usage,
+    is_disk_stop,
+    measure_headroom,
+    relevant_resource,
+)
+from evictd.evictor.restore.waits import DISK_WRITER, FULL_HOST
 from evictd.evictor.state.restores import RestoreState
 from evictd_schemas import NodeCondition, Number, OperatorCommand, Pod, Stopped
 
@@ -179,10 +185,10 @@ def _find_blockers(context: RestoreContext, name: str) -> Iterator[str]:
         yield "its eviction has not finished"
     if workload.refusal:
         yield workload.refusal
-    if not requested and not is_auto_restorable(stopped.signal):
-        yield "manual restore required: it was not stopped for memory or PID pressure"
-    if not requested and stopped.restore != RestorePolicy.AUTO:
-        yield f"manual restore required (restore: {stopped.restore})"
+    if not requested:
+        yield from _find_policy_blockers(context.rules, stopped)
+    if not requested and is_disk_stop(stopped):  # more helpful than the node's condition
+        yield from _find_headroom_blockers(context, name)
     yield from find_node_blockers(context, name)
     seconds, reason = find_wait(context, name)
     if not requested and seconds > 0:
@@ -192,6 +198,15 @@ def _find_blockers(context: RestoreContext, name: str) -> Iterator[str]:
     if not requested:
         yield from _find_headroom_blockers(context, name)
     yield from _find_pacing_blockers(context, name)
+
+
+def _find_policy_blockers(rules: Rules, stopped: Stopped) -> Iterator[str]:
+    if not is_auto_restorable(stopped.signal):
+        yield "manual restore required: it was not stopped for resource pressure"
+    if is_disk_stop(stopped) and not rules.profile.stop_one_growing_writer:
+        yield "manual restore required: it was not stopped for memory or PID pressure"
+    if stopped.restore != RestorePolicy.AUTO:
+        yield f"manual restore required (restore: {stopped.restore})"
 
 
 def find_wait(context: RestoreContext, name: str) -> tuple[float, str]:
@@ -208,6 +223,11 @@ def find_wait(context: RestoreContext, name: str) -> tuple[float, str]:
     why = plan.why if plan and plan.why else "it was evicted again"
     end = workload.since_boot_seconds + back_off_of(context.rules, restores, name)
     waits.append((end - now, f"backing off because {why}"))
+    is_disk = is_disk_stop(workload.stopped)
+    if is_disk and workload.fits_boot_seconds is not None and has_left_files(restores, name):
+        seconds = plan.wait_seconds if plan else DISK_WRITER.first_seconds
+        reason = f"free space must be steady for {format_period(seconds)}"
+        waits.append((workload.fits_boot_seconds + seconds - now, reason))
     if not context.rules.restores_early(workload.stopped.signal):
         condition = _find_condition(context, name)
         if condition is not None and condition.status == ConditionStatus.TRUE:
@@ -230,8 +250,8 @@ def back_off_of(rules: Rules, restores: RestoreState, name: str) -> float:
     """
     if not rules.restores_early(restores.absent[name].stopped.signal):
         return back_off_seconds(restores.falls[name].published.count - 1)
-    plan = restores.plan_of(name)
-    return plan.wait_seconds if plan and plan.is_cause else 0.0
+    plan, is_disk = restores.plan_of(name), is_disk_stop(restores.absent[name].stopped)
+    return plan.wait_seconds if plan and plan.is_cause and not is_disk else 0.0
 
 
 def is_cause(rules: Rules, restores: RestoreState, name: str) -> bool:
@@ -259,8 +279,11 @@ def _find_pacing_blockers(context: RestoreContext, name: str) -> Iterator[str]:
 
 
 def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[str]:
-    """Yield the reasons why the node may lack the memory or PIDs to restore a workload's group."""
+    """Yield the reasons why the node may lack the room to restore a workload's group."""
     pressure = context.update.pressure
+    if is_disk_stop(context.restores.absent[name].stopped):
+        yield from find_space_blockers(context.restores, name, pressure)
+        return
     resource = relevant_resource(context.restores.absent[name].stopped)
     signal = PID_AVAILABLE if resource is Resource.PIDS else MEMORY_AVAILABLE
     if any(item.signal == signal and item.available is None for item in pressure.thresholds):

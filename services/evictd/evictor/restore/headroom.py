@@ -12,6 +12,7 @@ from evictd.core import pods
 from evictd.core.bounded import keep_newest
 from evictd.core.signals.names import (
     ALLOCATABLE_MEMORY_AVAILABLE,
+    DISK_RESOURCES,
     MEMORY_AVAILABLE,
     PID_AVAILABLE,
     Resource,
@@ -49,6 +50,10 @@ HEADROOM_SIGNALS: Mapping[Resource, tuple[str, ...]] = {
 def relevant_resource(stopped: Stopped) -> Resource:
     """Return the resource that a workload was stopped for; memory if it was not node pressure."""
     return resource_of(stopped.signal or "") or Resource.MEMORY
+
+
+def is_disk_stop(stopped: Stopped) -> bool:
+    return relevant_resource(stopped) in DISK_RESOURCES
 
 
 def measure_headroom(pressure: Pressure, resource: Resource) -> float | None:

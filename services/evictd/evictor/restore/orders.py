@@ -34,7 +34,8 @@ from evictd.evictor.restore.conditions import (
     next_try_boot_seconds,
     restore_queue,
 )
-from evictd.evictor.restore.headroom import derive_normal_usage, update_baselines
+from evictd.evictor.restore.disks import track_space
+from evictd.evictor.restore.headroom import derive_normal_usage, is_disk_stop, update_baselines
 from evictd.evictor.state.restores import (
     LastRestore,
     RestoreInFlight,
@@ -190,7 +191,8 @@ def reconcile_restores(rules: Rules, context: RestoreContext) -> RestoreStep:
         )
         for name, workload in context.restores.absent.items()
     }
-    restores, reports = _report_still_stopped(rules, structs.replace(restores, absent=absent), now)
+    restores = structs.replace(context.restores, absent=absent)
+    restores, reports = _report_still_stopped(rules, restores, now)
     effects = (*swept, *seen, *reports)
     if (pending := restores.returning) is not None:
         # Once a start has begun, new pressure may be the workload's own, and is left to evictions.
@@ -257,6 +259,8 @@ def _track_room(context: RestoreContext) -> RestoreContext:
         if (fits := has_room(context, name)) != (workload.fits_boot_seconds is not None):
             since = context.now.boot_seconds if fits else None
             restores = restores.changed(name, fits_boot_seconds=since)
+        if is_disk_stop(workload.stopped):
+            restores = track_space(restores, name, context.update.pressure, context.now)
     return structs.replace(context, restores=restores)
 
 

@@ -66,13 +66,16 @@ def _plan_unit(
     """Yield the plans of workloads that are evicted together, which share their leader's wait."""
     shortfall, leader = choice.shortfall, choice.chosen or choice.unit[0]
     cause = shortfall.cause if shortfall and shortfall.rule != Rule.FULL else None
-    is_cause = signal == RESTART_SIGNAL or bool(cause and cause.pod == pod_reference(leader))
+    is_cause = choice.is_writer or signal == RESTART_SIGNAL
+    is_cause |= bool(cause and cause.pod == pod_reference(leader))
     if not is_cause:
         restarted = (p for p in list_leaders(choice.unit) if p.action == EvictionAction.RESTART)
         leader = next(restarted, leader)
     uptime_seconds, previous = _find_last_run(context, state, leader)
     wait, why, yielded_to = waits.FULL_HOST, "", None
-    if not context.rules.restores_early(signal):
+    if choice.is_writer:
+        wait = waits.DISK_WRITER
+    elif not context.rules.restores_early(signal):
         wait = waits.NO_WAIT
     elif is_cause:
         is_repeat = previous is not None

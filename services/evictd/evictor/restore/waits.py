@@ -30,6 +30,8 @@ NO_WAIT = Wait(0, 0)
 USELESS_RUN = Wait(10, 300)
 HARMFUL_RUN = Wait(120, 1_800)
 FULL_HOST = Wait(30, 1_800)
+DISK_WRITER = Wait(300, 1_800)
+"""How long free space must be steady, since an operator may be moving the workload's files."""
 YIELDED = Wait(10, 10)
 """Does not grow, because repeated growth of another workload says nothing about this one."""
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from datetime import datetime
 from itertools import pairwise
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
 from evictd.core import pods
 from evictd.core.compiled_config import Profile, Rules
@@ -18,6 +18,7 @@ from evictd.core.pods import MEMORY, STORAGE, effective_request, priority
 from evictd.core.signals.filesystems import DiskPart, parts_measured
 from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit
+from evictd.evictor.attribution.disk.locations import measure_usage
 from evictd_schemas import Layout, Number, Pod
 
 Key = tuple[Number, ...]
@@ -56,9 +57,22 @@ def rank(
         return ()
     parts = parts_measured(layout).get(signal, ())
     entries = [build_entry(profile, resource, parts, pod) for pod in pods]
+    if profile.stop_one_growing_writer and resource in DISK_RESOURCES:
+        entries = [_count_mounts(entry, layout, signal) for entry in entries]
     for key in reversed(comparators(profile, resource)):  # faster than one composite key
         entries.sort(key=key)
     return tuple(entries)
+
+
+def _count_mounts(entry: RankingEntry, layout: Layout, signal: str) -> RankingEntry:
+    """Count all that a container engine stores for a workload, including its mounts."""
+    volumes = entry.pod.stats.volume if entry.pod.stats else ()
+    has_mounts = any(volume.file_system for volume in volumes)
+    used = measure_usage(entry.pod, layout, signal)
+    if used is None or (entry.usage is None and not has_mounts):
+        return entry
+    excess = used - (entry.request or 0)
+    return structs.replace(entry, usage=used, exceeds=excess > 0, excess=excess, freed=used)
 
 
 def build_entry(

@@ -1,11 +1,15 @@
 """What the evictor remembers about disk usage and its reclaim."""
 
+import math
+
 from msgspec import Struct
 
 from evictd.evictor.attribution.disk.growth import GrowthTracker
+from evictd.evictor.attribution.disk.trend import DiskTrend
 from evictd.evictor.inputs import PressureUpdate
 from evictd_schemas import (
     DiskDecline,
+    Number,
     OrderStatus,
     PodReference,
     ReclaimOutcome,
@@ -22,6 +26,7 @@ class PendingReclaim(Struct, frozen=True, kw_only=True):
       empty after a restart.
     - `outcome`: the order's final status, once received.
     - `latest`: the newest update received in the meantime.
+    - `is_routine`: it has had the same lack of effect as the one before, so no event reports it.
     """
 
     order_uid: str
@@ -33,6 +38,30 @@ class PendingReclaim(Struct, frozen=True, kw_only=True):
     fresh: tuple[ThresholdStatus, ...] = ()
     outcome: OrderStatus | None = None
     latest: PressureUpdate | None = None
+    is_routine: bool = False
+
+
+class ReclaimAttempt(Struct, frozen=True, kw_only=True):
+    """When the latest reclaim of a breach ended, and the most that has been `available` since.
+
+    `has_removed` means that any reclaim of this breach has removed something.
+    """
+
+    boot_seconds: float
+    available: Number = 0
+    has_removed: bool = False
+
+
+class DiskWarning(Struct, frozen=True, kw_only=True):
+    """The worst news that has been reported about a disk, and the `writers` that it named.
+
+    It is forgotten at `until_boot_seconds`, or once more than `recovered` is available.
+    """
+
+    urgency: int
+    recovered: float
+    writers: frozenset[str] = frozenset()
+    until_boot_seconds: float = math.inf
 
 
 class DiskRecords(Struct, frozen=True, kw_only=True):
@@ -40,8 +69,9 @@ class DiskRecords(Struct, frozen=True, kw_only=True):
 
     growth_tracker: GrowthTracker | None = None
     declines: tuple[DiskDecline, ...] = ()
+    trends: dict[str, tuple[DiskTrend, ...]] = {}
+    warnings: dict[str, DiskWarning] = {}
     stopped_writers: dict[str, PodReference] = {}
     pending_reclaim: PendingReclaim | None = None
     reclaim_outcomes: dict[str, ReclaimOutcome] = {}
-    empty_reclaim_steps: dict[str, dict[str, float]] = {}
-    """The steps that freed nothing, each with its time on the boot clock."""
+    reclaim_attempts: dict[str, ReclaimAttempt] = {}

@@ -15,6 +15,7 @@ class Boundary(StrEnum):
     THRESHOLD = "Threshold"
     LIMIT = "Limit"
     RESTART_ABOVE = "RestartAbove"
+    FULL = "Full"
 
 
 class Outcome(StrEnum):
@@ -24,6 +25,7 @@ class Outcome(StrEnum):
     RESTART = "Restart"
     WEBHOOK = "Webhook"
     KILL = "Kill"
+    TRUNCATE = "Truncate"
     NONE = "None"
 
 
@@ -36,6 +38,7 @@ class Obstacle(StrEnum):
     HOST_PROCESS = "HostProcess"
     NEEDED = "Needed"
     FAILED = "Failed"
+    UNATTRIBUTED = "Unattributed"
 
 
 class ForecastState(Struct, frozen=True, kw_only=True):

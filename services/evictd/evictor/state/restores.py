@@ -44,6 +44,7 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     - `retry_boot_seconds`: after a failed or refused order, when even a Restore command may retry.
     - `due_boot_seconds`: when its wait ends, as of the last pass.
     - `fits_boot_seconds`: since when the node has had room for it; None if it has none.
+    - `free_range`: the least and most free disk space since then, if it was stopped for a disk.
     - `record_cleared`: its `Stopped` record is gone; the next observation shows whether it runs.
     - `why`: what blocked its restore in the last pass; empty if nothing did.
     - `refusal`: why its runtime cannot start it, if known. A new Restore command tries again.
@@ -57,6 +58,7 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     retry_boot_seconds: float = 0.0
     due_boot_seconds: float = 0.0
     fits_boot_seconds: float | None = None
+    free_range: tuple[Number, Number] | None = None
     record_cleared: bool = False
     why: str = ""
     refusal: str = ""

@@ -36,6 +36,8 @@ EVENT_TYPES = (
     "WouldEvict",
     "LeakSuspected",
     "StillStopped",
+    "DiskFilling",
+    "DiskFull",
 )
 TEXT_LENGTH_MAX = 1_000
 

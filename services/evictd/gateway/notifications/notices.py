@@ -3,8 +3,12 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+import msgspec
+
 from evictd.core.bounded import store_recent
-from evictd_schemas import Event
+from evictd.core.orders import BUILD_CACHE
+from evictd.core.signals.names import Resource, resource_of
+from evictd_schemas import Event, StepOutcome
 from evictd_schemas.integrations import NotificationKind
 
 TEXT_LENGTH_MAX = 1_000
@@ -15,10 +19,13 @@ SEVERITIES: dict[NotificationKind, str] = {
     "oomKill": "failure",
     "evicted": "warning",
     "wouldEvict": "warning",
+    "disk": "warning",
     "leak": "warning",
+    "reclaimed": "info",
     "restored": "success",
 }
 """Apprise's notification type for each kind, most urgent first."""
+RECLAIM_REASONS = ("ReclaimFinished", "ImageGCFinished")
 DEGRADED_REASONS = ("ProtectionDegraded", "SourceFailed")
 
 
@@ -42,10 +49,13 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
     kind: NotificationKind
     if reason in ("Evicted", "EvictionLoop", "StillStopped"):
         return _notice_for_stop(node, event, subject, text)
+    if reason in ("DiskFilling", "DiskFull", *RECLAIM_REASONS):
+        return _notice_for_disk(node, event, text)
     if reason == "Restored":
         kind, key, title = "restored", event.id, f"{subject} is running again"
     elif reason == "NothingLeftToEvict":
-        kind, key, title = "unrelieved", str(signal), "eviction cannot relieve the pressure"
+        key = f"{signal} {event.data.get('writer', '')}"  # A confirmed writer is worse news.
+        kind, title = "unrelieved", "eviction cannot relieve the pressure"
     elif reason == "EvictionFailed" and signal is not None:
         kind, key, title = "unrelieved", subject, f"{subject} could not be evicted"
     elif reason == "WouldEvict" or (reason == "EvictionRequested" and is_pressure_dry_run):
@@ -54,13 +64,18 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
         kind, key, title = "oomKill", f"{subject} {event.data.get('limit')}", _name_kill(event)
     elif reason == "LeakSuspected":
         kind, key, title = "leak", event.id, f"{subject} may be leaking"
-    elif reason == "RestartAboveIgnored":
-        return degraded_notice(node, f"restartAbove {subject}", text)
-    elif reason in DEGRADED_REASONS:
-        return degraded_notice(node, str(event.data.get("source", text)), text)
     else:
-        return None
+        return _notice_for_fault(node, event, subject, text)
     return Notice(node=node, kind=kind, key=key, title=title, text=text)
+
+
+def _notice_for_fault(node: str, event: Event, subject: str, text: str) -> Notice | None:
+    reason = event.data.get("reason")
+    if reason == "RestartAboveIgnored":
+        return degraded_notice(node, f"restartAbove {subject}", text)
+    if reason in DEGRADED_REASONS:
+        return degraded_notice(node, str(event.data.get("source", text)), text)
+    return None
 
 
 def _notice_for_stop(node: str, event: Event, subject: str, text: str) -> Notice:
@@ -72,6 +87,39 @@ def _notice_for_stop(node: str, event: Event, subject: str, text: str) -> Notice
         key, title = f"loop {event.data.get('owner', subject)}", f"{subject} keeps being evicted"
         text += "; see `evictd history` for further evictions"
     return Notice(node=node, kind="evicted", key=key, title=title, text=text)
+
+
+def _notice_for_disk(node: str, event: Event, text: str) -> Notice | None:
+    """The evictor warns only of worse news, so no warning counts as a repeat."""
+    reason = event.data.get("reason")
+    if reason in RECLAIM_REASONS:
+        key = _identify_removed(event)
+        title = "data was deleted to free disk space"
+        return Notice(node=node, kind="reclaimed", key=key, title=title, text=text) if key else None
+    is_inodes = resource_of(str(event.data.get("signal"))) is Resource.INODES
+    if reason == "DiskFull":
+        title = "no inode is left" if is_inodes else "the disk is full"
+        return Notice(node=node, kind="unrelieved", key=event.id, title=title, text=text)
+    title = "inodes are running out" if is_inodes else "the disk is filling up"
+    if writer := (event.subject or "")[:TEXT_LENGTH_MAX]:
+        title = f"{writer} is {'using up the inodes' if is_inodes else 'filling the disk'}"
+    if event.data.get("urgent") is True:
+        title += ", and little time is left"
+    return Notice(node=node, kind="disk", key=event.id, title=title, text=text)
+
+
+def _identify_removed(event: Event) -> str:
+    """Return what a reclaim removed, so that only the same log or kind of cache is a repeat."""
+    try:
+        steps = msgspec.convert(event.data.get("steps", ()), tuple[StepOutcome, ...])
+    except msgspec.ValidationError:  # Anything can be published as an event.
+        return ""
+    removed = (
+        step.step if step.step == BUILD_CACHE else " ".join(sorted(step.taken))
+        for step in steps
+        if step.taken and event.data.get("dryRun") is not True
+    )
+    return " ".join(removed)
 
 
 def _name_kill(event: Event) -> str:

@@ -32,6 +32,8 @@ LOGGER.addHandler(logging.NullHandler())
 EVENT_LOG_LEVELS = {
     "EvictionFailed": logging.ERROR,
     "NothingLeftToEvict": logging.ERROR,
+    "DiskFull": logging.ERROR,
+    "DiskFilling": logging.WARNING,
     "LeakSuspected": logging.WARNING,
     "WouldEvict": logging.WARNING,
     "SourceFailed": logging.ERROR,

@@ -10,33 +10,29 @@ from datetime import datetime
 
 from msgspec import Struct, structs
 
-from evictd.core.pods import local_volumes, pod_reference
-from evictd.core.signals.filesystems import (
-    CONTAINERFS_SIGNALS,
-    IMAGEFS_SIGNALS,
-    NODEFS,
-    DiskPart,
-    LayoutKind,
-    layout_kind,
-    parts_measured,
-    signals_on_same_disk,
-)
+from evictd.core.orders import TRUNCATE_LOGS
+from evictd.core.pods import pod_reference
+from evictd.core.signals.filesystems import DiskPart, signals_on_same_disk
 from evictd.core.signals.names import Resource, resource_of
-from evictd.core.time import elapsed_seconds, has_rebooted
+from evictd.core.time import add_seconds, elapsed_seconds, has_rebooted
 from evictd.core.usage_history import UsageHistory
+from evictd.evictor.attribution.disk.locations import (
+    Location,
+    find_scan_time,
+    list_distinct_signals,
+    measure_locations,
+    read_file_systems,
+)
 from evictd.evictor.attribution.disk.peaks import STEADY_RATIO, Trend, measure_trend, record_usage
 from evictd_schemas import (
     DiskDecline,
     DiskGrowth,
-    FileSystemStatistics,
     Layout,
     Moment,
     Number,
     Observation,
-    Pod,
     PodReference,
     StepOutcome,
-    VolumeStatistics,
 )
 
 WINDOW_SECONDS = 60.0
@@ -51,8 +47,11 @@ EXITED_RETENTION_SECONDS = 2 * WINDOW_SECONDS
 """How long after its last disk scan an exited pod's writes still count towards disk growth."""
 EXPLAINED_SHARE = 0.5
 """Fraction of the drop in free space that workloads must have written to be its cause."""
-
-_WRITTEN = (DiskPart.ROOT, DiskPart.LOGS)
+LOGGING_SHARE = 0.9
+READINGS_MAX = 40
+"""Readings of free space kept for a scan that is under way: 10 s at the fastest sampling rate."""
+SCAN_AGE_SECONDS_MAX = 120.0
+"""A scan that appears to be older on arrival is taken to be current, since a clock was changed."""
 
 
 class Freed(Struct, frozen=True, kw_only=True):
@@ -66,12 +65,12 @@ class Freed(Struct, frozen=True, kw_only=True):
         return self.inodes if resource_of(signal) is Resource.INODES else self.bytes
 
 
-class Location(Struct, frozen=True):
-    """A container's writable layer or log, or a volume. Others may write to a `shared` one."""
+class Reading(Struct, frozen=True, kw_only=True):
+    """What was `available` by signal at one moment, and the total reclaimed until then."""
 
-    part: DiskPart
-    name: str
-    shared: bool = False
+    moment: Moment
+    available: dict[str, Number]
+    freed: Freed
 
 
 class DiskSample(Struct, frozen=True, kw_only=True):
@@ -82,6 +81,7 @@ class DiskSample(Struct, frozen=True, kw_only=True):
     - `written_bytes`: the counter of the pod's own writes, if known.
     - `available`: what was free on the file system at that time.
     - `freed`: the total reclaimed up to that time.
+    - `left`: what was free when the result of the scan arrived.
     """
 
     moment: Moment
@@ -90,13 +90,15 @@ class DiskSample(Struct, frozen=True, kw_only=True):
     written_bytes: int | None
     available: dict[str, Number]
     freed: Freed
+    left: dict[str, Number]
 
 
 class GrowthWindow(Struct, frozen=True, kw_only=True):
     """One pod's disk usage samples of about the last minute, oldest first.
 
     The maps hold its net growth since the first scan, by signal: `private` in its own locations,
-    and `shared` its part of shared volumes. Measuring a further location does not change them.
+    `shared` its part of shared volumes, and `foreign` the rest of their growth. Measuring a
+    further location does not change them.
     `checkpoint` is the last sample, with the free space of `CHECKPOINT_SECONDS` later.
     """
 
@@ -104,6 +106,7 @@ class GrowthWindow(Struct, frozen=True, kw_only=True):
     samples: tuple[DiskSample, ...]
     private: dict[str, int] = {}
     shared: dict[str, int] = {}
+    foreign: dict[str, int] = {}
     trends: dict[str, Trend] = {}
     checkpoint: DiskSample | None = None
 
@@ -112,54 +115,71 @@ class GrowthWindow(Struct, frozen=True, kw_only=True):
         """The pod's newest disk usage sample."""
         return self.samples[-1]
 
+    def own_share(self, signal: str) -> float:
+        """Return the fraction of its locations' growth that the pod has written itself."""
+        own = max(0, self.private.get(signal, 0)) + self.shared.get(signal, 0)
+        foreign = self.foreign.get(signal, 0)
+        return own / (own + foreign) if foreign > 0 else 1.0
+
+    def log_usage(self, signal: str) -> int:
+        """Return the size of the pod's logs at its last scan."""
+        held = self.last.held.get(signal, {})
+        return sum(used for location, used in held.items() if location.part is DiskPart.LOGS)
+
+    def is_logging(self, signal: str) -> bool:
+        """Return whether nearly all of the pod's latest growth is in its logs."""
+        previous = _find_sample_before(self.samples, self.last, INTERVAL_SECONDS_MIN)
+        parts = _growth_by_part(previous, self.last, signal)
+        return 0 < LOGGING_SHARE * sum(parts.values()) <= parts[DiskPart.LOGS]
+
 
 class GrowthTracker(Struct, frozen=True, kw_only=True):
     """Disk usage samples of every measured pod, by UID.
 
     `tracks` holds the listed pods, `ended` the pods that disappeared recently enough for their
     writes to count, and `freed` the total reclaimed so far. `histories` has the long-term usage
-    of the listed pods, by signal.
+    of the listed pods, by signal. `scanned` is when the result of the latest scan arrived.
     """
 
     tracks: dict[str, GrowthWindow] = {}
     ended: dict[str, GrowthWindow] = {}
     freed: Freed = Freed()
     histories: dict[str, UsageHistory] = {}
+    readings: tuple[Reading, ...] = ()
+    scanned: Moment | None = None
 
 
 def record_observation(
     tracker: GrowthTracker | None, observation: Observation, layout: Layout, moment: Moment
 ) -> GrowthTracker:
-    """Add an observation's disk usage samples. Returns the same object if nothing changed."""
+    """Add an observation's disk usage samples."""
     before = tracker or GrowthTracker()
     if observation.pods is None:
         return before
-    parts = {signal: _container_parts(layout, signal) for signal in _distinct_signals(layout)}
-    available = {
-        signal: observation.signals[name].available
-        for signal in parts
-        for name in reversed(signals_on_same_disk(layout, signal))
-        if name in observation.signals
-    }
+    signals = read_file_systems(observation, layout)
+    available = {signal: reading.available for signal, reading in signals.items()}
+    earlier = before.readings[1 - READINGS_MAX :]
+    if earlier and has_rebooted(earlier[-1].moment, moment):
+        earlier = ()
+    readings = (*earlier, Reading(moment=moment, available=available, freed=before.freed))
     tracks: dict[str, GrowthWindow] = {}
     for pod in observation.pods:
-        scan_time = _last_scan_time(pod, observation.time)
+        scan_time = find_scan_time(pod, observation.time)
         if scan_time is None:
             continue
         track = before.tracks.get(pod.uid)
         if track is not None and has_rebooted(track.last.moment, moment):
             track = None
         if track is None or track.last.counted != scan_time:
+            reading = _find_reading(readings, (observation.time - scan_time).total_seconds())
             sample = DiskSample(
-                moment=moment,
+                moment=reading.moment,
                 counted=scan_time,
-                held={
-                    signal: _usage_by_location(pod, layout, signal, parts[signal])
-                    for signal in available
-                },
+                held={signal: measure_locations(pod, layout, signal) for signal in available},
                 written_bytes=None if pod.stats is None else pod.stats.written_bytes,
-                available=available,
-                freed=before.freed,
+                available=available | reading.available,
+                freed=reading.freed,
+                left=available,
             )
             track = _add_sample(track, pod_reference(pod), sample)
         elif (
@@ -172,9 +192,29 @@ def record_observation(
             track = structs.replace(track, checkpoint=sample)
         tracks[pod.uid] = track
     ended = _recently_exited(before, {pod.uid for pod in observation.pods}, moment)
-    if tracker is not None and (tracks, ended) == (before.tracks, before.ended):
-        return tracker
-    return _update_trends(before, structs.replace(before, tracks=tracks, ended=ended), moment)
+    after = structs.replace(before, tracks=tracks, ended=ended, readings=readings)
+    return _update_trends(before, after, moment)
+
+
+def _find_reading(readings: Sequence[Reading], age_seconds: float) -> Reading:
+    """Return the free space at the start of a scan of this age.
+
+    A scan's result arrives with a later sample, and the sampling interval varies fortyfold. Rates
+    that were based on the arrival would be wrong by as much.
+    """
+    now = readings[-1].moment
+    if not 0 < age_seconds <= SCAN_AGE_SECONDS_MAX:
+        return readings[-1]
+    nearest = min(
+        reversed(readings), key=lambda item: abs(elapsed_seconds(item.moment, now) - age_seconds)
+    )
+    uptime = now.uptime_seconds
+    moment = structs.replace(
+        now,
+        time=add_seconds(now.time, -age_seconds),
+        uptime_seconds=None if uptime is None else uptime - age_seconds,
+    )
+    return structs.replace(nearest, moment=moment)
 
 
 def _update_trends(before: GrowthTracker, after: GrowthTracker, moment: Moment) -> GrowthTracker:
@@ -206,16 +246,21 @@ def _update_trends(before: GrowthTracker, after: GrowthTracker, moment: Moment) 
                 rate,
                 has_paused=_has_paused(before.tracks[uid], track.last, signal),
             )
-            for signal, left in track.last.available.items()
+            for signal, left in track.last.left.items()
             if (rate := _growth_rate(track.samples[0], track.last, signal)) > 0
         }
         scanned[uid] = structs.replace(track, trends=trends)
-    return structs.replace(after, tracks=after.tracks | scanned, histories=histories)
+    return structs.replace(
+        after, tracks=after.tracks | scanned, histories=histories, scanned=moment
+    )
 
 
 def record_reclaim(tracker: GrowthTracker, outcomes: Iterable[StepOutcome]) -> GrowthTracker:
-    """Record reclaimed space, which would otherwise mask an equal drop in free space."""
-    steps = tuple(outcomes)
+    """Record reclaimed space, which would otherwise mask an equal drop in free space.
+
+    A truncated log needs no correction, because its workload's usage drops by as much.
+    """
+    steps = [step for step in outcomes if step.step != TRUNCATE_LOGS]
     freed = Freed(
         bytes=tracker.freed.bytes + sum(step.freed_bytes for step in steps),
         inodes=tracker.freed.inodes + sum(step.freed_inodes for step in steps),
@@ -230,7 +275,7 @@ def compute_losses(tracker: GrowthTracker, layout: Layout) -> tuple[DiskDecline,
     """
     return tuple(
         decline
-        for signal in _distinct_signals(layout)
+        for signal in list_distinct_signals(layout)
         for decline in _compute_loss(tracker, signal)
     )
 
@@ -274,7 +319,7 @@ def _add_sample(track: GrowthWindow | None, pod: PodReference, sample: DiskSampl
     if len(kept) > 1 and _seconds_between(kept[-2], kept[-1]) < INTERVAL_SECONDS_MIN:
         kept = kept[:-1]
     start = _find_sample_before(kept, sample, WINDOW_SECONDS)
-    private, shared = dict(track.private), dict(track.shared)
+    private, shared, foreign = dict(track.private), dict(track.shared), dict(track.foreign)
     for signal in sample.held:
         changes = _changes(track.last, sample, signal)
         own = sum(change for location, change in changes.items() if not location.shared)
@@ -282,8 +327,9 @@ def _add_sample(track: GrowthWindow | None, pod: PodReference, sample: DiskSampl
         written = _total_growth(track.last, sample, signal) - own
         private[signal] = private.get(signal, 0) + own
         shared[signal] = max(0, shared.get(signal, 0) + written - deleted)
+        foreign[signal] = foreign.get(signal, 0) + max(0, sum(changes.values()) - own - written)
     samples = (*kept[kept.index(start) :], sample)
-    return GrowthWindow(pod=pod, samples=samples, private=private, shared=shared)
+    return GrowthWindow(pod=pod, samples=samples, private=private, shared=shared, foreign=foreign)
 
 
 def _has_paused(track: GrowthWindow, sample: DiskSample, signal: str) -> bool:
@@ -308,9 +354,16 @@ def _seconds_between(start: DiskSample, end: DiskSample) -> float:
 
 
 def _changes(start: DiskSample, end: DiskSample, signal: str) -> dict[Location, int]:
-    """Return the change in usage of each location that both scans measured."""
+    """Return the change in usage of each location that both scans measured.
+
+    A scan that lists no deleted files has found none.
+    """
     before, after = start.held.get(signal, {}), end.held.get(signal, {})
-    return {place: used - before[place] for place, used in after.items() if place in before}
+    return {
+        place: after.get(place, 0) - before.get(place, 0)
+        for place in before | after
+        if place.deleted or (place in before and place in after)
+    }
 
 
 def _growth_by_part(start: DiskSample, end: DiskSample, signal: str) -> dict[DiskPart, int]:
@@ -407,76 +460,24 @@ def _compute_growth(track: GrowthWindow, signal: str) -> DiskGrowth | None:
     seconds, latest_seconds = _seconds_between(since, last), _seconds_between(previous, last)
     if min(seconds, latest_seconds) <= 0:
         return None
-    parts = _growth_by_part(since, last, signal)
+    parts, changes = _growth_by_part(since, last, signal), _changes(since, last, signal)
     grown, latest_rate = sum(parts.values()), _growth_rate(previous, last, signal)
     is_still_writing = latest_rate * STEADY_RATIO >= grown / seconds
     trend = track.trends.get(signal, Trend())
+    deleted = sum(change for location, change in changes.items() if location.deleted)
     return DiskGrowth(
         pod=track.pod,
         grown=grown,
         logs=parts[DiskPart.LOGS],
-        volumes=parts[DiskPart.LOCAL_VOLUMES],
+        volumes=parts[DiskPart.LOCAL_VOLUMES] - deleted,
+        deleted=deleted,
         seconds=seconds,
         per_second=grown / seconds,
         lost=_amount_lost(since, last, signal),
-        left=last.available[signal],
+        left=last.left[signal],
         sustained=trend.sustained if is_still_writing else 0,
         until_peak=trend.until_peak,
         latest_seconds=latest_seconds,
         latest_per_second=latest_rate,
         latest_lost_per_second=_amount_lost(previous, last, signal) / latest_seconds,
     )
-
-
-def _distinct_signals(layout: Layout) -> list[str]:
-    """Return one free-space and one free-inodes signal per physical file system."""
-    signals = parts_measured(layout)
-    return [signal for signal in signals if signal == signals_on_same_disk(layout, signal)[0]]
-
-
-def _container_parts(layout: Layout, signal: str) -> Collection[DiskPart]:
-    """Return the container data (writable layer, logs) stored on the signal's file system.
-
-    Container engines store logs beside the layers, whereas the kubelet's table puts them on nodefs.
-    """
-    if layout_kind(layout) is LayoutKind.DEDICATED_IMAGE_FS:
-        return _WRITTEN if signal in IMAGEFS_SIGNALS + CONTAINERFS_SIGNALS else ()
-    return [part for part in _WRITTEN if part in parts_measured(layout)[signal]]
-
-
-def _disk_statistics(
-    pod: Pod,
-) -> Iterator[tuple[Location, FileSystemStatistics | VolumeStatistics]]:
-    if pod.stats is None:
-        return
-    for container in pod.stats.containers:
-        for part, usage in ((DiskPart.ROOT, container.rootfs), (DiskPart.LOGS, container.logs)):
-            if usage is not None:
-                yield Location(part, container.name), usage
-    for volume in pod.stats.volume:
-        if volume.file_system is not None or volume.name in local_volumes(pod):
-            yield Location(DiskPart.LOCAL_VOLUMES, volume.name, volume.shared), volume
-
-
-def _last_scan_time(pod: Pod, observed: datetime) -> datetime | None:
-    """Return the time of the pod's newest disk statistics, or None if it is unmeasured."""
-    times = [usage.time for _, usage in _disk_statistics(pod)]
-    return max(filter(None, times), default=observed) if times else None
-
-
-def _usage_by_location(
-    pod: Pod, layout: Layout, signal: str, parts: Collection[DiskPart]
-) -> dict[Location, int]:
-    """Return the pod's known usage on the signal's file system, in the signal's unit."""
-    file_systems = {name.partition(".")[0] for name in signals_on_same_disk(layout, signal)}
-    held: dict[Location, int] = {}
-    for location, usage in _disk_statistics(pod):
-        is_on_disk = (
-            (usage.file_system or NODEFS) in file_systems
-            if isinstance(usage, VolumeStatistics)
-            else location.part in parts
-        )
-        used = usage.inodes_used if resource_of(signal) is Resource.INODES else usage.used_bytes
-        if is_on_disk and used is not None:
-            held[location] = held.get(location, 0) + used
-    return held

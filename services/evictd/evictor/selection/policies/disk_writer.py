@@ -2,8 +2,10 @@
 
 from msgspec import structs
 
-from evictd.core.causes import GROWTH_ANNOTATION
+from evictd.core.causes import GROWTH_ANNOTATION, format_period
 from evictd.core.formatting import qualified_name
+from evictd.evictor.attribution.disk.forecast import DiskForecast
+from evictd.evictor.disk import descriptions
 from evictd.evictor.disk import selection as writers
 from evictd.evictor.eligibility import eligible_uids
 from evictd.evictor.selection import groups
@@ -19,12 +21,19 @@ from evictd.evictor.selection.policies.common import (
 
 
 def select(subject: Subject) -> Selection:
+    # No other workload can be stopped in a writer's place, so a restarted one is not skipped, and
+    # a failed stop is retried.
+    failures = subject.state.evictions.failures
+    lasting = {name: item for name, item in failures.items() if not item.told.every_life}
+    subject = structs.replace(subject, state=subject.state.with_evictions(failures=lasting))
     context, state, threshold = subject.context, subject.state, subject.threshold
     signal = threshold.rank_by or threshold.signal
     # Every victim is a cause, so no inferred dependency shields it.
-    ranking = build_ranking(subject, context.active_pods, detach=groups.detach_inferred)
+    ranking = build_ranking(
+        subject, context.active_pods, detach=groups.detach_inferred, retry_failed=True
+    )
     loss = writers.find_loss(context.layout, state, signal)
-    rows = writers.annotate_write_rates(loss, signal, ranking.rows)
+    rows = descriptions.annotate_write_rates(loss, signal, ranking.rows)
     candidates = eligible_uids(rows)
     unit = writers.select_disk_victims(context, state, signal, candidates, ranking.relations.unit)
     if not unit:
@@ -32,12 +41,12 @@ def select(subject: Subject) -> Selection:
     growth = writers.victim_growth(context.rules, context.layout, state, threshold.signal, unit[0])
     annotations = {}
     if growth:
-        writes = writers.format_writes(threshold.signal, growth)
+        writes = descriptions.format_writes(threshold.signal, growth)
         annotations[GROWTH_ANNOTATION] = f"{qualified_name(unit[0])} {writes}"
     return Selection(
         ranking=mark_victim(rows, unit[0].uid),
         unit=unit,
-        message=f"{writers.describe_disk_victim(threshold.signal, unit[0], growth)} "
+        message=f"{descriptions.describe_disk_victim(threshold.signal, unit[0], growth)} "
         if growth
         else "",
         annotations=annotations,
@@ -53,10 +62,42 @@ def explain(subject: Subject, selection: Selection) -> NoVictim:
         return NoVictim(why="waiting for a disk usage scan", is_waiting=True)
     if (waiting := wait_for_list(subject)) is not None:
         return waiting
-    why = writers.explain_no_writer(context, state, signal, selection.ranking)
-    result = explain_ranking(subject, selection, why)
-    return structs.replace(
-        result,
-        details={**writers.disk_event_details(context, state, signal), **result.details},
-        is_cause_known=writers.is_disk_filling(context, state, signal),
+    diagnosis = descriptions.diagnose(context, state, signal, selection.ranking)
+    is_filling = writers.is_disk_filling(context, state, signal)
+    if not is_filling and (why := _explain_wait(subject, diagnosis)):
+        return NoVictim(why=why, is_waiting=True)
+    writer = diagnosis.writer
+    result = explain_ranking(subject, selection, diagnosis.text)
+    details = {**descriptions.disk_event_details(context, state, signal), **result.details}
+    if is_filling and writer:
+        details["writer"] = qualified_name(writer.pod)
+    return NoVictim(
+        why=result.why + ("" if is_filling else _describe_outlook(subject)),
+        details=details,
+        is_cause_known=is_filling,
     )
+
+
+def _explain_wait(subject: Subject, diagnosis: descriptions.Diagnosis) -> str:
+    """Explain why finding no victim is not a failure; empty if it is one."""
+    disk, signal = subject.state.disk, subject.threshold.signal
+    is_truncated = diagnosis.writer is not None and diagnosis.writer.truncated
+    if is_truncated or diagnosis.outlook is DiskForecast.UNCONFIRMED:
+        return diagnosis.text
+    stopped, running = disk.stopped_writers.get(signal), subject.context.active_pods
+    if stopped and qualified_name(stopped) not in map(qualified_name, running):
+        why = f"{qualified_name(stopped)} was stopped, but its files remain"
+    elif (attempt := disk.reclaim_attempts.get(signal)) and attempt.has_removed:
+        why = "reclaim has freed what it can so far"
+    else:
+        return ""
+    return diagnosis.text if diagnosis.writer else why
+
+
+def _describe_outlook(subject: Subject) -> str:
+    """Return a clause with the time until the disk is full, if that has been forecast."""
+    for item in subject.state.forecasts.published:
+        if item.signal == subject.threshold.signal and item.full_time is not None:
+            seconds = (item.full_time - subject.context.now.utc).total_seconds()
+            return f"; at the present rate, nothing will be left in about {format_period(seconds)}"
+    return ""

@@ -23,13 +23,13 @@ from evictd.core.protocol.constants import (
 from evictd.core.protocol.metadata import report_topic
 from evictd.core.time import Now, truncate_to_second
 from evictd.core.workload_kinds import is_replaced
-from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
+from evictd.core.workload_policy import RestorePolicy, allows_restore
 from evictd.responder.builtin.policy.kubernetes_default_responder import (
     PAUSE_BASE_SECONDS,
     PAUSE_MAX_SECONDS,
 )
 from evictd.responder.builtin.policy.state import Phase, ResponderEffect, StopState
-from evictd_schemas import PodReference, Report, RetryableFailure, Stopped, topics
+from evictd_schemas import PodReference, Reason, Report, RetryableFailure, Stopped, topics
 
 OVERDUE_SECONDS = 120.0
 """Heartbeats end when a stop runs this long past its grace period, so that the controller's
@@ -218,7 +218,7 @@ def record_stopped(
         time=truncate_to_second(now.utc),
         signal=signal_of(state),
         eviction=state.eviction.metadata.name,
-        restore=_restore_policy(pod.restore, signal_of(state)),
+        restore=_restore_policy(pod.restore, state.eviction.status.reason),
         last_usage=restore_memory_bytes(pod.stats),
         last_processes=restore_process_count(pod.stats),
         depends_on=pod.depends_on,
@@ -233,15 +233,15 @@ def record_stopped(
     return (Publish(topic=topic, message=stopped),)
 
 
-def _restore_policy(configured: str, signal: str | None) -> str:
+def _restore_policy(configured: str, reason: Reason | None) -> str:
     """Return whether an evicted workload is restarted automatically, manually or never.
 
-    A configured `auto` becomes `manual` after disk pressure or an external request, so that the
-    operator decides.
+    A configured `auto` becomes `manual` if the reason would recur, as that of an external request
+    would, so that the operator decides.
     """
     return (
         RestorePolicy.MANUAL
-        if configured == RestorePolicy.AUTO and not is_auto_restorable(signal)
+        if configured == RestorePolicy.AUTO and not allows_restore(reason)
         else configured
     )
 

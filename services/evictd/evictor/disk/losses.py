@@ -1,0 +1,71 @@
+"""Keep the measured disk growth up to date, and allow for logs that a reclaim will truncate."""
+
+from collections.abc import Iterator
+from fnmatch import fnmatchcase
+
+from msgspec import structs
+
+from evictd.core.compiled_config import Rules
+from evictd.core.formatting import qualified_name
+from evictd.core.orders import TRUNCATE_LOGS
+from evictd.core.signals.names import Resource, resource_of
+from evictd.evictor.attribution.disk.growth import GrowthWindow, compute_losses
+from evictd.evictor.attribution.disk.peaks import FITTING_SHARE
+from evictd.evictor.state import EvictorState
+from evictd_schemas import DiskGrowth, Layout, ReclaimOutcome, StepOutcome
+
+
+def update_losses(rules: Rules, state: EvictorState) -> EvictorState:
+    """Compute each disk's decline and its writers, after a scan or a reclaim."""
+    if (tracker := state.disk.growth_tracker) is None:
+        return state
+    losses = tuple(
+        structs.replace(
+            loss,
+            growing=tuple(_limit_log(rules, state, loss.signal, item) for item in loss.growing),
+        )
+        for loss in compute_losses(tracker, state.last_pass.layout or Layout())
+    )
+    return state.with_disk(declines=losses)
+
+
+def find_truncation_size(rules: Rules, state: EvictorState, signal: str, uid: str) -> int | None:
+    """Return the size above which a writer's log is truncated, if that limits its growth."""
+    settings, tracker = rules.log_truncation, state.disk.growth_tracker
+    track = tracker.tracks.get(uid) if tracker else None
+    if settings is None or track is None or resource_of(signal) is Resource.INODES:
+        return None
+    names = (qualified_name(track.pod), track.pod.name)
+    is_kept = any(fnmatchcase(name, pattern) for name in names for pattern in settings.keep)
+    has_failed = any(step.error for _, step in _list_truncations(state))
+    return None if is_kept or has_failed or not track.is_logging(signal) else settings.above_bytes
+
+
+def _limit_log(rules: Rules, state: EvictorState, signal: str, growth: DiskGrowth) -> DiskGrowth:
+    """Treat the size at which a log is truncated as its peak, if that fits.
+
+    A log that has passed that size is an ordinary writer until a reclaim has truncated it. Since a
+    reclaim precedes every stop, only a log that cannot be truncated gets its workload stopped.
+    """
+    size = find_truncation_size(rules, state, signal, growth.pod.uid)
+    if size is None or state.disk.growth_tracker is None:
+        return growth
+    track = state.disk.growth_tracker.tracks[growth.pod.uid]
+    usage = 0 if _was_truncated(state, track) else track.log_usage(signal)
+    remaining = size + growth.latest_per_second * rules.profile.reclaim_pause_seconds - usage
+    if not 0 <= remaining <= FITTING_SHARE * (growth.left + track.log_usage(signal) - usage):
+        return growth
+    return structs.replace(growth, until_peak=round(remaining), truncated=True)
+
+
+def _was_truncated(state: EvictorState, track: GrowthWindow) -> bool:
+    """Return whether the workload's log was truncated after its last scan."""
+    return any(
+        outcome.time >= track.last.counted and qualified_name(track.pod) in step.taken
+        for outcome, step in _list_truncations(state)
+    )
+
+
+def _list_truncations(state: EvictorState) -> Iterator[tuple[ReclaimOutcome, StepOutcome]]:
+    for outcome in state.disk.reclaim_outcomes.values():
+        yield from ((outcome, step) for step in outcome.steps if step.step == TRUNCATE_LOGS)

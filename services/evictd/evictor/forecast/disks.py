@@ -1,0 +1,211 @@
+"""Record each disk's usage in the history, and forecast what its steady growth will lead to."""
+
+import math
+from collections.abc import Iterator
+
+from msgspec import Struct, structs
+
+from evictd.core.formatting import qualified_name
+from evictd.core.host_processes import PROCESS_NAMESPACE
+from evictd.core.pods import pod_reference
+from evictd.core.signals.filesystems import signals_on_same_disk
+from evictd.core.signals.names import Resource, resource_of
+from evictd.core.time import add_seconds, elapsed_seconds
+from evictd.core.usage_history import DAY_SECONDS, UsageHistory
+from evictd.evictor.attribution.disk import forecast as stop_rule
+from evictd.evictor.attribution.disk.growth import INTERVAL_SECONDS_MIN, WINDOW_SECONDS
+from evictd.evictor.attribution.disk.locations import measure_usage, read_file_systems
+from evictd.evictor.attribution.disk.peaks import FITTING_SHARE
+from evictd.evictor.attribution.disk.trend import (
+    LASTING_SECONDS,
+    DiskTrend,
+    find_writer,
+    list_trends,
+)
+from evictd.evictor.attribution.samples import UsageSample
+from evictd.evictor.attribution.tracking import record_disk
+from evictd.evictor.attribution.trend import Trend
+from evictd.evictor.disk.losses import find_truncation_size
+from evictd.evictor.forecast.growers import EVIDENCE_FRACTION, Grower
+from evictd.evictor.forecast.outcomes import SECONDS_MAX, forecast_threshold
+from evictd.evictor.forecast.thresholds import measure_headroom
+from evictd.evictor.inputs import PassContext
+from evictd.evictor.state import EvictorState
+from evictd.evictor.state.forecasts import Boundary, Obstacle, Outcome
+from evictd.evictor.usage.leaks import NOTICE_SECONDS_MAX
+from evictd_schemas import DiskDecline, DiskGrowth, GrowthForecast, Moment, Number, Pod
+
+UNATTRIBUTED = Pod(namespace=PROCESS_NAMESPACE, name="unattributed", uid="unattributed")
+"""Stands in a forecast for growth that no workload explains."""
+YEAR_SECONDS = 365 * DAY_SECONDS
+FULL_FRACTION = 0.001
+FULL_BYTES_MAX, FULL_INODES_MAX = 64 << 20, 1_000
+"""Writes fail shortly before nothing is left, because file systems allocate in batches."""
+
+
+class Disk(Struct, frozen=True, kw_only=True):
+    """The space or the inodes of a file system that has a threshold.
+
+    `key` is the signal under which it is tracked, and `signal` the one whose threshold is nearest.
+    `headroom` is what is left above that threshold.
+    """
+
+    key: str
+    signal: str
+    available: Number
+    capacity: Number
+    headroom: float
+
+    @property
+    def left(self) -> float:
+        """What is left until the threshold or, if that is met, until the disk is full."""
+        return self.headroom or self.available
+
+    @property
+    def is_full(self) -> bool:
+        is_inodes = resource_of(self.signal) is Resource.INODES
+        level = min(FULL_FRACTION * self.capacity, FULL_INODES_MAX if is_inodes else FULL_BYTES_MAX)
+        return not self.headroom and self.available <= level
+
+    def is_heading_for_limit(self, trend: DiskTrend, evidence: float) -> bool:
+        """Return whether growth has lasted, or has reached `evidence` times what is left.
+
+        Growth that is slight compared with the free space may be noise just above the threshold.
+        """
+        if trend.seconds >= LASTING_SECONDS:
+            horizon_seconds = NOTICE_SECONDS_MAX if self.headroom else SECONDS_MAX
+            return self.left <= trend.per_second * horizon_seconds
+        least = self.available / stop_rule.EXTRAPOLATION_MAX
+        return trend.amount >= max(evidence * self.left, least)
+
+
+def list_disks(context: PassContext) -> Iterator[Disk]:
+    pressure = context.update.pressure
+    for key, reading in read_file_systems(context.update.observation, context.layout).items():
+        signals = signals_on_same_disk(context.layout, key)
+        signal = min(signals, key=lambda name: measure_headroom(pressure, name))
+        if (headroom := measure_headroom(pressure, signal)) < math.inf:
+            yield Disk(
+                key=key,
+                signal=signal,
+                available=reading.available,
+                capacity=reading.capacity,
+                headroom=headroom,
+            )
+
+
+def update_disk_trends(context: PassContext, state: EvictorState) -> EvictorState:
+    """After each scan, and at least once a minute, record the usage and look for steady growth."""
+    moment, tracker = state.last_pass.observed, state.disk.growth_tracker
+    if moment is None or not context.rules.profile.stop_one_growing_writer:
+        return state.with_disk(trends={}) if state.disk.trends else state
+    pause = INTERVAL_SECONDS_MIN if tracker and tracker.scanned == moment else WINDOW_SECONDS
+    histories, trends = {**state.usage.histories}, {}
+    for disk in list_disks(context):
+        history, found = (
+            histories.get(disk.key, UsageHistory()),
+            state.disk.trends.get(disk.key, ()),
+        )
+        if history.moment is None or not 0 < elapsed_seconds(history.moment, moment) < pause:
+            sample = _take_sample(context, disk, moment)
+            histories[disk.key] = record_disk(history, sample, context.update.observation)
+            found = tuple(list_trends(histories[disk.key], disk.left))
+        if found:
+            trends[disk.key] = found
+    return state.with_usage(histories=histories).with_disk(trends=trends)
+
+
+def _take_sample(context: PassContext, disk: Disk, moment: Moment) -> UsageSample:
+    return UsageSample(
+        moment=moment,
+        capacity=int(disk.capacity),
+        free=int(disk.available),
+        used=int(disk.capacity - disk.available),
+        usage={
+            pod.uid: measure_usage(pod, context.layout, disk.key) for pod in context.active_pods
+        },
+    )
+
+
+def find_trend(state: EvictorState, disk: Disk, evidence: float) -> DiskTrend | None:
+    """Return the fastest growth that is heading for the disk's limit, if any."""
+    trends = state.disk.trends.get(disk.key, ())
+    found = (trend for trend in trends if disk.is_heading_for_limit(trend, evidence))
+    return max(found, key=lambda trend: trend.per_second, default=None)
+
+
+def list_filling_disks(context: PassContext, state: EvictorState) -> list[tuple[Disk, DiskTrend]]:
+    """Return the disks that need a forecast, each with its growth."""
+    return [
+        (disk, trend)
+        for disk in (list_disks(context) if state.disk.trends else ())
+        if not disk.is_full and (trend := find_trend(state, disk, EVIDENCE_FRACTION))
+    ]
+
+
+def find_grower(
+    context: PassContext, state: EvictorState, disk: Disk, trend: DiskTrend
+) -> Grower | None:
+    """Return the main writer, which may be `UNATTRIBUTED`, or None if it has stopped running."""
+    history, tracker = state.usage.histories.get(disk.key), state.disk.growth_tracker
+    if history is None or not history.series:
+        return None
+    tracks = tracker.tracks if tracker else {}
+    shares = {uid: track.own_share(disk.key) for uid, track in tracks.items()}
+    pod, usage, rate = UNATTRIBUTED, int(disk.capacity - disk.available), trend.per_second
+    if (writer := find_writer(history, trend, shares)) is not None:
+        name, rate = writer
+        running = (item for item in context.active_pods if qualified_name(item) == name)
+        if (found := next(running, None)) is None:
+            return None
+        pod, usage = found, int(history.series[name].usage[-1])
+    return Grower(
+        pod=pod,
+        usage=usage,
+        growth=rate * trend.seconds,
+        trend=Trend(rate, trend.seconds),
+        is_known=False,
+    )
+
+
+def forecast_disk(
+    context: PassContext, state: EvictorState, disk: Disk, trend: DiskTrend
+) -> GrowthForecast | None:
+    """Forecast when the disk meets its threshold or is full, and what evictd does about it."""
+    if (grower := find_grower(context, state, disk, trend)) is None:
+        return None
+    projected = state.with_disk(declines=(_project_loss(disk, trend, grower),))
+    item = forecast_threshold(context, projected, disk.signal, [grower], trend.per_second)
+    if item is None:
+        return None
+    full_time = add_seconds(context.now.utc, min(disk.available / trend.per_second, YEAR_SECONDS))
+    item = structs.replace(item, full_time=full_time)
+    if not disk.headroom:
+        item = structs.replace(item, boundary=Boundary.FULL, level=0, expected_time=full_time)
+    if grower.pod is UNATTRIBUTED:
+        return structs.replace(item, exemption=Obstacle.UNATTRIBUTED)
+    size = find_truncation_size(context.rules, state, disk.key, grower.pod.uid)
+    if size is not None and size <= FITTING_SHARE * disk.available + grower.usage:
+        return structs.replace(item, outcome=Outcome.TRUNCATE, victims=(), exemption="")
+    return item
+
+
+def _project_loss(disk: Disk, trend: DiskTrend, grower: Grower) -> DiskDecline:
+    """Return the growth as the stop rule will see it once it is confirmed and urgent."""
+    rate = grower.trend.per_second
+    left = min(disk.available - disk.headroom, trend.per_second * stop_rule.HORIZON_SECONDS / 2)
+    growth = DiskGrowth(
+        pod=pod_reference(grower.pod),
+        grown=round(grower.growth),
+        seconds=trend.seconds,
+        per_second=rate,
+        lost=trend.amount,
+        left=left,
+        sustained=math.ceil(left),
+        latest_seconds=WINDOW_SECONDS,
+        latest_per_second=rate,
+        latest_lost_per_second=trend.per_second,
+    )
+    return DiskDecline(
+        signal=disk.key, lost=trend.amount, seconds=trend.seconds, unattributed=0, growing=(growth,)
+    )

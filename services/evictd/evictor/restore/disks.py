@@ -1,0 +1,72 @@
+"""Decide when a workload that was stopped for filling a disk has room again.
+
+If the stop itself has freed the space, as it does for a deleted file, the workload returns at once.
+Otherwise an operator has to free it, and may still be moving the workload's files.
+"""
+
+from collections.abc import Iterator
+
+from msgspec import structs
+
+from evictd.core.formatting import qualified_name
+from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.quantities import format_rounded
+from evictd.core.time import Now
+from evictd.evictor.restore.headroom import HEADROOM_MARGIN
+from evictd.evictor.state.restores import RestoreState
+from evictd_schemas import Number, Pressure
+
+RELEASE_SECONDS = 15.0
+"""Room that appears this soon after a stop is due to it. Freeing a large file takes seconds."""
+RISE_FRACTION, DROP_FRACTION = 0.01, HEADROOM_MARGIN
+"""Free space is steady unless it sets a new high or low by these fractions of the threshold.
+
+The drop is larger because other workloads keep writing.
+"""
+
+
+def has_left_files(restores: RestoreState, name: str) -> bool:
+    """Return whether the stop of a workload, or of the writer that it follows, freed too little."""
+    if (plan := restores.plan_of(name)) is None:
+        return True
+    return restores.plans.get(qualified_name(plan.leader), plan).left_files
+
+
+def find_space_blockers(restores: RestoreState, name: str, pressure: Pressure) -> Iterator[str]:
+    """Yield how much must be freed. A writer that left its files needs a margin to write into."""
+    signal = restores.absent[name].stopped.signal or ""
+    available, level = _read_level(pressure, signal)
+    needed = level * (1 + HEADROOM_MARGIN * has_left_files(restores, name))
+    if available is None and any(item.signal == signal for item in pressure.thresholds):
+        yield f"{signal} is unknown"
+    elif available is not None and available < needed:
+        least, left = (format_rounded(signal, amount) for amount in (needed, available))
+        what = "free inodes" if resource_of(signal) is Resource.INODES else "of free disk space"
+        yield f"it needs {least} {what}, but the disk has {left}"
+
+
+def track_space(restores: RestoreState, name: str, pressure: Pressure, now: Now) -> RestoreState:
+    """Note whether the stop has freed enough, and restart the wait while free space changes."""
+    workload = restores.absent[name]
+    available, level = _read_level(pressure, workload.stopped.signal or "")
+    if available is None:
+        return restores
+    is_short = available < level
+    is_releasing = now.boot_seconds - workload.since_boot_seconds < RELEASE_SECONDS
+    if (plan := restores.plan_of(name)) is not None and (is_short or is_releasing):
+        plans = {**restores.plans, name: structs.replace(plan, left_files=is_short)}
+        restores = structs.replace(restores, plans=plans)
+    if workload.fits_boot_seconds is None:
+        return restores.changed(name, free_range=None)
+    low, high = workload.free_range or (available, available)
+    if low - DROP_FRACTION * level <= available <= high + RISE_FRACTION * level:
+        return restores.changed(name, free_range=(low, high))
+    free_range = min(low, available), max(high, available)
+    return restores.changed(name, free_range=free_range, fits_boot_seconds=now.boot_seconds)
+
+
+def _read_level(pressure: Pressure, signal: str) -> tuple[Number | None, Number]:
+    """Return the signal's value and its highest threshold."""
+    thresholds = [item for item in pressure.thresholds if item.signal == signal]
+    available = next((item.available for item in thresholds), None)
+    return available, max((item.quantity or 0 for item in thresholds), default=0)
