@@ -114,6 +114,8 @@ class DiskHost:
     def _reclaim(self, order):
         self.reclaims.append(self.seconds)
         steps = {name: StepOutcome(step=name) for name in order.steps}
+        if order.dry_run:
+            return self.harness.finish(order, state="Refused")
         if self.dangling:
             steps["danglingImages"] = _removed("danglingImages", {"sha256:1": self.dangling})
             self.dangling = 0

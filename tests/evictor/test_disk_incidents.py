@@ -44,6 +44,11 @@ def test_truncated_log_flood_stops_nothing(free, rate, is_protected):
     assert [text for text in host.messages("NothingLeftToEvict") if "shop/app" in text] == []
 
 
+def test_log_is_truncated_on_a_host_without_candidates():
+    host = small_host(450, f"{TRUNCATION}candidates: labelled\n", app=Writer("logs", 5))
+    assert host.run(10 * MINUTE).least_free > 200
+
+
 def test_log_flood_is_stopped_if_truncation_fails():
     host = small_host(450, TRUNCATION, app=Writer("logs", 5))
     host.truncation_error = "the directory is not mounted"

@@ -26,7 +26,7 @@ from evictd.config.validation.budgets import compile_budgets
 from evictd.core.compiled_config import Candidates, LastResort, LogTruncation, Mode, Profile, Rules
 from evictd.core.demo_node_detection import DEMO_PATTERN, NodeKind, node_kind
 from evictd.core.hosts import ALL_INTERFACES, is_loopback_host
-from evictd.core.orders import OPT_IN_RECLAIM_STEPS
+from evictd.core.orders import OPT_IN_RECLAIM_STEPS, TRUNCATE_LOGS
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings
 
 DEFAULT_TRANSITION_SECONDS = 300.0
@@ -144,7 +144,7 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
         maximum_pod_grace_seconds=settings.eviction_max_pod_grace_period or 0,
         local_storage_capacity_isolation=settings.local_storage_capacity_isolation is not False,
         reclaim_steps=() if simulated else _compile_reclaim_steps(configuration, settings),
-        log_truncation=None if simulated else _compile_log_truncation(configuration),
+        log_truncation=None if simulated else _compile_log_truncation(configuration, settings),
         image_gc=None if simulated else compile_image_gc(configuration),
         hard_requesters=settings.hard_requesters or (),
         budgets=compile_budgets(configuration),
@@ -199,10 +199,12 @@ def _compile_reclaim_steps(
     return defaults + tuple(step for step, is_enabled in optional if is_enabled)
 
 
-def _compile_log_truncation(configuration: Configuration) -> LogTruncation | None:
-    logs = configuration.reclaim.truncate_logs
-    if not logs.enabled or configuration.sources.runtimes.kubernetes.enabled:
+def _compile_log_truncation(
+    configuration: Configuration, settings: NodeSettings
+) -> LogTruncation | None:
+    if TRUNCATE_LOGS not in (_compile_reclaim_steps(configuration, settings) or ()):
         return None
+    logs = configuration.reclaim.truncate_logs
     return LogTruncation(above_bytes=bytes_of(logs.above) or 0, keep=logs.keep)
 
 

@@ -26,11 +26,11 @@ def effective_rules(rules: Rules, state: EvictorState, update: PressureUpdate) -
     """Return the node's configuration, switched to observe-only until a workload is evictable.
 
     This applies only to `candidates: labelled`, since `candidates: all` opts every workload in. So
-    does `lastResort: evict`, for a workload that causes pressure.
+    does `lastResort: evict`, for a workload that causes pressure, and `truncateLogs`, for its log.
     """
     if rules.mode is not Mode.ACT or rules.candidates is not Candidates.LABELLED:
         return rules
-    if rules.last_resort is LastResort.EVICT:
+    if rules.last_resort is LastResort.EVICT or rules.log_truncation is not None:
         return rules
     pods = update.observation.pods or ()
     if _has_acted(state) or any(has_opted_in(rules, pod) for pod in pods):
