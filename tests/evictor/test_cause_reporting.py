@@ -22,6 +22,13 @@ def test_explicit_dependent_and_its_dependency_both_name_the_cause():
     assert first.annotations["cause"] == second.annotations["cause"] == "shop/ml"
 
 
+def test_drift_before_a_leak_does_not_count_toward_its_duration():
+    drift, rise = ramp(84, 3, 300, 110), leak(0, 10, 410, 1)
+    host = DefaultHost(HARD + 698, {"ml": lambda seconds: drift(seconds) + rise(seconds)})
+    assert host.run(600, step=1) == ["ml"]
+    assert "shop/ml grew from 84Mi to 787Mi in 70 s" in host.requests[0].spec.reason.message
+
+
 def test_observe_mode_publishes_once_what_it_would_have_evicted():
     host = leaking_host({})
     host.harness.rules = structs.replace(host.harness.rules, mode=Mode.OBSERVE)

@@ -178,5 +178,5 @@ def build_cause(pod: Pod | None, growth: Growth) -> Cause:
         pod=None if pod is None else pod_reference(pod),
         before=round(growth.levels[0]),
         usage=round(growth.levels[-1]),
-        seconds=round(growth.seconds, 1),
+        seconds=round(growth.main_seconds, 1),
     )

@@ -26,6 +26,7 @@ SETTLED_FRACTION = 0.25
 HORIZON_SECONDS = 60.0
 """How far growth is projected, and how far back its current rate is measured."""
 STEP_SECONDS = 5.0
+DRIFT_FRACTION = 0.02
 MEDIAN_SAMPLES = 25
 BUILD_SECONDS = 3_600.0
 """A build's baseline is its lowest usage in this time, which is that of its idle builder."""
@@ -61,6 +62,16 @@ class Growth(Struct, frozen=True, kw_only=True, dict=True):
     def per_second(self) -> float:
         """The rate at which it may continue: its average, or that of the last minute if higher."""
         return max(self.amount / self.seconds, self.rise_within(HORIZON_SECONDS) / HORIZON_SECONDS)
+
+    @property
+    def main_seconds(self) -> float:
+        """How long the rise has taken, without any drift just above the baseline before it."""
+        level = self.levels[0] + DRIFT_FRACTION * self.amount
+        index = max(1, bisect_right(self.levels, level, hi=len(self.levels) - 1))
+        low, high = self.levels[index - 1], self.levels[index]
+        start, end = self.times[index - 1], self.times[index]
+        reached = start + (end - start) * (level - low) / (high - low) if high > low else start
+        return min(self.seconds, (self.times[-1] - reached) / (1 - DRIFT_FRACTION))
 
     @property
     def largest_step(self) -> float:
