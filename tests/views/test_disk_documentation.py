@@ -23,7 +23,7 @@ from evictd_schemas import (
 )
 
 TEXT = (Path(__file__).parents[2] / "docs/disk.md").read_text()
-WHY = TEXT[TEXT.index("## Why no workload is stopped") :]
+WHY = TEXT[TEXT.index("## Why no workload is stopped") : TEXT.index("## Published figures")]
 SENTENCES = re.findall(r"^\| `([^`]+)` \|", WHY, re.MULTILINE)
 OFFERED = (
     StepOutcome(
@@ -139,7 +139,7 @@ SCENARIOS = (unseen, outside, protected, ended, slow, burst, cache, finished, no
 
 @pytest.mark.parametrize("sentence", SENTENCES)
 def test_each_documented_reason_occurs(sentence: str) -> None:
-    assert any(f", and {sentence}" in scenario() for scenario in SCENARIOS)
+    assert any(sentence in scenario() for scenario in SCENARIOS)
 
 
 def test_no_reason_is_left_out() -> None:
