@@ -49,6 +49,8 @@ class DiskHost:
         self.dangling, self.truncation_error = 0.0, None
         self.events, self.requests, self.stops, self.starts, self.reclaims = [], [], [], [], []
         self.least_free = free
+        self.shared = False
+        """If true, all workloads mount the same volume."""
 
     @property
     def seconds(self):
@@ -143,13 +145,19 @@ class DiskHost:
 
     def _build_pod(self, name, writer):
         sizes = dict.fromkeys(PARTS, 0) | {writer.part: writer.size}
+        if self.shared:
+            sizes["volume"] = sum(other.size for other in self.writers.values())
         usage = {
             part: {"inodes_used": int(size * 1_024)}
             if self.inodes
             else {"used_bytes": int(size * MIB)}
             for part, size in sizes.items()
         }
-        volumes = [VolumeStatistics(name="/data", file_system="nodefs", **usage["volume"])]
+        volumes = [
+            VolumeStatistics(
+                name="/data", file_system="nodefs", shared=self.shared, **usage["volume"]
+            )
+        ]
         for part, flag in (("deleted", "deleted"), ("large", "infrequent")):
             if sizes[part]:
                 fields = {flag: True, **usage[part]}
@@ -159,7 +167,9 @@ class DiskHost:
             rootfs=FileSystemStatistics(used_bytes=0, inodes_used=0),
             logs=FileSystemStatistics(**usage["logs"]),
         )
-        statistics = PodStatistics(containers=(container,), volume=tuple(volumes))
+        statistics = PodStatistics(
+            containers=(container,), volume=tuple(volumes), written_bytes=int(writer.size * MIB)
+        )
         return structs.replace(
             pod_of(name, stats=statistics, **writer.fields),
             uid=uid_of(f"{name} {writer.instance}"),

@@ -88,6 +88,22 @@ def test_writer_that_works_only_by_day_is_reported_once_per_level():
     assert len(host.reported(*WARNINGS)) <= 3
 
 
+def test_nightly_temporary_file_is_not_blamed_for_steady_growth():
+    write, delete = (during(2, start, HOUR / 2, DAY) for start in (2 * HOUR, 2.5 * HOUR))
+    host = slow_host()
+    host.writers["backup"] = Writer(rate=lambda seconds: write(seconds) - delete(seconds))
+    warnings = host.run(4 * DAY, 10 * MINUTE).reported(*WARNINGS)
+    assert [data["pod"]["name"] for _, data in warnings] == ["recorder"] * 2
+
+
+def test_workload_is_not_blamed_for_what_another_writes_to_their_volume():
+    host = DiskHost(
+        4 * GIB, 1_400, {"a-reader": Writer(), "writer": Writer(rate=5, protected=True)}
+    )
+    host.shared = True
+    assert {data["pod"]["name"] for _, data in host.run(200).reported(*WARNINGS)} == {"writer"}
+
+
 def test_inodes_are_reported_like_space():
     writers = {"cache": Writer(rate=300 * PER_HOUR, protected=True)}
     host = DiskHost(60 * GIB, 20_000, writers, inodes=True).run(3 * DAY, HOUR)

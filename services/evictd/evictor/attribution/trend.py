@@ -5,6 +5,7 @@ collection and a single allocation soon stop setting new highs, and a leak keeps
 """
 
 from bisect import bisect_right
+from collections.abc import Sequence
 from itertools import pairwise
 
 from msgspec import Struct
@@ -64,25 +65,25 @@ def continue_trend(
 def measure_rate(
     history: UsageHistory, name: str, spacing: float, intervals: int = 1, lookback: float = 0
 ) -> float:
-    """Return the slowest rise per second between the peaks that `list_peaks` finds, or else 0."""
-    peaks = pairwise(list_peaks(history, name, spacing, intervals, lookback))
-    return min(((high - low) / (end - start) for (start, low), (end, high) in peaks), default=0.0)
-
-
-def list_peaks(
-    history: UsageHistory, name: str, spacing: float, intervals: int = 1, lookback: float = 0
-) -> list[tuple[float, float]]:
-    """Return the time and the peak usage so far at each bound of the last intervals of `spacing`.
+    """Return the slowest rise per second of the peak usage, in the last intervals of `spacing`.
 
     Intervals end at samples, so that a single step falls into only one. The first peak is that
-    of the interval before them, or of `lookback` seconds. A history that is too short gives none.
+    of the interval before them, or of `lookback` seconds. A history that is too short gives 0.
     """
     usage = history.series[name].usage
     times = history.times[-len(usage) :]
+    if not (ends := find_bounds(times, spacing, intervals)):
+        return 0.0
+    first = bisect_right(times, times[ends[0]] - max(spacing, lookback))
+    peaks = [(times[end], max(usage[first : end + 1])) for end in ends]
+    return float(min((high - low) / (end - start) for (start, low), (end, high) in pairwise(peaks)))
+
+
+def find_bounds(times: Sequence[float], spacing: float, intervals: int) -> list[int]:
+    """Return the indexes that bound the last intervals of at least `spacing`; none if too few."""
     ends = [len(times) - 1]
     for _ in range(intervals):
         ends.insert(0, bisect_right(times, times[ends[0]] - spacing) - 1)
         if ends[0] < 0:
             return []
-    first = bisect_right(times, times[ends[0]] - max(spacing, lookback))
-    return [(times[end], max(usage[first : end + 1])) for end in ends]
+    return ends

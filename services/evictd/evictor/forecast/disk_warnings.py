@@ -7,6 +7,8 @@ operator who is not looking.
 import math
 from enum import IntEnum
 
+from msgspec import structs
+
 from evictd.core.effects import Emit
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import service_key
@@ -36,7 +38,7 @@ URGENT_SECONDS = 3 * 3_600.0
 MEMORY_SECONDS_MIN = 600.0
 """A warning is remembered at least this long after its growth has paused."""
 RECOVERY_FRACTION = 0.01
-"""Freeing this fraction of a disk ends its incident, so that the next one is reported again."""
+"""Once this fraction of a disk has been freed, news is measured against the outlook since then."""
 
 
 class Urgency(IntEnum):
@@ -56,16 +58,12 @@ def warn_of_disks(context: PassContext, state: EvictorState) -> Step:
     effects: list[Emit] = []
     for disk in list_disks(context):
         known = state.disk.warnings.get(disk.key)
-        if known and _has_ended(known, disk, context.now):
+        if known and context.now.boot_seconds > known.until_boot_seconds:
             known = None
         warning, event = _warn(context, state, disk, known)
         warnings |= {disk.key: warning} if warning else {}
         effects += [event] if event else []
     return state.with_disk(warnings=warnings), tuple(effects)
-
-
-def _has_ended(warning: DiskWarning, disk: Disk, now: Now) -> bool:
-    return disk.available > warning.recovered or now.boot_seconds > warning.until_boot_seconds
 
 
 def _warn(
@@ -78,24 +76,26 @@ def _warn(
             return known, None
         warning = DiskWarning(urgency=Urgency.FULL, recovered=recovered)
         return warning, _report_full(context, state, disk)
+    has_recovered = known is not None and disk.available > known.recovered
     evidence = EVIDENCE_ABOVE_THRESHOLD if disk.headroom else EVIDENCE_BELOW_THRESHOLD
     item = next((item for item in state.forecasts.published if item.signal == disk.signal), None)
     if item is None or (trend := find_trend(state, disk, evidence)) is None:
-        return known, None
+        return None if has_recovered else known, None
+    if item.outcome == Outcome.TRUNCATE:
+        recovered = math.inf  # Every truncation frees space, and the growth goes on.
     urgency = _find_urgency(item, context.now)
     writers = frozenset(service_key(pod) for pod in context.active_pods if pod.uid == item.pod.uid)
-    is_news = known is None or urgency > known.urgency
-    if known and not is_news:
-        is_news = urgency == known.urgency and not writers <= known.writers
-        writers = known.writers | writers if is_news else known.writers
-        urgency, recovered = Urgency(known.urgency), known.recovered
-    elif item.outcome == Outcome.TRUNCATE:
-        recovered = math.inf  # Every truncation frees space, and the growth goes on.
+    until = context.now.boot_seconds + _remember_seconds(item, trend)
+    is_news = (
+        known is None
+        or urgency > known.urgency
+        or (urgency == known.urgency and not writers <= known.writers)
+    )
+    if known and not (is_news or has_recovered):
+        return structs.replace(known, until_boot_seconds=max(until, known.until_boot_seconds)), None
+    writers |= known.writers if known else frozenset()
     warning = DiskWarning(
-        urgency=urgency,
-        writers=writers,
-        recovered=recovered,
-        until_boot_seconds=context.now.boot_seconds + _remember_seconds(item, trend),
+        urgency=urgency, writers=writers, recovered=recovered, until_boot_seconds=until
     )
     return warning, _report_filling(context, item, urgency) if is_news else None
 

@@ -1,17 +1,19 @@
 """Read from the usage history whether a disk is filling steadily, and which workload fills it.
 
-As for memory, growth is steady if consecutive intervals each set a new high. A log flood shows in
-intervals of seconds, and a nightly backup that is never deleted in intervals of a day.
+Growth is steady if consecutive intervals each add to the usage that has stayed. A temporary file
+therefore stops counting once it is deleted. A log flood shows in intervals of seconds, and a nightly
+backup that is never deleted in intervals of a day.
 """
 
-from collections.abc import Iterator, Mapping
-from itertools import pairwise
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import accumulate, pairwise
+from statistics import median
 
 from msgspec import Struct
 
 from evictd.core.usage_history import OUTSIDE, UsageHistory
 from evictd.evictor.attribution.disk.peaks import since_oversized_peak
-from evictd.evictor.attribution.trend import INTERVALS, list_peaks, measure_rate
+from evictd.evictor.attribution.trend import INTERVALS, find_bounds
 
 TOTAL = OUTSIDE
 """The name of the whole file system in a disk's history."""
@@ -40,19 +42,39 @@ class DiskTrend(Struct, frozen=True, kw_only=True):
 def list_trends(history: UsageHistory, headroom: float) -> Iterator[DiskTrend]:
     """Yield the steady growth at each spacing, unless it is a cycle that fits into `headroom`."""
     for spacing in SPACINGS_SECONDS:
-        if not (peaks := list_peaks(history, TOTAL, spacing, INTERVALS)):
+        if not (floors := _list_floors(history, TOTAL, spacing, INTERVALS)):
             return
-        (start, low), (second_start, second_low), (end, high) = peaks[0], peaks[1], peaks[-1]
-        rates = [(b - a) / (later - time) for (time, a), (later, b) in pairwise(peaks)]
+        (start, low), (end, high), rates = floors[0], floors[-1], _list_rates(floors)
         is_steady = min(rates) >= STEADY_SHARE * (high - low) / (end - start) > 0
-        if is_steady and not _is_cycle(history, start, high, headroom):
+        if is_steady and not _is_cycle(history, floors[1][0], high, headroom):
             yield DiskTrend(
                 amount=high - low,
                 seconds=end - start,
-                # The growth may have begun within the first interval.
-                per_second=(high - second_low) / (end - second_start),
+                # The first interval may precede the growth, and the last may have a temporary file.
+                per_second=median(rates),
                 spacing_seconds=spacing,
             )
+
+
+def _list_floors(
+    history: UsageHistory, name: str, spacing: float, intervals: int
+) -> list[tuple[float, float]]:
+    """Return the time of each bound of the last intervals, with the least usage since then.
+
+    A workload that is not running has no usage in the history, although its files remain.
+    """
+    usage = history.series[name].usage
+    times = history.times[-len(usage) :]
+    measured = usage if name == TOTAL else _fill_gaps(usage)
+    return [(times[end], min(measured[end:])) for end in find_bounds(times, spacing, intervals)]
+
+
+def _fill_gaps(usage: Sequence[float]) -> list[float]:
+    return list(accumulate(usage, lambda earlier, later: later or earlier))
+
+
+def _list_rates(floors: Sequence[tuple[float, float]]) -> list[float]:
+    return [(high - low) / (end - start) for (start, low), (end, high) in pairwise(floors)]
 
 
 def _is_cycle(history: UsageHistory, before_seconds: float, level: float, headroom: float) -> bool:
@@ -68,11 +90,12 @@ def find_writer(
     """Return the fastest writer's name and rate, unless the growth that none explains is faster.
 
     `shares` has, by UID, the part of a workload's growth that is not due to others who share its
-    volumes.
+    volumes. A workload must have grown in both of the last two intervals, so that neither its start
+    nor the first measurement of a volume counts.
     """
     rates = {
-        name: measure_rate(history, name, trend.spacing_seconds, INTERVALS - 1)
-        * shares.get(series.uid or "", 1)
+        name: shares.get(series.uid or "", 1)
+        * min(_list_rates(_list_floors(history, name, trend.spacing_seconds, 2)), default=0)
         for name, series in history.series.items()
         if name != TOTAL
     }
