@@ -1,8 +1,8 @@
 """Read from the usage history whether a disk is filling steadily, and which workload fills it.
 
 Growth is steady if consecutive intervals each add to the usage that has stayed. A temporary file
-therefore stops counting once it is deleted. A log flood shows in intervals of seconds, and a nightly
-backup that is never deleted in intervals of a day.
+therefore stops counting once it is deleted. A log flood shows in intervals of seconds, and a
+nightly backup that is never deleted in intervals of a day.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
