@@ -1,15 +1,19 @@
 """Fixtures and helpers that drive Chromium. A test module lists the fixtures in `__all__`."""
 
 import os
+import shlex
 import shutil
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
+from tests.lab.conftest import ENGINE_SCRIPT, DockerEngine
 from tests.worker_processes import TIMEOUT_SECONDS
 
 TOKEN = "0123456789abcdef" * 3
+DESKTOP, PHONE = 1280, 390
 CHROMIUM_FLAGS = [
     "--disable-background-networking",
     "--disable-component-update",
@@ -40,6 +44,17 @@ def launch_chromium(executable: str, environment: Mapping[str, str]) -> Iterator
         )
         yield chromium
         chromium.close()
+
+
+@contextmanager
+def launch_beside_engine(engine: DockerEngine, directory: Path) -> Iterator[Browser]:
+    """Run Chromium in the engine's network namespace, where the dashboard is published."""
+    script = directory / "chromium"
+    command = shlex.join([str(ENGINE_SCRIPT), "inside", shutil.which("chromium") or "chromium"])
+    script.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+    script.chmod(0o700)
+    with launch_chromium(str(script), engine.environment) as chromium:
+        yield chromium
 
 
 @pytest.fixture
@@ -73,3 +88,12 @@ def click(page: Page, label: str) -> None:
 def sign_in(page: Page, token: str = TOKEN) -> None:
     page.get_by_label("Token", exact=True).fill(token)
     page.keyboard.press("Enter")
+
+
+def check_layout(page: Page, stage: str) -> None:
+    """Check that the page fits a phone and a desktop. Save it in any `SCREENSHOT_DIRECTORY`."""
+    for width in (PHONE, DESKTOP):
+        page.set_viewport_size({"width": width, "height": 900})
+        assert page.evaluate("document.documentElement.scrollWidth") == width
+        if directory := os.environ.get("SCREENSHOT_DIRECTORY"):
+            page.screenshot(path=Path(directory) / f"{stage}-{width}.png", full_page=True)

@@ -41,12 +41,15 @@ EXAMPLES = Path(__file__).parents[2] / "examples/messages"
 
 
 @contextmanager
-def run_evictd(directory: Path, **gateway: str) -> Iterator[WorkerProcesses]:
+def run_evictd(
+    directory: Path, extra: dict[str, Any] | None = None, **gateway: str
+) -> Iterator[WorkerProcesses]:
     broker_port, port = free_port(), free_port()
     settings = {
         "broker": f"owned:{broker_port}",
         "gateway": {"listen": f"127.0.0.1:{port}", **gateway},
         "sources": {"runtimes": {"docker": {"enabled": False}}},
+        **(extra or {}),
     }
     processes = WorkerProcesses(directory=directory, settings=settings, node="host-1")
 

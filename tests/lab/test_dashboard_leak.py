@@ -3,10 +3,7 @@
 If `SCREENSHOT_DIRECTORY` is set, each stage is saved there at desktop and phone width.
 """
 
-import os
 import re
-import shlex
-import shutil
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -15,15 +12,16 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 from tests.lab.browser import (
     TOKEN,
+    check_layout,
     expected_errors,
     forbid_blocking_calls,
-    launch_chromium,
+    launch_beside_engine,
     page,
     panel,
 )
 from tests.lab.compose_checkout import default_settings, run_cli, run_stack
 from tests.lab.compose_stack import ComposeStack
-from tests.lab.conftest import ENGINE_SCRIPT, DockerEngine
+from tests.lab.conftest import DockerEngine
 from tests.lab.projects import compose_project, service
 
 __all__ = ["expected_errors", "forbid_blocking_calls", "page"]
@@ -32,7 +30,6 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(600, func_only=True)]
 
 NODE = "web-1"
 URL = "http://127.0.0.1:18880/"
-DESKTOP, PHONE = 1280, 390
 HEADROOM_MIB = 750
 """What the database leaves available, which lasts for about 80 s of the leak."""
 SETTLING_TIME = timedelta(seconds=40)
@@ -64,22 +61,8 @@ def stack(
 
 @pytest.fixture(scope="module")
 def browser(stack: ComposeStack, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
-    """Run Chromium in the engine's network namespace, where the dashboard is published."""
-    script = tmp_path_factory.mktemp("browser") / "chromium"
-    command = shlex.join([str(ENGINE_SCRIPT), "inside", shutil.which("chromium") or "chromium"])
-    script.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
-    script.chmod(0o700)
-    with launch_chromium(str(script), stack.engine.environment) as chromium:
+    with launch_beside_engine(stack.engine, tmp_path_factory.mktemp("browser")) as chromium:
         yield chromium
-
-
-def check_layout(page: Page, stage: str) -> None:
-    """Check that the page fits a phone and a desktop, and save it if screenshots are wanted."""
-    for width in (PHONE, DESKTOP):
-        page.set_viewport_size({"width": width, "height": 900})
-        assert page.evaluate("document.documentElement.scrollWidth") == width
-        if directory := os.environ.get("SCREENSHOT_DIRECTORY"):
-            page.screenshot(path=Path(directory) / f"{stage}-{width}.png", full_page=True)
 
 
 def read_available_mib(page: Page) -> int:

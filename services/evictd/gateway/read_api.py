@@ -170,7 +170,7 @@ def _build_ranking(state: GatewayState, node: str, signal: str | None) -> Rankin
 
     def build_row(row: RankedPod) -> RankingRow:
         pod = pods[row.pod.uid]
-        evictable, reason = describe_eligibility(rules, pod, row)
+        evictable, reason = describe_eligibility(rules, pod, row, explanation.signal)
         return RankingRow(
             **structs.asdict(row),
             status=format_rank_status(explanation, pod, row),

@@ -6,7 +6,7 @@ from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active
 from evictd.core.restart_level import describe_ignored_level, has_restart_level
-from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.evictor.eligibility import Verdict, find_last_resort, is_evictable
 from evictd.evictor.selection.groups import ONLY_AS_CAUSE
@@ -16,8 +16,8 @@ from evictd_schemas import Decision, Observation, Pod, RankedPod
 YES, NO, AS_CAUSE = "Yes", "No", "Only as the cause"
 
 
-def describe_eligibility(rules: Rules, pod: Pod, row: RankedPod) -> tuple[str, str]:
-    """Return whether pressure may evict a workload, and the reason, which may be empty."""
+def describe_eligibility(rules: Rules, pod: Pod, row: RankedPod, signal: str) -> tuple[str, str]:
+    """Return whether pressure on `signal` may evict a workload, and any reason."""
     reason = row.why.partition("; ")[0].removesuffix(f" ({row.verdict})")
     if row.verdict in (Verdict.VICTIM, Verdict.CANDIDATE):
         return YES, f"skipped now: {row.unhelpful}" if row.unhelpful else ""
@@ -26,7 +26,8 @@ def describe_eligibility(rules: Rules, pod: Pod, row: RankedPod) -> tuple[str, s
     if row.why.startswith(ONLY_AS_CAUSE):
         return AS_CAUSE, reason.removeprefix(f"{ONLY_AS_CAUSE}: ")
     if row.verdict == Verdict.PROTECTED and not (pod.protected or is_evictable(rules, pod)):
-        is_reached = find_last_resort(rules, pod) is LastResort.EVICT
+        is_disk = resource_of(signal) in DISK_RESOURCES
+        is_reached = not is_disk and find_last_resort(rules, pod) is LastResort.EVICT
         return (
             (AS_CAUSE, "not opted in, but lastResort is evict")
             if is_reached

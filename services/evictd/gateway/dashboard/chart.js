@@ -5,6 +5,8 @@
 import { h, svg } from "./dom.js";
 import { formatDate, formatMinute, formatSecond } from "./format.js";
 
+/** The shortest period of a chart that starts with its first record. */
+export const SPAN_MS_MIN = 120_000;
 const TICK_MINUTES = [1, 2, 5, 15, 30, 60, 120, 240, 360, 720, 1440, 2880, 4320];
 const DAY_MS = 86400e3;
 const TICKS_MAX = 5;

@@ -5,8 +5,8 @@ import { note } from "./components.js";
 import { h } from "./dom.js";
 import { qualifiedName } from "./format.js";
 
-export function findForecast({ status }, name) {
-  return status.forecasts.find(({ forecast }) => qualifiedName(forecast.pod) === name);
+export function findForecast({ status }, name, isWanted = () => true) {
+  return status.forecasts.find(({ forecast }) => qualifiedName(forecast.pod) === name && isWanted(forecast.signal));
 }
 
 export function forecastBanner(detail, canWrite) {

@@ -3,6 +3,8 @@
 import { age, badge, button, placeholder } from "./components.js";
 import { hasOwnHold } from "./commands.js";
 import { isStale } from "./connection.js";
+import { diskBanner, diskPanel } from "./disk-usage.js";
+import { findDiskIncident } from "./disks.js";
 import { h } from "./dom.js";
 import { runningPanel, stoppedPanel } from "./evictions.js";
 import { forecastBanner } from "./forecasts.js";
@@ -42,17 +44,20 @@ export function nodePage(state, name, now) {
   if (!node.detail) return [heading, placeholder(node.error ?? "Loading…")];
 
   const staleReason = node.error ?? (summary.health === "Unknown" ? summary.message : null);
+  const incident = findDiskIncident(node);
+  const [memory, disk] = [usagePanel(node, state, now), diskPanel(node, incident, state, now)];
   return [
     heading,
     staleReason !== null && state.connection === "live" &&
       h("p", { class: "notice warning" }, h("strong", {}, "Stale data: "), staleReason),
-    !isStale(state, name) && forecastBanner(node.detail, isWritable),
-    summaryPanels(summary, node, isStale(state, name), now),
+    !isStale(state, name) && [diskBanner(node, incident), forecastBanner(node.detail, isWritable)],
+    summaryPanels(summary, node, incident, isStale(state, name), now),
     runningPanel(node.detail, isWritable, now),
     stoppedPanel(node.detail.status.down, isWritable && summary.configuredMode === "act", now),
-    usagePanel(node, state, now),
+    incident ? disk : memory,
     workloadsPanel(node, isWritable, state, now),
-    signalsPanel(node, state, now),
+    incident ? memory : disk,
+    signalsPanel(node, incident?.signal, state, now),
     h("div", { class: "columns" },
       historyPanel(node.history, now),
       eventsPanel(node.events, now),

@@ -25,6 +25,10 @@ export function isStallSignal(signal) {
   return describeSignal(signal).unit === "percent";
 }
 
+export function isDiskSignal(signal) {
+  return ["ephemeral-storage", "inodes"].includes(describeSignal(signal).resource);
+}
+
 /** Return the first signal of each resource. */
 export function listMainSignals() {
   const main = new Map();

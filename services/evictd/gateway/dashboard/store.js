@@ -4,7 +4,8 @@
 // that node's details are fetched again.
 
 import { nodePath, readStream, request } from "./api.js";
-import { loadSignalTable } from "./signal-table.js";
+import { findDiskIncident } from "./disks.js";
+import { isDiskSignal, loadSignalTable } from "./signal-table.js";
 
 const RECONNECT_MS = 2000;
 const REFRESH_PAUSE_MS = 500;
@@ -29,7 +30,7 @@ export const state = {
   updated: null,
   localNode: null,
   nodes: new Map(),
-  /** The node on screen: `{name, detail, ranking, series, usage, history, events, error}`. */
+  /** The node on screen: `{name, detail, disk, ranking, series, usage, history, events, error}`. */
   node: null,
 
   rangeSeconds: 3600,
@@ -157,19 +158,27 @@ async function fetchNode(name) {
   const isReload = needsReload || !previous.detail;
   needsReload = false;
   try {
-    const detail = await request(path);
+    const [detail, disk] = await Promise.all([request(path), request(`${path}/disk`)]);
     detail.summary = onGatewayClock(detail.summary);
     const hasNewOutcome = isReload || encodeOutcomes(detail) !== encodeOutcomes(previous.detail);
+    const signal = state.rankingSignal || chooseRankingSignal({ detail, disk });
     const [ranking, [series, usage], history, events] = await Promise.all([
-      state.rankingSignal ? request(`${path}/ranking?signal=${state.rankingSignal}`) : detail.ranking,
+      signal === detail.ranking.signal ? detail.ranking : request(`${path}/ranking?signal=${signal}`),
       isReload || performance.now() >= seriesExpiry ? fetchSeries(path) : [previous.series, previous.usage],
       hasNewOutcome ? fetchNewestFirst(`${path}/history`) : previous.history,
       isReload ? fetchNewestFirst(`${path}/events`) : previous.events,
     ]);
-    return { name, detail, ranking, series, usage, history, events, error: null };
+    return { name, detail, disk, ranking, series, usage, history, events, error: null };
   } catch (error) {
     return { ...previous, error: error.message };
   }
+}
+
+/** The gateway ranks by the signal under pressure, or else by memory. A disk incident can precede the pressure. */
+function chooseRankingSignal(node) {
+  const { ranking, thresholds } = node.detail;
+  const isOtherPressure = thresholds.some(({ met, signal }) => met && !isDiskSignal(signal));
+  return (!isOtherPressure && findDiskIncident(node)?.signal) || ranking.signal;
 }
 
 function encodeOutcomes({ evictions }) {

@@ -1,10 +1,11 @@
 // The top of a node's page: its health, the next workload to be evicted, and the last 24 hours.
 
 import { age, note, panel } from "./components.js";
+import { findCause, findFileSystem, measureItems } from "./disks.js";
 import { h } from "./dom.js";
 import { formatAmount, formatCount, formatDay, formatMinute, qualifiedName } from "./format.js";
 import { isEvicted, isFailed, isPressureEvent } from "./history.js";
-import { isStallSignal } from "./signal-table.js";
+import { isDiskSignal, isStallSignal } from "./signal-table.js";
 import { RECORDS_MAX } from "./store.js";
 
 const DAY_MS = 86400e3;
@@ -23,10 +24,10 @@ export function describeHealth(summary) {
   return `${summary.conditions.map((type) => RESOURCES[type] ?? type).join(" + ")} pressure`;
 }
 
-export function summaryPanels(summary, node, isStale, now) {
+export function summaryPanels(summary, node, diskIncident, isStale, now) {
   return h("div", { class: "summary" },
     panel("Health", null, isStale ? staleHealth(summary, now) : health(node.detail, now)),
-    panel("Next to be evicted", null, nextVictim(node.detail)),
+    panel("Next to be evicted", null, nextVictim(node, diskIncident)),
     panel("Last 24 hours", null, lastDay(node, now)),
   );
 }
@@ -78,7 +79,8 @@ function leakNote({ pod, signal, before, usage, limit, expectedTime }, now) {
   );
 }
 
-function nextVictim({ summary, status: { next, leaving, mode, holds, forecasts }, ranking, thresholds, causeGoesFirst }) {
+function nextVictim(node, diskIncident) {
+  const { summary, status: { next, leaving, mode, holds, forecasts }, ranking, thresholds, causeGoesFirst } = node.detail;
   const running = leaving.find(({ dryRun }) => !dryRun);
   const holdNotes = holds.map((hold) => note(h("strong", {}, "Hold: "), hold));
   if (running) {
@@ -88,14 +90,33 @@ function nextVictim({ summary, status: { next, leaving, mode, holds, forecasts }
     return [headline(name), note(row?.why), progress, holdNotes];
   }
   if (forecasts.length > 0) return [forecastVictim(forecasts, mode), holdNotes];
+  const isDiskLow = diskIncident?.isLow && isDiskSignal(ranking.signal);
   return [
-    headline(next ? qualifiedName(next) : "None"),
-    note(next ? describeCandidate(next, ranking) : explainNoVictim(ranking.items)),
+    isDiskLow && !next && causeGoesFirst ? diskVictim(node, diskIncident) : [
+      headline(next ? qualifiedName(next) : "None"),
+      note(next ? describeCandidate(next, ranking) : explainNoVictim(ranking.items)),
+    ],
     next && mode === "act" && !thresholds.some(({ met }) => met) && note("It keeps running unless a threshold is met."),
-    next && causeGoesFirst && note("If a workload grows and causes the pressure, that one goes first."),
+    next && causeGoesFirst && !isDiskLow && note("If a workload grows and causes the pressure, that one goes first."),
     mode !== summary.configuredMode && note("No workload is opted in, so only explicit requests stop one."),
     summary.configuredMode !== "act" && note(`Nothing is stopped in ${mode} mode. Evictions need `, h("code", {}, "mode: act"), " and a workload that is opted in."),
     holdNotes,
+  ];
+}
+
+/** Name the writer that the evictor has yet to confirm, or say why there is none to stop. */
+function diskVictim(node, { signal, reading }) {
+  const cause = findCause(measureItems(findFileSystem(node, signal), signal), reading);
+  const writers = (cause?.isFast && cause.item.workloads) || [];
+  const rows = node.detail.ranking.items.filter(({ pod }) => writers.includes(qualifiedName(pod)));
+  const candidate = rows.find(({ evictable }) => evictable !== "No");
+  if (candidate) {
+    return [headline(qualifiedName(candidate.pod)), note("If it keeps filling the disk, and reclaiming space is not enough.")];
+  }
+  const [row] = rows;
+  return [
+    headline("None"),
+    note(row ? `${qualifiedName(row.pod)} is writing, but may not be evicted: ${row.reason}.` : "Only a workload that is filling the disk is stopped."),
   ];
 }
 
@@ -107,7 +128,10 @@ function describeCandidate(next, { signal, items }) {
 
 function forecastVictim(forecasts, mode) {
   const { pod, victims } = forecasts.find(({ forecast }) => forecast.victims)?.forecast ?? {};
-  if (!victims) return [headline("None"), note("The present growth leads to no eviction.")];
+  if (!victims) {
+    const isTruncated = forecasts.some(({ forecast }) => forecast.outcome === "Truncate");
+    return [headline("None"), note(isTruncated ? "Truncating the log makes an eviction unnecessary." : "The present growth leads to no eviction.")];
+  }
   const isVictim = victims.some(({ uid }) => uid === pod.uid);
   return [
     headline(qualifiedName(isVictim ? pod : victims[0])),

@@ -1,6 +1,6 @@
 // Chart memory by workload, with the workloads that grew most listed first.
 
-import { drawLine, findAtCursor, formatPointTime, plot } from "./chart.js";
+import { drawLine, findAtCursor, formatPointTime, plot, SPAN_MS_MIN } from "./chart.js";
 import { workloadButtons } from "./commands.js";
 import { badge, button, note, panel, placeholder, rangeButtons, table } from "./components.js";
 import { h } from "./dom.js";
@@ -12,7 +12,6 @@ export const USAGE_SECONDS_MAX = 14 * 86_400;
 const TITLE = "Memory by workload";
 const RANGES = { "10 min": 600, "1 h": 3600, "24 h": 86_400, "7 d": 604_800, "14 d": USAGE_SECONDS_MAX };
 const LINES_MAX = 6;
-const SPAN_MS_MIN = 120_000;
 /** Smaller growth is noise, so such workloads are ordered by size. */
 const GROWTH_BYTES_MIN = 8 << 20;
 const STEADY_FRACTION = 0.05;

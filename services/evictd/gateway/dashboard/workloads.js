@@ -2,32 +2,38 @@
 
 import { workloadButtons } from "./commands.js";
 import { badge, button, disclosure, note, panel, placeholder, table } from "./components.js";
+import { formatRate } from "./disk-usage.js";
+import { findFileSystem, listAliases, measureItems, sumByWorkload } from "./disks.js";
 import { h } from "./dom.js";
 import { findForecast } from "./forecasts.js";
 import { formatAmount, formatBytes, formatCount, qualifiedName } from "./format.js";
-import { isStallSignal, listMainSignals, signalTitle } from "./signal-table.js";
+import { isDiskSignal, isStallSignal, listMainSignals, signalTitle } from "./signal-table.js";
 import { describeTrend, leakBadge, sparkline } from "./usage.js";
 
 const TITLE = "Workloads";
 /** Further rows are folded, because the page is rebuilt every second. */
 const VISIBLE_ROWS = 200;
 const ANSWERS = ["Yes", "Only as the cause", "No"];
-const COLUMNS = {
-  Workload: "name",
-  Usage: "number usage-cell",
-  Limit: "number limit-cell",
-  "Memory trend": "trend",
-  Priority: "number optional",
-  "May be evicted": "eligibility",
-};
 
-export function workloadsPanel({ ranking: { signal, items }, detail, usage }, canWrite, state, now) {
-  const urgency = (row) => findForecast(detail, qualifiedName(row.pod)) ? -1 : ANSWERS.indexOf(row.evictable);
+export function workloadsPanel(node, canWrite, state, now) {
+  const { ranking: { signal, items }, detail, usage } = node;
+  const writes = isDiskSignal(signal) && sumByWorkload(measureItems(findFileSystem(node, signal), signal));
+  const columns = {
+    Workload: "name",
+    Usage: "number usage-cell",
+    Limit: "number limit-cell",
+    [writes ? "Write rate" : "Memory trend"]: "trend",
+    Priority: "number optional",
+    "May be evicted": "eligibility",
+  };
+  const writeRate = (name) => writes && formatRate(signal, writes.get(name)?.perSecond);
+  const isGrowing = (name) => findForecast(detail, name) || writeRate(name);
+  const urgency = (row) => isGrowing(qualifiedName(row.pod)) ? -1 : ANSWERS.indexOf(row.evictable);
   const applications = items.filter((row) => !row.partOfEvictd).sort((a, b) => urgency(a) - urgency(b));
   const own = items.filter((row) => row.partOfEvictd);
   const usageByName = new Map(usage.items.map((item) => [item.workload, item]));
   const rows = (selection, hasButtons) => h("div", { class: "workloads" },
-    table(hasButtons ? { ...COLUMNS, Actions: "number actions" } : COLUMNS, selection.map((row) => {
+    table(hasButtons ? { ...columns, Actions: "number actions" } : columns, selection.map((row) => {
       const name = qualifiedName(row.pod);
       const item = usageByName.get(name);
       const forecast = findForecast(detail, name);
@@ -36,8 +42,7 @@ export function workloadsPanel({ ranking: { signal, items }, detail, usage }, ca
         isStallSignal(signal) ? formatBytes(row.usage) : formatAmount(signal, row.usage),
         row.limit === null ? h("span", { class: "note" }, "none") : formatAmount(signal, row.limit),
         h("div", { class: "row" },
-          item && sparkline(usage, item, state, now, Boolean(forecast)),
-          note(forecast ? `+${forecast.rate}` : item && describeTrend(item)),
+          writes ? writeRate(name) ?? note("–") : memoryTrend(node, name, item, state, now),
         ),
         row.priority,
         eligibility(row, detail.status),
@@ -46,13 +51,21 @@ export function workloadsPanel({ ranking: { signal, items }, detail, usage }, ca
     })),
   );
   const further = applications.slice(VISIBLE_ROWS);
-  return panel(TITLE, items.length > 0 && signalButtons(detail, signal),
+  return panel(TITLE, items.length > 0 && signalButtons(node, signal),
     applications.length > 0
       ? rows(applications.slice(0, VISIBLE_ROWS), canWrite)
       : placeholder("No workloads found. ", h("code", {}, "evictd doctor"), " checks the container engine."),
     further.length > 0 && disclosure("further-workloads", formatCount(further.length, "more workload"), () => rows(further, canWrite)),
     own.length > 0 && disclosure("own-containers", `evictd's own containers (${own.length})`, () => rows(own, false)),
   );
+}
+
+function memoryTrend({ detail, usage }, name, item, state, now) {
+  const forecast = findForecast(detail, name, (signal) => !isDiskSignal(signal));
+  return [
+    item && sparkline(usage, item, state, now, Boolean(forecast)),
+    note(forecast ? `+${forecast.rate}` : item && describeTrend(item)),
+  ];
 }
 
 function eligibility({ pod, evictable, reason, restart, beforeNext }, { mode, labelProblems }) {
@@ -64,9 +77,11 @@ function eligibility({ pod, evictable, reason, restart, beforeNext }, { mode, la
   ];
 }
 
-function signalButtons({ signals, ranking }, selected) {
+function signalButtons(node, selected) {
+  const { signals, ranking } = node.detail;
+  const pressured = listAliases(node, ranking.signal)[0] ?? ranking;
   const observed = listMainSignals().filter((name) => signals.some(({ signal }) => signal === name));
-  const choices = [...new Set([...observed, ranking.signal, selected])];
+  const choices = [...new Set([...observed, pressured.signal, selected])];
   return choices.length > 1 && h("div", { class: "row", role: "group", "aria-label": "Rank by" },
     choices.map((signal) =>
       button(signalTitle(signal), "rankBy", signal, { "aria-pressed": String(signal === selected) }),
