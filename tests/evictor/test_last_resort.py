@@ -1,8 +1,10 @@
 """Which cause `lastResort` steers the kernel toward, and which one it evicts."""
 
+from itertools import pairwise
+
 import pytest
 from msgspec import structs
-from tests.evictor.default_host import HARD, HOUR, DefaultHost, flat, leak, ramp, started
+from tests.evictor.default_host import HARD, HOUR, DefaultHost, bump, flat, leak, ramp, started
 
 from evictd.core.host_processes import explain_exemption
 from evictd.evictor.inputs import CommandUpdate
@@ -139,6 +141,37 @@ def test_cause_stays_steered_until_memory_recovers():
     host = host_with(curves)
     assert (host.run(590, 1), steered(host)) == ([], ["app"])
     assert (host.run(620, 1), steered(host)) == ([], [])
+
+
+def count_raises(host, until):
+    states = [bool(steered(host)) for end in range(5, until, 5) if not host.run(end, 5)]
+    return sum(now and not before for before, now in pairwise((False, *states)))
+
+
+@pytest.mark.parametrize(("swing", "raises"), [(100, 1), (1_000, 2)])
+def test_memory_that_hovers_near_the_level_does_not_change_the_score_again_and_again(swing, raises):
+    cache = bump(flat(6_000), -swing, 200, 40, period=80)
+    host = host_with({"app": ramp(50, 1_400, 60, 100), "db": cache})
+    assert (count_raises(host, 1_800), steered(host)) == (raises, ["app"])
+
+
+def test_cause_that_keeps_freeing_and_regaining_its_growth_is_released_only_once():
+    def app(seconds):
+        return 50 + 1_500 * (seconds % 100) / 100 + seconds / 2
+
+    assert count_raises(host_with({"app": app}), 1_000) == 2
+
+
+def test_score_is_restored_ten_minutes_after_memory_has_settled_just_above_the_level():
+    host = host_with({"app": ramp(50, 1_400, 60, 100), "db": ramp(6_000, -100, 200, 1)})
+    assert (host.run(790, 5), steered(host)) == ([], ["app"])
+    assert (host.run(820, 5), steered(host)) == ([], [])
+
+
+def test_cause_that_shrinks_while_a_threshold_is_met_remains_the_cause():
+    rise, drop = ramp(50, 2_300, 60, 100), ramp(0, 1_500, 200, 10)
+    host = host_with({"app": lambda seconds: rise(seconds) - drop(seconds)}, outside=drop)
+    assert (host.run(400, 5), steered(host)) == ([], ["app"])
 
 
 def test_new_cause_replaces_the_earlier_one():

@@ -5,9 +5,11 @@ threshold evict an unlisted workload or a host process.
 """
 
 import math
+from collections.abc import Sequence
 
 from msgspec import structs
 
+from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import LastResort
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.time import elapsed_seconds
@@ -25,12 +27,17 @@ NEAR_RATIO = 2
 """Memory is near its hard threshold below this multiple of it."""
 LOOKAHEAD_SECONDS = 2.0
 """Memory is also near if its latest decline would take it there within this time."""
+CLEAR_RATIO = 2.5
+"""Memory is clear of the threshold from this multiple. In between, it may only be hovering."""
 RELEASE_SECONDS = 10.0
 """Scores stay raised for this long after the first sample in which memory is no longer near."""
+HOVER_SECONDS = 600.0
+"""They stay for this long instead if memory is not clear, or if they have been raised again."""
 RECHECK_SECONDS = 10.0
 RECHECK_FRACTION = 0.1
 """The cause is looked for again once memory has fallen by this fraction of the reserve."""
 STEERED_MAX = 10
+RELEASED_MAX = 100
 
 
 def update_steering(
@@ -43,28 +50,70 @@ def update_steering(
     steering, sample = state.steering, state.usage.samples.get(MEMORY_AVAILABLE)
     if context.rules.last_resort is LastResort.NONE or sample is None:
         return state
-    now_seconds = context.now.boot_seconds
-    if (threshold := _find_near_threshold(context, previous, sample)) is not None:
+    now_seconds, earlier = context.now.boot_seconds, steering.steered
+    if (threshold := _find_near_threshold(context, previous, sample, NEAR_RATIO)) is not None:
         steering = _follow_causes(Breach(context, state, threshold, sample))
-    elif now_seconds - steering.near_boot_seconds >= RELEASE_SECONDS:
-        steering = SteeringState()
     elif steering.near_boot_seconds > now_seconds:
         steering = structs.replace(steering, near_boot_seconds=now_seconds)
+    elif _has_recovered(context, steering, sample):
+        steering = SteeringState(released=steering.released)
     if steering.steered:
-        pods = (*context.active_pods, *context.host_processes)
-        uids = {cause.uid for cause in steering.steered}
-        allowed = {pod.uid for pod in pods if pod.uid in uids and may_act_on(context, state, pod)}
-        steered = tuple(
-            cause
-            for cause in steering.steered
-            if cause.uid in allowed and _has_kept_growth(sample, cause)
-        )
-        steering = structs.replace(steering, steered=steered[:STEERED_MAX])
+        is_met = threshold is not None and threshold.met
+        steered = _keep_causes(context, state, steering, sample, is_met=is_met)
+        steering = structs.replace(steering, steered=steered)
+    if earlier or steering.released:
+        steering = _note_releases(steering, earlier, now_seconds)
     return structs.replace(state, steering=steering)
 
 
+def _has_recovered(context: PassContext, steering: SteeringState, sample: UsageSample) -> bool:
+    is_hovering = bool(steering.steered) and (
+        any(cause.uid in steering.released for cause in steering.steered)
+        or _find_near_threshold(context, None, sample, CLEAR_RATIO) is not None
+    )
+    seconds = context.now.boot_seconds - steering.near_boot_seconds
+    return seconds >= (HOVER_SECONDS if is_hovering else RELEASE_SECONDS)
+
+
+def _keep_causes(
+    context: PassContext,
+    state: EvictorState,
+    steering: SteeringState,
+    sample: UsageSample,
+    *,
+    is_met: bool,
+) -> tuple[Consumer, ...]:
+    """Drop the causes that may not be touched, and those that have freed their growth.
+
+    While a threshold is met, a cause also shrinks because the kernel takes its pages. One that has
+    been released before is known to grow again.
+    """
+    pods = (*context.active_pods, *context.host_processes)
+    uids = {cause.uid for cause in steering.steered}
+    allowed = {pod.uid for pod in pods if pod.uid in uids and may_act_on(context, state, pod)}
+    return tuple(
+        cause
+        for cause in steering.steered
+        if cause.uid in allowed
+        if is_met or cause.uid in steering.released or _has_kept_growth(sample, cause)
+    )[:STEERED_MAX]
+
+
+def _note_releases(
+    steering: SteeringState, earlier: Sequence[Consumer], now_seconds: float
+) -> SteeringState:
+    """Remember a released cause for `HOVER_SECONDS`, and for as long as it is steered again."""
+    uids = {cause.uid for cause in steering.steered}
+    released = {
+        uid: seconds
+        for uid, seconds in steering.released.items()
+        if uid in uids or now_seconds - seconds < HOVER_SECONDS
+    } | {cause.uid: now_seconds for cause in earlier if cause.uid not in uids}
+    return structs.replace(steering, released=keep_newest(released, RELEASED_MAX))
+
+
 def _find_near_threshold(
-    context: PassContext, previous: UsageSample | None, sample: UsageSample
+    context: PassContext, previous: UsageSample | None, sample: UsageSample, ratio: float
 ) -> ThresholdStatus | None:
     """Return the most urgent memory threshold that is met, or else a hard one that is near."""
     thresholds = [
@@ -81,7 +130,7 @@ def _find_near_threshold(
         item
         for item in thresholds
         if item.signal == MEMORY_AVAILABLE and is_hard_threshold(item)
-        if (item.available or 0) - expected_decline < (item.quantity or 0) * NEAR_RATIO
+        if (item.available or 0) - expected_decline < (item.quantity or 0) * ratio
     )
     return max(near, key=lambda item: item.quantity or 0, default=None)
 

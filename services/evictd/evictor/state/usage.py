@@ -19,12 +19,14 @@ class SteeringState(Struct, frozen=True, kw_only=True):
     - `steered`: the latest causes that `lastResort` may touch.
     - `near_boot_seconds`: when memory stopped being near a threshold; infinite while it is.
     - `checked_free`: the most memory that has been free since the causes were last looked for.
+    - `released`: by UID, when a cause recently stopped being steered.
     """
 
     steered: tuple[Consumer, ...] = ()
     near_boot_seconds: float = -math.inf
     checked_boot_seconds: float = -math.inf
     checked_free: int = 0
+    released: dict[str, float] = {}
 
 
 class UsageRecords(Struct, frozen=True, kw_only=True):
