@@ -3853,10 +3853,11 @@ components:
         it, as `namespace/name`.\n- `state`: `Running` if one of them runs, otherwise
         `Stopped` by evictd or `Exited`. `Unused`\n  for a volume without a container.
         Empty for other kinds.\n- `path`: where it is on the host, if that is one
-        place.\n- `time`: when it was measured.\n- `recent`: its change since the
-        previous measurement.\n- `trend`: its change in about the last day, or since
-        it was first measured.\n- `remedy`: what frees it, in a sentence. `command`
-        is a shell command to go with it."
+        place.\n- `time`: when it was measured. An item without it has no growth.\n-
+        `recent`: its change since the previous measurement, unless that is outdated.\n-
+        `trend`: its change in about the last day, or since it was first measured.\n-
+        `remedy`: what frees it, in a sentence. `command` is a shell command to go
+        with it."
       type: object
       properties:
         kind:

@@ -24,8 +24,8 @@ class DiskItem(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=
     - `state`: `Running` if one of them runs, otherwise `Stopped` by evictd or `Exited`. `Unused`
       for a volume without a container. Empty for other kinds.
     - `path`: where it is on the host, if that is one place.
-    - `time`: when it was measured.
-    - `recent`: its change since the previous measurement.
+    - `time`: when it was measured. An item without it has no growth.
+    - `recent`: its change since the previous measurement, unless that is outdated.
     - `trend`: its change in about the last day, or since it was first measured.
     - `remedy`: what frees it, in a sentence. `command` is a shell command to go with it.
     """

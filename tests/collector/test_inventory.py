@@ -217,6 +217,9 @@ def test_stopped_workload_keeps_its_items_without_waiting_for_a_walk(disk_host: 
     }
     logs = find(inventory, ItemKind.LOGS)
     assert (logs.path, logs.command) == (WEB.log_file, f"sudo tail {WEB.log_file}")
+    assert logs.recent is None
+    assert logs.trend is not None
+    assert logs.trend.bytes == 6 * MIB
 
 
 def test_pending_items_are_named_and_the_rest_has_no_growth_yet(disk_host: Host) -> None:

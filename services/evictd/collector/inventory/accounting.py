@@ -107,8 +107,10 @@ class Accountant:
     ) -> DiskItem:
         key, item = consumer.key, consumer.item
         kept = self._previous[key] = growth.add_recent(item, previous.get(key))
-        recent = growth.get_current_change(kept, survey.moment.time) if item.time else None
-        return structs.replace(item, recent=recent)
+        # The last change of a stopped workload would pass for a current write rate.
+        if item.time is None or item.state in (ItemState.STOPPED, ItemState.EXITED):
+            return item
+        return structs.replace(item, recent=growth.get_current_change(kept, survey.moment.time))
 
     def _add_trends(self, items: Mapping[str, DiskItem], moment: Moment) -> tuple[DiskItem, ...]:
         return tuple(
