@@ -163,7 +163,8 @@ def test_list_agrees_with_du_and_the_engine(built: ComposeStack, tmp_path: Path)
 def test_deleted_files_belong_to_their_container(built: ComposeStack, tmp_path: Path) -> None:
     """The file from the image frees nothing, and `/dev/shm` is no disk."""
     script = (
-        "exec 3>/a 4>/spool/b 5</usr/bin/perl 6>/dev/shm/c; rm /a /spool/b /usr/bin/perl /dev/shm/c; "
+        "exec 3>/a 4>/spool/b 5</usr/bin/perl 6>/dev/shm/c; "
+        "rm /a /spool/b /usr/bin/perl /dev/shm/c; "
         f"{write('&3', 8)}; {write('&4', 16)}; {write('&6', 4)}"
     )
     start(built.engine, "holder", script, "--user=0:1000", "-v", "/spool")
