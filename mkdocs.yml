@@ -40,6 +40,7 @@ nav:
       - Replicas: replicas.md
       - Last resort: last-resort.md
       - Disk pressure: disk.md
+      - Disk usage: disk-usage.md
       - Restores: restore.md
       - Runtimes: runtimes.md
       - Profiles: profiles.md

@@ -56,7 +56,8 @@ def create_library(image: Path, files: int) -> None:
 
 def find_library(deployment: compose.ComposeDeployment) -> dict[str, Any] | None:
     """Return the library's item in the retained inventory, or None while it has no size."""
-    command = (*deployment.subscribe_command, "-C1", "-W30", f"-t{deployment.root}/disk")
+    topic = f"{deployment.root}/disk"
+    command = (*deployment.subscribe_command, "-C", "1", "-W", "30", "-t", topic)
     inventory = json.loads(subprocess.check_output(command, env=deployment.environment))
     items = (item for system in inventory["fileSystems"] for item in system["items"])
     return next((item for item in items if item.get("name") == PHOTOS), None)

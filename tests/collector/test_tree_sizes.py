@@ -103,6 +103,19 @@ def test_walk_yields_at_once(tmp_path: Path) -> None:
     assert trees.request(tmp_path) == PENDING
 
 
+def test_scan_gives_way_without_using_up_its_time(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    clock = Clock()
+    monkeypatch.setattr(
+        tree_sizes, "sleep", lambda seconds: setattr(clock, "seconds", clock.seconds + seconds)
+    )
+    trees = TreeSizes(clock)
+    trees.give_way()
+    assert count_inodes(trees.measure(fill(tmp_path, 3), TIME, seconds_max=0.1)) == 3
+    assert clock.seconds == tree_sizes.GIVE_WAY_SECONDS
+
+
 def test_walk_is_repeated_early_only_after_a_change(tmp_path: Path) -> None:
     clock = Clock()
     trees = TreeSizes(clock)

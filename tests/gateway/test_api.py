@@ -31,6 +31,15 @@ async def test_node_has_a_ranking_without_pressure(gateway: RunningGateway) -> N
     assert rows == [("web", 1), ("db", None)]
 
 
+async def test_disk_inventory_is_empty_until_it_is_published(gateway: RunningGateway) -> None:
+    gateway.bus.observe(pod("web"), memory_available=(800 * MIB, 4096 * MIB))
+    assert (await gateway.call(f"{NODE_URL}/disk"))[1]["fileSystems"] == []
+    items = [{"kind": "Logs", "usedBytes": 5 * MIB, "name": "shop/web"}]
+    gateway.bus.publish_inventory(*items)
+    _, inventory = await gateway.call(f"{NODE_URL}/disk")
+    assert inventory["fileSystems"][0]["items"] == items
+
+
 async def test_forecast_keeps_the_health_and_names_the_workload(gateway: RunningGateway) -> None:
     gateway.bus.observe(pod("web"), memory_available=(800 * MIB, 4096 * MIB))
     gateway.bus.decide(forecasts=[FORECAST])

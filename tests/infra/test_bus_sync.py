@@ -359,3 +359,11 @@ def test_invalid_url_is_rejected_without_revealing_the_password(url: str) -> Non
 def test_only_local_addresses_are_loopback() -> None:
     hosts = ("localhost", "127.0.0.1", "127.9.9.9", "::1", "10.0.0.1", "broker")
     assert [Address(host=host).loopback for host in hosts] == [True] * 4 + [False] * 2
+
+
+def test_disk_inventory_that_an_older_access_list_refuses_is_no_data_loss() -> None:
+    ledger = RevisionLedger()
+    ledger.confirm(topics.DISK.at("edge"), b"{}")
+    assert ledger.is_authoritative(["evictd/v1/edge/#"])
+    ledger.confirm(topics.OBSERVATION.at("edge"), b"{}")
+    assert not ledger.is_authoritative(["evictd/v1/edge/#"])

@@ -133,6 +133,12 @@ def test_list_agrees_with_du_and_the_engine(built: ComposeStack, tmp_path: Path)
         )
         store = "containerd" if is_containerd else "overlay2"
         layers = add_up(items, "Images", "BuildCache", "Layer")
+        if is_containerd:  # The engine's total has all snapshots, and no compressed content.
+            images = layers - run_du(engine, "containerd/*/*.content")
+        else:  # It adds up file lengths, whereas the list and the disk count whole blocks.
+            rounding = run_du(engine, store) - run_du(engine, store, "--bytes")
+            images = add_up(items, "Images") - rounding
+        print(f"{store}: images are {add_up(items, 'Images')} bytes")  # noqa: T201
         pairs = {
             "du of the data root": (sum(item["usedBytes"] for item in items), run_du(engine, ".")),
             "du of the layers": (layers, run_du(engine, store)),
@@ -145,10 +151,7 @@ def test_list_agrees_with_du_and_the_engine(built: ComposeStack, tmp_path: Path)
             "df of the containers": (add_up(items, "Layer"), df["Containers"]),
             "df of the volumes": (add_up(items, "Volume"), df["Local Volumes"]),
             "df of the build cache": (add_up(items, "BuildCache"), df["Build Cache"]),
-            # With containerd, the engine's total has all snapshots, and no compressed content.
-            "df of the images": (layers - run_du(engine, "containerd/*/*.content"), df["Images"])
-            if is_containerd
-            else (add_up(items, "Images"), df["Images"]),
+            "df of the images": (images, df["Images"]),
         }
     for name, (listed, reference) in pairs.items():
         print(f"{store}, {name}: {listed / reference - 1:+.1%} ({listed}, {reference})")  # noqa: T201

@@ -348,6 +348,7 @@ class Collector:
 
     def _on_breach(self) -> None:
         self._is_memory_low = True
+        self.sampler.trees.give_way()
         self._request_sample("available memory is below a threshold")
 
     def _on_pressure(self, pressure: Pressure) -> None:

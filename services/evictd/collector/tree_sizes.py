@@ -10,9 +10,11 @@ Scans and slices run in different threads. They share only whole values, and no 
 
 import math
 from collections.abc import Callable, Container
+from contextlib import closing
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
+from time import sleep
 
 from msgspec import Struct, structs
 
@@ -32,6 +34,8 @@ DOUBLINGS_MAX = 4
 IDLE_SHARE = 0.0005
 IDLE_SECONDS_MIN = 600.0
 OPEN_WALKS_MAX = 4
+GIVE_WAY_SECONDS = 0.25
+"""How long a scan stands still after a memory threshold breach. An eviction takes a tenth of it."""
 UNUSED_SECONDS = 900.0
 """A tree is forgotten once its size has not been asked for in this time."""
 
@@ -99,6 +103,11 @@ class TreeSizes:
         self._seconds = seconds
         self._trees: dict[Path, _Tree] = {}
         self._walks: dict[Path, _OpenWalk] = {}
+        self._resume_seconds = -math.inf
+
+    def give_way(self) -> None:
+        """Interrupt a running scan briefly, which leaves the CPU and the GIL to an eviction."""
+        self._resume_seconds = self._seconds() + GIVE_WAY_SECONDS
 
     def measure(
         self,
@@ -111,13 +120,7 @@ class TreeSizes:
         tree, start = self._use(path, excluded), self._seconds()
         is_large = isinstance(tree.size, TreeSize) and tree.size.inodes_used > ENTRIES_MAX
         if not is_large and start >= tree.retry_seconds:
-            walk = TreeWalk(path, excluded)
-            size = _advance(
-                walk,
-                time,
-                lambda: walk.inodes_used > ENTRIES_MAX or self._seconds() - start > seconds_max,
-            )
-            walk.close()
+            size = self._walk_for_scan(TreeWalk(path, excluded), time, start + seconds_max)
             if size is not None:
                 self._trees[path] = _Tree(used_seconds=start, size=size)
                 return size
@@ -186,6 +189,22 @@ class TreeSizes:
         for path, tree in list(self._trees.items()):
             if tree.used_seconds < oldest_seconds:
                 self._trees.pop(path, None)
+
+    def _walk_for_scan(
+        self, walk: TreeWalk, time: datetime, end_seconds: float
+    ) -> TreeSize | str | None:
+        """Return None if the walk exceeds its limits. Time spent giving way does not count."""
+
+        def should_stop() -> bool:
+            nonlocal end_seconds
+            now = self._seconds()
+            if now < self._resume_seconds:
+                sleep(self._resume_seconds - now)
+                end_seconds += self._seconds() - now
+            return walk.inodes_used > ENTRIES_MAX or now > end_seconds
+
+        with closing(walk):
+            return _advance(walk, time, should_stop)
 
     def _use(self, path: Path, excluded: Container[str]) -> _Tree:
         now = self._seconds()

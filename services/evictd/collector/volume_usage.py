@@ -31,9 +31,6 @@ class _Volume(Struct, frozen=True, kw_only=True):
     location: Location
     is_bind: bool
 
-    def contains(self, other: "_Volume") -> bool:
-        return self.location.contains(other.location)
-
 
 class _WriteCounter(Struct, frozen=True, kw_only=True):
     statistics: disk_write_estimate.WriteStatistics
@@ -124,14 +121,14 @@ class VolumeScanner:
         ]
         outermost: list[_Volume] = []
         for volume in sorted(volumes, key=lambda volume: (volume.location.path, volume.name)):
-            if not any(outer.contains(volume) for outer in outermost):
+            if not any(outer.location.contains(volume.location) for outer in outermost):
                 outermost.append(volume)
         return outermost
 
     def _has_peers(self, uid: str, volume: _Volume) -> bool:
         """Return whether another workload can write to any part of the volume."""
         return any(
-            volume.contains(other) or other.contains(volume)
+            volume.location.contains(other.location) or other.location.contains(volume.location)
             for other_uid, others in self._volumes.items()
             if other_uid != uid
             for other in others

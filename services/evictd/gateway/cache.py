@@ -5,6 +5,7 @@ each message, and decodes it after the burst of messages that an eviction causes
 
 Decoded workloads would take most of a central gateway's memory, and are rarely read. Cached
 observations therefore have no `pods` and a compressed payload, except in the views from `select`.
+The same goes for the file systems of disk inventories.
 """
 
 import asyncio
@@ -19,11 +20,11 @@ import msgspec
 import structlog
 from msgspec import structs
 
-from evictd.client import Bus, Cache, Change, Delivery, RetainedSnapshot
+from evictd.client import Bus, Cache, CacheEntry, Change, Delivery, RetainedSnapshot
 from evictd.core import bridge_topics
 from evictd.core.validation.decoding import Decoded
 from evictd.infra.worker.decode_cache import SHARED_DECODER
-from evictd_schemas import Observation, topics
+from evictd_schemas import topics
 from evictd_schemas.topics import ParsedTopic
 
 QUIET_SECONDS = 0.05
@@ -78,11 +79,12 @@ class DeferredCache(Cache):
 
     def select(self, node: str, *, with_workloads: bool = True) -> Cache:
         """Return a short-lived view of one node, for functions that scan a whole cache."""
-        entries, topic = self._nodes.get(node, {}), topics.OBSERVATION.at(node)
-        if with_workloads and topic in entries:
-            payload = zlib.decompress(entries[topic].payload)
-            complete = msgspec.json.decode(payload, type=Observation)
-            entries = {**entries, topic: replace(entries[topic], message=complete, payload=payload)}
+        entries = self._nodes.get(node, {})
+        for kind in (topics.OBSERVATION, topics.DISK) if with_workloads else ():
+            if (entry := entries.get(kind.at(node))) is not None:
+                payload = zlib.decompress(entry.payload)
+                complete = msgspec.json.decode(payload, type=kind.message)
+                entries = {**entries, entry.topic: replace(entry, message=complete, payload=payload)}
         return self._build_view(node, entries)
 
     async def run(self) -> None:
@@ -124,6 +126,8 @@ class DeferredCache(Cache):
     def _dispatch(self, change: Change) -> None:
         if change.place.kind is topics.OBSERVATION:
             self._drop_workloads(change)
+        elif change.place.kind is topics.DISK and change.found is not None:
+            self._compress(change.found, structs.replace(change.found.message, file_systems=()))
         super()._dispatch(change)
         self._on_change(change)
 
@@ -133,7 +137,9 @@ class DeferredCache(Cache):
             del self.workload_counts[node]
             return
         self.workload_counts[node] = len(found.message.pods or ())
-        signals_only = structs.replace(found.message, pods=None)
-        self._nodes[node][found.topic] = replace(
-            found, message=signals_only, payload=zlib.compress(found.payload, level=1)
+        self._compress(found, structs.replace(found.message, pods=None))
+
+    def _compress(self, entry: CacheEntry[Any], summary: object) -> None:
+        self._nodes[entry.place.node][entry.topic] = replace(
+            entry, message=summary, payload=zlib.compress(entry.payload, level=1)
         )

@@ -110,7 +110,7 @@ async def get_ranking(call: Call) -> Ranking:
 
 async def get_disk(call: Call) -> DiskInventory:
     """List what uses a node's disks, largest first. Without a disk usage scan, it is empty."""
-    inventory = call.state.cache.get(topics.DISK, call.node)
+    inventory = call.state.cache.select(call.node).get(topics.DISK, call.node)
     return inventory or DiskInventory(time=datetime.now(UTC))
 
 

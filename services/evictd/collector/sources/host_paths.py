@@ -86,13 +86,17 @@ class HostPaths:
         devices = {*self.file_systems, self._find_device(self.root)}
         root = str(self.root).rstrip("/")
         path, remaining, links = root, source.split("/"), 0
+        is_checked = False
         while remaining:
-            target = os.path.normpath("/".join((path, *filter(None, remaining))) or "/")
-            if links > SYMLINKS_MAX or self._find_device(target) not in devices:
-                return None
+            if not is_checked:
+                target = os.path.normpath("/".join((path, *filter(None, remaining))) or "/")
+                if links > SYMLINKS_MAX or self._find_device(target) not in devices:
+                    return None
+                is_checked = True
             name = remaining.pop(0)
             if name == "..":
                 path = path if path == root else path.rpartition("/")[0]
+                is_checked = False
             elif name not in ("", "."):
                 try:
                     link = os.readlink(f"{path}/{name}")  # noqa: PTH115 - much faster on strings
@@ -101,6 +105,7 @@ class HostPaths:
                     continue
                 path = root if link.startswith("/") else path
                 remaining, links = [*link.split("/"), *remaining], links + 1
+                is_checked = False
         return Path(path or "/")
 
     def _find_device(self, path: Path | str) -> str:

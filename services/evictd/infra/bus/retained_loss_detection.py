@@ -94,7 +94,8 @@ class RevisionLedger:
     def confirm(self, topic: str, payload: bytes) -> None:
         """Record that the broker acknowledged a retained message from this process."""
         parsed_topic = topics.parse(topic)
-        if parsed_topic is None:
+        # A broker with an older access list acknowledges the disk inventory, but discards it.
+        if parsed_topic is None or parsed_topic.kind is topics.DISK:
             return
         revision = read_revision(parsed_topic, payload) if payload else None
         self._changes[topic] = revision
