@@ -45,9 +45,10 @@ def populate(engine: Any) -> None:
     log = "head -c 6M /dev/urandom | base64 -w 4000"
     start(engine, "db", f"{write('/data/x', 40)}; {write('/x', 10)}; {log}", "-v", "data:/data")
     start(engine, "backup", "true", "-v", "data:/data")
-    for option, script in (("--name=job", write("/x", 20)), ("--rm", write("/old/x", 30))):
-        volumes = ("-v", "forgotten:/old") if option == "--rm" else ()
-        engine.docker("run", "--network=none", option, *volumes, engine.image, "sh", "-c", script)
+    start(engine, "job", write("/x", 20))
+    engine.docker("stop", "--time=0", "job")
+    start(engine, "removed", write("/old/x", 30), "-v", "forgotten:/old")
+    engine.docker("rm", "--force", "removed")
 
 
 def build_releases(engine: Any, directory: Path) -> None:

@@ -84,7 +84,10 @@ class DeferredCache(Cache):
             if (entry := entries.get(kind.at(node))) is not None:
                 payload = zlib.decompress(entry.payload)
                 complete = msgspec.json.decode(payload, type=kind.message)
-                entries = {**entries, entry.topic: replace(entry, message=complete, payload=payload)}
+                entries = {
+                    **entries,
+                    entry.topic: replace(entry, message=complete, payload=payload),
+                }
         return self._build_view(node, entries)
 
     async def run(self) -> None:
