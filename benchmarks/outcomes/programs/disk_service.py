@@ -58,19 +58,21 @@ def fill_disk(order: Path) -> None:
                 write()
 
 
+def answer(client: socket.socket, upstream_port: int, request: bytes) -> None:
+    address = ("127.0.0.1", upstream_port)
+    with client, suppress(OSError), socket.create_connection(address, timeout=1) as upstream:
+        client.settimeout(1)
+        client.recv(64)
+        upstream.sendall(request)
+        if upstream.recv(64) in (b"ok\n", b"+OK\r\n"):
+            client.sendall(b"ok\n")
+
+
 def serve(port: int, upstream_port: int, request: bytes) -> None:
+    """Answer concurrently, so that a backlog does not prolong a stall."""
     listener = socket.create_server(("127.0.0.1", port))
     while True:
-        with (
-            suppress(OSError),
-            listener.accept()[0] as client,
-            socket.create_connection(("127.0.0.1", upstream_port), timeout=1) as upstream,
-        ):
-            client.settimeout(1)
-            client.recv(64)
-            upstream.sendall(request)
-            if upstream.recv(64) in (b"ok\n", b"+OK\r\n"):
-                client.sendall(b"ok\n")
+        threading.Thread(target=answer, args=(listener.accept()[0], upstream_port, request)).start()
 
 
 def main() -> None:

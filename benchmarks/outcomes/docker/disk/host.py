@@ -13,10 +13,11 @@ from tests.lab.conftest import DockerEngine
 
 from benchmarks.outcomes.docker.engine import start_dockerd
 from benchmarks.outcomes.host import MIB
-from benchmarks.sandbox import enter_sandbox
+from benchmarks.sandbox import CGROUPS, enter_sandbox
 
 MEMORY_MIB = 4096
 """Enough that memory plays no part."""
+CPU_SHARES = 32 * 1024
 DISK = Path("/var/lib")
 BALLAST = DISK / "ballast"
 
@@ -40,6 +41,11 @@ def run_engine(cgroup: str, image: Path, logs: Path) -> Iterator[DockerEngine]:
     dockerd.terminate()
     dockerd.wait(60)
     subprocess.run(["umount", DISK], check=True)
+
+
+def raise_cpu_priority(cgroup: str) -> None:
+    """Keep other work on the machine, such as the setup of other runs, from starving this host."""
+    (CGROUPS / "cpu" / cgroup / "cpu.shares").write_text(str(CPU_SHARES))
 
 
 def read_available() -> tuple[int, int]:

@@ -67,6 +67,7 @@ def measure(run: Run) -> None:
             notifications = []
             if run.policy == EVICTD:
                 notifications = _start_evictd(stack, engine, scenario, template, logs)
+        host.raise_cpu_priority(cgroup)
         stack.callback(host.release_ballast)  # first, because the cleanup needs space
         stack.enter_context(run_logged(WATCH_CONTAINERS, logs / CONTAINER_LOG, engine.environment))
         client = stack.enter_context(run_client({SITE: SITE_PORT}, logs))
