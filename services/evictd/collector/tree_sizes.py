@@ -118,7 +118,10 @@ class TreeSizes:
     ) -> TreeSize | str:
         """Walk a tree for a scan, or if it is too large, return its last size. Blocking."""
         tree, start = self._use(path, excluded), self._seconds()
-        is_large = isinstance(tree.size, TreeSize) and tree.size.inodes_used > ENTRIES_MAX
+        running = self._walks.get(path)
+        is_large = (isinstance(tree.size, TreeSize) and tree.size.inodes_used > ENTRIES_MAX) or (
+            running is not None and running.walk.inodes_used > ENTRIES_MAX
+        )
         if not is_large and start >= tree.retry_seconds:
             size = self._walk_for_scan(TreeWalk(path, excluded), time, start + seconds_max)
             if size is not None:

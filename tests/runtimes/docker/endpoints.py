@@ -32,7 +32,9 @@ OPT_IN_RECLAIM = (
     "DELETE /images/{id}",
     "DELETE /containers/{id}",
 )
-"""Used by the opt-in `reclaim:` steps, by dry runs and to report what a step has kept."""
+"""Used by the opt-in `reclaim:` steps, by dry runs, to report what a step has kept, and (`df`) by
+the disk inventory.
+"""
 ALL = (*DISCOVERY, *SWARM, *STATS_FALLBACK, *ACTING, *OPT_IN_RECLAIM)
 
 VERSION = re.compile(r"^/v\d+\.\d+(?=/)")
