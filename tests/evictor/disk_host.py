@@ -49,6 +49,7 @@ class DiskHost:
         self.dangling, self.truncation_error = 0.0, None
         self.events, self.requests, self.stops, self.starts, self.reclaims = [], [], [], [], []
         self.least_free = free
+        self.walk_seconds, self._walked = 60, {}
         self.shared = False
         """If true, all workloads mount the same volume."""
 
@@ -145,6 +146,10 @@ class DiskHost:
 
     def _build_pod(self, name, writer):
         sizes = dict.fromkeys(PARTS, 0) | {writer.part: writer.size}
+        if writer.part == "large":
+            if self.seconds - self._walked.get(name, (-1e9,))[0] >= self.walk_seconds:
+                self._walked[name] = self.seconds, writer.size
+            walked, sizes["large"] = self._walked[name]
         if self.shared:
             sizes["volume"] = sum(other.size for other in self.writers.values())
         usage = {
@@ -160,7 +165,8 @@ class DiskHost:
         ]
         for part, flag in (("deleted", "deleted"), ("large", "infrequent")):
             if sizes[part]:
-                fields = {flag: True, **usage[part]}
+                time = START + timedelta(seconds=walked) if part == "large" else None
+                fields = {flag: True, "time": time, **usage[part]}
                 volumes.append(VolumeStatistics(name=part, file_system="nodefs", **fields))
         container = ContainerStatistics(
             name=name,

@@ -82,6 +82,7 @@ def test_restarted_writer_is_stopped_again(pause):
             assert host.run(5).free > 0
         host.run(pause).start("worker")
     assert names(host.stops) == ["worker"] * 3
+    assert host.messages("NothingLeftToEvict") == []
 
 
 def test_writer_of_a_deleted_file_is_stopped_and_restored_at_once_every_time():
@@ -129,6 +130,14 @@ def test_ordinary_writes_of_others_do_not_delay_the_restore():
     host.writers["worker"].size = 0
     host.writers["db"].rate = lambda seconds: 0.5 if seconds % 60 < 30 else -0.45
     assert names(host.run(7 * MINUTE).starts) == ["worker"]
+
+
+def test_cleanup_right_after_the_stop_is_not_taken_for_its_effect():
+    host = small_host(worker=Writer(rate=4))
+    while not host.stops:
+        host.run(1, 1)
+    host.run(8, 1).writers["worker"].size = 0
+    assert host.run(4 * MINUTE).starts == []
 
 
 def test_writer_needs_a_margin_above_the_threshold():
@@ -179,10 +188,26 @@ def test_writer_stays_stopped_without_a_plan(options):
     assert host.run(HOUR, MINUTE).starts == []
 
 
-def test_volume_that_is_measured_infrequently_is_never_a_reason_to_stop():
-    host = small_host(350, photos=Writer("large", size=1_000)).run(MINUTE)
-    host.writers["photos"].size += 300
-    assert host.run(5 * MINUTE).stops == []
+@pytest.mark.parametrize("inodes", [False, True])
+@pytest.mark.parametrize("walk_seconds", [20, 200])
+def test_writer_of_a_volume_that_is_too_large_for_scans_is_stopped(inodes, walk_seconds):
+    host = small_host(600, inodes=inodes, cache=Writer("large", 0.4, size=1_000))
+    host.walk_seconds = walk_seconds
+    assert names(host.run(30 * MINUTE).stops) == ["cache"]
+    assert host.least_free > 100
+
+
+def test_finished_import_into_a_large_volume_is_no_reason_to_stop():
+    host = small_host(350, photos=Writer("large", size=1_000))
+    host.walk_seconds = 20 * MINUTE
+    host.run(MINUTE).writers["photos"].size += 300
+    assert host.run(30 * MINUTE).stops == []
+
+
+def test_large_volume_is_not_blamed_for_later_growth_outside():
+    host = small_host(900, photos=Writer("large", lambda seconds: seconds < 300, size=1_000))
+    host.walk_seconds, host.outside.rate = 5 * MINUTE, lambda seconds: 2 * (seconds > 400)
+    assert (host.run(20 * MINUTE).stops, host.free) == ([], 0)
 
 
 def test_ranking_counts_volumes():

@@ -34,6 +34,7 @@ PATHS = {
     "reclaiming": "disk.pending_reclaim",
     "reclaimed": "disk.reclaim_outcomes",
     "fruitless": "disk.reclaim_attempts",
+    "removal_boot_seconds": "disk.removal_boot_seconds",
     "disk_trends": "disk.trends",
     "disk_warnings": "disk.warnings",
     "own": "evictions.requests",

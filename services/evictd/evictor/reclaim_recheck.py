@@ -208,15 +208,11 @@ def _record_attempt(
     """Note when a reclaim ended, unless the profile reclaims on every pass, as the kubelet does."""
     if rules.reclaims_like_kubelet or reclaiming.dry_run:
         return state
-    signal, attempts = reclaiming.signal, state.disk.reclaim_attempts
-    steps = reclaiming.outcome.steps if reclaiming.outcome else ()
-    has_removed = reclaim.has_removed(steps) or (
-        signal in attempts and attempts[signal].has_removed
-    )
-    attempts = {
-        **attempts,
-        signal: ReclaimAttempt(boot_seconds=now.boot_seconds, has_removed=has_removed),
-    }
+    signal, seconds = reclaiming.signal, now.boot_seconds
+    if reclaiming.outcome and reclaim.has_removed(reclaiming.outcome.steps):
+        removals = {**state.disk.removal_boot_seconds, signal: seconds}
+        state = state.with_disk(removal_boot_seconds=removals)
+    attempts = {**state.disk.reclaim_attempts, signal: ReclaimAttempt(boot_seconds=seconds)}
     if update := newest or reclaiming.given:
         attempts = reclaim.follow_attempts(attempts, update.pressure)
     return state.with_disk(reclaim_attempts=attempts)

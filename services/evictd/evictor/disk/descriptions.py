@@ -25,6 +25,7 @@ from evictd_schemas import DiskDecline, DiskGrowth, Pod, RankedPod
 
 GROWING_MAX = 5
 """Number of fastest-growing workloads listed in a `NothingLeftToEvict` event."""
+NEGLIGIBLE_SHARE = 0.01
 INSPECT_ADVICE = "`evictd get disk` shows what uses the disk and how to free it"
 
 
@@ -58,11 +59,10 @@ def _diagnose_writers(
     outlook = forecast(writers)
     if outlook is not DiskForecast.FILLING and forecast(lost.growing[:1]) is DiskForecast.BOUNDED:
         writers, outlook = lost.growing[:1], DiskForecast.BOUNDED
-    if (
-        not writers
-        or outlook is DiskForecast.MINOR
-        or lost.unattributed > disk_growth.EXPLAINED_SHARE * lost.lost
-    ):
+    is_unexplained = lost.unattributed > disk_growth.EXPLAINED_SHARE * lost.lost
+    if outlook is DiskForecast.MINOR and not is_unexplained:  # The main writer has paused.
+        writers, outlook = lost.growing[:1], DiskForecast.ENDED
+    if not writers or is_unexplained:
         total, unknown = (format_with_unit(signal, part) for part in (lost.lost, lost.unattributed))
         return Diagnosis(
             f"no workload's growth explains the {total} consumed in {lost.seconds:.0f} s, "
@@ -132,14 +132,15 @@ def format_writes(signal: str, growth: DiskGrowth) -> str:
     """Describe how much a pod wrote to disk, how fast, and how much went to logs and volumes."""
     amount = format_with_unit(signal, growth.grown)
     rate = f"wrote {amount} in {growth.seconds:.0f} s ({format_rate(signal, growth.per_second)})"
+    least, most = max(0, NEGLIGIBLE_SHARE * growth.grown), (1 - NEGLIGIBLE_SHARE) * growth.grown
     parts = [
-        f"{'all' if part >= growth.grown else format_with_unit(signal, part)} of it to {name}"
+        f"{'all' if part >= most else format_with_unit(signal, part)} of it to {name}"
         for name, part in (
             ("its logs", growth.logs),
             ("its volumes", growth.volumes),
             ("deleted files that it has open", growth.deleted),
         )
-        if part > 0
+        if part > least
     ]
     return ", ".join((rate, *parts))
 

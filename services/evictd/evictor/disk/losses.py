@@ -48,7 +48,7 @@ def _limit_log(rules: Rules, state: EvictorState, signal: str, growth: DiskGrowt
     reclaim precedes every stop, only a log that cannot be truncated gets its workload stopped.
     """
     size = find_truncation_size(rules, state, signal, growth.pod.uid)
-    if size is None or state.disk.growth_tracker is None:
+    if size is None or not growth.logs or state.disk.growth_tracker is None:
         return growth
     track = state.disk.growth_tracker.tracks[growth.pod.uid]
     usage = 0 if _was_truncated(state, track) else track.log_usage(signal)

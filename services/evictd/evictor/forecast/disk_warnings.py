@@ -23,7 +23,7 @@ from evictd.evictor.attribution.disk.trend import DiskTrend
 from evictd.evictor.disk.descriptions import INSPECT_ADVICE, format_writes, suggest_entry
 from evictd.evictor.disk.selection import find_loss
 from evictd.evictor.forecast.descriptions import describe_forecast
-from evictd.evictor.forecast.disks import Disk, find_trend, list_disks
+from evictd.evictor.forecast.disks import RECOVERY_FRACTION, Disk, find_trend, list_disks
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.state import EvictorState, Step
 from evictd.evictor.state.disk import DiskWarning
@@ -37,8 +37,6 @@ EVIDENCE_BELOW_THRESHOLD = 1.0
 URGENT_SECONDS = 3 * 3_600.0
 MEMORY_SECONDS_MIN = 600.0
 """A warning is remembered at least this long after its growth has paused."""
-RECOVERY_FRACTION = 0.01
-"""Once this fraction of a disk has been freed, news is measured against the outlook since then."""
 
 
 class Urgency(IntEnum):

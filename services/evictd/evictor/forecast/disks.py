@@ -18,6 +18,7 @@ from evictd.evictor.attribution.disk.locations import measure_usage, read_file_s
 from evictd.evictor.attribution.disk.peaks import FITTING_SHARE
 from evictd.evictor.attribution.disk.trend import (
     LASTING_SECONDS,
+    TOTAL,
     DiskTrend,
     find_writer,
     list_trends,
@@ -38,6 +39,8 @@ from evictd_schemas import DiskDecline, DiskGrowth, GrowthForecast, Moment, Numb
 UNATTRIBUTED = Pod(namespace=PROCESS_NAMESPACE, name="unattributed", uid="unattributed")
 """Stands in a forecast for growth that no workload explains."""
 YEAR_SECONDS = 365 * DAY_SECONDS
+RECOVERY_FRACTION = 0.01
+"""Freeing this fraction of a disk is a cleanup, and not noise."""
 FULL_FRACTION = 0.001
 FULL_BYTES_MAX, FULL_INODES_MAX = 64 << 20, 1_000
 """Writes fail shortly before nothing is left, because file systems allocate in batches."""
@@ -106,13 +109,22 @@ def update_disk_trends(context: PassContext, state: EvictorState) -> EvictorStat
             histories.get(disk.key, UsageHistory()),
             state.disk.trends.get(disk.key, ()),
         )
-        if history.moment is None or not 0 < elapsed_seconds(history.moment, moment) < pause:
+        if _is_record_due(history, disk, moment, pause):
             sample = _take_sample(context, disk, moment)
             histories[disk.key] = record_disk(history, sample, context.update.observation)
             found = tuple(list_trends(histories[disk.key], disk.left))
         if found:
             trends[disk.key] = found
     return state.with_usage(histories=histories).with_disk(trends=trends)
+
+
+def _is_record_due(history: UsageHistory, disk: Disk, moment: Moment, pause: float) -> bool:
+    """Freed space is recorded at once, because it ends the trend."""
+    if history.moment is None or TOTAL not in history.series:
+        return True
+    freed = history.series[TOTAL].usage[-1] - (disk.capacity - disk.available)
+    is_paused = 0 < elapsed_seconds(history.moment, moment) < pause
+    return not is_paused or freed > RECOVERY_FRACTION * disk.capacity
 
 
 def _take_sample(context: PassContext, disk: Disk, moment: Moment) -> UsageSample:

@@ -241,6 +241,7 @@ def _track_cleared_signals(
     ).with_disk(
         stopped_writers=keep_unresolved(state.disk.stopped_writers),
         reclaim_outcomes=keep_unresolved(state.disk.reclaim_outcomes),
+        removal_boot_seconds=keep_unresolved(state.disk.removal_boot_seconds),
         reclaim_attempts=follow_attempts(state.disk.reclaim_attempts, pressure),
     )
 

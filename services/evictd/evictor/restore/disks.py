@@ -16,8 +16,8 @@ from evictd.evictor.restore.headroom import HEADROOM_MARGIN
 from evictd.evictor.state.restores import RestoreState
 from evictd_schemas import Number, Pressure
 
-RELEASE_SECONDS = 15.0
-"""Room that appears this soon after a stop is due to it. Freeing a large file takes seconds."""
+RELEASE_SECONDS = 5.0
+"""Room in a sample taken this soon after a stop is due to the stop, and not to an operator."""
 RISE_FRACTION, DROP_FRACTION = 0.01, HEADROOM_MARGIN
 """Free space is steady unless it sets a new high or low by these fractions of the threshold.
 
@@ -52,7 +52,8 @@ def track_space(restores: RestoreState, name: str, pressure: Pressure, now: Now)
     if available is None:
         return restores
     is_short = available < level
-    is_releasing = now.boot_seconds - workload.since_boot_seconds < RELEASE_SECONDS
+    sampled = pressure.observed.time if pressure.observed else now.utc
+    is_releasing = (sampled - workload.stopped.time).total_seconds() <= RELEASE_SECONDS
     if (plan := restores.plan_of(name)) is not None and (is_short or is_releasing):
         plans = {**restores.plans, name: structs.replace(plan, left_files=is_short)}
         restores = structs.replace(restores, plans=plans)

@@ -42,14 +42,10 @@ class PendingReclaim(Struct, frozen=True, kw_only=True):
 
 
 class ReclaimAttempt(Struct, frozen=True, kw_only=True):
-    """When the latest reclaim of a breach ended, and the most that has been `available` since.
-
-    `has_removed` means that any reclaim of this breach has removed something.
-    """
+    """When the latest reclaim of a breach ended, and the most that has been `available` since."""
 
     boot_seconds: float
     available: Number = 0
-    has_removed: bool = False
 
 
 class DiskWarning(Struct, frozen=True, kw_only=True):
@@ -75,3 +71,5 @@ class DiskRecords(Struct, frozen=True, kw_only=True):
     pending_reclaim: PendingReclaim | None = None
     reclaim_outcomes: dict[str, ReclaimOutcome] = {}
     reclaim_attempts: dict[str, ReclaimAttempt] = {}
+    removal_boot_seconds: dict[str, float] = {}
+    """When a reclaim last removed something."""

@@ -5,7 +5,7 @@ space (the "loss") is measured between the same two samples as the workload's gr
 `peaks` relates that growth to earlier usage, and `forecast` decides which workloads to stop.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 
 from msgspec import Struct, structs
@@ -18,8 +18,8 @@ from evictd.core.time import add_seconds, elapsed_seconds, has_rebooted
 from evictd.core.usage_history import UsageHistory
 from evictd.evictor.attribution.disk.locations import (
     Location,
-    find_scan_time,
     list_distinct_signals,
+    list_scans,
     measure_locations,
     read_file_systems,
 )
@@ -136,6 +136,8 @@ class GrowthWindow(Struct, frozen=True, kw_only=True):
 class GrowthTracker(Struct, frozen=True, kw_only=True):
     """Disk usage samples of every measured pod, by UID.
 
+    A volume that is too large for regular scans has samples of its own, under the UID and its name.
+
     `tracks` holds the listed pods, `ended` the pods that disappeared recently enough for their
     writes to count, and `freed` the total reclaimed so far. `histories` has the long-term usage
     of the listed pods, by signal. `scanned` is when the result of the latest scan arrived.
@@ -163,11 +165,13 @@ def record_observation(
         earlier = ()
     readings = (*earlier, Reading(moment=moment, available=available, freed=before.freed))
     tracks: dict[str, GrowthWindow] = {}
-    for pod in observation.pods:
-        scan_time = find_scan_time(pod, observation.time)
-        if scan_time is None:
-            continue
-        track = before.tracks.get(pod.uid)
+    scans = (
+        (pod, scan, time)
+        for pod in observation.pods
+        for scan, time in list_scans(pod, observation.time).items()
+    )
+    for pod, scan, scan_time in scans:
+        track = before.tracks.get(pod.uid + scan)
         if track is not None and has_rebooted(track.last.moment, moment):
             track = None
         if track is None or track.last.counted != scan_time:
@@ -175,7 +179,7 @@ def record_observation(
             sample = DiskSample(
                 moment=reading.moment,
                 counted=scan_time,
-                held={signal: measure_locations(pod, layout, signal) for signal in available},
+                held={signal: measure_locations(pod, layout, signal, scan) for signal in available},
                 written_bytes=None if pod.stats is None else pod.stats.written_bytes,
                 available=available | reading.available,
                 freed=reading.freed,
@@ -190,7 +194,7 @@ def record_observation(
                 track.last, moment=moment, available=available, freed=before.freed
             )
             track = structs.replace(track, checkpoint=sample)
-        tracks[pod.uid] = track
+        tracks[pod.uid + scan] = track
     ended = _recently_exited(before, {pod.uid for pod in observation.pods}, moment)
     after = structs.replace(before, tracks=tracks, ended=ended, readings=readings)
     return _update_trends(before, after, moment)
@@ -395,7 +399,7 @@ def _growth_rate(start: DiskSample, end: DiskSample, signal: str) -> float:
     return _total_growth(start, end, signal) / seconds if seconds > 0 else 0.0
 
 
-def _amount_lost(start: DiskSample, end: DiskSample, signal: str) -> Number:
+def _amount_lost(start: DiskSample | Reading, end: DiskSample | Reading, signal: str) -> Number:
     reclaimed = end.freed.of(signal) - start.freed.of(signal)
     return start.available[signal] - end.available[signal] + reclaimed
 
@@ -407,7 +411,7 @@ def _recently_exited(
     return {
         uid: track
         for uid, track in (*before.ended.items(), *before.tracks.items())
-        if uid not in listed
+        if track.pod.uid not in listed
         and elapsed_seconds(track.last.moment, moment) < EXITED_RETENTION_SECONDS
     }
 
@@ -419,12 +423,7 @@ def _compute_loss(tracker: GrowthTracker, signal: str) -> Iterator[DiskDecline]:
     pod wrote before its first scan would appear unattributed.
     """
     present, ended = (
-        [
-            growth
-            for track in tracks.values()
-            if (growth := _compute_growth(track, signal)) is not None
-        ]
-        for tracks in (tracker.tracks, tracker.ended)
+        _list_growth(tracker, tracks, signal) for tracks in (tracker.tracks, tracker.ended)
     )
     if not present and not ended:
         return
@@ -439,6 +438,42 @@ def _compute_loss(tracker: GrowthTracker, signal: str) -> Iterator[DiskDecline]:
         seconds=basis.seconds,
         unattributed=max(0, basis.lost - known),
         growing=tuple(sorted(growing, key=lambda growth: -growth.per_second)),
+    )
+
+
+def _list_growth(
+    tracker: GrowthTracker, tracks: Mapping[str, GrowthWindow], signal: str
+) -> list[DiskGrowth]:
+    """Return each pod's growth: that of its regular scans, or of a large volume that is faster."""
+    found: dict[str, DiskGrowth] = {}
+    for key, track in tracks.items():
+        growth = _compute_growth(track, signal)
+        if growth is not None and key != track.pod.uid:
+            growth = _update_sparse_growth(growth, track, tracker.readings, signal)
+        known = found.get(track.pod.uid)
+        if growth is not None and (known is None or growth.per_second > known.per_second):
+            found[track.pod.uid] = growth
+    return list(found.values())
+
+
+def _update_sparse_growth(
+    growth: DiskGrowth, track: GrowthWindow, readings: Sequence[Reading], signal: str
+) -> DiskGrowth | None:
+    """Limit a large volume's growth to the disk's present decline; None once it is outdated.
+
+    Its last two measurements can be an hour apart, and the writes between them long over.
+    """
+    first, last = readings[0], readings[-1]
+    seconds = elapsed_seconds(first.moment, last.moment)
+    is_outdated = elapsed_seconds(track.last.moment, last.moment) > SCAN_AGE_SECONDS_MAX
+    if is_outdated or seconds <= 0 or signal not in first.available.keys() & last.available:
+        return None
+    decline = _amount_lost(first, last, signal) / seconds
+    return structs.replace(
+        growth,
+        left=last.available[signal],
+        latest_per_second=min(growth.latest_per_second, decline),
+        latest_lost_per_second=decline,
     )
 
 

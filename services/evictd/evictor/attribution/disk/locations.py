@@ -27,6 +27,7 @@ from evictd_schemas import (
     VolumeStatistics,
 )
 
+REGULAR = ""
 _WRITTEN = (DiskPart.ROOT, DiskPart.LOGS)
 
 
@@ -59,37 +60,42 @@ def read_file_systems(observation: Observation, layout: Layout) -> dict[str, Sig
     }
 
 
-def find_scan_time(pod: Pod, observed: datetime) -> datetime | None:
-    """Return the time of the pod's newest disk statistics, or None if it is unmeasured."""
-    times = [usage.time for _, usage in _list_statistics(pod, includes_infrequent=False)]
-    return max(filter(None, times), default=observed) if times else None
+def list_scans(pod: Pod, observed: datetime) -> dict[str, datetime]:
+    """Return the time of each of the pod's latest measurements.
+
+    The key is the name of a volume that is too large for regular scans, or else `REGULAR`.
+    """
+    times: dict[str, list[datetime | None]] = {}
+    for scan, _, usage in _list_statistics(pod):
+        times.setdefault(scan, []).append(usage.time)
+    return {scan: max(filter(None, found), default=observed) for scan, found in times.items()}
 
 
 def measure_locations(
-    pod: Pod, layout: Layout, signal: str, *, includes_infrequent: bool = False
+    pod: Pod, layout: Layout, signal: str, scan: str | None = None
 ) -> dict[Location, int]:
     """Return the pod's known usage on the signal's file system, in the signal's unit.
 
-    A volume that is measured infrequently grows in steps, which say nothing about a write rate.
+    With a key of `list_scans`, return only what that measurement covers.
     """
     file_systems, parts = _describe_disk(layout, signal)
     is_inodes = resource_of(signal) is Resource.INODES
     held: dict[Location, int] = {}
-    for location, usage in _list_statistics(pod, includes_infrequent=includes_infrequent):
+    for source, location, usage in _list_statistics(pod):
         is_on_disk = (
             (usage.file_system or NODEFS) in file_systems
             if isinstance(usage, VolumeStatistics)
             else location.part in parts
         )
         used = usage.inodes_used if is_inodes else usage.used_bytes
-        if is_on_disk and used is not None:
+        if is_on_disk and used is not None and scan in (None, source):
             held[location] = held.get(location, 0) + used
     return held
 
 
 def measure_usage(pod: Pod, layout: Layout, signal: str) -> int | None:
     """Return all that the pod stores on the signal's file system, or None if it is unmeasured."""
-    held = measure_locations(pod, layout, signal, includes_infrequent=True)
+    held = measure_locations(pod, layout, signal)
     return sum(held.values()) if held else None
 
 
@@ -106,16 +112,15 @@ def _describe_disk(layout: Layout, signal: str) -> tuple[Collection[str], Collec
 
 
 def _list_statistics(
-    pod: Pod, *, includes_infrequent: bool
-) -> Iterator[tuple[Location, FileSystemStatistics | VolumeStatistics]]:
+    pod: Pod,
+) -> Iterator[tuple[str, Location, FileSystemStatistics | VolumeStatistics]]:
     if pod.stats is None:
         return
     for container in pod.stats.containers:
         for part, usage in ((DiskPart.ROOT, container.rootfs), (DiskPart.LOGS, container.logs)):
             if usage is not None:
-                yield Location(part, container.name), usage
+                yield REGULAR, Location(part, container.name), usage
     for volume in pod.stats.volume:
-        is_local = volume.file_system is not None or volume.name in local_volumes(pod)
-        if is_local and (includes_infrequent or not volume.infrequent):
+        if volume.file_system is not None or volume.name in local_volumes(pod):
             location = Location(DiskPart.LOCAL_VOLUMES, volume.name, volume.shared, volume.deleted)
-            yield location, volume
+            yield volume.name if volume.infrequent else REGULAR, location, volume

@@ -85,13 +85,15 @@ def _explain_wait(subject: Subject, diagnosis: descriptions.Diagnosis) -> str:
     if is_truncated or diagnosis.outlook is DiskForecast.UNCONFIRMED:
         return diagnosis.text
     stopped, running = disk.stopped_writers.get(signal), subject.context.active_pods
-    if stopped and qualified_name(stopped) not in map(qualified_name, running):
-        why = f"{qualified_name(stopped)} was stopped, but its files remain"
-    elif (attempt := disk.reclaim_attempts.get(signal)) and attempt.has_removed:
-        why = "reclaim has freed what it can so far"
-    else:
+    if stopped is None and signal not in disk.removal_boot_seconds:
         return ""
-    return diagnosis.text if diagnosis.writer else why
+    if diagnosis.writer:
+        return diagnosis.text
+    if stopped is None:
+        return "reclaim has freed what it can so far"
+    if qualified_name(stopped) in map(qualified_name, running):
+        return f"{qualified_name(stopped)} is running again, and is stopped if it fills the disk"
+    return f"{qualified_name(stopped)} was stopped, but its files remain"
 
 
 def _describe_outlook(subject: Subject) -> str:
