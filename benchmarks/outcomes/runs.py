@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Protocol
 
-KEPT_FILES = ("*.log", "**/events.jsonl", "outages.json", "result.json", "evictd.yaml")
+KEPT_FILES = ("*.log", "*.csv", "**/events.jsonl", "outages.json", "result.json", "evictd.yaml")
 
 
 class Result(Protocol):

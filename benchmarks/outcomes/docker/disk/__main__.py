@@ -2,12 +2,10 @@
 
 import argparse
 import signal
-import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import msgspec
@@ -17,12 +15,10 @@ from benchmarks.outcomes.docker.disk.report import format_run, format_table, for
 from benchmarks.outcomes.docker.disk.scenarios import SCENARIOS
 from benchmarks.outcomes.docker.disk.scoring import Result
 from benchmarks.outcomes.docker.options import build_docker_parser, list_runs
+from benchmarks.outcomes.docker.parallel import run_side_by_side, start_module
 from benchmarks.outcomes.host import require_host
-from benchmarks.outcomes.runs import run_directory
 from benchmarks.reaction.compose import build_images
 from benchmarks.sandbox import STOP_SIGNALS
-
-POLL_SECONDS = 0.5
 
 
 def parse_options() -> argparse.Namespace:
@@ -36,40 +32,19 @@ def parse_options() -> argparse.Namespace:
     return options
 
 
-@contextmanager
-def start_module(name: str, argument: str) -> Iterator[subprocess.Popen[bytes]]:
-    """Run a module of this package. It removes its sandbox on SIGTERM, which it always gets."""
-    module = (sys.executable, "-m", f"{__package__}.{name}", argument)
-    command = ("setpriv", "--pdeathsig", "TERM", *module)
-    with subprocess.Popen(command, start_new_session=True) as process:
-        try:
-            yield process
-        finally:
-            process.terminate()
-            process.wait()
-
-
 def run_all(
     stack: ExitStack, options: argparse.Namespace, template: str
 ) -> Iterator[tuple[str, str, int, Result | None]]:
     """Yield each run's scenario, policy, round and result. None means that it did not finish."""
-    waiting: Sequence[tuple[str, str, int]] = list_runs(options, [EVICTD])
-    running: dict[subprocess.Popen[bytes], tuple[ExitStack, Path, tuple[str, str, int]]] = {}
-    while waiting or running:
-        if waiting and len(running) < options.jobs:
-            (scenario, policy, number), *waiting = waiting
-            job = stack.enter_context(ExitStack())
-            logs = job.enter_context(run_directory(options.logs, f"{scenario}.{policy}.{number}"))
-            run = Run(scenario, policy, template, str(logs), options.wait_for_restore)
-            process = job.enter_context(
-                start_module("measurement", msgspec.json.encode(run).decode())
-            )
-            running[process] = (job, logs, (scenario, policy, number))
-        time.sleep(POLL_SECONDS)
-        for process in [process for process in running if process.poll() is not None]:
-            job, logs, key = running.pop(process)
-            with job:
-                yield *key, collect_result(logs)
+
+    def describe(scenario: str, policy: str, logs: Path) -> Run:
+        return Run(scenario, policy, template, str(logs), options.wait_for_restore)
+
+    planned = list_runs(options, [EVICTD])
+    for key, logs in run_side_by_side(
+        stack, f"{__package__}.measurement", describe, planned, options
+    ):
+        yield *key, collect_result(logs)
 
 
 def collect_result(logs: Path) -> Result | None:
@@ -93,7 +68,7 @@ def main() -> None:
     unfinished = 0
     with ExitStack() as stack:
         template = stack.enter_context(tempfile.TemporaryDirectory())
-        if stack.enter_context(start_module("template", template)).wait():
+        if stack.enter_context(start_module(f"{__package__}.template", template)).wait():
             sys.exit("failed to prepare the disk")
         try:
             for scenario, policy, number, result in run_all(stack, options, template):

@@ -41,7 +41,7 @@ class Client:
 
 
 @contextmanager
-def run_client(ports: Mapping[str, int], logs: Path) -> Iterator[Client]:
+def run_client(ports: Mapping[str, int | str], logs: Path) -> Iterator[Client]:
     """Probe from the host's namespaces, but outside its memory limit, so as not to stall too."""
     targets = (f"{name}={port}" for name, port in ports.items())
     command = ("nice", "-n-10", sys.executable, "-I", str(PROGRAMS / "probe.py"), *targets)

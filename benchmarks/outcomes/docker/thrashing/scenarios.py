@@ -1,0 +1,42 @@
+"""The incidents that starve the database, and the controls in which nothing may stop."""
+
+from dataclasses import dataclass, replace
+
+
+@dataclass(frozen=True, kw_only=True)
+class Scenario:
+    """What `worker` does on a host of 2Gi, beside a database with 900Mi of files."""
+
+    is_harmful: bool = False
+    seconds: int = 90
+    available_mib: int = 1400
+    """At the start. It includes the page cache."""
+    job: str
+    """An order for `programs/batch_job.py`."""
+    clients: int = 32
+    requests_per_second: int = 30
+    has_busy_cpus: bool = False
+    worker_limit_mib: int | None = None
+    archive_mib: int = 0
+    release_at: int | None = None
+    """The second at which the job frees its memory."""
+    cold_start_at: int | None = None
+    """The second at which the database is restarted with an empty cache."""
+
+
+SQUEEZE = Scenario(is_harmful=True, job="grow 1090")
+"""Leaves 15% available."""
+LARGE_DATABASE = Scenario(available_mib=600, job="grow 60")
+
+SCENARIOS = {
+    "squeeze": SQUEEZE,
+    "busy-squeeze": replace(SQUEEZE, has_busy_cpus=True),
+    "short-squeeze": replace(SQUEEZE, release_at=45),
+    "recurring-squeeze": replace(SQUEEZE, job=f"{SQUEEZE.job} repeats", seconds=600),
+    "backup": Scenario(available_mib=1050, job="read_sequentially 3", archive_mib=1024),
+    "own-limit": Scenario(job="read_randomly 256", archive_mib=256, worker_limit_mib=128),
+    "mild-squeeze": Scenario(job="grow 600"),
+    "cold-start": Scenario(job="grow 300", cold_start_at=15),
+    "large-database": replace(LARGE_DATABASE, requests_per_second=5),
+    "disk-bound-database": replace(LARGE_DATABASE, clients=4),
+}
