@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 import yaml
 
-from benchmarks.outcomes.docker.disk.host import run_engine
+from benchmarks.outcomes.docker.disk.host import raise_cpu_priority, run_engine
 from benchmarks.outcomes.docker.disk.measurement import EVICTD, RESULT
 from benchmarks.outcomes.docker.disk.scoring import OperatorAction, find_stops
 from benchmarks.outcomes.docker.disk.template import DISK_IMAGE
@@ -64,6 +64,7 @@ def measure(run: Run) -> None:
         database.drop_from_cache(scratch)
         project.start(scenario.worker_limit_mib)
         host.drop_caches()
+        raise_cpu_priority(host.name)
         client = stack.enter_context(run_client({DB: f"{database.PORT}:{database.REQUEST}"}, logs))
         project.warm_database()
         stack.enter_context(database.run_load(scenario.clients, scenario.requests_per_second, logs))

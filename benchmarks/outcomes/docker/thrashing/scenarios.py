@@ -31,11 +31,12 @@ LARGE_DATABASE = Scenario(available_mib=600, job="grow 60")
 SCENARIOS = {
     "squeeze": SQUEEZE,
     "busy-squeeze": replace(SQUEEZE, has_busy_cpus=True),
+    "shallow-squeeze": replace(SQUEEZE, job="grow 600"),
     "short-squeeze": replace(SQUEEZE, release_at=45),
     "recurring-squeeze": replace(SQUEEZE, job=f"{SQUEEZE.job} repeats", seconds=600),
     "backup": Scenario(available_mib=1050, job="read_sequentially 3", archive_mib=1024),
     "own-limit": Scenario(job="read_randomly 256", archive_mib=256, worker_limit_mib=128),
-    "mild-squeeze": Scenario(job="grow 600"),
+    "mild-squeeze": Scenario(job="grow 510"),
     "cold-start": Scenario(job="grow 300", cold_start_at=15),
     "large-database": replace(LARGE_DATABASE, requests_per_second=5),
     "disk-bound-database": replace(LARGE_DATABASE, clients=4),
