@@ -140,13 +140,24 @@ def test_slow_walk_moves_to_the_background_until_a_scan_can_finish_it(host: Host
     assert error == "volume size unknown: /srv is still being measured"
     host.tick_seconds = 0
     assert sizes(host.scan(["/srv"])[0]) == []
-    assert host.scanner.trees.advance(EARLIER, 1, lambda: False)
+    host.tick_seconds = 0.4
+    assert host.scanner.trees.advance(EARLIER, 10, lambda: False)
+    host.tick_seconds = 0
     (pod,) = host.scan(["/srv"])
     assert (sizes(pod), pod.disk_usage_error) == ([("nodefs", 2)], None)
     assert [(item.infrequent, item.time) for item in stats(pod).volume] == [(True, EARLIER)]
     host.seconds += 60
     (volume,) = stats(host.scan(["/srv"])[0]).volume
     assert (volume.infrequent, volume.time) == (False, TIME)
+
+
+def test_volume_returns_to_the_next_scan_after_a_brief_stall(host: Host) -> None:
+    host.scan(["/srv"])
+    host.tick_seconds = 0.4
+    assert stats(host.scan(["/srv"])[0]).volume[0].infrequent
+    host.tick_seconds = 0
+    host.scanner.trees.advance(TIME, 1, lambda: False)
+    assert not stats(host.scan(["/srv"])[0]).volume[0].infrequent
 
 
 @pytest.mark.parametrize(

@@ -26,6 +26,8 @@ ENTRIES_MAX = 200_000
 RETRY_SECONDS_MIN = 60.0
 """Delay before a scan tries a tree again that took too long. It doubles with each attempt."""
 RETRY_SECONDS_MAX = 3_600.0
+QUICK_SECONDS = 0.5
+"""A background walk as short as this ends that delay: the scan had only met a brief stall."""
 CHANGED_SHARE = 0.05
 """The fraction of the time that repeats of one walk may take while the disk keeps changing."""
 CHANGED_SECONDS_MIN = 10.0
@@ -237,6 +239,8 @@ class TreeSizes:
         has_changed = _without_time(tree.size) != _without_time(size)
         timer.record(self._seconds(), cost_seconds, has_changed=has_changed)
         tree.size = size
+        if cost_seconds < QUICK_SECONDS:
+            tree.retry_seconds = -math.inf
         return has_changed
 
 
