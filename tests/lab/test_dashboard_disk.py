@@ -28,6 +28,7 @@ NODE = "edge-1"
 MIB = 1 << 20
 CAPACITY, INODES = 4096 * MIB, 262_144
 PODS = {"web": {"labelled": True}, "db": {"protected": True}, "job": {}}
+DISK_CHART = re.compile("disk( available)?:", re.IGNORECASE)
 SETTINGS = {
     "serve": [NODE],
     "mode": "observe",
@@ -141,10 +142,10 @@ def test_low_disk_leads_with_the_writer(
     expect(by_workload.first).to_have_text(re.compile(rf"{writer}.*4\.5Mi/s"))
     rows = panel(page, "Workloads").locator("tbody tr")
     expect(rows.first).to_contain_text(re.compile(rf"{writer}.*4\.5Mi/s"))
-    expect_first_chart(page, "Disk: 300Mi left")
+    expect_first_chart(page, "Disk available: 300Mi left")
     page.get_by_text("Other signals and all thresholds").click()
     expect(page.get_by_role("img", name=re.compile("inodes:", re.IGNORECASE))).to_have_count(1)
-    expect(page.get_by_role("img", name=re.compile("disk:", re.IGNORECASE))).to_have_count(1)
+    expect(page.get_by_role("img", name=DISK_CHART)).to_have_count(1)
     check_layout(page, "disk-low")
 
 
@@ -180,7 +181,7 @@ def test_separate_disks_have_a_list_and_a_chart_each(page: Page, evictd: WorkerP
     visit(page, evictd, f"node={NODE}")
     expect(list_items(page)).to_contain_text(["Volume shop_data"])
     expect(list_items(page, "Image disk")).to_contain_text(["Images"])
-    expect(page.get_by_role("img", name=re.compile("disk:", re.IGNORECASE))).to_have_count(2)
+    expect(page.get_by_role("img", name=DISK_CHART)).to_have_count(2)
 
 
 def test_forecast_leads_with_the_disk_before_any_pressure(
@@ -188,8 +189,8 @@ def test_forecast_leads_with_the_disk_before_any_pressure(
 ) -> None:
     def add_forecast(route: Route) -> None:
         detail = route.fetch().json()
-        pod = {"namespace": "host", "name": "unattributed", "uid": ""}
-        forecast = {"pod": pod, "signal": "imagefs.available", "outcome": "None"}
+        pod = {"namespace": "host", "name": "unattributed", "uid": "unattributed"}
+        forecast = {"pod": pod, "signal": "imagefs.available", "exemption": "Unattributed"}
         text = {"summary": "The disk is filling.", "detail": "", "rate": "50Mi per hour"}
         detail["status"]["forecasts"] = [{"forecast": forecast, "seconds": 80_000, **text}]
         route.fulfill(json=detail)
@@ -198,6 +199,7 @@ def test_forecast_leads_with_the_disk_before_any_pressure(
     page.route(f"**/api/v1/nodes/{NODE}", add_forecast)
     visit(page, evictd, f"node={NODE}")
     expect(panel(page, "Forecast")).to_contain_text("The disk is filling.")
+    expect(panel(page, "Health")).to_contain_text("disk usage keeps growing")
     expect(list_items(page).first).to_contain_text("Other filesgrew most700Mi+600Mi in 12 h")
     expect(panel(page, "Workloads").get_by_role("button", pressed=True)).to_have_text("Disk")
     expect(panel(page, "Cause")).to_be_hidden()

@@ -102,7 +102,7 @@ def test_log_flood_leads_the_page_until_it_is_truncated(
     lead = page.locator(".forecasts").first
     expect(lead).to_contain_text("shop/app", timeout=STAGE_MS)
     expect(items.first).to_contain_text(re.compile(r"Logs of shop/appgrowing.*Mi/s.*max-size"))
-    expect(first_chart).to_have_accessible_name(re.compile("^Disk:"))
+    expect(first_chart).to_have_accessible_name(re.compile("^Disk available:"))
     expect(panel(page, "Workloads")).to_contain_text("Write rate")
     expect(panel(page, "Next to be evicted")).not_to_contain_text("No workload is eligible")
     check_layout(page, "flood-2-during")

@@ -27,7 +27,7 @@ export function diskPanel(node, incident, state, now) {
   const affected = incident && findFileSystem(node, incident.signal);
   return panel(TITLE, incident && signalRangeButtons("Disk period", state),
     h("div", { class: "stack" },
-      incident && h("div", { class: "usage" },
+      incident && h("div", { class: "usage disk" },
         leadChart(node, incident.reading, state, now),
         workloadTable(measureItems(affected, incident.signal), incident.signal),
       ),

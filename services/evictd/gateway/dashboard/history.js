@@ -7,6 +7,7 @@ import { formatDay, formatDuration, formatMinute, formatSecond } from "./format.
 const VISIBLE_ENTRIES = 5;
 const PRESSURE_REASONS = [
   "NodeHasInsufficientMemory", "NodeHasDiskPressure", "NodeHasInsufficientPID", "EvictionThresholdMet", "WouldEvict",
+  "DiskFull",
 ];
 
 /** The reason of the dry run behind the Evict button, which the history leaves out. */

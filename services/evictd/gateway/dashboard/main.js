@@ -40,7 +40,7 @@ const actions = {
   setUsageRange: (seconds) => changeQuery({ usageSeconds: Number(seconds) }),
   chartWorkload: (name) => {
     setState({ chartedWorkload: name === state.chartedWorkload ? "" : name });
-    document.querySelector(".usage")?.scrollIntoView({ block: "nearest" });
+    document.querySelector(".usage:not(.disk)")?.scrollIntoView({ block: "nearest" });
   },
   rankBy: (rankingSignal) => changeQuery({ rankingSignal }),
 };

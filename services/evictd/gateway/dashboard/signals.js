@@ -44,7 +44,8 @@ export function leadChart(node, reading, { rangeSeconds, cursor }, now) {
   const { start, stepSeconds, signals } = node.series;
   const first = Math.max(0, (signals[reading.signal] ?? []).findIndex((value) => value !== null));
   const recorded = Math.min((start + first * stepSeconds) * 1000, now - SPAN_MS_MIN);
-  return signalChart(node, reading, { start: Math.max(now - rangeSeconds * 1000, recorded), end: now, cursor });
+  const title = `${signalTitle(reading.signal)} available`;
+  return signalChart(node, reading, { title, start: Math.max(now - rangeSeconds * 1000, recorded), end: now, cursor });
 }
 
 function listEvictions({ history }, start) {
@@ -72,9 +73,9 @@ function signalChart(node, { signal, available, capacity }, options) {
   const peak = Math.max(1, ...[...points, ...thresholds].map(({ value }) => value));
   const current = format(displayValue(signal, available));
   return chart({
+    title: signalTitle(signal),
     ...options,
     key: signal,
-    title: signalTitle(signal),
     status: own.some(({ met }) => met) && badge(isStallSignal(signal) ? "high" : "low", "critical"),
     reading: isStallSignal(signal) ? `${current} of the time` : `${current} left of ${format(capacity)}`,
     // Zoom in by halves, so that a nearly exhausted resource stays readable and the axis steady.

@@ -5,7 +5,7 @@ import { findCause, findFileSystem, measureItems } from "./disks.js";
 import { h } from "./dom.js";
 import { formatAmount, formatCount, formatDay, formatMinute, qualifiedName } from "./format.js";
 import { isEvicted, isFailed, isPressureEvent } from "./history.js";
-import { isDiskSignal, isStallSignal } from "./signal-table.js";
+import { describeSignal, isDiskSignal, isStallSignal } from "./signal-table.js";
 import { RECORDS_MAX } from "./store.js";
 
 const DAY_MS = 86400e3;
@@ -52,7 +52,7 @@ function health({ summary, status, thresholds }, now) {
   return [
     isRecovering ? headline("Recovering", "warning") : headline(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]),
     summary.health === "Healthy" && note(
-      status.forecasts.length > 0 ? `No pressure yet, but ${summary.growing[0]} keeps growing.` : "No memory, disk or PID pressure.",
+      status.forecasts.length > 0 ? `No pressure yet, but ${nameGrower(status.forecasts[0].forecast)} keeps growing.` : "No memory, disk or PID pressure.",
     ),
     status.leaks.filter((leak) => !isForecast(leak)).map((leak) => leakNote(leak, now)),
     isRecovering
@@ -62,6 +62,10 @@ function health({ summary, status, thresholds }, now) {
     [summary.message, isUnrelieved && status.shortfall?.consumer, ...status.warnings].filter(Boolean).map((text) => note(text)),
     labelNote(Object.keys(status.labelProblems)),
   ];
+}
+
+function nameGrower({ pod, exemption }) {
+  return exemption === "Unattributed" ? "disk usage" : qualifiedName(pod);
 }
 
 function labelNote(names) {
@@ -94,7 +98,7 @@ function nextVictim(node, diskIncident) {
   return [
     isDiskLow && !next && causeGoesFirst ? diskVictim(node, diskIncident) : [
       headline(next ? qualifiedName(next) : "None"),
-      note(next ? describeCandidate(next, ranking) : explainNoVictim(ranking.items)),
+      note(next ? describeCandidate(next, ranking, diskIncident) : explainNoVictim(ranking.items)),
     ],
     next && mode === "act" && !thresholds.some(({ met }) => met) && note("It keeps running unless a threshold is met."),
     next && causeGoesFirst && !isDiskLow && note("If a workload grows and causes the pressure, that one goes first."),
@@ -120,10 +124,11 @@ function diskVictim(node, { signal, reading }) {
   ];
 }
 
-function describeCandidate(next, { signal, items }) {
+function describeCandidate(next, { signal, items }, diskIncident) {
   const row = items.find(({ pod }) => qualifiedName(pod) === qualifiedName(next));
   if (!row?.usage || row.request || isStallSignal(signal)) return next.why;
-  return `It has priority ${row.priority} and uses ${formatAmount(signal, row.usage)}.`;
+  const resource = diskIncident && describeSignal(signal).resource === "memory" ? " of memory" : "";
+  return `It has priority ${row.priority} and uses ${formatAmount(signal, row.usage)}${resource}.`;
 }
 
 function forecastVictim(forecasts, mode) {
