@@ -6,10 +6,12 @@ from collections.abc import Callable, Set
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
 from msgspec import structs
+from structlog.testing import capture_logs
 
 from evictd.collector.disk_usage import DiskScanner
 from evictd.collector.inventory.accounting import Accountant, Consumer, Survey
@@ -37,8 +39,10 @@ from evictd_schemas import (
     Layout,
     Moment,
     Pod,
+    Pressure,
     SignalReading,
     Stopped,
+    ThresholdStatus,
     UsageChange,
     topics,
 )
@@ -357,11 +361,12 @@ class StubEngine:
     """Adds the storage of one exited container, whose layer only the engine can measure."""
 
     def __init__(self, runtime: Any) -> None:
-        self.measurements, self.seconds = 0, 0.0
+        self.measurements, self.seconds, self.listing_seconds = 0, 0.0, 0.0
         self.error: PeerError | None = None
         runtime.list_storage, runtime.measure_storage = self.list_storage, self.measure_storage
 
     async def list_storage(self) -> EngineStorage:
+        await asyncio.sleep(self.listing_seconds)
         return EngineStorage(product="docker", containers=(structs.replace(JOB, layer=None),))
 
     async def measure_storage(self, parts: Set[UsagePart]) -> EngineUsage:
@@ -405,3 +410,38 @@ async def test_refused_measurement_is_stated_without_an_event(
     inventory = read_inventory(harness)
     assert inventory.problems[0] == "the engine's sizes are missing or outdated: 403 Forbidden"
     assert (find(inventory, ItemKind.LAYER).name, watcher.reasons) == ("shop/web", [])
+
+
+@pytest.mark.looptime
+async def test_failed_inventory_does_not_stop_the_samples(harness: Any, runtime: Any) -> None:
+    StubEngine(runtime)
+    runtime.list_storage = AsyncMock(side_effect=[KeyError, EngineStorage(product="docker")])
+    with capture_logs() as logs:
+        async with harness.running() as watcher:
+            await asyncio.sleep(65)
+    assert [entry["event"] for entry in logs] == ["failed to build the disk inventory"]
+    assert (len(watcher.times), len(read_inventory(harness).file_systems)) == (7, 1)
+
+
+@pytest.mark.looptime
+async def test_engine_is_not_asked_for_sizes_while_memory_is_low(
+    harness: Any, host: Any, runtime: Any
+) -> None:
+    engine = StubEngine(runtime)
+    threshold = ThresholdStatus(
+        signal="memory.available",
+        operator="LessThan",
+        value="4000Mi",
+        grace_period_seconds=0,
+        quantity=4_000 * MIB,
+    )
+    pressure = Pressure(node="edge", time=TIME, sequence=1, conditions=(), thresholds=(threshold,))
+    engine.listing_seconds = 15
+    async with harness.running():
+        await asyncio.sleep(1)
+        harness.publish(topics.PRESSURE.at("edge"), pressure)
+        await asyncio.sleep(130)
+        assert engine.measurements == 0
+        host.memory(available_mib=8_000, total_mib=8_192)
+        await asyncio.sleep(70)
+    assert engine.measurements == 1

@@ -11,9 +11,10 @@ from functools import partial
 from pathlib import Path
 
 import anyio
+import structlog
 from anyio.abc import TaskGroup
 
-from evictd.collector.disk_usage import Scan, has_changed
+from evictd.collector.disk_usage import SCAN_INTERVAL_SECONDS, Scan, has_changed
 from evictd.collector.inventory.accounting import Accountant
 from evictd.collector.inventory.consumers import Surveyor
 from evictd.collector.sources.disk import FileSystem
@@ -42,6 +43,8 @@ STORE_STEP_BYTES = 16 << 20
 ENGINE_COST_FACTOR = 5.0
 """Lengthens the pauses between the engine's measurements, which cannot be done in slices."""
 WAITING = "large and unused items are not measured while memory is low"
+
+log = structlog.get_logger(__name__)
 
 
 class InventoryService:
@@ -98,7 +101,10 @@ class InventoryService:
                 await self._changed.wait()
                 self._changed = anyio.Event()
                 if self._scan is not None and self._scan.file_systems:
-                    await self._update(tasks, self._scan)
+                    try:
+                        await self._update(tasks, self._scan)
+                    except Exception:  # The samples matter more. The next scan tries again.
+                        log.exception("failed to build the disk inventory")
                     await anyio.sleep(REBUILD_SECONDS)
 
     async def _update(self, tasks: TaskGroup, scan: Scan) -> None:
@@ -109,12 +115,9 @@ class InventoryService:
         is_waiting = self._is_memory_low() and not self._trees.find_delay_seconds()
         problems = [*self._errors.values(), *([WAITING] if is_waiting else [])]
         moment = Moment(time=scan.time)
-        try:
-            inventory = await self._run_blocking(
-                lambda: self._accountant.build(surveyor.take(moment, problems))
-            )
-        except HostError:  # No thread can be started; the next scan tries again.
-            return
+        inventory = await self._run_blocking(
+            lambda: self._accountant.build(surveyor.take(moment, problems))
+        )
         self._publish(inventory)
         self._check_unscanned(surveyor)
         self._measure_if_due(tasks, surveyor)
@@ -185,7 +188,8 @@ class InventoryService:
             self._built = anyio.Event()
             if delay_seconds := self._trees.find_delay_seconds():
                 # Later walks start after a scan, which spares an idle host the wake-ups.
-                with anyio.move_on_after(delay_seconds if delay_seconds < 60 else None):
+                is_soon = delay_seconds < SCAN_INTERVAL_SECONDS
+                with anyio.move_on_after(delay_seconds if is_soon else None):
                     await self._built.wait()
             elif self._is_memory_low():
                 await self._built.wait()
