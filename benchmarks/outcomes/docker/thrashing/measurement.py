@@ -1,6 +1,5 @@
 """Run one scenario under one policy on a virtual host of its own, and write `result.json`."""
 
-import os
 import subprocess
 import sys
 import tempfile
@@ -95,9 +94,9 @@ def _sleep_until(moment: float) -> None:
 
 
 def _play(project: Project, scenario: Scenario, began: float) -> list[OperatorAction]:
-    if scenario.has_busy_cpus:
-        project.order(APP, f"spin {2 * len(os.sched_getaffinity(0))}")
     _sleep_until(began)
+    if scenario.app_job is not None:
+        project.order(APP, scenario.app_job)
     project.order(WORKER, scenario.job)
     if scenario.release_at is not None:
         _sleep_until(began + scenario.release_at)
