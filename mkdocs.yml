@@ -54,6 +54,7 @@ nav:
       - Brokers: brokers.md
       - Kubelet files: kubelet-files.md
       - Downtime: downtime.md
+      - Thrashing benchmark: thrashing-benchmark.md
       - Real programs: real-programs.md
       - Performance: performance.md
       - Glossary: glossary.md
