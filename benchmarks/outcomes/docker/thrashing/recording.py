@@ -32,7 +32,7 @@ def write_rows(rows: Sequence[Mapping[str, float]], path: Path) -> None:
 
 def _read_pressure(cgroup: Path) -> Row:
     """Return each `avg10` in percent, and each total in microseconds."""
-    row = {}
+    row: Row = {}
     for resource in ("memory", "io", "cpu"):
         for line in (cgroup / f"{resource}.pressure").read_text().splitlines():
             kind, average, *_, total = (word.rpartition("=")[2] for word in line.split())
@@ -51,7 +51,8 @@ def _read_memory(cgroup: Path) -> Row:
         "working_set": usage - counters["inactive_file"],
         "limit": counters["hierarchical_memory_limit"],
     }
-    return {f"{name}_mib": round(size / MIB) for name, size in sizes.items()} | {
+    return {
+        **{f"{name}_mib": round(size / MIB) for name, size in sizes.items()},
         "refaults": counters["workingset_refault_file"],
         "major_faults": counters["pgmajfault"],
     }
