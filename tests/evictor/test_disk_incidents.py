@@ -1,6 +1,7 @@
 """Whole disk incidents: reclaim for as long as needed, stop the writer, and restore it."""
 
 from datetime import timedelta
+from itertools import pairwise
 
 import pytest
 from tests.evictor.default_host import HOUR, MINUTE
@@ -28,9 +29,18 @@ def test_reclaim_is_repeated_whenever_free_space_has_fallen_further():
     assert len(host.messages("ReclaimFinished")) == 9
 
 
-def test_steady_disk_is_reclaimed_once_a_minute_and_reported_once():
+def test_image_that_becomes_unused_just_after_the_decline_is_reclaimed_soon():
+    host = small_host(370).run(5 * MINUTE)
+    host.outside.size += 180
+    host.run(10).outside.size -= 90
+    host.dangling = 90
+    assert host.run(15).dangling == 0
+
+
+def test_steady_disk_is_reclaimed_ever_less_often_and_reported_once():
     host = small_host(370).run(10 * MINUTE)
-    assert len(host.reclaims) == 10
+    pauses = [round(later - earlier) for earlier, later in pairwise(host.reclaims)]
+    assert pauses[:6] == pytest.approx([5, 10, 20, 40, 60, 60], abs=5)
     assert len(host.messages("ReclaimFinished")) == len(host.messages("NothingLeftToEvict")) == 1
 
 

@@ -154,8 +154,8 @@ def test_reclaim_pauses_after_pass_without_victim() -> None:
     (order,) = observe_disk(harness).orders
     harness.finish(order, freed_bytes=1)
     assert "NothingLeftToEvict" in observe_disk(harness, after=0).events
-    assert observe_disk(harness, after=59).orders == []
-    assert observe_disk(harness, after=1).orders != []
+    assert observe_disk(harness, after=1).orders == []
+    assert observe_disk(harness, after=10).orders != []
 
 
 def test_observe_mode_previews_reclaim_then_selects_victim() -> None:
@@ -306,13 +306,12 @@ def test_steps_that_freed_nothing_are_repeated_once_free_space_has_fallen() -> N
     (order,) = observe_disk(harness).orders
     harness.finish(order)
     observe_disk(harness, after=0)
-    assert observe_disk(harness, nodefs="950Mi").orders == []
-    (again,) = observe_disk(harness, nodefs="900Mi").orders
+    (again,) = observe_disk(harness).orders
     assert again.steps == ("danglingImages", "buildCache")
     harness.finish(again)
-    assert observe_disk(harness, nodefs="900Mi", after=0).events == []
-    assert observe_disk(harness, nodefs="500Mi", after=1).orders == []
-    assert observe_disk(harness, nodefs="500Mi", after=4).orders != []
+    assert observe_disk(harness, after=0).events == []
+    assert observe_disk(harness, nodefs="950Mi", after=6).orders == []
+    assert observe_disk(harness, nodefs="900Mi", after=1).orders != []
 
 
 def test_new_breach_retries_steps_that_freed_nothing() -> None:

@@ -29,7 +29,7 @@ from evictd.evictor.inputs import (
 )
 from evictd.evictor.selection.victim import select_victim
 from evictd.evictor.state import EvictorState, Step
-from evictd.evictor.state.disk import PendingReclaim, ReclaimAttempt
+from evictd.evictor.state.disk import PendingReclaim
 from evictd_schemas import Layout, OrderStatus, ReclaimOutcome, StepOutcome
 
 
@@ -212,7 +212,9 @@ def _record_attempt(
     if reclaiming.outcome and reclaim.has_removed(reclaiming.outcome.steps):
         removals = {**state.disk.removal_boot_seconds, signal: seconds}
         state = state.with_disk(removal_boot_seconds=removals)
-    attempts = {**state.disk.reclaim_attempts, signal: ReclaimAttempt(boot_seconds=seconds)}
+    before = next((item.available or 0 for item in reclaiming.fresh if item.signal == signal), 0)
+    attempts = state.disk.reclaim_attempts
+    attempts = {**attempts, signal: reclaim.note_attempt(attempts.get(signal), before, now)}
     if update := newest or reclaiming.given:
         attempts = reclaim.follow_attempts(attempts, update.pressure)
     return state.with_disk(reclaim_attempts=attempts)

@@ -36,10 +36,10 @@ RECLAIM_SECONDS = 60.0
 RECHECK_SECONDS = 30.0
 """How long to wait for a new sample after a reclaim: three default sampling intervals."""
 
-REPEAT_SECONDS = 60.0
-"""A reclaim is repeated this often while the pressure lasts."""
 REPEAT_DECLINE = 0.1
-"""It is repeated sooner once this fraction of the remaining space has been used."""
+"""A reclaim is repeated once this fraction of the remaining space has been used."""
+REPEAT_SECONDS_MIN, REPEAT_SECONDS_MAX = 5.0, 60.0
+"""Otherwise the pause doubles between these. An old image is unused only after its deployment."""
 
 
 def steps_for(rules: Rules, layout: Layout, signal: str) -> tuple[str, ...]:
@@ -62,8 +62,20 @@ def is_repeat_due(
     `is_final` means that the alternative is to stop a workload, or to report that nothing helps.
     """
     seconds = now.boot_seconds - attempt.boot_seconds
-    is_needed = is_final or available < attempt.available * (1 - REPEAT_DECLINE)
-    return seconds >= (rules.profile.reclaim_pause_seconds if is_needed else REPEAT_SECONDS)
+    is_needed = is_final or _has_declined(attempt, available)
+    return seconds >= (rules.profile.reclaim_pause_seconds if is_needed else attempt.pause_seconds)
+
+
+def note_attempt(earlier: ReclaimAttempt | None, available: Number, now: Now) -> ReclaimAttempt:
+    """Record a reclaim that began with `available` free, and choose the pause after it."""
+    pause = REPEAT_SECONDS_MIN
+    if earlier is not None and not _has_declined(earlier, available):
+        pause = min(2 * earlier.pause_seconds, REPEAT_SECONDS_MAX)
+    return ReclaimAttempt(boot_seconds=now.boot_seconds, pause_seconds=pause)
+
+
+def _has_declined(attempt: ReclaimAttempt, available: Number) -> bool:
+    return available < attempt.available * (1 - REPEAT_DECLINE)
 
 
 def follow_attempts(

@@ -45,6 +45,8 @@ class ReclaimAttempt(Struct, frozen=True, kw_only=True):
     """When the latest reclaim of a breach ended, and the most that has been `available` since."""
 
     boot_seconds: float
+    pause_seconds: float
+    """How long to wait with the next one, unless it is urgent."""
     available: Number = 0
 
 

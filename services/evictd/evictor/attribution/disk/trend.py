@@ -65,7 +65,7 @@ def _list_floors(
     """
     usage = history.series[name].usage
     times = history.times[-len(usage) :]
-    measured = usage if name == TOTAL else _fill_gaps(usage)
+    measured: Sequence[float] = usage if name == TOTAL else _fill_gaps(usage)
     return [(times[end], min(measured[end:])) for end in find_bounds(times, spacing, intervals)]
 
 
