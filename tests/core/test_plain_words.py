@@ -21,8 +21,8 @@ from evictd_schemas import Reason, ThresholdStatus
 
 SOURCE = Path(evictd.__file__).parent
 CAMEL_CASE = re.compile(r"(?=.*[a-z])(?:[A-Z][a-z]*){2,}|Evicted|Restored|Forgotten")
-NOT_EVENTS = {"NoObservation", "InvalidReading", "UnknownField"}
-"""Reasons of node conditions and a cause of `MessageIgnored`, which are defined next to events."""
+NOT_EVENTS = {"NoObservation", "InvalidReading", "UnknownField", "GracePeriod"}
+"""Reasons of node conditions, of `MessageIgnored` and of kept images, defined next to events."""
 GROWTH = "shop/app grew from 84Mi to 790Mi in 40 s"
 KUBELET = (
     "The node was low on resource: memory. Threshold quantity: 107374182, available: 104804Ki. "

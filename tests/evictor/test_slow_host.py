@@ -28,7 +28,7 @@ class SlowHost(DefaultHost):
 
 
 def test_time_without_samples_does_not_count_toward_the_end_of_steering():
-    host = host_with({"app": bump(ramp(50, 1_600, 60, 100), -500, 200, 1_000)})
+    host = host_with({"app": bump(ramp(50, 1_600, 60, 100), -750, 200, 1_000)})
     host.run(170, 1)
     assert steered(host) == ["app"]
     host.run(230, 60)

@@ -149,13 +149,13 @@ def test_growth_is_unknown_without_a_decision() -> None:
     assert "  its growth is unknown until its disk usage has been scanned twice\n" in text
 
 
-def test_what_reclaim_kept_is_shown_while_its_step_is_skipped() -> None:
+def test_what_reclaim_kept_is_shown() -> None:
     harness = EvictorHarness(rules_of("nodefs.available<2Gi", reclaim_steps=("images", "cache")))
     kept = Kept(reason="RecentlyUsed", listed_bytes=5 << 20, message="cache (lower a)", setting="a")
     needed = Kept(reason="InUse", listed_bytes=1 << 30, message="1 image in use")
-    freeing = StepOutcome(step="images", freed_bytes=1, taken_total=1, kept=(needed,))
+    images = StepOutcome(step="images", kept=(needed,))
     events = []
-    for steps in ((freeing, StepOutcome(step="cache", kept=(kept,))), (freeing,)):
+    for steps in [(images, StepOutcome(step="cache", kept=(kept,)))] * 2:
         (order,) = harness.observe(signals={"nodefs.available": "1Gi"}, after=70).orders
         assert order.steps == tuple(step.step for step in steps)
         status = OrderStatus(order_uid=order.uid, state="Finished", steps=steps)

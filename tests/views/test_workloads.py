@@ -38,7 +38,8 @@ def restore_state(why: str = "", *, uid: str = UID, **fields: Any) -> PendingRes
             "when there is enough headroom",
         ),
         (stopped(restore="never"), restore_state("whatever"), "only manually"),
-        (stopped(signal="nodefs.available"), restore_state("whatever"), "only manually"),
+        (stopped(signal="nodefs.available", restore="manual"), None, "only manually"),
+        (stopped(signal="nodefs.available"), restore_state("no room"), "later (no room)"),
         (stopped(next_try_time=SOON), restore_state(next_try_time=LATER), "in 90s at the earliest"),
         (stopped(next_try_time=SOON), None, "in 60s at the earliest"),
         (

@@ -124,6 +124,8 @@ class EngineDouble:
             return self.information
         if path == "containers/json":
             return self.listing
+        if path == "images/json":
+            return []
         if path in ("images/prune", "build/prune"):
             return {"SpaceReclaimed": 4096}
         if words[-1] == "stats":

@@ -348,10 +348,11 @@ async def test_default_reclaim_prunes_only_dangling_images_and_build_cache(
 
     for step in sorted(docker.reclaim_steps):
         outcome = await docker.reclaim(step, stopped=frozenset(), should_continue=should_continue)
-        assert outcome.listed_bytes == 4096
-    call = [found for found in double.calls if found.startswith("POST")]
-    assert call[0] == 'POST build/prune?all=1&filters={"until": ["86400s"]}'
-    assert call[1] == 'POST images/prune?filters={"dangling": ["true"]}'
+        assert outcome.listed_bytes == 4096 * (6 if step == "buildCache" else 1)
+    *cache, images = (found for found in double.calls if found.startswith("POST"))
+    assert cache[0] == 'POST build/prune?all=1&filters={"until": ["604800s"]}'
+    assert cache[-1] == 'POST build/prune?all=1&filters={"until": ["0s"]}'
+    assert images == 'POST images/prune?filters={"dangling": ["true"]}'
     unknown = await docker.reclaim("volumes", stopped=frozenset(), should_continue=should_continue)
     assert unknown.error == "not supported by docker"
 
