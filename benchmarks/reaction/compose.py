@@ -103,9 +103,11 @@ def run_stack(
         config = checkout / ("evictd-config" if is_single else "deploy") / "evictd.yaml"
         config.parent.mkdir(exist_ok=True)
         config.write_text(json.dumps({"node": NODE, **settings}))
+    data_root = engine.docker("info", "--format={{.DockerRootDir}}").strip()
+    paths = {"DOCKER_SOCKET": str(engine.socket), "DOCKER_CONTAINERS": f"{data_root}/containers"}
     stack = ComposeStack(
         engine=engine,
-        variables={"DOCKER_SOCKET": str(engine.socket), "EVICTD_NODE": NODE},
+        variables={**paths, "EVICTD_NODE": NODE},
         files=(file.name,),
         checkout=checkout,
     )

@@ -169,7 +169,7 @@ def run_builder() -> Iterator[DockerEngine]:
 @contextmanager
 def _run_engine(slot: str, network: str, extra: dict[str, str]) -> Iterator[DockerEngine]:
     directory = ENGINE_CACHE / f"engine-{slot}"
-    cgroup = f"evictd-lab-{slot}"
+    cgroup, data = f"evictd-lab-{slot}", "small" if "ENGINE_DATA_MIB" in extra else "data"
     settings = {"ENGINE_CACHE": ENGINE_CACHE, "ENGINE_FOLDER": directory, "ENGINE_CGROUP": cgroup}
     environment = {
         **os.environ,
@@ -177,6 +177,8 @@ def _run_engine(slot: str, network: str, extra: dict[str, str]) -> Iterator[Dock
         **extra,
         "DOCKER_HOST": f"unix://{directory}/docker.sock",
         "DOCKER_CONFIG": str(ENGINE_CACHE / "client"),
+        # Otherwise the Compose files would make dockerd create the default path on this machine.
+        "DOCKER_CONTAINERS": f"{directory}/{data}/containers",
     }
     engine = DockerEngine(socket=directory / "docker.sock", cgroup=cgroup, environment=environment)
     try:
