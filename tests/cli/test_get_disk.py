@@ -12,6 +12,7 @@ from tests.views.bus import FORECAST, MIB, NODE, FakeBus, ago, pod
 
 from evictd.cli.connection import BusOptions
 from evictd.client import Cache
+from evictd.core.errors import NotFoundError
 
 Run = Callable[..., Result]
 
@@ -67,11 +68,46 @@ def test_list_has_sizes_growth_remedies_and_what_is_missing(run: Run) -> None:
 
 
 @pytest.mark.usefixtures("bus")
-@pytest.mark.parametrize("name", ["web", "shop/web", "logs", "nodefs/logs/shop/web"])
+@pytest.mark.parametrize("name", ["web", "shop/web", "shop-web-1", "logs", "nodefs/logs/shop/web"])
 def test_items_are_selected_by_workload_or_kind(run: Run, name: str) -> None:
-    document = json.loads(run("get", "disk", name, "-o", "json").stdout)
+    (document,) = json.loads(run("get", "disk", name, "-o", "json").stdout)
     assert document.items() >= {"node": NODE, "fileSystem": "nodefs", "kind": "Logs"}.items()
     assert document["path"] == "/logs/web-json.log"
+
+
+@pytest.mark.parametrize("command", ["get", "describe"])
+@pytest.mark.parametrize(
+    ("arguments", "kinds"),
+    [
+        (["shop/web"], ["Layer", "Logs"]),
+        (["storefront"], ["Layer", "Logs"]),
+        (["nodefs"], ["Layer", "Volume", "Images", "Logs"]),
+        (["-n", "shop"], ["Layer", "Volume", "Logs"]),
+        (["-n", "shop", "logs"], ["Logs"]),
+        (["-n", "shop", "db"], ["Volume"]),
+        (["-n", "nosuch"], []),
+    ],
+)
+def test_selection_is_always_a_list(
+    run: Run, bus: FakeBus, command: str, arguments: list[str], kinds: list[str]
+) -> None:
+    bus.observe({**pod("web"), "runtimeName": "storefront"})
+    layer = item("Layer", 999, "shop/web", workloads=["shop/web"])
+    bus.publish_inventory(layer, ITEMS[0], ITEMS[2], ITEMS[6])
+    documents = json.loads(run(command, "disk", *arguments, "-o", "json").stdout)
+    assert [document["kind"] for document in documents] == kinds
+
+
+@pytest.mark.usefixtures("bus")
+def test_empty_name_selects_nothing(run: Run) -> None:
+    assert isinstance(run("get", "disk", "").exception, NotFoundError)
+
+
+def test_drop_is_not_shown_as_a_rate(run: Run, bus: FakeBus) -> None:
+    drop = {"seconds": 10, "bytes": -600 * MIB, "inodes": -50}
+    bus.publish_inventory(item("Logs", 16, "shop/db", recent=drop))
+    row = run("get", "disk", "--no-headers").stdout
+    assert " ".join(row.split()[2:]) == "16Mi - - - logs of shop/db"
 
 
 def read_top(bus: FakeBus) -> list[str]:

@@ -13,6 +13,7 @@ from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option
 from evictd.cli.resource_selection import (
     EVENTS,
+    GROUPED,
     KINDS,
     KindArgument,
     Selection,
@@ -79,7 +80,7 @@ async def describe(bus: BusOptions, selections: Sequence[Selection], output: str
         results = []
         for selection in (entry.resolve(cache) for entry in selections):
             items = await select(bus, cache, selection)
-            if selection.names and selection.kind != EVENTS:
+            if selection.names and selection.kind not in GROUPED:
                 items = [find_resource(cache, selection, name) for name in selection.names]
             if not items:
                 report_empty(bus, selection)

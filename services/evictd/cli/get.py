@@ -10,6 +10,7 @@ from evictd.cli.output import output_option, print_notice
 from evictd.cli.resource_selection import (
     DISK,
     EVENTS,
+    GROUPED,
     KINDS,
     Selection,
     parse_selections,
@@ -94,9 +95,10 @@ def build_document(results: Results) -> object:
     """Build the JSON or YAML output of `evictd get` and `evictd describe`.
 
     As in kubectl, it is one object if exactly one resource was named, and otherwise a list.
+    Events and disk items are always a list.
     """
     selection, items = results[0]
-    if len(results) == len(selection.names) == 1 and selection.kind != EVENTS:
+    if len(results) == len(selection.names) == 1 and selection.kind not in GROUPED:
         return find_one(selection.singular, selection.names[0], items, selection.names_of).document
     return [item.document for _, items in results for item in items]
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 import click
 
-from evictd.cli.connection import BusOptions
+from evictd.cli.connection import BusOptions, utc_now
 from evictd.cli.options import qualify
 from evictd.cli.parameter_types import Choice, Command
 from evictd.client import Cache
@@ -38,7 +38,9 @@ KINDS = {
         columns=EVENT_COLUMNS, wide_columns=EVENT_WIDE_COLUMNS, items=lambda _cache, _now: iter(())
     ),
 }
-NAMESPACED = frozenset({"workloads", "evictions", "requests", EVENTS})
+NAMESPACED = frozenset({"workloads", "evictions", "requests", EVENTS, DISK})
+GROUPED = frozenset({EVENTS, DISK})
+"""The kinds in which a name selects a group of resources, and need not be a workload's."""
 ALL = ("nodes", "workloads", "evictions", "requests", "responders")
 """The kinds that `all` stands for."""
 ALIASES = {
@@ -75,12 +77,17 @@ class Selection:
         """Replace container names and IDs with workload names."""
         if self.kind not in NAMESPACED:
             return self
-        return replace(self, names=tuple(resolve_name(cache, name) for name in self.names))
+        items = KINDS[DISK].items(cache, utc_now()) if self.kind == DISK else ()
+        # A volume or a kind of item can have the name of a container.
+        taken = {name for item in items for name in self.names_of(item)}
+        names = (name if name in taken else resolve_name(cache, name) for name in self.names)
+        return replace(self, names=tuple(names))
 
     def includes(self, item: Item) -> bool:
         name = (item.document.get("subject") or "") if self.kind == EVENTS else item.name
+        owners = item.document.get("workloads", ()) if self.kind == DISK else (name,)
         return (
-            (self.namespace is None or name.startswith(f"{self.namespace}/"))
+            (self.namespace is None or any(one.startswith(f"{self.namespace}/") for one in owners))
             and (not self.names or any(one in self.names for one in self.names_of(item)))
             and all(matches(item.document.get("labels", {})) for matches in self.labels)
         )
@@ -97,9 +104,11 @@ class Selection:
         yield full_name if self.kind == "nodes" else f"{item.cells[0]} {full_name}"
         yield from (full_name, item.name)
         if self.kind == DISK:
-            users = document.get("workloads", ())
-            yield from (document["kind"].lower(), document.get("name", ""), *users)
-            yield from (user.partition("/")[2] for user in users)
+            yield from (document["fileSystem"], document["kind"].lower())
+            yield from filter(None, [document.get("name")])
+            for user in document.get("workloads", ()):
+                yield from (user, user.partition("/")[2], *compose_names(user))
+            return
         if self.kind == "conditions":
             yield item.name.lower()
         if self.kind in NAMESPACED:
@@ -169,9 +178,10 @@ def parse_selections(
     selections = []
     for resource, kind_names in wanted.items():
         scope = namespace if resource in NAMESPACED else None
-        # Events are also selected by reason, which has no namespace.
         full = (
-            kind_names if resource == EVENTS else tuple(qualify(name, scope) for name in kind_names)
+            kind_names
+            if resource in GROUPED
+            else tuple(qualify(name, scope) for name in kind_names)
         )
         selections.append(Selection(kind=resource, names=full, namespace=scope, labels=labels))
     return selections

@@ -169,9 +169,12 @@ def _format_change(signal: str, amount: float) -> str:
 
 
 def _format_rate(item: DiskItem, signal: str) -> str:
-    """Format the recent growth per second, or return an empty string if it rounds to nothing."""
+    """Format the recent growth per second, or return an empty string if there is none.
+
+    A drop, such as a truncation, happens at once and so has no rate.
+    """
     rate = compute_rate(item, of_inodes=resource_of(signal) is Resource.INODES)
-    return f"{_format_change(signal, rate)}/s" if round(rate) else ""
+    return f"{_format_change(signal, rate)}/s" if round(rate) > 0 else ""
 
 
 def _format_trend(item: DiskItem) -> str:
