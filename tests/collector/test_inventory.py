@@ -328,6 +328,14 @@ def test_volumes_and_stopped_workloads_are_only_inspected(kind: ItemKind, state:
         assert command in (f"sudo du -xhd1 '{path}'", f"sudo tail '{path}'", "docker diff web")
 
 
+@pytest.mark.parametrize("path", ["/logs/web-json.log", "/logs/container.log"])
+def test_remedy_for_a_stopped_workloads_log_says_what_frees_it(path: str) -> None:
+    item = DiskItem(kind=ItemKind.LOGS, used_bytes=1, state=ItemState.STOPPED, path=path)
+    remedy = add_remedy(item, "docker", "web").remedy
+    assert "frees the space" in remedy
+    assert "max-size" in remedy
+
+
 def test_kubelet_statistics_give_workloads_and_the_rest() -> None:
     statistics = {
         "containers": [

@@ -76,5 +76,14 @@ def _choose_for_stopped(item: DiskItem, engine: str, container: str) -> tuple[st
     if item.kind == ItemKind.LAYER:
         return "check what it wrote", container and f"{engine} diff {container}"
     if item.path.endswith(TRUNCATABLE_LOGS):
-        return "check what it logged", f"sudo tail {quote(item.path)}"
-    return "check what it logged", container and f"{engine} logs --tail 10 {container}"
+        return (
+            (
+                "emptying the file frees the space if its lines are not needed, and the logging "
+                "option max-size limits it; check them first"
+            ),
+            f"sudo tail {quote(item.path)}",
+        )
+    return (
+        "recreating the container frees the space, and max-size limits it; check its lines first",
+        container and f"{engine} logs --tail 10 {container}",
+    )
