@@ -84,6 +84,14 @@ def test_steps_run_from_least_to_most_destructive() -> None:
             "f:1:33: reclaim.truncateLogs.above: must not be negative",
         ),
         (
+            "reclaim: {truncateLogs: {enable: true}}",
+            "f:1:26: reclaim.truncateLogs.enable: unknown key; did you mean enabled?",
+        ),
+        (
+            "workloads: {web: {enabled: true}}",
+            "f:1:19: workloads.web.enabled: unknown key; did you mean enable?",
+        ),
+        (
             "reclaim: {images: {}}",
             "f:1:11: reclaim.images: unknown key; did you mean unusedImages?",
         ),

@@ -120,8 +120,8 @@ def path_text(path: KeyPath) -> str:
     return text
 
 
-def did_you_mean(word: str, words: Iterable[str]) -> str:
+def did_you_mean(word: str, words: Iterable[str], similarity: float = SIMILARITY) -> str:
     """Return `; did you mean X?` for the most similar word, or an empty string if none is close."""
     by_folded = {known.casefold(): known for known in words}
-    near = get_close_matches(word.casefold(), by_folded, n=1, cutoff=SIMILARITY)
+    near = get_close_matches(word.casefold(), by_folded, n=1, cutoff=similarity)
     return f"; did you mean {by_folded[near[0]]}?" if near else ""

@@ -34,7 +34,8 @@ NODES_MAX = 100_000
 """Bounds the tree size, since YAML aliases can expand a short document without limit."""
 DEPTH_MAX = 32
 """Deeper than any valid configuration, and well below Python's recursion limit."""
-
+NEAR_MISS_SIMILARITY = 0.85
+"""A key this similar to one of its own section is a typo, even if another section accepts it."""
 
 TOO_DEEP = "YAML is nested too deeply or expands to too many values"
 MERGE_KEY = "<<"
@@ -437,10 +438,9 @@ class TreeReader:
     def _reject_unknown_key(
         self, key: Scalar, path: KeyPath, fields: Sequence[str] | dict[str, Any]
     ) -> None:
-        text = (
-            _describe_misplaced_key(key.text, path)
-            or f"unknown key{did_you_mean(key.text, fields)}"
-        )
+        is_near_miss = did_you_mean(key.text, fields, NEAR_MISS_SIMILARITY)
+        misplaced = None if is_near_miss else _describe_misplaced_key(key.text, path)
+        text = misplaced or f"unknown key{did_you_mean(key.text, fields)}"
         self.reject(key.place, (*path, key.text), text)
 
 
