@@ -4,9 +4,11 @@ from pathlib import Path
 
 import pytest
 
+from evictd.core.errors import HostError
 from evictd.doctor.checks.findings import Severity
 from evictd.doctor.checks.logs import LogFacts, check_logs
 from evictd.doctor.probes.logs import _is_writable
+from evictd.runtimes.docker.log_truncation import find_writable_root
 
 
 @pytest.mark.parametrize(
@@ -33,3 +35,15 @@ def test_responder_in_another_container_is_judged_by_its_mounts(
         f"2 1 8:1 /data/containers /engine/containers {option},relatime - ext4 /dev/sda1 rw\n"
     )
     assert _is_writable("/data", ["3fa9"], tmp_path) is (option == "rw")
+
+
+@pytest.mark.parametrize("is_single", [True, False])
+def test_missing_mount_names_the_variable_only_where_it_is_read(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, is_single: bool
+) -> None:
+    monkeypatch.setenv("EVICTD_CONFIG_COPY", str(tmp_path / "copy"))
+    monkeypatch.setenv("EVICTD_SINGLE_CONTAINER", str(is_single).lower())
+    with pytest.raises(HostError, match="has no writable mount of /data/containers; ") as caught:
+        find_writable_root("/data", ["3fa9"], str(tmp_path))
+    assert "add `- /data/containers:/engine/containers`" in str(caught.value)
+    assert ("`DOCKER_CONTAINERS=/data/containers`" in str(caught.value)) is is_single

@@ -19,6 +19,7 @@ from evictd.runtimes.docker.log_truncation import (
     MOUNTED_DATA_ROOT,
     PODMAN_LOGS,
     advise_log_access,
+    describe_log_obstacle,
     find_writable_root,
     name_running,
 )
@@ -64,7 +65,7 @@ async def _probe(engine: Engine, responder: Path | None, *, truncates: bool) -> 
     return structs.replace(
         facts,
         unrotated=tuple(sorted(unrotated)),
-        obstacle="" if is_writable else f"cannot write to {root}/containers",
+        obstacle="" if is_writable else describe_log_obstacle(root),
         remedy=advise_log_access(root),
         is_single_container=is_single_container(),
     )

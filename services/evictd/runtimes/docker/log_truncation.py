@@ -27,6 +27,8 @@ MOUNTED_DATA_ROOT = "/engine"
 PODMAN_LOGS = "Podman's logs cannot be truncated; limit them with `--log-opt max-size=10m`"
 IMAGE_VARIABLE = "EVICTD_CONFIG_COPY"
 """Set only by evictd's container image."""
+SINGLE_CONTAINER_VARIABLE = "EVICTD_SINGLE_CONTAINER"
+"""Set by deploy/compose.single.yml, the only deployment that reads `DOCKER_CONTAINERS`."""
 RUNNING_STATES = frozenset({"running", "restarting"})
 NOTABLE_BYTES = 10 << 20
 """Smaller logs are not reported as kept, because truncating them would not help."""
@@ -109,7 +111,7 @@ def find_writable_root(data_root: str, container_ids: Collection[str], view: str
         found = (os.path.isdir(f"{directory}/{name}") for name in container_ids)  # noqa: PTH112
         if os.access(directory, os.W_OK) and (not container_ids or any(found)):
             return root
-    raise HostError(f"cannot write to {data_root}/containers; {advise_log_access(data_root)}")
+    raise HostError(f"{describe_log_obstacle(data_root)}; {advise_log_access(data_root)}")
 
 
 async def name_running(engine: Engine) -> dict[str, str]:
@@ -150,13 +152,26 @@ def _summarize(logs: Sequence[ReclaimItem], reason: str, verb: str, key: str) ->
     return (kept,)
 
 
+def describe_log_obstacle(data_root: str) -> str:
+    """Say why the engine's logs cannot be truncated in this kind of deployment."""
+    if IMAGE_VARIABLE in os.environ:
+        return f"evictd's container has no writable mount of {data_root}/containers"
+    return f"cannot write to {data_root}/containers"
+
+
 def advise_log_access(data_root: str) -> str:
     """Say how to make the engine's logs writable in this kind of deployment."""
     directory = f"{data_root}/containers"
+    addition = f"add `- {directory}:{MOUNTED_DATA_ROOT}/containers` to the volumes of evictd's"
+    if os.environ.get(SINGLE_CONTAINER_VARIABLE) == "true":
+        return (
+            f"set `DOCKER_CONTAINERS={directory}` in .env, or, if no volume uses that variable, "
+            f"{addition} service; then recreate the container"
+        )
     if IMAGE_VARIABLE in os.environ:
         return (
-            f"add `- {directory}:{MOUNTED_DATA_ROOT}/containers` to the volumes of evictd's "
-            "service (`responder` in docker-compose.yml), replacing any line with that target"
+            f"{addition} service (`responder` in docker-compose.yml), replacing any line with that "
+            "target"
         )
     return f"give evictd write access to it; under systemd, add `ReadWritePaths={directory}`"
 
@@ -176,7 +191,8 @@ def truncate_log(root: str, log: str) -> bool:
 
 
 def _truncation_error(root: str, log: str, error: OSError) -> HostError:
-    remedy = f"; {advise_log_access(root)}" if error.errno in (errno.EROFS, errno.EACCES) else ""
+    advice = "make that mount writable" if root == MOUNTED_DATA_ROOT else advise_log_access(root)
+    remedy = f"; {advice}" if error.errno in (errno.EROFS, errno.EACCES) else ""
     return HostError(f"cannot truncate {log}: {error.strerror}{remedy}")
 
 
