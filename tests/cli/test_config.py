@@ -1,14 +1,17 @@
 """The `config`, `schema` and `version` commands, and configuration warnings at startup."""
 
+import asyncio
 import importlib
 import json
 import subprocess
 import time
 from collections.abc import Callable
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 from click.testing import Result
+from tests.cli.journals import commit_rows
 
 from evictd.app.bootstrap import ROLES, Application
 from evictd.app.host_discovery import save_config_path
@@ -16,9 +19,12 @@ from evictd.app.host_sample import sample_host
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.collector.sampler import SOURCE_WAIT_SECONDS
 from evictd.config import ConfigurationError, load_text
+from evictd.core.effects import Publish
 from evictd.core.errors import InputError
 from evictd.infra import logs
+from evictd.infra.journal.interface import Row
 from evictd.views.config import host_warnings
+from evictd_schemas import Stopped, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.export import documents
 
@@ -50,6 +56,23 @@ def test_startup_warns_about_unmatched_protection(
     result = run(*command, "--config", file)
     assert result.exit_code == 0
     assert WARNING in result.stderr
+
+
+def test_check_reads_stopped_workloads_from_the_journal(
+    offline_run: Run, host_root: Path, file: Path
+) -> None:
+    journal = host_root / "state/responder.journal"
+    journal.write_text("damaged")
+    assert WARNING in offline_run("config", "check", file).stderr
+    journal.unlink()
+    record = Publish(
+        topic=topics.STOPPED.at("demo-server", namespace="jobs", name="DB"),
+        message=Stopped(uid="1", time=datetime(2026, 1, 1, tzinfo=UTC)),
+    )
+    asyncio.run(commit_rows(journal, Row(key="stop", state=None, effects=[record])))
+    result = offline_run("config", "check", file)
+    assert result.exit_code == 0
+    assert WARNING not in result.stderr
 
 
 def test_check_prints_json(run: Run, file: Path) -> None:

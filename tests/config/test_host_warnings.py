@@ -261,3 +261,30 @@ def test_misspelt_workload_name_causes_warning() -> None:
         ),
         "1:77: workloads.wbe: matches no running workload; did you mean web?",
     ]
+
+
+@pytest.mark.parametrize(
+    ("pattern", "remedy"),
+    [
+        ("shop/bd", "did you mean shop/db?"),
+        ("shop-db-1", "did you mean shop/db?"),
+        ("shop/web", "did you mean shop/web-1, shop/web-2?"),
+        ("nightly", "`evictd get workloads` lists the names"),
+    ],
+)
+def test_unmatched_kept_log_causes_warning(pattern: str, remedy: str) -> None:
+    observation = observe_host(
+        structs.replace(pod("db"), runtime_name="shop-db-1"),
+        *(structs.replace(pod(name), service="web") for name in ("web-1", "web-2")),
+    )
+    text = f"reclaim: {{truncateLogs: {{enabled: true, keep: [db, shop/web-*, {pattern}]}}}}"
+    (warning,) = warnings(text, observation)
+    assert warning.endswith(
+        f"keep[2]: {pattern!r} matches no running workload, so it keeps no log; {remedy}"
+    )
+
+
+def test_stopped_workload_counts_as_matched_and_evictable() -> None:
+    loaded = load_text("mode: act\nworkloads: {shop/web: {}}", "f")
+    assert len(host_warnings(loaded, observe_host(pod("db")))) == 2
+    assert host_warnings(loaded, observe_host(pod("db")), [pod("web")]) == ()

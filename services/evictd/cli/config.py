@@ -30,6 +30,7 @@ from evictd.infra import files, storage
 from evictd.infra.broker.acl import access_list, external_login_problem
 from evictd.views.config import host_warnings, list_settings, threshold_rows
 from evictd.views.formatting import EMPTY_CELL, STRUCTURED, Output, format_document, format_table
+from evictd.views.stopped_records import read_stopped_pods
 from evictd.views.ties import tie_warnings
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.export import documents, json_schema
@@ -100,11 +101,12 @@ def check(
     name = node or node_name_for_checks(configuration)
     rules = rules_of(configuration, name, _classify_node(configuration, node))
     sample = sample_host(configuration, name, with_workloads=True) if node is None else None
+    stopped = () if sample is None else read_stopped_pods(configuration)
     if sample is None:
         notes = tie_warnings(configuration, rules, ())
         warnings = tuple(locate_problem(note, config.places) for note in notes)
     else:
-        warnings = host_warnings(config, sample.observation)
+        warnings = host_warnings(config, sample.observation, stopped)
     print_warnings(warnings)
     count = len(
         rules.thresholds if sample is None else [*threshold_rows(rules, sample.observation)]
@@ -123,7 +125,8 @@ def check(
     thresholds = "1 threshold" if count == 1 else f"{count} thresholds"
     click.echo(f"{source or 'defaults and environment'}: valid; {thresholds} active")
     if sample is not None:
-        print_opt_in_block(configuration, sample.observation)
+        if not stopped:
+            print_opt_in_block(configuration, sample.observation)
         click.echo("\n".join(format_host_report(config, sample)))
 
 

@@ -17,6 +17,7 @@ from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.operations.reload import ReloadResult, reload_node
 from evictd.views.formatting import STRUCTURED, Output, format_list
+from evictd.views.stopped_records import read_stopped_pods
 from evictd_schemas import Observation, topics
 
 RELOAD_SECONDS = 30.0
@@ -52,7 +53,7 @@ def reload_command(bus: BusOptions, output: str) -> None:
         _reload(bus, bus.node or local_node_name(configuration), version)
     )
     if loaded is not None and observation is not None:
-        notes = match_warnings(configuration, observation)
+        notes = match_warnings(configuration, observation, read_stopped_pods(configuration))
         print_warnings(tuple(locate_problem(note, loaded.places) for note in notes))
     print_result(output, result, *map(sanitize_text, _format_result(result)))
 

@@ -4,7 +4,7 @@ Lists each setting with its origin, converts thresholds to absolute amounts, and
 settings that do not fit an observation of the host. Samples nothing itself.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
@@ -51,7 +51,7 @@ from evictd.evaluator.state import EvaluatorState
 from evictd.evaluator.thresholds import comparator_for, effective_thresholds
 from evictd.evictor.mode import has_opted_in
 from evictd.views.ties import tie_warnings
-from evictd_schemas import Observation
+from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings
 
 MIN_USEFUL_FRACTION = Fraction(1, 10_000)
@@ -101,24 +101,29 @@ def threshold_rows(rules: Rules, observation: Observation) -> Iterator[Threshold
         )
 
 
-def host_warnings(loaded: Loaded, observation: Observation) -> tuple[ConfigProblem, ...]:
-    """Return warnings about settings that do not fit the observed host or its workloads."""
+def host_warnings(
+    loaded: Loaded, observation: Observation, stopped: Sequence[Pod] = ()
+) -> tuple[ConfigProblem, ...]:
+    """Return warnings about settings that do not fit the observed host or its workloads.
+
+    The workloads that evictd has `stopped` count as present and as evictable.
+    """
     configuration, node = loaded.configuration, observation.node
     rules, settings = rules_of(configuration, node), settings_of(configuration, node)
     entry = override_of(configuration, node)
     base = () if entry is None else ("nodes", configuration.nodes.index(entry))
     notes = [
         (setting_path(configuration, base, path), text)
-        for path, text in _check_node_settings(rules, settings, observation)
+        for path, text in _check_node_settings(rules, settings, observation, stopped)
     ]
     notes += _check_memory_requests(loaded, effective_readings(rules, observation))
-    notes += match_warnings(configuration, observation)
+    notes += match_warnings(configuration, observation, stopped)
     notes += tie_warnings(configuration, rules, observation.pods or ())
     return tuple(locate_problem(note, loaded.places) for note in notes)
 
 
 def _check_node_settings(
-    rules: Rules, settings: NodeSettings, observation: Observation
+    rules: Rules, settings: NodeSettings, observation: Observation, stopped: Sequence[Pod]
 ) -> Iterator[Note]:
     readings, comparator = effective_readings(rules, observation), comparator_for(rules)
     reclaim = configured_thresholds(settings.eviction_minimum_reclaim)
@@ -135,7 +140,8 @@ def _check_node_settings(
             if warning is not None and signal not in DERIVED_SIGNALS:
                 yield (name, signal), warning
     yield from _check_soft_thresholds(rules, settings, readings, comparator)
-    yield from _check_candidates(rules, observation)
+    if not stopped:
+        yield from _check_candidates(rules, observation)
 
 
 def _check_threshold(

@@ -1,12 +1,13 @@
-"""Compare the `workloads` patterns with the workloads that are running.
+"""Compare the `workloads` and `truncateLogs.keep` patterns with the workloads that are running.
 
 A pattern that matches nothing is normal for a job that is not running now. It is reported if it
-looks like a typo, and always if it is meant to protect a workload.
+looks like a typo, and always if it is meant to protect a workload or its log.
 """
 
 import glob
 import re
 from collections.abc import Iterator, Sequence
+from fnmatch import fnmatchcase
 
 from evictd.config.errors import Note, did_you_mean
 from evictd.config.validation.ineffective import HIDING_MESSAGE, covers
@@ -23,11 +24,17 @@ from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Configuration
 
 NAMES_MAX = 5
+LISTING_HINT = "; `evictd get workloads` lists the names"
 DIGITS = re.compile(r"\d+")
 
 
-def match_warnings(configuration: Configuration, observation: Observation) -> Iterator[Note]:
-    """Warn about `workloads:` patterns that look misspelt or fail to protect a running workload."""
+def match_warnings(
+    configuration: Configuration, observation: Observation, stopped: Sequence[Pod] = ()
+) -> Iterator[Note]:
+    """Warn about patterns that look misspelt or fail to protect a running workload.
+
+    The workloads that evictd has `stopped` count as matches.
+    """
     pods = observation.pods or ()
     first_match: dict[str, str] = {}
     for pattern, workload in configuration.workloads.items():
@@ -39,13 +46,37 @@ def match_warnings(configuration: Configuration, observation: Observation) -> It
             is_protected = pod.protected or is_protection(configuration.workloads[first])
             if is_protection(workload) and not is_protected:
                 yield path, f"does not protect {name}: {first!r} matches first; move this entry up"
-        if matched:
+        if matched or any(matches_workload(pattern, pod) for pod in stopped):
             continue
         if is_protection(workload):
             yield path, _describe_unmatched_protection(pattern, observation)
         elif suggestion := _suggest(pattern, pods):
             yield path, f"matches no running workload{suggestion}"
     yield from coverage_warnings(configuration, pods)
+    yield from _check_kept_logs(configuration, observation, stopped)
+
+
+def _check_kept_logs(
+    configuration: Configuration, observation: Observation, stopped: Sequence[Pod]
+) -> Iterator[Note]:
+    """Match as the reclaim step does: by a workload's own name, not its service's or an alias."""
+    settings, pods = configuration.reclaim.truncate_logs, (*(observation.pods or ()), *stopped)
+    names = [name for pod in pods for name in (qualified_name(pod), pod.name)]
+    for index, pattern in enumerate(settings.keep if settings.enabled else ()):
+        if any(fnmatchcase(name, pattern) for name in names):
+            continue
+        meant = [
+            pod for pod in pods if pattern == pod.runtime_name or matches_workload(pattern, pod)
+        ]
+        remedy = (
+            (f"; did you mean {_list(meant)}?" if meant else "")
+            or did_you_mean(pattern, map(glob.escape, names))
+            or LISTING_HINT
+        )
+        text = "matches no running workload, so it keeps no log"
+        if observation.pods is None or not observation.pods_complete:
+            text = "may keep no log: no match, but the workload list is incomplete"
+        yield ("reclaim", "truncateLogs", "keep", index), f"{pattern!r} {text}{remedy}"
 
 
 def coverage_warnings(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[Note]:
@@ -108,7 +139,7 @@ def _describe_unmatched_protection(pattern: str, observation: Observation) -> st
     remedy = (
         _suggest(pattern, pods)
         or did_you_mean(pattern, (glob.escape(qualified_name(pod)) for pod in pods))
-        or "; `evictd get workloads` lists the names"
+        or LISTING_HINT
     )
     if observation.pods is None or not observation.pods_complete:
         return f"may protect nothing: no match, but the workload list is incomplete{remedy}"

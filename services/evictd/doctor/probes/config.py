@@ -22,6 +22,7 @@ from evictd.doctor.probes.processes import Process
 from evictd.evaluator.reading_plausibility import effective_readings
 from evictd.evaluator.thresholds import comparator_for
 from evictd.views.config import host_warnings, threshold_rows
+from evictd.views.stopped_records import read_stopped_pods
 
 ENGINES = frozenset({"docker", "podman"})
 """Runtimes whose failures are reported by the engine checks instead."""
@@ -94,7 +95,8 @@ def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
     rules = rules_of(loaded.configuration, node)
     sample = sample_host(loaded.configuration, node, with_workloads=True)
     rows = tuple(threshold_rows(rules, sample.observation))
-    warnings = (*loaded.warnings, *host_warnings(loaded, sample.observation))
+    stopped = read_stopped_pods(loaded.configuration)
+    warnings = (*loaded.warnings, *host_warnings(loaded, sample.observation, stopped))
     facts = ConfigFacts(
         source=resolved.source,
         errors=resolved.errors,
