@@ -1154,6 +1154,17 @@ components:
           - type: integer
           - type: 'null'
           default: null
+        polls:
+          type: array
+          items:
+            type: array
+            minItems: 2
+            maxItems: 2
+            prefixItems:
+            - type: number
+            - type: integer
+            items: false
+          default: []
       required: []
     MemoryStatistics:
       title: MemoryStatistics
@@ -1209,6 +1220,11 @@ components:
           type: boolean
           default: false
         stallPercent:
+          anyOf:
+          - type: number
+          - type: 'null'
+          default: null
+        starvedPercent:
           anyOf:
           - type: number
           - type: 'null'
@@ -2340,18 +2356,19 @@ components:
       title: Shortfall
       description: "What evictions must free to end one threshold breach, and the
         rule that selects the victim.\n\n- `rule`: `Cause`, `HeldCause`, `ExemptCause`,
-        `Settled`, `Full` or `Covering`.\n- `cause`: the growth behind the pressure,
-        if any is known.\n- `deficit`: the distance to the threshold; an estimate
-        for a stall threshold.\n- `growthPerSecond`: the steady growth of all causes.
-        `exemptGrowthPerSecond` is the part\n  that no eviction can stop.\n- `evictable`:
-        what all measured candidates together would free.\n- `growing`: the UIDs of
-        the candidates whose growth causes the pressure, in eviction order. If\n  there
-        are none, up to 20 that are above their median usage, which lead their priority.\n-
-        `restriction`: why the rule spares other candidates that free less than `minimumRelief`.\n-
-        `priorityLimit`: if set, it also spares candidates of this priority or higher.\n-
-        `skipsUnmeasured`: candidates without statistics are not worth trying.\n-
-        `consumer`: the main consumer that cannot be evicted, and what the operator
-        can do about it."
+        `Settled`, `Full`, `Starved` or `Covering`.\n- `cause`: the growth behind
+        the pressure, if any is known.\n- `deficit`: the distance to the threshold;
+        an estimate for a stall threshold.\n- `growthPerSecond`: the steady growth
+        of all causes. `exemptGrowthPerSecond` is the part\n  that no eviction can
+        stop.\n- `evictable`: what all measured candidates together would free.\n-
+        `growing`: the UIDs of the candidates whose growth causes the pressure, in
+        eviction order. If\n  there are none, up to 20 that are above their median
+        usage, which lead their priority.\n- `restriction`: why the rule spares other
+        candidates that free less than `minimumRelief`.\n- `priorityLimit`: if set,
+        it also spares candidates of this priority or higher.\n- `skipsUnmeasured`:
+        candidates without statistics are not worth trying.\n- `consumer`: the main
+        consumer that cannot be evicted, and what the operator can do about it.\n-
+        `starved`: for `psi.workload.starved`, the workload that suffers, in words."
       type: object
       properties:
         deficit:
@@ -2384,6 +2401,9 @@ components:
           type: boolean
           default: false
         consumer:
+          type: string
+          default: ''
+        starved:
           type: string
           default: ''
         rule:

@@ -62,6 +62,10 @@ class Signals(Section, frozen=True, kw_only=True):
     """100 minus the percentage of time that some task stalled on memory. An evictd extension."""
     psi_memory_full: str | None = field(default=None, name="psi.memory.full.avg10")
     """100 minus the percentage of time that all tasks stalled on memory. An evictd extension."""
+    psi_workload_starved: str | None = field(default=None, name="psi.workload.starved")
+    """100 minus the percentage of time that the most starved workload waits for pages that were
+    taken from it. An evictd extension.
+    """
     psi_io_full: str | None = field(default=None, name="psi.io.full.avg10")
     """100 minus the percentage of time that all tasks stalled on I/O. Never causes an eviction."""
 

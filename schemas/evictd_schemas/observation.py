@@ -33,6 +33,10 @@ class MemoryStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_d
     """True if the usage includes page cache, so stopping the workload may free less."""
     stall_percent: float | None = None
     """The `full avg10` of the workload's own `memory.pressure`. Needs cgroup v2 with PSI."""
+    starved_percent: float | None = None
+    """The share of time in which it waits for I/O while it rereads pages that were taken from it.
+    Unset while it does not, or if that cannot be measured.
+    """
     summed_processes: int | None = None
     """How many processes an estimate covers. Pages that they share count once for each."""
 

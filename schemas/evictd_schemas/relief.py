@@ -42,7 +42,7 @@ class SuspectedLeak(Struct, frozen=True, kw_only=True, rename="camel"):
 class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """What evictions must free to end one threshold breach, and the rule that selects the victim.
 
-    - `rule`: `Cause`, `HeldCause`, `ExemptCause`, `Settled`, `Full` or `Covering`.
+    - `rule`: `Cause`, `HeldCause`, `ExemptCause`, `Settled`, `Full`, `Starved` or `Covering`.
     - `cause`: the growth behind the pressure, if any is known.
     - `deficit`: the distance to the threshold; an estimate for a stall threshold.
     - `growth_per_second`: the steady growth of all causes. `exempt_growth_per_second` is the part
@@ -54,6 +54,7 @@ class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults
     - `priority_limit`: if set, it also spares candidates of this priority or higher.
     - `skips_unmeasured`: candidates without statistics are not worth trying.
     - `consumer`: the main consumer that cannot be evicted, and what the operator can do about it.
+    - `starved`: for `psi.workload.starved`, the workload that suffers, in words.
     """
 
     deficit: int
@@ -66,6 +67,7 @@ class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults
     priority_limit: int | None = None
     skips_unmeasured: bool = False
     consumer: str = ""
+    starved: str = ""
     rule: str = ""
     cause: Cause | None = None
 

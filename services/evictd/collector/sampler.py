@@ -24,8 +24,10 @@ from evictd.collector.sources import disk, memory, pids, psi, workloads
 from evictd.collector.sources.allocatable import AllocatableMeter
 from evictd.collector.sources.disk import DiskUsage, FileSystem
 from evictd.collector.sources.workloads import MeasuredWorkload
+from evictd.core import starvation
 from evictd.core.pods import memory_bytes
 from evictd.core.signals import filesystems
+from evictd.core.signals.names import PSI_STARVED
 from evictd.core.time import Now
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
@@ -197,6 +199,9 @@ class Sampler:
         complete = coverage.complete and is_covered and is_current
         measured = self._runtime_usage.fill_in(tasks, now, self._measured)
         pods, duplicates = observation.drop_duplicate_names(self._add_storage(measured, disk_usage))
+        if any(item.is_rereading is not None for item in self._measured):
+            reading = {PSI_STARVED: starvation.build_reading(pods)}
+            signals |= _timestamp_if_stale(self._usage, reading, now)
         unreadable = [item.problem for item in self._measured if item.problem is not None]
         self._kills.consume()
         self._latest = Sample(

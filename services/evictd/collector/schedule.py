@@ -25,6 +25,8 @@ It is short because the first sample after a gap may not trigger an eviction.
 """
 RUNTIME_CHANGE_DELAY_SECONDS = 1.0
 """Longest delay between a runtime event and the next sample; batches bursts of container starts."""
+REREADING_INTERVAL_SECONDS = 1.0
+"""The sampling interval while a workload rereads its pages, which may soon starve it."""
 YIELD_RATIO = 4
 YIELD_SECONDS_MAX = 0.5
 DROP_FRACTION = 0.1

@@ -26,6 +26,7 @@ from evictd.core import observations
 from evictd.core.effects import BusEffect
 from evictd.core.errors import EvictdError, HostError
 from evictd.core.orders import OrderState
+from evictd.core.signals.names import PSI_STARVED
 from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.limits import TokenBucket
@@ -127,6 +128,7 @@ class Collector:
             on_breach=self._on_breach,
             on_drop=lambda: self._request_sample("available memory dropped"),
         )
+        self._watches_starvation = False
         self._recent_breaches: dict[int, float] = {}
         self._sample_cost_seconds = 0.0
         self._resume_seconds = 0.0
@@ -263,6 +265,8 @@ class Collector:
         self._sample_cost_seconds = end_seconds - now_seconds
         elapsed = None if last_seconds is None else now_seconds - last_seconds
         self._schedule_sample(now_seconds + schedule.delay_after_sample(elapsed, self._intervals))
+        if self._watches_starvation and any(item.is_rereading for item in sample.measured):
+            self._schedule_sample(now_seconds + schedule.REREADING_INTERVAL_SECONDS)
         await self._arm_psi_trigger(now_seconds)
 
     def _admit_breach(self, now_seconds: float) -> bool:
@@ -353,6 +357,7 @@ class Collector:
 
     def _on_pressure(self, pressure: Pressure) -> None:
         self._watcher.on_pressure(pressure)
+        self._watches_starvation = any(item.signal == PSI_STARVED for item in pressure.thresholds)
         self._processes.on_pressure(pressure)
         if self._last_seconds is not None:
             wait = schedule.delay_after_pressure(pressure, self._intervals)

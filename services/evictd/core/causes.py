@@ -33,6 +33,8 @@ class Rule(StrEnum):
     """The cause has been evicted, and usage has stopped growing. Nothing else is evicted."""
     FULL = "Full"
     """There is no cause, so priority and the excess over the usual usage decide."""
+    STARVED = "Starved"
+    """A workload is starved, and no candidate is its cause. Nothing is evicted."""
     COVERING = "Covering"
     """The ranking decides among the pods that can cover the shortfall."""
 

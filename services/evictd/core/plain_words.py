@@ -17,7 +17,7 @@ from evictd.core.protocol.constants import (
     ConditionReason,
     InterruptionReason,
 )
-from evictd.core.signals.names import SIGNALS, STALL_SIGNALS, Resource, resource_of
+from evictd.core.signals.names import PSI_STARVED, SIGNALS, STALL_SIGNALS, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd_schemas import Event, Number, Reason, ThresholdStatus
 
@@ -195,7 +195,8 @@ def describe_evicted(name: str, reason: Reason, *, is_restart: bool) -> str:
     if resource is None or not growth:
         return ""
     outcome = "is being restarted" if is_restart else "was evicted"
-    return f"{growth}, and {SHORTAGES[resource]}; {name} {outcome}"
+    shortage = "" if reason.signal == PSI_STARVED else f", and {SHORTAGES[resource]}"
+    return f"{growth}{shortage}; {name} {outcome}"
 
 
 def growth_seconds(reason: Reason | None) -> float | None:

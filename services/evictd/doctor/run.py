@@ -192,6 +192,7 @@ def _check_host(facts: InstallationFacts) -> Iterator[Finding]:
     yield from host_checks.check_environment(facts.surroundings)
     yield from host_checks.check_cgroups(facts.cgroups)
     yield from host_checks.check_psi(facts.stalls)
+    yield from host_checks.check_starvation(facts.stalls)
     yield from host_checks.check_sysctls(facts.sysctls)
     yield from engine.check_engine(facts.engine)
     yield from engine.check_engine_info(probe)

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 
 from evictd.core.restart_level import measure_memory_use
+from evictd.core.signals.names import PSI_STARVED
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.evaluator.state import EvaluatorState
 from evictd_schemas import Moment, Number, Observation, Pod, ThresholdStatus
@@ -98,6 +99,7 @@ def _interval_during_breach(status: ThresholdStatus, now: Moment) -> float:
     if remaining_seconds > 0:
         return remaining_seconds
     urgent = age_seconds < status.grace_period_seconds + URGENT_SECONDS
+    urgent &= status.signal != PSI_STARVED  # It is measured over seconds, and exhausts nothing.
     return MINIMUM_INTERVAL_SECONDS if urgent else ELEVATED_INTERVAL_SECONDS
 
 

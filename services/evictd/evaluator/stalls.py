@@ -10,8 +10,9 @@ from math import exp
 from msgspec import Struct, structs
 
 from evictd.core.pods import is_active
-from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_MEMORY_FULL, PSI_MEMORY_SOME, Resource
+from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_MEMORY_FULL, PSI_MEMORY_SOME
 from evictd.core.signals.thresholds import Readings
+from evictd.core.starvation import fills_limit
 from evictd.core.time import elapsed_seconds
 from evictd_schemas import MemoryStatistics, Moment, Pod, SignalReading
 
@@ -24,8 +25,6 @@ WINDOWS_SECONDS = (1.0, UPDATE_SECONDS)
 """The intervals over which current stalls are measured. The longer one spans a kernel update."""
 SAMPLES_MAX = 32
 """Covers the longest window at ten samples per second."""
-AT_LIMIT_FRACTION = 0.95
-"""Reclaim keeps a full cgroup's usage slightly below its limit."""
 SIGNIFICANT_STALL_FRACTION = 0.5
 """A workload takes part in the host's stalls if it stalls for at least this fraction of them."""
 HOST_RECLAIM_FRACTION = 0.05
@@ -112,14 +111,9 @@ def are_stalls_local(readings: Readings, pods: Iterable[Pod]) -> bool:
     for pod in filter(is_active, pods):
         memory = (pod.stats and pod.stats.memory) or MemoryStatistics()
         if memory.stall_percent is None:
-            explained |= _fills_limit(pod, memory.working_set_bytes)
+            explained |= fills_limit(pod, memory.working_set_bytes)
         elif memory.stall_percent > significant_percent:
-            if not _fills_limit(pod, memory.usage_bytes or memory.working_set_bytes):
+            if not fills_limit(pod, memory.usage_bytes or memory.working_set_bytes):
                 return False
             explained = True
     return explained
-
-
-def _fills_limit(pod: Pod, used_bytes: int | None) -> bool:
-    limit = pod.limits.get(Resource.MEMORY, 0)
-    return 0 < limit * AT_LIMIT_FRACTION <= (used_bytes or 0)

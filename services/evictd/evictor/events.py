@@ -14,7 +14,7 @@ from evictd.core.pods import pod_reference
 from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed
 from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.restore_outlook import suggest_restore
-from evictd.core.signals.names import DISK_RESOURCES, resource_of
+from evictd.core.signals.names import DISK_RESOURCES, PSI_STARVED, resource_of
 from evictd.core.time import Now
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.state import EvictorState
@@ -207,7 +207,9 @@ def nothing_left_to_evict(
     if shortfall is not None and shortfall.cause is not None and shortfall.rule == Rule.EXEMPT:
         cause = describe_cause_first(describe_cause(threshold.signal, shortfall.cause), threshold)
         message = f"{cause}; nothing else is evicted for it. {shortfall.consumer}"
-    elif rules.profile.plain_words and resource_of(threshold.signal) in DISK_RESOURCES:
+    elif threshold.signal == PSI_STARVED or (
+        rules.profile.plain_words and resource_of(threshold.signal) in DISK_RESOURCES
+    ):
         message = f"{why}; {describe_breach(threshold)}"
     return _build_event(
         rules,

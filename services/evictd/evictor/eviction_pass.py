@@ -20,7 +20,7 @@ from evictd.core.observations import active_conditions
 from evictd.core.plain_words import threshold_annotations
 from evictd.core.pods import pod_reference, priority
 from evictd.core.restart_level import RESTART_SIGNAL
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
 from evictd.evictor import decision as decision_message
 from evictd.evictor import events
 from evictd.evictor.decision import Action
@@ -102,6 +102,7 @@ def _defer_forecasts(context: PassContext, state: EvictorState, select: Select) 
     is_urgent = any(
         item.lead_seconds is None and resource_of(item.signal) is Resource.MEMORY
         for item in context.fresh
+        if item.signal != PSI_STARVED
     )
 
     def is_deferred(threshold: ThresholdStatus) -> bool:

@@ -11,7 +11,7 @@ from msgspec import structs
 
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import LastResort
-from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
+from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_STARVED, Resource, resource_of
 from evictd.core.time import elapsed_seconds
 from evictd.evictor.attribution.causes import Consumer
 from evictd.evictor.attribution.samples import UsageSample
@@ -120,6 +120,7 @@ def _find_near_threshold(
         item
         for item in context.update.pressure.thresholds
         if resource_of(item.signal) is Resource.MEMORY and item.quantity is not None
+        if item.signal != PSI_STARVED  # The kernel kills nothing for that.
     ]
     if met := sort_by_urgency(item for item in thresholds if item.met):
         return met[0]

@@ -130,6 +130,7 @@ def _build_statistics(name: str, uses: dict[str, Any]) -> dict[str, Any]:
             rssBytes=uses.get("anonymous"),
             shmemBytes=uses.get("shared"),
             swapBytes=uses.get("swap"),
+            starvedPercent=uses.get("starved"),
         )
     }
     if "processes" in uses:

@@ -15,6 +15,7 @@ from uuid import NAMESPACE_OID, uuid5
 from msgspec import Struct
 
 from evictd.config import ConfigProblem, ConfigurationError
+from evictd.core import starvation
 from evictd.core.admission import is_admitted
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
 from evictd.core.observations import observation_problems
@@ -30,7 +31,7 @@ from evictd.core.protocol.constants import (
     Intent,
     RequestConditionType,
 )
-from evictd.core.signals.names import ConditionType, Resource, resource_of
+from evictd.core.signals.names import PSI_STARVED, ConditionType, Resource, resource_of
 from evictd.core.time import Now
 from evictd.core.workload_policy import is_restarted
 from evictd.evictor.disk.reclaim import RECLAIM_ORDER_NAME
@@ -422,6 +423,11 @@ class ScenarioRunner:
         self._sequence += 1
         moment = self._time.moment
         utc = moment.time + timedelta(microseconds=self._sequence)
+        pods = self._pods.pods()
+        signals = {name: value.reading(utc) for name, value in self._signals.items()}
+        memories = (pod.stats.memory for pod in pods if pod.stats and pod.stats.memory)
+        if any(memory.starved_percent is not None for memory in memories):
+            signals.setdefault(PSI_STARVED, starvation.build_reading(pods))
         observation = Observation(
             node=self._rules.node,
             time=utc,
@@ -430,8 +436,8 @@ class ScenarioRunner:
             uptime_seconds=moment.uptime_seconds,
             interval_seconds=self._scenario.interval_seconds,
             layout=self._layout,
-            signals={name: value.reading(utc) for name, value in self._signals.items()},
-            pods=self._pods.pods(),
+            signals=signals,
+            pods=pods,
             pods_complete=step.pods_complete,
         )
         for problem in observation_problems(self._rules.node, observation, self._pipeline.view):

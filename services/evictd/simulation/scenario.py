@@ -62,6 +62,8 @@ class UsesForm(Section, frozen=True, kw_only=True):
     anonymous: Number | None = None
     shared: Number | None = None
     swap: Number | None = None
+    starved: float | None = None
+    """The percentage of time for which it is starved. This sets `psi.workload.starved`."""
     processes: int | None = None
     layer: Number | None = None
     """The size of the pod's writable layer in bytes."""

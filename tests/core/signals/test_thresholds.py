@@ -108,7 +108,10 @@ def test_memory_comes_first_and_hard_before_soft(thresholds: list[Threshold]) ->
     statuses = [build_status(threshold) for threshold in thresholds]
     ordered = sort_by_urgency(statuses)
     assert sorted(map(repr, ordered)) == sorted(map(repr, statuses))
-    memory = [SIGNALS[item.signal].condition == "MemoryPressure" for item in ordered]
+    memory = [
+        SIGNALS[item.signal].condition == "MemoryPressure" and item.signal != "psi.workload.starved"
+        for item in ordered
+    ]
     assert memory == sorted(memory, reverse=True)
     first = acting_threshold(ordered)
     assert first is None or SIGNALS[first.signal].resource is not None

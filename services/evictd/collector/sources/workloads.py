@@ -4,18 +4,21 @@ The container engine reports the same statistics, but takes about a second per c
 kernel files take microseconds.
 """
 
-from collections.abc import Collection, Iterable, Sequence
+import time
+from collections.abc import Callable, Collection, Iterable, Sequence
 from pathlib import Path
 
 from msgspec import Struct, structs
 
 from evictd.collector.sources import kernel_files, psi
 from evictd.collector.sources.memory import KIBIBYTE, MEMORY_MAX_BYTES, read_cgroup_usage
+from evictd.collector.sources.starvation import StarvationMeter, count_refaults
 from evictd.collector.sources.swap_limit import read_swap_limit
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX
 from evictd.core.pods import MEMORY
+from evictd.core.starvation import fills_limit
 from evictd.infra.files import parse_number, parse_pid, split_lines
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd_schemas import (
@@ -54,7 +57,8 @@ def read_cgroup_oom_counts(memory_group: Path | str) -> tuple[int | None, int | 
 class MeasuredWorkload(Struct, frozen=True, kw_only=True):
     """A running workload with its statistics and its cgroup's OOM counts.
 
-    `problem` is the error message if the statistics could not be read.
+    `problem` is the error message if the statistics could not be read. `is_rereading` means that
+    it may soon be starved, and is None if that cannot be measured.
     """
 
     pod: Pod
@@ -62,6 +66,7 @@ class MeasuredWorkload(Struct, frozen=True, kw_only=True):
     breach_count: int | None = None
     memory_cgroup: str | None = None
     problem: str | None = None
+    is_rereading: bool | None = None
 
 
 def measure(workloads: Sequence[Workload], proc: Path) -> tuple[MeasuredWorkload, ...]:
@@ -72,8 +77,10 @@ def measure(workloads: Sequence[Workload], proc: Path) -> tuple[MeasuredWorkload
 class WorkloadMeter:
     """Measures workloads repeatedly, reusing the last result for those that were inactive."""
 
-    def __init__(self, proc: Path) -> None:
+    def __init__(self, proc: Path, seconds: Callable[[], float] = time.monotonic) -> None:
         self._proc = proc
+        self._seconds = seconds
+        self._meters: dict[str, StarvationMeter] = {}
         self._known: dict[str, tuple[object, MeasuredWorkload | None]] = {}
 
     def measure(
@@ -83,32 +90,58 @@ class WorkloadMeter:
         ordered = sorted(workloads, key=lambda workload: workload.pod.uid not in first)
         results = {id(workload): self._update(workload) for workload in ordered}
         self._known = {workload.pod.uid: results[id(workload)] for workload in workloads}
+        self._meters = {uid: meter for uid, meter in self._meters.items() if uid in self._known}
         return tuple(filter(None, (results[id(workload)][1] for workload in workloads)))
 
     def _update(self, workload: Workload) -> tuple[object, MeasuredWorkload | None]:
-        activity = _read_activity(workload.whereabouts)
+        activity, refaults = _read_activity(workload.whereabouts)
         key, result = self._known.get(workload.pod.uid, (None, None))
         if activity is None or key != (workload, activity) or not _is_reusable(result):
             result = _measure(workload, self._proc)
+            if result is not None and refaults is not None:
+                result = self._add_starvation(workload, result, refaults)
         return (workload, activity), result
 
+    def _add_starvation(
+        self, workload: Workload, result: MeasuredWorkload, refaults: int
+    ) -> MeasuredWorkload:
+        cgroup, statistics = workload.whereabouts.unified_cgroup, result.pod.stats
+        if cgroup is None or statistics is None or statistics.memory is None:
+            return result
+        meter = self._meters.setdefault(workload.pod.uid, StarvationMeter(cgroup))
+        pod = result.pod
+        if percent := meter.measure(refaults, self._seconds()):
+            memory = structs.replace(statistics.memory, starved_percent=percent)
+            pod = structs.replace(pod, stats=structs.replace(statistics, memory=memory))
+        is_rereading = meter.is_rereading and not fills_limit(pod, statistics.memory.usage_bytes)
+        return structs.replace(
+            result, pod=pod, is_rereading=is_rereading if meter.is_available else None
+        )
 
-def _read_activity(paths: WorkloadPaths) -> int | None:
-    """Return a hash that changes with a cgroup's page faults, usage or tasks; None if unknown."""
+
+def _read_activity(paths: WorkloadPaths) -> tuple[int | None, int | None]:
+    """Return a hash that changes with a cgroup's page faults, usage or tasks, and its refaults.
+
+    Either is None if it is unknown.
+    """
     try:
         memory, pids = paths.memory_cgroup, paths.pids_cgroup
         counters = memory and kernel_files.read_optional(f"{memory}/memory.stat")
         if not counters or "pgfault " not in counters:
-            return None
-        return hash((counters, pids and kernel_files.read_optional(f"{pids}/pids.current")))
+            return None, None
+        tasks = pids and kernel_files.read_optional(f"{pids}/pids.current")
+        return hash((counters, tasks)), count_refaults(counters)
     except HostError:
-        return None
+        return None, None
 
 
 def _is_reusable(result: MeasuredWorkload | None) -> bool:
     """Return whether the result is complete and has no stall average, which decays by itself."""
     memory = None if result is None or result.pod.stats is None else result.pod.stats.memory
-    return memory is not None and not memory.stall_percent
+    is_stalling = result is not None and result.is_rereading
+    return memory is not None and not (
+        memory.stall_percent or memory.starved_percent or is_stalling
+    )
 
 
 def has_exited(paths: WorkloadPaths, proc: Path) -> bool:
@@ -136,7 +169,9 @@ def read_memory_statistics(paths: WorkloadPaths, proc: Path) -> MemoryStatistics
                 rss_bytes=memory.anonymous_bytes,
                 shmem_bytes=memory.shared_bytes,
                 swap_bytes=memory.swap_bytes,
-                stall_percent=psi.read_cgroup_stall_percent(paths.memory_cgroup),
+                stall_percent=psi.read_cgroup_stall_percent(
+                    paths.unified_cgroup or paths.memory_cgroup
+                ),
             )
     return sum_process_memory(list_pids(paths, proc), proc)
 

@@ -83,6 +83,7 @@ PID_AVAILABLE = "pid.available"
 SWAP_AVAILABLE = "swap.available"
 PSI_MEMORY_SOME = "psi.memory.some.avg10"
 PSI_MEMORY_FULL = "psi.memory.full.avg10"
+PSI_STARVED = "psi.workload.starved"
 PSI_IO_FULL = "psi.io.full.avg10"
 
 SIGNALS: Mapping[str, Signal] = {
@@ -183,6 +184,9 @@ SIGNALS: Mapping[str, Signal] = {
         prominent=True,
         chart_order=2,
     ),
+    PSI_STARVED: Signal(
+        label="Workload starvation", unit=Unit.PERCENT, resource=Resource.MEMORY, chart_order=7
+    ),
     PSI_IO_FULL: Signal(label="I/O stalls", unit=Unit.PERCENT, chart_order=8),
 }
 """Every signal that evictd knows. Names are case-sensitive.
@@ -219,10 +223,15 @@ def resource_of(signal: str) -> Resource | None:
 
 
 def urgency(signal: str) -> int:
-    """Return a sort key: memory signals first, then other known signals, then unknown ones."""
+    """Return a sort key: memory signals first, then other known signals, then unknown ones.
+
+    Starvation exhausts nothing and can last indefinitely, so it must not hide other pressure.
+    """
+    if signal == PSI_STARVED:
+        return 2
     if resource_of(signal) is Resource.MEMORY:
         return 0
-    return 1 if signal in SIGNALS else 2
+    return 1 if signal in SIGNALS else 3
 
 
 def is_byte_signal(signal: str) -> bool:

@@ -265,6 +265,7 @@ class PsiFacts(Struct, frozen=True, kw_only=True):
     - `group_lacks_psi`: `group` is not in the cgroup v2 hierarchy, so `place` is the host's file.
     - `trigger_seconds`: the shortest trigger window accepted; None if triggers are unavailable.
     - `apparmor_profile`: the AppArmor profile that confines this process, if any.
+    - `has_cgroup_psi`, `has_refaults`: whether cgroups have these counters; None if not probed.
     """
 
     place: str
@@ -276,6 +277,8 @@ class PsiFacts(Struct, frozen=True, kw_only=True):
     group_lacks_psi: bool = False
     trigger_seconds: float | None = None
     apparmor_profile: str | None = None
+    has_cgroup_psi: bool | None = None
+    has_refaults: bool | None = None
 
 
 def check_psi(facts: PsiFacts) -> Iterator[Finding]:
@@ -307,6 +310,19 @@ def check_psi(facts: PsiFacts) -> Iterator[Finding]:
     scope = "the whole host" if facts.group is None else f"cgroup {facts.group}"
     yield ok("stalls", f"PSI for {scope} is available at {facts.place}")
     yield _check_psi_trigger(facts)
+
+
+def check_starvation(facts: PsiFacts) -> Iterator[Finding]:
+    """Check that the kernel has the counters for each workload that show it to be starved."""
+    means = "a workload whose files are pushed out of memory is not noticed"
+    if facts.has_cgroup_psi is False:
+        remedy = "boot with `psi=1`, on a host that mounts cgroup v2, alone or beside v1"
+        yield note("starvation", "cgroups have no PSI", means=means, remedy=remedy)
+    elif facts.has_refaults is False:
+        remedy = "enable the memory controller, and use cgroup v2 or Linux 5.9 or later"
+        yield note("starvation", "cgroups do not count refaults", means=means, remedy=remedy)
+    elif facts.has_cgroup_psi:
+        yield ok("starvation", "each workload's stalls and refaults can be measured")
 
 
 def _diagnose_missing_psi(facts: PsiFacts) -> Finding:

@@ -5,6 +5,7 @@ import errno
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, datetime
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +13,7 @@ from evictd.collector.schedule import STALL_MICROSECONDS, SYSTEM_PRESSURE, WINDO
 from evictd.collector.sources import disk, memory, psi
 from evictd.collector.sources.kernel_files import is_host_root, is_nested_host
 from evictd.collector.sources.mounts import find_mount, parse_mounts
+from evictd.collector.sources.starvation import count_refaults
 from evictd.controller.state import TargetState
 from evictd.core.errors import HostError
 from evictd.core.signals.filesystems import CONTAINERFS, filesystem_paths
@@ -289,7 +291,7 @@ def probe_psi(sources: Sources) -> PsiFacts:
     """Test whether the monitored memory PSI file is readable and takes triggers."""
     root, proc = Path(sources.cgroup_path), Path(sources.proc_path)
     group = sources.memory.cgroup
-    path = _find_psi_file(proc, root, group)
+    path, hierarchies = _find_psi_file(proc, root, group), locate(root)
     parameters = [
         parameter for parameter in read_kernel_parameters(proc) if parameter.startswith("psi=")
     ]
@@ -303,7 +305,18 @@ def probe_psi(sources: Sources) -> PsiFacts:
         group_lacks_psi=group is not None and path.is_relative_to(proc),
         trigger_seconds=probe_trigger_window(path),
         apparmor_profile=read_apparmor_profile(proc / "self"),
+        has_cgroup_psi=any(_read_near_root(hierarchies.unified, "io.pressure")),
+        has_refaults=any(
+            count_refaults(text) is not None
+            for text in _read_near_root(hierarchies.memory, "memory.stat")
+        ),
     )
+
+
+def _read_near_root(root: Path | None, name: str) -> Iterator[str]:
+    """Yield a file of a hierarchy's root and of its children, since the root lacks some files."""
+    paths = () if root is None else (root / name, *islice(root.glob(f"*/{name}"), 3))
+    yield from filter(None, map(try_read_text, paths))
 
 
 def _find_psi_file(proc: Path, root: Path, group: str | None) -> Path:

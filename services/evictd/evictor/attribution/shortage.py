@@ -6,7 +6,7 @@ Such a rise did not fit, so it must not settle while the threshold lags.
 
 from collections.abc import Sequence
 
-from evictd.core.signals.names import STALL_SIGNALS
+from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS
 from evictd.core.time import elapsed_seconds
 from evictd.evictor.inputs import is_hard_threshold
 from evictd_schemas import Moment, ThresholdStatus
@@ -28,7 +28,8 @@ def measure_shortage(
         elapsed_seconds(item.first_observed or now, now)
         + STALL_DELAY_SECONDS * (item.signal in STALL_SIGNALS)
         for item in thresholds
-        if item.met and item.lead_seconds is None
+        # A database that is larger than memory is starved for months, so that counts as low only.
+        if item.met and item.lead_seconds is None and item.signal != PSI_STARVED
     ]
     if durations:
         return max(continued_seconds, *durations)

@@ -4,7 +4,7 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect
-from evictd.core.signals.names import PSI_MEMORY_FULL, Resource
+from evictd.core.signals.names import PSI_MEMORY_FULL, PSI_STARVED, Resource
 from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.requests.builder import publish_request
@@ -46,7 +46,7 @@ def _has_pressure_worsened(tracked: TrackedRequest, update: PressureUpdate) -> b
     if tracked.resource is Resource.MEMORY and _is_memory_stalled(update):
         return True
     return any(
-        item.signal == tracked.signal
+        item.signal == tracked.signal != PSI_STARVED  # Starvation does not endanger the host.
         and item.met
         and is_hard_threshold(item)
         and item.available is not None

@@ -23,6 +23,7 @@ from evictd.core.signals.names import (
     DISK_RESOURCES,
     MEMORY_AVAILABLE,
     PID_AVAILABLE,
+    PSI_STARVED,
     ConditionType,
     Resource,
     condition_of,
@@ -129,6 +130,8 @@ def find_node_blockers(context: RestoreContext, name: str) -> Iterator[str]:
         yield f"mode is {context.rules.mode}"
     stopped, pressure = context.restores.absent[name].stopped, context.update.pressure
     met = [item for item in pressure.thresholds if item.met and _is_relevant(item.signal, stopped)]
+    # Starvation may never end, and its cause backs off instead.
+    met = [item for item in met if item.signal != PSI_STARVED]
     if context.overrides.is_requested(name):
         if not context.overrides.is_forced(name):
             for item in filter(is_hard_threshold, met):

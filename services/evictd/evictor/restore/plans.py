@@ -14,7 +14,7 @@ from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import pod_reference
 from evictd.core.restart_level import RESTART_SIGNAL
-from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS
+from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_STARVED, STALL_SIGNALS
 from evictd.core.time import Now, observation_moment
 from evictd.core.workload_policy import EvictionAction, is_auto_restorable
 from evictd.evictor.attribution.samples import gauge_of
@@ -139,7 +139,9 @@ def _list_harm(
         is_other = kill.pod is not None and qualified_name(kill.pod) != qualified_name(cause)
         if kill.pod and is_other and is_recent and kill.limit == "host" and not kill.likely:
             yield f"the kernel killed a process in {qualified_name(kill.pod)}"
-    if is_repeat and signal in STALL_SIGNALS:
+    if signal == PSI_STARVED:
+        yield "it starved another workload"
+    elif is_repeat and signal in STALL_SIGNALS:
         yield "it stalled the host again"
 
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from msgspec import structs
 
 from evictd.core.compiled_config import Rules
-from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE
+from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE, PSI_STARVED
 from evictd.core.time import elapsed_seconds
 from evictd.core.usage_history import HOST_PROCESSES, UsageHistory
 from evictd.evictor.attribution.growth import Measurement
@@ -35,7 +35,10 @@ def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> Evicto
     }
     for gauge in GAUGES:
         if (sample := take_sample(rules, update.observation, gauge, moment)) is not None:
-            is_breached = any(item.met and is_hard_threshold(item) for item in thresholds[gauge])
+            is_breached = any(
+                item.met and is_hard_threshold(item) and item.signal != PSI_STARVED
+                for item in thresholds[gauge]
+            )
             endangered = sample.usage if is_breached else _list_endangered(state, gauge, sample)
             usage[gauge] = structs.replace(sample, endangered=frozenset(endangered))
     histories = {**record_samples(state.usage.histories, usage, update.observation)}

@@ -4,15 +4,16 @@ from functools import cached_property
 
 from evictd.core.causes import Rule
 from evictd.core.formatting import qualified_name
-from evictd.core.signals.names import STALL_SIGNALS
+from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.evictor.attribution.causes import Consumer, reserve_of
 from evictd.evictor.attribution.samples import UsageSample, gauge_of, take_sample
 from evictd.evictor.inputs import PassContext, is_hard_threshold
+from evictd.evictor.selection.policies.cause.starvation import find_sufferer, list_starved
 from evictd.evictor.state import EvictorState
 from evictd.evictor.usage import verification
 from evictd.evictor.usage.lookup import attribute
-from evictd_schemas import Relief, Shortfall, ThresholdStatus
+from evictd_schemas import Pod, Relief, Shortfall, ThresholdStatus
 
 LARGE_FRACTION = 0.1
 """A candidate with this fraction of capacity is worth stopping even if that may not suffice."""
@@ -60,8 +61,13 @@ class Breach:
         return decision.shortfall if (decision.signal, decision.hard) == key else None
 
     @cached_property
+    def starved(self) -> list[Pod]:
+        """The workloads that meet a threshold of `psi.workload.starved`."""
+        return list_starved(self.context.active_pods, self.threshold)
+
+    @cached_property
     def causes(self) -> list[Consumer]:
-        return attribute(
+        causes = attribute(
             self.context.rules,
             self.state,
             gauge_of(self.signal),
@@ -69,6 +75,9 @@ class Breach:
             processes=self.context.host_processes,
             reserve=self.reserve,
         )
+        if self.signal != PSI_STARVED:
+            return causes
+        return [item for item in causes if find_sufferer(item, self.starved, self.sample.capacity)]
 
     @cached_property
     def cause_uids(self) -> frozenset[str]:

@@ -63,6 +63,14 @@ def explain(subject: Subject, selection: Selection) -> NoVictim:
     shortfall = selection.shortfall
     if shortfall is not None and shortfall.restriction in DELAYS:
         return NoVictim(why=shortfall.restriction, is_waiting=True)
+    if shortfall is not None and shortfall.starved:
+        why = "; ".join(filter(None, (shortfall.starved, shortfall.restriction)))
+        advice = f"; {shortfall.consumer}" if shortfall.cause else ""
+        return NoVictim(
+            why=why + advice,
+            is_waiting=shortfall.rule == Rule.SETTLED,
+            is_cause_known=shortfall.cause is not None,
+        )
     reason = next((row.unhelpful for row in selection.ranking if row.unhelpful), "")
     needs_operator = shortfall is not None and shortfall.rule not in (Rule.HELD, Rule.SETTLED)
     advice = shortfall.consumer if shortfall and needs_operator else ""
@@ -115,7 +123,7 @@ def _name_cause(signal: str, selection: Selection) -> Selection:
     """Add the growth behind the pressure, if any, to the Decision's and the request's reason."""
     if (shortfall := selection.shortfall) is None or (cause := shortfall.cause) is None:
         return selection
-    growth = describe_cause(signal, cause)
+    growth = "; ".join(filter(None, (describe_cause(signal, cause), shortfall.starved)))
     relation = _describe_relation(shortfall, cause, selection.unit)
     text = "; ".join(filter(None, (growth, relation)))
     annotations = {GROWTH_ANNOTATION: growth, SECONDS_ANNOTATION: f"{cause.seconds:.0f}"}

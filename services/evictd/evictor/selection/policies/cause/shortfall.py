@@ -15,7 +15,8 @@ from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
 from evictd.core.identity import group_by_service
 from evictd.core.pods import priority
-from evictd.core.signals.names import STALL_SIGNALS
+from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS
+from evictd.core.time import elapsed_seconds
 from evictd.evictor.attribution.causes import (
     NOTABLE_FRACTION,
     Consumer,
@@ -31,6 +32,7 @@ from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.selection.policies.cause import consumers
 from evictd.evictor.selection.policies.cause.breach import LARGE_FRACTION, Breach
 from evictd.evictor.selection.policies.cause.delays import find_delay
+from evictd.evictor.selection.policies.cause.starvation import describe_starved, find_sufferer
 from evictd.evictor.usage.lookup import find_measurement, find_outside_step
 from evictd.evictor.usage.verification import ReliefState
 from evictd_schemas import Cause, Pod, Relief, Shortfall
@@ -42,6 +44,8 @@ INEFFECTIVE_MAX = 2
 NOISE_FRACTION = 0.025
 """Usage that is less than this fraction of the reserve above its median counts as usual."""
 GROWING_MAX = 20
+REFILL_SECONDS = 60.0
+"""Starvation that begins this soon after a stop comes from reading the lost pages back in."""
 PRIORITY_MIN, PRIORITY_MAX = -(2**31), 2**31 - 1
 
 
@@ -55,6 +59,8 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
     outside = find_outside_step(breach.state, gauge_of(breach.signal), breach.reserve)
     step = build_cause(None, outside) if outside else None
     shortfall = _summarize(breach, eligible, exempt, step)
+    if breach.signal == PSI_STARVED:
+        return _relieve_starvation(breach, shortfall, causes, eligible)
     if (stop := _find_settling_stop(breach)) is not None:
         reason = f"usage has stopped growing since {qualified_name(stop.pod)} was evicted"
         return _spare_all(shortfall, Rule.SETTLED, reason)
@@ -131,6 +137,32 @@ def _evict_cause(
         minimum_relief=int(gained + first.per_second * HORIZON_SECONDS),
         restriction="another candidate's growth causes the pressure",
     )
+
+
+def _relieve_starvation(
+    breach: Breach, shortfall: Shortfall, causes: Sequence[Consumer], eligible: Collection[str]
+) -> Shortfall:
+    """Evict a cause and nothing else, unless the last eviction's memory is still free."""
+    candidates = sorted((cause for cause in causes if cause.uid in eligible), key=_priority_of)
+    cause = next(iter((*candidates, *causes)), None)
+    sufferer = cause and find_sufferer(cause, breach.starved, breach.sample.capacity)
+    sufferer = sufferer or next(iter(breach.starved), None)
+    starved = describe_starved(sufferer) if sufferer else "a workload is starved"
+    shortfall = structs.replace(shortfall, starved=starved)
+    for stop in reversed(breach.stops):
+        is_still_free = breach.sample.free >= stop.free_before + (stop.expected or 0) / 2
+        if is_still_free and elapsed_seconds(stop.observed, breach.began) < REFILL_SECONDS:
+            reason = f"the memory of {qualified_name(stop.pod)} is still free, so it should recover"
+            return _spare_all(shortfall, Rule.SETTLED, reason)
+    if candidates:
+        shortfall = _evict_cause(breach, shortfall, candidates, eligible)
+        return structs.replace(shortfall, minimum_relief=breach.sample.capacity)
+    if cause is None:
+        reason = "no other workload of at most its priority has just taken a tenth of the memory"
+        return _spare_all(structs.replace(shortfall, consumer=""), Rule.STARVED, reason)
+    published = publish_cause(cause)
+    reason = describe_cause(breach.signal, published)
+    return _spare_all(structs.replace(shortfall, cause=published), Rule.STARVED, reason)
 
 
 def _wait_for_hold(breach: Breach, shortfall: Shortfall, cause: Consumer) -> Shortfall:

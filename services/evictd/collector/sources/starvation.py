@@ -1,0 +1,69 @@
+"""Measure for how long each workload waits for pages that were taken from it.
+
+The kernel's ten-second average would report that too late, so this compares its counters.
+"""
+
+import mmap
+import re
+
+from msgspec import Struct
+
+from evictd.collector.sources import psi
+from evictd.core.starvation import MEMORY_STALL_PERCENT_MIN, REFAULT_BYTES_PER_SECOND_MIN
+
+WINDOW_SECONDS = 2.0
+"""The counters are compared over at least this time, once they have been read for that long."""
+SPACING_SECONDS = 0.5
+_REFAULTS = re.compile(r"\n(total_)?workingset_refault(?:_anon|_file)? ([0-9]{1,20})(?=\n|$)")
+
+
+def count_refaults(memory_stat: str) -> int | None:
+    """Return how many reclaimed pages were read again; None on cgroup v1 before Linux 5.9.
+
+    On cgroup v1, only the `total_` counters include descendants.
+    """
+    found = _REFAULTS.findall(f"\n{memory_stat}")
+    counts = [count for prefix, count in found if prefix] or [count for _, count in found]
+    return sum(map(int, counts)) if counts else None
+
+
+class _Counters(Struct, frozen=True):
+    seconds: float
+    refaults: int
+    io_seconds: float
+
+
+class StarvationMeter:
+    """Follows one workload. `is_rereading` means that it may be starved within seconds."""
+
+    def __init__(self, unified_cgroup: str) -> None:
+        self._cgroup = unified_cgroup
+        self._history: list[_Counters] = []
+        self.is_rereading = False
+
+    @property
+    def is_available(self) -> bool:
+        """Whether the kernel provides the counters."""
+        return bool(self._history)
+
+    def measure(self, refaults: int, seconds: float) -> float | None:
+        """Return the percentage of time for which the workload is starved, or None. Blocking."""
+        if (io_seconds := psi.read_cgroup_io_seconds(self._cgroup)) is None:
+            self._history, self.is_rereading = [], False
+            return None
+        history = self._history
+        while len(history) > 1 and seconds - history[1].seconds >= WINDOW_SECONDS:
+            del history[0]
+        if not history or seconds - history[-1].seconds >= SPACING_SECONDS:
+            history.append(_Counters(seconds, refaults, io_seconds))
+        first = history[0]
+        reread, elapsed = (refaults - first.refaults) * mmap.PAGESIZE, seconds - first.seconds
+        # After a long interval, the rereads may all be from its last seconds.
+        self.is_rereading = (
+            reread >= REFAULT_BYTES_PER_SECOND_MIN * WINDOW_SECONDS
+            and (psi.read_cgroup_stall_percent(self._cgroup, "some") or 0)
+            >= MEMORY_STALL_PERCENT_MIN
+        )
+        if not self.is_rereading or not 0 < elapsed <= reread / REFAULT_BYTES_PER_SECOND_MIN:
+            return None
+        return round(min(100.0, max(0.0, 100 * (io_seconds - first.io_seconds) / elapsed)), 1)

@@ -1,0 +1,39 @@
+"""Define when a workload is starved of memory, and the signal that reports the worst case.
+
+The kernel counts file cache as available, and takes it from a database for any workload that grows.
+The database then spends its time reading the same pages again. No figure of the whole host shows
+that. docs/thrashing-benchmark.md has the measurements behind these constants.
+"""
+
+from collections.abc import Iterable
+
+from evictd.core.pods import MEMORY, is_active
+from evictd.core.signals.quantities import MEBIBYTE
+from evictd_schemas import Pod, SignalReading
+
+REFAULT_BYTES_PER_SECOND_MIN = 8 * MEBIBYTE
+"""With fewer rereads, a workload waits because the disk is busy, as during a backup."""
+MEMORY_STALL_PERCENT_MIN = 5.0
+"""The kernel counts a memory stall only for a page that was in use, so not in a sequential read."""
+AT_LIMIT_FRACTION = 0.95
+"""Reclaim keeps a full cgroup's usage slightly below its limit."""
+
+
+def fills_limit(pod: Pod, used_bytes: int | None) -> bool:
+    """Return whether this usage is at the workload's own memory limit."""
+    return 0 < pod.limits.get(MEMORY, 0) * AT_LIMIT_FRACTION <= (used_bytes or 0)
+
+
+def measure_starvation(pod: Pod) -> float:
+    """Return the percentage of time for which a workload is starved, unless by its own limit."""
+    memory = pod.stats.memory if pod.stats else None
+    if memory is None or not memory.starved_percent or not is_active(pod):
+        return 0.0
+    is_own_fault = fills_limit(pod, memory.usage_bytes or memory.working_set_bytes)
+    return 0.0 if is_own_fault else min(100.0, max(0.0, memory.starved_percent))
+
+
+def build_reading(pods: Iterable[Pod]) -> SignalReading:
+    """Return the value of `psi.workload.starved`."""
+    worst = max(map(measure_starvation, pods), default=0.0)
+    return SignalReading(available=round(100 - worst, 2), capacity=100)
