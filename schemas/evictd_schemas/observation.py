@@ -99,6 +99,10 @@ class PodStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_defa
     """The most swap that the pod can hold, given its cgroup's settings and the host's free swap.
     Measured for a pod with `restartAbove` and a memory limit. If unset, it can swap no further.
     """
+    polls: tuple[tuple[float, int], ...] = ()
+    """For a pod with `restartAbove`, the uptime and its usage in bytes at up to three polls since
+    the previous observation. They show when a sudden growth began.
+    """
 
 
 class PodResources(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -9,7 +9,7 @@ from tests.evictor.harness import NODE, START, pod_of
 from tests.evictor.restore_harness import RestoreHarness, only_order, restored_names
 
 from evictd.config import load_text, rules_of
-from evictd.core.restart_level import MemoryUse
+from evictd.core.restart_level import MemoryUse, measure_memory_use
 from evictd.core.workload_policy import is_restarted
 from evictd.evictor.state.excess import Excess
 from evictd_schemas import MemoryStatistics, PodStatistics
@@ -32,6 +32,7 @@ class Host:
         self.fields = {"restart_above": "80%", "limits": {"memory": 400 * MIB}, **fields}
         self.instance, self.started, self.exit_seconds = 1, 0, None
         self.requests, self.events, self.lifetimes, self.downtimes = [], [], [], []
+        self._polls = ()
         self.peak, self.interval, self._stopped = 0, 0, 0
 
     def run(self, until):
@@ -39,7 +40,7 @@ class Host:
         while harness.seconds < until:
             harness.pods = [] if self.started is None else [self._build_pod()]
             result = harness.observe("8Gi", after=self.interval, interval_seconds=10)
-            self.interval = harness.pressure.next_observation_seconds
+            self.interval = self._poll_until(harness.pressure.next_observation_seconds)
             self.events += result.event_data
             for request in result.requests:
                 self.requests.append(spec := request.spec)
@@ -52,6 +53,23 @@ class Host:
                 harness.status(only_order(result), "Finished")
                 self._start()
         return self
+
+    def _poll_until(self, planned):
+        """Return the seconds until the next sample, which the collector's polls can shorten."""
+        use, self._polls = next(map(measure_memory_use, self.harness.pods), None), ()
+        if use is None or use.headroom is None or use.usage > use.level:
+            return planned
+        age = self.harness.seconds - self.started
+        for seconds in range(1, int(planned)):
+            gain, rate = (
+                MIB * (self.curve(age + seconds) - self.curve(age + earlier))
+                for earlier in (0, seconds - 1)
+            )
+            polled = structs.replace(use, usage=use.usage + gain, headroom=use.headroom - gain)
+            if polled.needs_sample(rate):
+                return seconds
+            self._polls += ((self.harness.seconds + seconds, int(polled.usage)),)
+        return planned
 
     def messages(self, reason):
         return [data["message"] for data in self.events if data["reason"] == reason]
@@ -70,7 +88,9 @@ class Host:
             swapped = max(0, memory["rss_bytes"] - 400 * MIB)
             memory |= {"rss_bytes": memory["rss_bytes"] - swapped, "swap_bytes": swapped}
         statistics = PodStatistics(
-            memory=MemoryStatistics(**memory), swap_limit_bytes=self.swap and self.swap * MIB
+            memory=MemoryStatistics(**memory),
+            swap_limit_bytes=self.swap and self.swap * MIB,
+            polls=self._polls,
         )
         return structs.replace(pod, stats=statistics)
 
@@ -341,8 +361,8 @@ def test_failed_restart_is_retried_after_ten_minutes():
         (350, {"restart_above": ""}, 10),
         (350, {"restart_above": "300Mi", "limits": {}}, 10),
         (100, {"limits": {"memory": 4_000 * MIB}}, 10),
-        (100, {}, 1.5),
-        (300, {}, 1),
+        (100, {}, 10),
+        (300, {}, 10),
         (330, {}, 0.35),
         (390, {}, 0.25),
     ],

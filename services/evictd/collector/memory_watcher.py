@@ -16,6 +16,7 @@ import anyio
 from msgspec import structs
 
 from evictd.collector import schedule
+from evictd.collector.level_watcher import LevelWatcher
 from evictd.collector.memcg_notifier import MemcgNotifier
 from evictd.collector.sources.memory import MEMORY
 from evictd.collector.sources.memory_gauge import MemoryGauge
@@ -41,7 +42,7 @@ class MemoryWatcher:
 
     `on_breach` is called while memory is below a threshold that the last sample was not below.
     `on_drop` is called after any other large decline, which keeps workload usage current as a
-    threshold nears.
+    threshold nears, and when one of the `levels` needs a sample.
     """
 
     def __init__(
@@ -59,6 +60,7 @@ class MemoryWatcher:
         self._on_breach = on_breach
         self._on_drop = on_drop
         self.notifier = MemcgNotifier(run_blocking, self._on_notification)
+        self.levels = LevelWatcher(Path(sources.proc_path))
         self.polls = 0
         self.breach_expected_seconds = math.inf
         """The boot time at which the current decline would reach the next threshold."""
@@ -165,7 +167,9 @@ class MemoryWatcher:
         sampled = self._sampled
         if self.breached is not None:
             loop.call_soon_threadsafe(self._on_breach)
-        elif sampled is not None and schedule.has_memory_dropped(sampled, self._keep_exact(polled)):
+        elif (
+            sampled is not None and schedule.has_memory_dropped(sampled, self._keep_exact(polled))
+        ) or self.levels.poll(now_seconds):
             loop.call_soon_threadsafe(self._on_drop)
         return schedule.memory_poll_interval(headroom, rate)
 

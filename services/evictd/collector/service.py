@@ -262,6 +262,7 @@ class Collector:
         if partial is not None:
             self._schedule_sample(end_seconds + self._intervals.minimum_seconds)
             return
+        self._watcher.levels.on_sample(sample.readings.pods, self.sampler.workloads, now_seconds)
         self._sample_cost_seconds = end_seconds - now_seconds
         elapsed = None if last_seconds is None else now_seconds - last_seconds
         self._schedule_sample(now_seconds + schedule.delay_after_sample(elapsed, self._intervals))
@@ -313,6 +314,7 @@ class Collector:
         )
         full = structs.replace(
             full,
+            pods=self._watcher.levels.add_polls(full.pods or ()),
             processes=self._processes.largest,
             tracked_processes=self._processes.tracked,
             oom_kills=self._oom_kills.reporter.list_recent(full.time),

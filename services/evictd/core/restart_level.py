@@ -1,5 +1,6 @@
 """Parse a workload's `restartAbove`, and compare the workload's memory with that level."""
 
+import math
 import re
 from functools import lru_cache
 
@@ -15,6 +16,11 @@ RESTART_SIGNAL = "memory.restartAbove"
 """The signal in the reason of a request that `restartAbove` caused. It has no node condition."""
 PROTECTED_ANNOTATION = "evictd.io/protected"
 """The annotation that explains why a systemd unit is protected regardless of configuration."""
+LEAK_BYTES_PER_SECOND = 200 * MEBIBYTE
+"""A workload with a limit is measured before a leak at this rate would reach that limit."""
+POLL_SECONDS_MIN = 1.0
+APPROACH_SECONDS = 30.0
+"""Growth that would reach the limit in this time is sampled, so that its trend is known in time."""
 
 _NUMBER = r"([0-9]{1,20}(?:\.[0-9]{1,20})?)"
 
@@ -46,6 +52,18 @@ class MemoryUse(Struct, frozen=True, kw_only=True):
     def kill_headroom(self) -> int | None:
         """How much the workload can grow before the kernel kills it; None without a limit."""
         return None if self.headroom is None else self.headroom + self.swap_headroom
+
+    @property
+    def safe_seconds(self) -> float:
+        """How long the workload can go unmeasured; infinite without a limit."""
+        return math.inf if self.headroom is None else self.headroom / LEAK_BYTES_PER_SECOND
+
+    def needs_sample(self, per_second: float) -> bool:
+        """Whether it is above its level, or will soon reach its limit at this rate of growth."""
+        is_approaching = (
+            self.headroom is not None and self.headroom <= per_second * APPROACH_SECONDS
+        )
+        return self.usage > self.level or is_approaching
 
 
 @lru_cache(maxsize=256)

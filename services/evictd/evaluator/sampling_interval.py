@@ -20,8 +20,6 @@ SAMPLES_BEFORE_BREACH = 2
 """How many samples to take before a declining signal is predicted to reach its threshold."""
 SAMPLES_BEFORE_DEPLETION = 8
 """How many samples to take before a composite threshold's secondary signal would reach zero."""
-LEAK_BYTES_PER_SECOND = 200 << 20
-"""A workload with `restartAbove` is sampled before a leak at this rate would reach its limit."""
 
 
 def next_observation_seconds(
@@ -44,11 +42,14 @@ def next_observation_seconds(
 
 
 def _propose_restart_intervals(pods: Iterable[Pod]) -> Iterator[float]:
-    """Yield an upper bound for each workload that has `restartAbove` and a memory limit."""
+    """Yield an upper bound for each workload above its `restartAbove`.
+
+    Below that level, the collector polls only the workload itself.
+    """
     for pod in pods:
-        if pod.restart_above and (use := measure_memory_use(pod)) and use.headroom is not None:
-            seconds = use.headroom / LEAK_BYTES_PER_SECOND
-            yield seconds if use.usage > use.level else max(seconds, ELEVATED_INTERVAL_SECONDS)
+        use = measure_memory_use(pod) if pod.restart_above else None
+        if use is not None and use.headroom is not None and use.usage > use.level:
+            yield use.safe_seconds
 
 
 def _propose_intervals(

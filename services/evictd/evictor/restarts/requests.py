@@ -81,6 +81,7 @@ def check_restart_levels(context: PassContext, state: EvictorState) -> Step:
     state = turns.update_turns(context, state, services)
     for pod in sorted(pods, key=lambda pod: -(usage_of(pod, MEMORY_AVAILABLE) or 0)):
         excess = known.get(pod.uid) or Excess(last=time)
+        excess = excess.with_polls(pod.stats.polls if pod.stats else (), time)
         use = measure_memory_use(pod)
         excess = (
             structs.replace(excess, samples=()) if use is None else excess.with_sample(use, time)

@@ -51,6 +51,14 @@ class Excess(Struct, frozen=True, kw_only=True):
         """How long the present stay above the level has lasted."""
         return self.last - self.since if self.samples else 0.0
 
+    def with_polls(self, polls: Samples, time: float) -> "Excess":
+        """Return a copy that includes the usages polled between the last sample and `time`."""
+        recent = self.recent
+        for polled, usage in polls[-TREND_PERIODS:]:
+            if recent and recent[-1][0] < polled < time:
+                recent = _add_sample(recent, polled, usage)
+        return structs.replace(self, recent=recent)
+
     def with_sample(self, use: MemoryUse, time: float) -> "Excess":
         """Return a copy that includes this sample."""
         recent = _add_sample(self.recent, time, use.usage)
