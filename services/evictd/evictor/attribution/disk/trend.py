@@ -6,7 +6,7 @@ nightly backup that is never deleted in intervals of a day.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import accumulate, pairwise
+from itertools import pairwise
 from statistics import median
 
 from msgspec import Struct
@@ -70,7 +70,10 @@ def _list_floors(
 
 
 def _fill_gaps(usage: Sequence[float]) -> list[float]:
-    return list(accumulate(usage, lambda earlier, later: later or earlier))
+    filled = list(usage)
+    for index in range(1, len(filled)):
+        filled[index] = filled[index] or filled[index - 1]
+    return filled
 
 
 def _list_rates(floors: Sequence[tuple[float, float]]) -> list[float]:
