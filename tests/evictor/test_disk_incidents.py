@@ -101,6 +101,7 @@ def test_writer_of_a_deleted_file_is_stopped_and_restored_at_once_every_time():
     assert all(0 < start - stop <= 5.1 for (stop, _), (start, _) in zip(host.stops, host.starts))  # noqa: B905
     assert len(host.stops) - len(host.starts) <= 1
     assert "all of it to deleted files that it has open" in host.requests[0].spec.reason.message
+    assert host.requests[0].spec.reason.annotations["restore"].startswith("right away if")
 
 
 def stop_worker(*, inodes=False, settings="", **fields):
@@ -185,7 +186,7 @@ def test_hold_keeps_the_writer_stopped():
 
 def test_request_says_when_the_writer_returns_and_how_to_prevent_that():
     text = stop_worker().requests[0].spec.reason.annotations["restore"]
-    assert "once there is room and free space has been steady for 5 min" in text
+    assert text.startswith("once there is room and free space has been steady for 5 min. ")
     assert "`evictd hold 2h shop/worker`" in text
 
 

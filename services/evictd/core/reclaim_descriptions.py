@@ -60,7 +60,8 @@ def _describe_amounts(signal: str, outcomes: Sequence[StepOutcome]) -> str:
         f"{step.step} {format_rounded(signal, freed(step))}" for step in outcomes if freed(step)
     ]
     empty = [step.step for step in outcomes if not freed(step)]
-    if not productive or len(outcomes) == 1:
+    is_named = len(productive) == 1 and any(step.taken for step in outcomes if freed(step))
+    if not productive or len(outcomes) == 1 or is_named:
         return f"reclaimed {total}"
     rest = f"; nothing from {' and '.join(empty)}" if empty else ""
     return f"reclaimed {total} ({', '.join(productive)}{rest})"

@@ -44,16 +44,21 @@ def annotate_plan(plan: RestorePlan) -> dict[str, str]:
     return {RESTORE_ANNOTATION: "right away, if it fits"}
 
 
-def annotate_disk_plan(plan: RestorePlan, usage: str) -> dict[str, str]:
-    """Like `annotate_plan`, for a stop under disk pressure. `usage` is what the workload stores."""
+def annotate_disk_plan(plan: RestorePlan, files: str, *, frees_space: bool) -> dict[str, str]:
+    """Like `annotate_plan`, for a stop under disk pressure.
+
+    `files` describes what the workload stores. The stop `frees_space` if it closes deleted files.
+    """
     if plan.pod != plan.leader:
         return annotate_plan(plan)
     name, period = shlex.quote(qualified_name(plan.pod)), format_period(plan.wait_seconds)
+    when = f"once there is room and free space has been steady for {period}"
+    if frees_space:
+        when = f"right away if the stop has freed enough, or else {when}"
     return {
         RESTORE_ANNOTATION: (
-            "right away if the stop has freed enough, or else once there is room and free space "
-            f"has been steady for {period}. `evictd get disk` shows {usage}, and "
-            f"`evictd hold 2h {name}` keeps it stopped while you work on them"
+            f"{when}. `evictd get disk` shows {files}, and `evictd hold 2h {name}` keeps it "
+            "stopped while you work on them"
         )
     }
 

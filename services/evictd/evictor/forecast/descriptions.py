@@ -150,7 +150,8 @@ def _describe_inaction(item: GrowthForecast) -> str:
 
 def _describe_figures(item: GrowthForecast) -> str:
     usage, level = _format(item, item.usage), _format(item, item.level)
-    text = f"It uses {usage} and adds {_format_rate(item)}"
+    total = " in all" if resource_of(item.signal) in DISK_RESOURCES else ""
+    text = f"It uses {usage}{total} and adds {_format_rate(item)}"
     if item.exemption == Obstacle.UNATTRIBUTED:
         text = f"Disk usage grows by {_format_rate(item)}"
     if item.boundary == Boundary.THRESHOLD:

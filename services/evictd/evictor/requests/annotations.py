@@ -16,11 +16,12 @@ from evictd.core.workload_policy import (
     is_freed_by_stop,
     is_restarted,
 )
-from evictd.evictor.attribution.disk.locations import measure_usage
+from evictd.evictor.attribution.disk.locations import measure_locations
 from evictd.evictor.requests.loops import LOOP_EVICTIONS
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.history import recent_evictions
 from evictd_schemas import Layout, Pod, Reason
+from evictd_schemas.decision import RestorePlan
 
 
 def restore_annotations(
@@ -39,7 +40,7 @@ def restore_annotations(
     if not is_freed_by_stop(signal):
         if plan is None or pod.restore != RestorePolicy.AUTO:
             return {}
-        annotations = annotate_disk_plan(plan, _describe_files(state, pod, signal))
+        annotations = _annotate_writer(state, plan, pod, signal)
     elif plan is not None and rules.restores_early(signal):
         is_repeat = plan.previous_wait_seconds is not None
         if pod.restore == RestorePolicy.AUTO:
@@ -56,8 +57,12 @@ def restore_annotations(
     return annotations
 
 
-def _describe_files(state: EvictorState, pod: Pod, signal: str) -> str:
-    usage = measure_usage(pod, state.last_pass.layout or Layout(), signal)
-    if not usage or resource_of(signal) is Resource.INODES:
-        return "its files"
-    return f"its {format_rounded(signal, usage)} of files"
+def _annotate_writer(
+    state: EvictorState, plan: RestorePlan, pod: Pod, signal: str
+) -> dict[str, str]:
+    held = measure_locations(pod, state.last_pass.layout or Layout(), signal)
+    usage, files = sum(held.values()), "its files"
+    if usage and resource_of(signal) is not Resource.INODES:
+        files += f" (about {format_rounded(signal, usage)})"
+    has_deleted = any(used and location.deleted for location, used in held.items())
+    return annotate_disk_plan(plan, files, frees_space=has_deleted)
