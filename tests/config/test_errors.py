@@ -314,7 +314,7 @@ REAL_FILES = {
         f"error 9:21: evictionSoft.nodefs.available: {NO_GRACE}\n"
         f"error 10:22: evictionSoft.nodefs.inodesFree: {NO_GRACE}\n"
         "warning 1:1: evictionHard: disables the default thresholds "
-        "psi.memory.full.avg10 60%, psi.workload.starved 60%, "
+        "psi.memory.full.avg10 60%, psi.workload.starved 75%, "
         f"imagefs.inodesFree 5%, pid.available 5%; {MERGE_HINT}\n"
         "warning 7:22: evictionSoft.imagefs.available: 70% is the amount that must "
         "stay free, so the threshold is met at only 30% usage\n"
@@ -337,7 +337,7 @@ REAL_FILES = {
     ),
     "kubelet-only-memory-set.yaml": (
         "warning 1:1: evictionHard: disables the default thresholds "
-        "psi.memory.full.avg10 60%, psi.workload.starved 60%, "
+        "psi.memory.full.avg10 60%, psi.workload.starved 75%, "
         "nodefs.available min(10%,20Gi), nodefs.inodesFree"
         " 5%, imagefs.available min(10%,20Gi), imagefs.inodesFree 5%, "
         f"pid.available 5%; {MERGE_HINT}"
@@ -383,7 +383,7 @@ WITH_KUBELET_OPTION = {
     "kubelet-soft-means-free-not-used.yaml": REAL_FILES[
         "kubelet-soft-means-free-not-used.yaml"
     ].replace(
-        "psi.memory.full.avg10 60%, psi.workload.starved 60%, "
+        "psi.memory.full.avg10 60%, psi.workload.starved 75%, "
         f"imagefs.inodesFree 5%, pid.available 5%; {MERGE_HINT}",
         f"imagefs.inodesFree 5%; {KUBELET_HINT}",
     ),

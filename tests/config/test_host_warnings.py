@@ -215,7 +215,7 @@ def test_threshold_rows_use_each_signals_unit() -> None:
             "and memory.available<20% for 10 s"),
             "hard", "60", "100", "99.5", "clear",
         ),
-        ("psi.workload.starved<60% (stalls above 40%) for 5 s", "hard", "", "", "", "not observed"),
+        ("psi.workload.starved<75% (stalls above 25%) for 5 s", "hard", "", "", "", "not observed"),
         (
             ("memory.available<min(max(2%,20Mi),4%,1Gi) "
             "and one of psi.memory.full.avg10<80% (stalls above 20%) or not observed, "

@@ -55,7 +55,7 @@ def test_host_defaults() -> None:
     assert format_thresholds(load_rules("")) == [
         "memory.available<min(max(5%,100Mi),10%,4Gi)",
         "psi.memory.full.avg10<60%",
-        "psi.workload.starved<60%",
+        "psi.workload.starved<75%",
         "memory.available<min(max(2%,20Mi),4%,1Gi)",
         "nodefs.available<min(10%,20Gi)",
         "nodefs.inodesFree<5%",

@@ -35,7 +35,7 @@ HOST_THRESHOLDS = (
         sustained_for="10s",
     ),
     NamedThreshold(
-        name="workload-starved", signal=names.PSI_STARVED, below="60%", sustained_for="5s"
+        name="workload-starved", signal=names.PSI_STARVED, below="75%", sustained_for="5s"
     ),
     # Without PSI, nothing shows that free swap helps: zram, for one, needs memory itself.
     # Running tasks hide full stalls, so on busy CPUs only partial stalls show the thrashing.

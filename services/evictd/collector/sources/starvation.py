@@ -11,8 +11,10 @@ from msgspec import Struct
 from evictd.collector.sources import psi
 from evictd.core.starvation import MEMORY_STALL_PERCENT_MIN, REFAULT_BYTES_PER_SECOND_MIN
 
-WINDOW_SECONDS = 2.0
-"""The counters are compared over at least this time, once they have been read for that long."""
+WINDOW_SECONDS = 5.0
+"""The counters are compared over at least this time. On busy CPUs, shorter waits vary fivefold."""
+REREAD_BYTES_MIN = 2 * REFAULT_BYTES_PER_SECOND_MIN
+"""After a long interval, this much may all have been reread in its last seconds."""
 SPACING_SECONDS = 0.5
 _REFAULTS = re.compile(r"\n(total_)?workingset_refault(?:_anon|_file)? ([0-9]{1,20})(?=\n|$)")
 
@@ -58,9 +60,8 @@ class StarvationMeter:
             history.append(_Counters(seconds, refaults, io_seconds))
         first = history[0]
         reread, elapsed = (refaults - first.refaults) * mmap.PAGESIZE, seconds - first.seconds
-        # After a long interval, the rereads may all be from its last seconds.
         self.is_rereading = (
-            reread >= REFAULT_BYTES_PER_SECOND_MIN * WINDOW_SECONDS
+            reread >= REREAD_BYTES_MIN
             and (psi.read_cgroup_stall_percent(self._cgroup, "some") or 0)
             >= MEMORY_STALL_PERCENT_MIN
         )
