@@ -271,7 +271,9 @@ def test_writer_is_evicted_instead_of_a_larger_idle_workload(machine: Machine) -
         node.wait_for_observations()
         (evicted,) = node.subscriber.events("Evicted")
         assert evicted["subject"] == "_/writer"
-        assert node.subscriber.events("ReclaimFinished")[-1]["data"]["enough"] is False
+        decisions = [message.content for message in node.subscriber.all("decision")]
+        actions = [decision["action"] for decision in decisions if decision]
+        assert actions[actions.index("Evict") - 1] == "Reclaim", "reclaim comes first"
         machine.wait_until_running("archive", "web")
         assert left > 0
         same = pytest.approx(left, abs=TOLERANCE_MIB)
