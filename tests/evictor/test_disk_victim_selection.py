@@ -266,7 +266,10 @@ def test_two_signals_of_one_disk_emit_events_once() -> None:
     harness.finish(order)
     assert harness.observe(signals=both).events == ["ReclaimFinished", "NothingLeftToEvict"]
     result = harness.observe(signals=both)
-    assert (result.orders, result.events) == ([], [])
+    (repeat,) = result.orders
+    assert (repeat.signal, result.events) == (order.signal, [])
+    harness.finish(repeat)
+    assert harness.observe(signals=both).events == []
 
 
 def test_logs_count_towards_dedicated_image_file_system() -> None:
