@@ -177,5 +177,5 @@ def test_manuals_example_frees_the_space_of_releases_after_their_grace_period(
     assert time.monotonic() - built_seconds >= 30
     shop.until("their space is free", lambda: host.available_bytes() >= 7 * size)
     assert host.list_tags() >= {"7", "8", "9"}
-    named = r"deleted the images? shop/web:1\b.*unusedImages [\d.]+Mi"
+    named = r"deleted the images? shop/web:1\b.*; reclaimed [\d.]+Mi"
     shop.until("it is reported", lambda: re.search(named, shop.read_log()))
