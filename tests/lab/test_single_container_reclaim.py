@@ -173,9 +173,10 @@ def test_manuals_example_frees_the_space_of_releases_after_their_grace_period(
     leave_free(host, size)
     restart_with(shop, **CLEANUP_EXAMPLE)
     shop.until("the cache is pruned", lambda: "build cache record" in shop.read_log())
-    shop.until("a release is deleted", lambda: "1" not in host.list_tags(), seconds=90)
+    # The log is polled, since the containerd store fails to list images while it deletes one.
+    named = r"deleted the images? shop/web:1\b.*; reclaimed [\d.]+Mi"
+    shop.until("a release is deleted", lambda: re.search(named, shop.read_log()), seconds=90)
     assert time.monotonic() - built_seconds >= 30
     shop.until("their space is free", lambda: host.available_bytes() >= 7 * size)
     assert host.list_tags() >= {"7", "8", "9"}
-    named = r"deleted the images? shop/web:1\b.*; reclaimed [\d.]+Mi"
-    shop.until("it is reported", lambda: re.search(named, shop.read_log()))
+    assert "1" not in host.list_tags()
