@@ -1,6 +1,7 @@
-"""The example and the messages in docs/disk.md match the real output."""
+"""`evictd rank` explains disk pressure, and docs/disk.md quotes each of its reasons."""
 
 import re
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -22,9 +23,24 @@ from evictd_schemas import (
     StepOutcome,
 )
 
-TEXT = (Path(__file__).parents[2] / "docs/disk.md").read_text()
-WHY = TEXT[TEXT.index("## Why no workload is stopped") : TEXT.index("## Published figures")]
-SENTENCES = re.findall(r"^\| `([^`]+)` \|", WHY, re.MULTILINE)
+MANUAL = Path(__file__).parents[2] / "docs"
+WHY = (MANUAL / "disk.md").read_text().partition("## Why no workload is stopped")[2]
+QUOTES = re.findall(r"^\| `([^`]+)` \|", WHY, re.MULTILINE)
+RANK_OUTPUT = """\
+edge: nodefs.available is 1Gi of 16Gi; DiskPressure
+mode is observe; candidates: all
+decided 10s ago: Evict: nodefs.available is 1Gi, below the hard threshold 2Gi: shop/web uses 7Gi \
+with no request; priority 0; wrote 7Gi in 30 s (238.9Mi/s), 1Gi of it to its logs; mode is observe
+reclaimable before evicting, as of 10s ago:
+  danglingImages  2 (800Mi): sha256:5e1bb5a4e2a9, sha256:9c0f7d3b1e55
+  buildCache      nothing
+disk usage grew by 8Gi in 30 s, 1Gi of it unattributed
+stopping a workload frees no space, so only workloads filling the disk are stopped
+
+    WORKLOAD  STATUS     PRIORITY  USAGE  REQUEST  WRITES
+1.  shop/web  Next       0         7Gi    -        238.9Mi/s
+      shop/web is selected regardless of rank: its growth accounts for the drop in free space
+2.  shop/db   Candidate  0         9Gi    -        -"""
 OFFERED = (
     StepOutcome(
         step="danglingImages",
@@ -55,7 +71,7 @@ def reason(harness: EvictorHarness, left: str, *pods: Pod) -> str:
     return decision.reason
 
 
-def test_example_matches_rank_output() -> None:
+def test_rank_names_the_writer_and_what_can_be_reclaimed() -> None:
     harness = EvictorHarness(
         rules_of("nodefs.available<2Gi", mode=Mode.OBSERVE, reclaim_steps=STEPS)
     )
@@ -70,8 +86,7 @@ def test_example_matches_rank_output() -> None:
     assert update is not None
     state = harness.state.with_published_growth(decision)
     snapshot = NodeSnapshot(rules=harness.rules, state=state, update=update, now=harness.now)
-    shown = re.findall(r"```console\n(.*?)```", TEXT, re.DOTALL)[0]
-    assert "\n".join(ranking.format_ranking(snapshot, explain_ranking(snapshot))) + "\n" == shown
+    assert "\n".join(ranking.format_ranking(snapshot, explain_ranking(snapshot))) == RANK_OUTPUT
 
 
 def host(**fields: Any) -> EvictorHarness:
@@ -134,18 +149,44 @@ def no_candidate() -> str:
     return reason(host(candidates=Candidates.LABELLED), "1Gi", writer("web", "0"))
 
 
-SCENARIOS = (unseen, outside, protected, ended, slow, burst, cache, finished, no_candidate)
+REASONS: dict[Callable[[], str], str] = {
+    unseen: "no workload is known to be filling the disk; stopping frees no space",
+    outside: (
+        "no workload's growth explains the 3Gi consumed in 30 s, of which 2.5Gi is unattributed"
+    ),
+    protected: (
+        "shop/web wrote 3Gi in 30 s (102.4Mi/s), and will fill the disk in about 10 s, "
+        "but it is protected"
+    ),
+    ended: "shop/web wrote 3Gi in 30 s (102.4Mi/s) and filled the disk, but is no longer running",
+    slow: (
+        "shop/web wrote 24Ki in 30 s (819.2 bytes/s): "
+        "the remaining 1000Mi will last more than a day"
+    ),
+    burst: (
+        "shop/web wrote 300Mi in 30 s (10Mi/s): "
+        "this may be a burst that fits in the remaining 1000Mi"
+    ),
+    cache: (
+        "shop/web wrote 300Mi in 60 s (5Mi/s): "
+        "it is within its earlier peak, which fits in the remaining 1000Mi"
+    ),
+    finished: "shop/web wrote 300Mi in 60 s (5Mi/s): the growth has ended",
+    no_candidate: "no workload is eligible for eviction",
+}
 
 
-@pytest.mark.parametrize("sentence", SENTENCES)
-def test_each_documented_reason_occurs(sentence: str) -> None:
-    assert any(sentence in scenario() for scenario in SCENARIOS)
+@pytest.mark.parametrize("scenario", REASONS)
+def test_each_reason_occurs(scenario: Callable[[], str]) -> None:
+    assert REASONS[scenario] in scenario()
 
 
-def test_no_reason_is_left_out() -> None:
-    assert len(SENTENCES) == len(SCENARIOS)
+def test_manual_quotes_each_reason() -> None:
+    for quote, sentence in zip(QUOTES, REASONS.values(), strict=True):
+        assert quote in sentence
 
 
 def test_decision_fields_are_documented() -> None:
+    text = (MANUAL / "attribution.md").read_text()
     for name in (*DiskDecline.__struct_encode_fields__, *ReclaimOutcome.__struct_encode_fields__):
-        assert name in {"signal", "time"} or f"`{name}`" in TEXT, name
+        assert name in {"signal", "time"} or f"`{name}`" in text, name

@@ -20,13 +20,27 @@ from evictd_schemas.relief import Cause
 RESERVE_FRACTION_MAX = 0.05
 """Caps the reserve, so that a threshold far above the default does not hide a cause."""
 SETTLED_WEIGHT = 0.2
-"""The weight of settled growth in a consumer that can be stopped."""
+"""The weight of settled growth in a consumer that can be stopped.
+
+A leak that has paused must outweigh a neighbor's noise, but a step that fitted must not outweigh a
+smaller leak.
+"""
 RIVAL_FRACTION = 0.5
-"""A consumer with this fraction of the largest weight is a cause too."""
+"""A consumer with this fraction of the largest weight is a cause too.
+
+Weights this close do not show which consumer is at fault, so priority decides.
+"""
 NOTABLE_FRACTION = 0.25
-"""A weight is notable from this fraction of the reserve, or of the largest weight."""
+"""A weight is notable from this fraction of the reserve, or of the largest weight.
+
+Less of the reserve is noise. Less of an exempt cause's weight does not justify stopping a candidate
+in its place, or steering toward a process beside a protected cause.
+"""
 TOGETHER_COUNT = 4
-"""If this many services have a notable weight and none dominates, there is no cause."""
+"""If this many services have a notable weight and none dominates, there is no cause.
+
+Two or three services can leak at once. More suggest a common start or load.
+"""
 
 
 class Exemption(IntEnum):

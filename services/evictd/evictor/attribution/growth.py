@@ -2,7 +2,7 @@
 
 The baseline is a peak that the consumer reaches every day, so garbage collection, a daily cycle and
 a nightly job are not growth. Growth that came quickly and then fitted for long is settled, like a
-model that was loaded this morning. docs/attribution.md gives the reason for each constant.
+model that was loaded this morning. docs/attribution.md has examples.
 """
 
 from bisect import bisect_left, bisect_right
@@ -17,19 +17,33 @@ from msgspec import Struct
 from evictd.core.usage_history import DAY_SECONDS, SPACING_SECONDS_MIN, UsageHistory
 
 BASELINE_DAYS = 3
-"""The baseline comes from this many days before the last 24 hours."""
+"""The baseline comes from this many days before the last 24 hours.
+
+The lowest of three peaks ignores two rare ones. More days would let more drift compete with a leak.
+"""
 WINDOW_SECONDS = (BASELINE_DAYS + 1) * DAY_SECONDS
 YOUNG_PERIODS = 5
-"""Until two such days are known, the consumer's life is divided into this many periods instead."""
+"""Until two such days are known, the consumer's life is divided into this many periods instead.
+
+The first fifth covers a warm-up, and costs a leak that began at the start a fifth of its growth.
+"""
 SETTLED_FRACTION = 0.25
-"""A rise is settled if it took at most this fraction of the time since it began."""
+"""A rise is settled if it took at most this fraction of the time since it began.
+
+A ratio makes the rule the same for seconds and for days.
+"""
 HORIZON_SECONDS = 60.0
 """How far growth is projected, and how far back its current rate is measured."""
 STEP_SECONDS = 5.0
+"""Samples come faster near a threshold, so one allocation can span several."""
 DRIFT_FRACTION = 0.02
 MEDIAN_SAMPLES = 25
+"""Evenly spaced times weigh the history by duration, at a fixed cost."""
 BUILD_SECONDS = 3_600.0
-"""A build's baseline is its lowest usage in this time, which is that of its idle builder."""
+"""A build's baseline is its lowest usage in this time, which is that of its idle builder.
+
+The memory that a builder keeps must stop counting, but only after most builds have ended.
+"""
 
 
 class Growth(Struct, frozen=True, kw_only=True, dict=True):
@@ -60,7 +74,10 @@ class Growth(Struct, frozen=True, kw_only=True, dict=True):
 
     @property
     def per_second(self) -> float:
-        """The rate at which it may continue: its average, or that of the last minute if higher."""
+        """The rate at which it may continue: its average, or that of the last minute if higher.
+
+        A leak can follow slow drift, which lowers the average.
+        """
         return max(self.amount / self.seconds, self.rise_within(HORIZON_SECONDS) / HORIZON_SECONDS)
 
     @property

@@ -22,7 +22,11 @@ from evictd_schemas import Moment, Observation, Pod
 GAUGES = (MEMORY_AVAILABLE, ALLOCATABLE_MEMORY_AVAILABLE, PID_AVAILABLE)
 """The signals that rise by a workload's usage when it stops."""
 SIMILAR_FRACTION = 0.9
-"""Usage is similar to a level from this fraction of it."""
+"""Usage is similar to a level from this fraction of it.
+
+Growth below a tenth of the usage gets no leak warning, and usage within a tenth of a limit may end
+in an OOM kill.
+"""
 
 
 class UsageSample(Struct, frozen=True, kw_only=True):

@@ -28,7 +28,10 @@ from evictd_schemas import Observation, Pod
 
 TRACKED_SIGNALS = (MEMORY_AVAILABLE, PID_AVAILABLE)
 NEW_SECONDS = 120.0
-"""A workload grew from zero if it is first measured this soon after its start."""
+"""A workload grew from zero if it is first measured this soon after its start.
+
+One that is first seen later, as after evictd was down, may have been stable for long.
+"""
 
 
 def record_samples(

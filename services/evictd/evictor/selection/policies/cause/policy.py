@@ -1,7 +1,7 @@
 """Evict the workload whose growth causes memory or PID pressure. See docs/relief.md.
 
-`attribution` measures the growth and finds the causes, `relief.shortfall` picks the rule, and
-`relief.rules` applies it to the ranking.
+`attribution` measures the growth and finds the causes, `shortfall` picks the rule, and `rules`
+applies it to the ranking.
 """
 
 from collections.abc import Mapping

@@ -38,7 +38,10 @@ from evictd.evictor.usage.verification import ReliefState
 from evictd_schemas import Cause, Pod, Relief, Shortfall
 
 YIELDING_MAX = 2
-"""The most workloads that are stopped for a cause that cannot be evicted."""
+"""The most workloads that are stopped for a cause that cannot be evicted.
+
+Without a limit, an endless leak would take every workload.
+"""
 INEFFECTIVE_MAX = 2
 """One eviction without effect may be due to its victim, as with files left in a tmpfs."""
 NOISE_FRACTION = 0.025
@@ -178,7 +181,7 @@ def _yield_to_exempt_cause(
     """Let a lower priority yield if it ends the pressure with room to spare, at most twice.
 
     Two may share that if none suffices alone. A protected cause is worth any delay; for another,
-    each stop must buy a minute.
+    each stop must buy a minute, since a shorter delay costs a workload and saves nothing.
     """
     published = publish_cause(cause)
     shortfall = structs.replace(shortfall, cause=published)
@@ -262,7 +265,10 @@ def describe_excess(breach: Breach, pod: Pod) -> Cause | None:
 
 
 def _demand_effect(breach: Breach, shortfall: Shortfall) -> Shortfall:
-    """Demand more of a victim after stops had no effect."""
+    """Demand more of a victim after stops had no effect.
+
+    The memory is then held by something that a stop does not free, or stalls have another source.
+    """
     is_stall = breach.signal in STALL_SIGNALS
 
     def is_ineffective(stop: Relief) -> bool:
