@@ -140,7 +140,7 @@ class Work:
 Respond: TypeAlias = Callable[[Work], Awaitable[str | None]]
 """A responder's handler. Returning a final message, or None, reports completion. Raising reports
 failure; either way the next responder takes over. If the handler is cancelled, `work.cancel_reason`
-gives the reason.
+gives the reason, and returning afterwards does not count as completion.
 """
 
 
@@ -155,14 +155,27 @@ class Responder:
     - `respond`: the handler, called when the responder becomes Active for an Eviction.
     - `restore`: undoes the handler's changes after the eviction is withdrawn. It cannot be
       cancelled, and finishes before the handler runs again for the same workload.
-    - `priority`: higher values run first; None uses the default for registered responders.
+    - `priority`: higher values run first. The default is 10000, and the minimum 1000.
     - `selector`: labels of workloads to handle in addition to those that name the responder. `{}`
       selects all workloads and None selects none.
     - `namespaces`: restricts the selector to these namespaces; empty means all.
+    - `start_deadline_seconds`, `heartbeat_deadline_seconds`: the time allowed before the first
+      report, and between reports. The default is 1200.
     - `heartbeat_seconds`: the advertised interval between progress reports.
     - `supports_dry_run`: also call the handler for dry runs, with `work.dry_run` set.
     - `subscriptions`, `hears`: MQTT topic filters for `Work.subscribe`. `hears` is the original
       name; filters from both fields apply.
+
+    Both callbacks must be idempotent:
+
+    - After a crash, restart or lost connection, the handler runs again with `work.resumed` set.
+      Completed work is not repeated, because the responder reads its retained reports.
+    - If the eviction was withdrawn while the responder was down, only `restore` runs, with
+      `work.resumed` set. The responder must be back within a minute of the request being cleared.
+    - `restore` runs again if it finished during a broker outage, and the process exited before it
+      reconnected.
+    - Within a process, the callbacks for one workload instance never overlap. A process that takes
+      over the name waits 3 s for the old one, so a handler that exits more slowly overlaps with it.
 
     Raises `InputError` if the controller would reject the registration.
     """

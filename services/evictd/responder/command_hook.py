@@ -2,6 +2,9 @@
 
 The operator configures the command; it never comes from an MQTT message. Text supplied by a
 requester reaches it only through environment variables.
+
+Background processes that remain after a normal exit keep running. So does the command itself if
+evictd is killed with SIGKILL, and the next process then starts a second copy.
 """
 
 import os
