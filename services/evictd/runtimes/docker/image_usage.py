@@ -9,6 +9,9 @@ therefore count as just used after a gap, unless one of two checks rules that ou
 - The engine still has the last event that was received, so it can replay everything since.
 - The mtime of the engine's `containers` directory is unchanged, so no container was created or
   removed. This also holds across reboots and clock changes.
+
+Neither check helps after a reboot in which Compose recreates containers, or on a `tcp://` engine
+that has sent no event. Building on an image does not count as a use.
 """
 
 import os
