@@ -2,6 +2,9 @@
 
 These are the Kubernetes objects with evictd's extensions. Required fields have defaults here, so
 that validation can report all missing fields together.
+
+Never forward these messages to a cluster's native API. Without strict field validation, it drops
+the extensions, so a dry run would become a real eviction.
 """
 
 from typing import Annotated
