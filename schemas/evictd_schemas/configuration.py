@@ -214,7 +214,9 @@ class Workload(Section, frozen=True, kw_only=True):
     `candidates: all`. Default: the label's value; without one, being listed here opts it in.
     """
     protect: bool | None = None
-    """If true, the workload is never evicted. Default: the label's value, or false."""
+    """If true, the workload is never evicted, except for its own `restartAbove`. Default: the
+    label's value, or false.
+    """
     restore: Literal["auto", "manual", "never"] | None = None
     """When an evicted workload is started again: once pressure ends (`auto`), on an operator's
     command (`manual`) or `never`. Default: the label's value, or `auto`.
@@ -352,7 +354,7 @@ class Configuration(NodeSettings, frozen=True, kw_only=True):
     """
     reclaim: Reclaim = Reclaim()
     """Optional cleanup steps that run before a workload is evicted for disk space or inodes, in
-    addition to pruning dangling images and build cache older than a day. Default: none.
+    addition to pruning dangling images and unused build cache. Default: none.
     """
     image_gc_high_threshold_percent: int | None = field(
         default=None, name="imageGCHighThresholdPercent"

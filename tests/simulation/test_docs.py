@@ -3,8 +3,6 @@
 import re
 from pathlib import Path
 
-import pytest
-
 from evictd.simulation.loader import parse_scenario
 from evictd.simulation.report import format_table
 from evictd.simulation.runner import run_scenario
@@ -13,11 +11,10 @@ from evictd.simulation.scenario import PodForm, ScenarioForm, StepForm
 DOCUMENT = Path(__file__).parents[2] / "docs/simulate.md"
 
 
-@pytest.mark.parametrize("number", [0, 1], ids=["eviction", "restore"])
-def test_documented_example_produces_documented_output(number: int) -> None:
+def test_documented_example_produces_documented_output() -> None:
     text = DOCUMENT.read_text()
-    example = re.findall(r"```yaml\n(.*?)```", text, re.DOTALL)[number]
-    outcome = re.findall(r"```text\n(.*?)```", text, re.DOTALL)[number]
+    (example,) = re.findall(r"```yaml\n(.*?)```", text, re.DOTALL)
+    (outcome,) = re.findall(r"```text\n(.*?)```", text, re.DOTALL)
     scenario = parse_scenario(example, "docs/simulate.md", DOCUMENT.parent)
     assert format_table(scenario, run_scenario(scenario)) + "\n" == outcome
 

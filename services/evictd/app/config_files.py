@@ -4,6 +4,10 @@
 - `EVICTD_CONFIG_COPY` names a copy for the containers that may not read a private file.
 - The state directory holds the last valid file, for when the current one is unusable.
 
+The default file is unusable too if the settings were saved for `EVICTD_LOCAL_CONFIG` and that file
+has vanished; `evictd reload` returns to it on purpose. The saved settings of an empty or missing
+file are found only in the default state directory, or in the one that `EVICTD_STATEFOLDER` names.
+
 All functions block.
 """
 

@@ -1,4 +1,14 @@
-"""`evictd doctor`: run the diagnostic checks and print their findings."""
+"""`evictd doctor`: run the diagnostic checks and print their findings.
+
+The checks publish and delete test messages, attempt an anonymous login, and try to stop a container
+that cannot exist. Their limits:
+
+- Pruning is not tested, and file system readings are the command's own, not the workers'.
+- An external broker's limit on retained messages shows only once it is exceeded, unless
+  `--broker-file` names its configuration.
+- Other OOM killers are found only with the host's `/proc`. If their configuration is unreadable,
+  their defaults are assumed.
+"""
 
 import logging
 import sys

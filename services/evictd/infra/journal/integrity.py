@@ -1,4 +1,7 @@
-"""Detect structural damage in a journal's SQLite file and recover its intact rows. Blocking."""
+"""Detect structural damage in a journal's SQLite file and recover its intact rows. Blocking.
+
+Rows have no checksums, so damage that leaves them well-formed goes unnoticed.
+"""
 
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping
