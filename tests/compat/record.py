@@ -1,4 +1,19 @@
-"""Record the public API and the stored names of this version: python -m tests.compat.record"""
+"""Record the public API and the stored names of this version: python -m tests.compat.record
+
+If a release changes what evictd stores, also add these files from a test node to its directory,
+with the names and sizes that the tests expect. Other stored files need their own test.
+
+- `controller.sql`, `responder.sql`: `sqlite3 ROLE.journal .dump`, with evictd killed while it
+  evicts two workloads. Prepend `PRAGMA user_version = N;` with the journal's value.
+- `recording.jsonl`: `evictd record recording.jsonl` during an eviction under pressure.
+- `state/`: the state directory without journals and `broker/`, after that eviction, a dashboard
+  login, `evictd hold 481h --include-hard` and a clean stop. Add `raised-oom-scores.json` from a
+  moment at which a score is raised.
+- `browser-session.json`: the token, `Host` header, cookie and CSRF token of that login.
+- `pending-restores.json`: the Decision, `Stopped` records and clock of the evictor's test harness,
+  in the incidents of `test_pending_restores.py`.
+- `fleet/`: the result of `evictd fleet init`, `add-node` and `add-login`.
+"""
 
 import json
 import sys

@@ -1,4 +1,10 @@
-"""Inject faults into real evictd processes and check its guarantees. Needs root."""
+"""Inject faults into real evictd processes and check its guarantees. Needs root.
+
+Up to four faults overlap in a round: workers and the broker are killed, paused or cut off, the
+broker returns with an old database or none, and the disk fills. Besides failing a check, a round
+fails if the pressure persists, or if a worker crashes or is not ready within 90 s times
+`LAB_TIMEOUT_FACTOR`. The seed fixes the faults, but not the kernel's scheduling.
+"""
 
 # ruff: noqa: T201
 

@@ -1,6 +1,13 @@
 """Check evictd's guarantees against what the workloads and an MQTT subscriber saw.
 
-Nothing here uses evictd's code, journals or logs.
+Nothing here uses evictd's code, journals or logs. Each check fails in these cases:
+
+- `protected`: a protected workload is signalled or reported as evicted.
+- `twice`: an instance is stopped twice, its replacement is signalled, or a breach stops anything
+  but its cause.
+- `lost`: a request that has a status does not end with its workload stopped.
+- `held`: a held workload is signalled, or an accepted hold is no longer in force.
+- `ended`: an ended hold stays in force or returns.
 """
 
 from collections import defaultdict
