@@ -1,6 +1,29 @@
 """Generate a host, its workloads and the cause of an incident from a seed.
 
 Memory and disk amounts are in bytes, and times in seconds. Nothing here depends on evictd.
+
+A host has 512Mi to 1Ti of memory, and no swap, disk swap or zram. Three in four have PSI, and a
+stopped workload releases its resources within 0 to 10 s. The host runs its own processes, an exempt
+database and three to seven candidates, whose sizes differ by up to 300 times. Half of the hosts use
+priorities, and a quarter of the candidates ignore SIGTERM. At its busiest, the normal usage of
+`patterns` leaves 25-60% of memory available. The incident begins after 10 minutes to a week.
+
+Of every sixteen seeds, five are evictable leaks, and one is each other cause:
+
+- `evictable-leak`: a candidate fills memory and swap at up to 1Gi/s, in 30 s to a week. A third of
+  the leaks come in steps, half begin with a deployment, and a quarter recur after a restore.
+- `drift-and-leak`: a candidate drifts for 6 to 10 days. Then another one leaks.
+- `step-and-leak`: a candidate takes 50-75% of the memory to spare. Another one leaks later. The
+  step takes no time and recurs after a restore, so it can exhaust the host before any reaction.
+- `job-and-leak`: a candidate runs a large job for up to 2 h a day. Another one leaks days later.
+- `boot-storm`: workloads start together, and need 101-104% of memory for a minute.
+- `exempt-leak`: the database or a host process grows.
+- `spike`: a candidate briefly takes an amount that either fits or exceeds memory and swap.
+- `thrashing`: a candidate displaces most of an actively used page cache, then stops growing.
+- `fork-storm`: a workload or a host process uses up the PIDs in 20 s to 10 min.
+- `disk-writers`: up to three candidates, or one exempt writer, fill the disk.
+- `healthy-but-full`: a resource is nearly full but stable, or a container stalls at its own limit.
+- `quiet`: nothing happens for two weeks.
 """
 
 from bisect import bisect_right

@@ -1,4 +1,8 @@
-"""Describe how a healthy consumer's memory usage varies. Nothing here depends on evictd."""
+"""Describe how a healthy consumer's memory usage varies. Nothing here depends on evictd.
+
+Usage combines noise, a sawtooth of garbage collection, a daily cycle, a warm-up after every start,
+and deployments whose releases differ in size.
+"""
 
 from bisect import bisect_right
 from dataclasses import dataclass, field

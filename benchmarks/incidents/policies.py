@@ -1,4 +1,12 @@
-"""Run an eviction policy against a modeled host: one of evictd's profiles, or kill-the-largest."""
+"""Run an eviction policy against a modeled host: one of evictd's profiles, or kill-the-largest.
+
+All policies have the same candidates. `host` and `kubelet` are the profiles with their defaults, so
+`kubelet` has no PID threshold. `largest` checks every second, and restores nothing.
+
+Slow phases are sampled sparsely, so that an incident costs about a second of CPU. Fast incidents,
+and the time after a stop or a newly met threshold, follow the collector's rules, except that memory
+is polled once a second and that a breach does not itself trigger a sample.
+"""
 
 import re
 from collections.abc import Callable

@@ -1,4 +1,26 @@
-"""Score a policy's stops by rerunning the incident with other sets of workloads stopped."""
+"""Score a policy's stops by rerunning the incident with other sets of workloads stopped.
+
+Nothing here depends on evictd. "Restored" counts workloads, and the other terms count incidents.
+
+- Exhausted: memory, PIDs or disk space reach zero, or a memory shortage stalls the host more than
+  half of the time for 60 s.
+- Healthy: the host is never exhausted if nothing is stopped. This includes spikes that fit.
+- Relievable: the host is not healthy, and is never exhausted if all candidates are stopped.
+- Relieved: the incident is relievable, and the host was never exhausted under the policy.
+- Avoidable: the host is healthy, or a victim neither caused the incident nor was required for the
+  victims together to end it.
+- Needless: an avoidable stop that also postponed exhaustion by less than 60 s, given the earlier
+  victims. The two differ because a policy cannot know when growth will end, and because priorities
+  ask for some workloads to yield.
+- Restored: a victim runs again within two hours after the cause is gone. Stops for disk pressure
+  are not counted.
+- Lower priority, by the rule: the first victim has a lower priority than the leaker. If the leaker
+  is a candidate, the victim also holds its growth above its earlier peak, and 60 s more of it. In a
+  boot storm, the victim has the lowest priority.
+- Warned: a leak needs over 12 hours to its first hard threshold or eviction, and `LeakSuspected`
+  names the leaker at least an hour before that.
+- False warning: `LeakSuspected` names a consumer in which no incident's growth has begun.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -42,7 +64,7 @@ class FirstVictim(StrEnum):
 
 @dataclass(frozen=True, kw_only=True)
 class Score:
-    """The outcome of one incident under one policy. See docs/incident-benchmark.md for terms."""
+    """The outcome of one incident under one policy. The module docstring defines the terms."""
 
     incident: Incident
     healthy: bool

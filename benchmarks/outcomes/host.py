@@ -1,4 +1,8 @@
-"""The sandboxed host on which an incident runs: its cgroups, memory and processes."""
+"""The sandboxed host on which an incident runs: its cgroups, memory and processes.
+
+It has its own PID and network namespaces. Every daemon sees the same available memory: the limit
+minus the usage, plus file pages. The kernel kills as soon as the cgroup is full.
+"""
 
 import os
 import shutil

@@ -1,4 +1,9 @@
-"""Run one scenario under one policy, and judge what is left running."""
+"""Run one scenario under one policy, and judge what is left running.
+
+A run is right if the service still answers, every bystander is running, every culprit has ended, a
+configured responder has run, and the kernel has killed nothing. One kernel kill is allowed if the
+culprit is a host process or an unlisted workload, unless `lastResort` is `evict`.
+"""
 
 import json
 import re

@@ -1,4 +1,8 @@
-"""The incidents, on a host of 2Gi whose soft and hard levels are 205Mi and 102Mi."""
+"""The incidents, on a host of 2Gi whose soft and hard levels are 205Mi and 102Mi.
+
+Each has a protected service, usually Redis with 400Mi, two idle bystanders and the workloads of the
+incident. All have the same priority, except for the batch job in `postgres-sort`.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -1,4 +1,8 @@
-"""The virtual host's Docker engine, and the healthy containers that run on it."""
+"""The virtual host's Docker engine, and the healthy containers that run on it.
+
+The engine and all that it runs are inside the host's cgroup. A cgroup namespace gives containers
+the usual names of cgroup v1, such as `/docker/ID`. The base images are the lab's stand-ins.
+"""
 
 import os
 import subprocess

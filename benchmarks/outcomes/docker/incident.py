@@ -1,4 +1,12 @@
-"""Run one scenario under one policy on the Docker host, and judge what is left running."""
+"""Run one scenario under one policy on the Docker host, and judge what is left running.
+
+A run is right if Redis has its data once memory is freed, no other container or daemon has stopped,
+and the kernel has killed only where the scenario allows it. It ends 3 s after the leaker or Redis
+has ended, or 30 s after the first kill if both survive it.
+
+Each run starts evictd's containers with empty state, 2 s before the leak. Kills are counted for the
+whole machine, because a container's counter disappears with it.
+"""
 
 import json
 import time

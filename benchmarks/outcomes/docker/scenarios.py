@@ -1,4 +1,14 @@
-"""The incidents, on a Docker host of 2Gi whose soft and hard levels are 205Mi and 102Mi."""
+"""The incidents, on a Docker host of 2Gi whose soft and hard levels are 205Mi and 102Mi.
+
+Each has a protected Redis of about 950Mi and two idle candidates, one of them with priority `low`.
+The leaker stays smaller than Redis, so the kernel cannot be right by choosing the largest process.
+
+- `forking-server`: an unlisted container whose 30 children leak, and are replaced when they die.
+- `swarm-*`: a Swarm service leaks, and is or is not listed by its service name.
+- `buildkit`, `legacy-build`: a `RUN` step grows in eight processes. In `buildkit-short-jobs`, each
+  process lives for 4 s and is larger than the one before.
+- `own-limit`, `restart-above`: a container leaks up to its own limit while the host has room.
+"""
 
 from dataclasses import dataclass
 from enum import Enum, auto

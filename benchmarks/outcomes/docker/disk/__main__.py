@@ -1,4 +1,8 @@
-"""Fill a Docker host's disk beside a protected database, with evictd and without. Run as root."""
+"""Fill a Docker host's disk beside a protected database, with evictd and without. Run as root.
+
+Each of the `--jobs` has its own engine and disk, and CPU priority over the rest of the machine.
+With `--logs`, each run's `timeline.log` has the notifications among the stops and failures.
+"""
 
 import argparse
 import signal

@@ -1,4 +1,7 @@
-"""The Compose project: a site whose requests pass a proxy and `app`, and end in a Redis write."""
+"""The Compose project: a site whose requests pass a proxy and `app`, and end in a Redis write.
+
+Redis has `appendonly` and a snapshot every 5 s. It is not root, so it cannot use reserved blocks.
+"""
 
 import json
 from collections.abc import Iterator

@@ -1,6 +1,8 @@
 """Record the database's writes, the free space and the notifications, in background threads.
 
 Times are those of `time.monotonic`.
+
+A client writes ten times a second. An error, or no answer within 5 s, is a failed write.
 """
 
 import json

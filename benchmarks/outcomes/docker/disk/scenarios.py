@@ -1,4 +1,9 @@
-"""The incidents. Without a daemon, each fills the disk 20 to 45 s before it ends."""
+"""The incidents. Without a daemon, each fills the disk 20 to 45 s before it ends.
+
+Writers add 4.5Mi or 150 empty files a second, as root. In `unlisted-log-late`, the log is still
+small when the threshold is met. An operator empties a stopped writer's volume after 10 s, but in
+`restarted-writer` first only starts it again. In `deleted-file`, `app` writes after every start.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass

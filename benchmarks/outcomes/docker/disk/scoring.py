@@ -1,6 +1,9 @@
 """What a run measured, and whether its outcome is right.
 
 Times are seconds from the start of the incident.
+
+A run is right if no write fails and nothing but a listed writer stops. A log flood must also cause
+no downtime. In `growing-database`, a notification must instead name Redis before a write fails.
 """
 
 from collections.abc import Iterable, Sequence

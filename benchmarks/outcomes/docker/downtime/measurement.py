@@ -1,4 +1,9 @@
-"""Run one scenario under one policy, and measure the outages."""
+"""Run one scenario under one policy, and measure the outages.
+
+The services have answered for at least 10 s when an incident begins, so that its first stop is not
+part of a crash loop. A single incident ends once the leaking process has ended and every service
+has answered for 3 s.
+"""
 
 import json
 import time

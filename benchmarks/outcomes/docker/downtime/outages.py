@@ -1,4 +1,8 @@
-"""Turn the client's probes into outages. All times are in seconds."""
+"""Turn the client's probes into outages. All times are in seconds.
+
+An outage lasts from a failed request to the next successful one. A request fails after 1 s without
+an answer, so a shorter stall is not counted, nor is the last second of a longer one.
+"""
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass

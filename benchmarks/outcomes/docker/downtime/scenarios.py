@@ -1,4 +1,9 @@
-"""The incidents. In each, `app` is the cause."""
+"""The incidents. In each, `app` is the cause.
+
+A fault that is not recurring is gone after a restart. In `child-balloons`, `app` keeps answering if
+its child is killed. In `larger-neighbor`, the healthy `worker` holds more than `app` can reach. In
+`crash-loop`, `app` fills the host within 3 s of every start.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,4 +1,7 @@
-"""The services of the Compose project, before a policy changes them."""
+"""The services of the Compose project, before a policy changes them.
+
+They exit at once on SIGTERM. `evictd init` protects `db`, and gives `worker` a low priority.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
