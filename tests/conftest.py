@@ -60,6 +60,7 @@ LONG_MODULES = (
     "lab/test_compose.py",
     "lab/test_single_container.py",
     "lab/test_fresh_clone.py",
+    "lab/test_first_host.py",
     "lab/test_smoke.py",
     "lab/test_last_resort.py",
     "integration/contract/test_forged_messages.py",
