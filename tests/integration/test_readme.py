@@ -6,7 +6,6 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from textwrap import dedent
 
 import pytest
 from tests.integration.deployment import TIMEOUT_SECONDS, Deployment, until
@@ -15,7 +14,8 @@ from evictd.config import load
 
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text()
-WALKTHROUGH = (ROOT / "docs/walkthrough.md").read_text()
+FIRST_HOST = (ROOT / "docs/first-host.md").read_text()
+WALKTHROUGH, MORE_TO_TRY = (ROOT / "docs/walkthrough.md").read_text().split("## More to try")
 
 
 def code_blocks(text: str, language: str) -> list[str]:
@@ -79,10 +79,11 @@ def expect_topics(output: Path, expected: list[str]) -> None:
     assert printed() == expected
 
 
-def test_readme_starts_with_run_test_and_publish() -> None:
-    first_screen = "\n".join(README.splitlines()[:40])
-    for text in ("docker compose up", "./up", "./test", "mosquitto_pub -t", "controller/Evicted"):
+def test_readme_starts_with_the_rule_and_the_commands_to_run_and_test() -> None:
+    first_screen = "\n".join(README.splitlines()[:20])
+    for text in ("5% of memory", "mode: act", "docker compose up", "./up", "./test"):
         assert text in first_screen
+    assert README.index("dashboard.png") < README.index("mosquitto_pub -t")
 
 
 def test_readme_links_the_index_and_troubleshooting() -> None:
@@ -90,15 +91,17 @@ def test_readme_links_the_index_and_troubleshooting() -> None:
     assert "](docs/troubleshooting.md)" in README
 
 
-def test_readme_configuration_is_valid(tmp_path: Path) -> None:
-    _compose, snippet = code_blocks(README, "yaml")
+def test_first_host_configuration_causes_no_warning(tmp_path: Path) -> None:
+    settings = "".join(code_blocks(FIRST_HOST, "yaml"))
     file = tmp_path / "evictd.yaml"
-    file.write_text((ROOT / "deploy/evictd.yaml").read_text() + dedent(snippet))
+    file.write_text((ROOT / "deploy/evictd.yaml").read_text() + settings)
     assert load(file).warnings == ()
 
 
 def test_readme_commands_produce_the_output_shown(deployment: Deployment) -> None:
-    _compose, subscribe, publish, explain, publish_inline, clean_up = code_blocks(README, "sh")
+    _run_and_test, connect_and_subscribe, publish = code_blocks(README, "sh")
+    _connect, subscribe = connect_and_subscribe.splitlines()
+    explain, publish_inline, clean_up = code_blocks(MORE_TO_TRY, "sh")
     (shown,) = code_blocks(README, "console")
     with subscription(deployment, subscribe) as output:
         run(deployment, publish)

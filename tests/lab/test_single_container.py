@@ -33,6 +33,7 @@ from tests.lab.compose_checkout import (
 from tests.lab.compose_stack import FULL, ROOT, SMALL, ComposeStack, build_stack
 from tests.lab.conftest import ENGINE_SCRIPT
 from tests.lab.single_container import CONNECT, SingleContainer, run_single_container
+from tests.pressure_examples import WALKTHROUGH
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 
@@ -79,7 +80,7 @@ def test_leak_is_stopped_and_restored_and_its_history_survives(
     shop.wait_until_healthy()
 
     with subscribe(shop, tmp_path) as events:
-        run_on_host(shop, find_example((ROOT / "README.md").read_text(), '"400Mi"'))
+        run_on_host(shop, find_example(WALKTHROUGH, '"400Mi"'))
         shop.until("the test message causes an eviction", lambda: evicted_names(events) == ["web"])
 
         [app] = (pod for pod in host_observation(shop)["pods"] if pod["name"] == "app")

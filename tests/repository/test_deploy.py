@@ -284,10 +284,10 @@ def test_shipped_configuration_is_frozen() -> None:
     assert digest == "baffef38c029d4b315de9429ab88e73815bc22af9a3c445cc4175f5a08a44aa5"
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/single-container.md"])
-def test_manual_shows_the_single_container_as_shipped(page: str) -> None:
-    shipped = re.sub(r"(?m)^#.*\n", "", (ROOT / SINGLE).read_text())
-    assert f"```yaml\n{shipped}```" in (ROOT / page).read_text()
+def test_manual_has_no_copy_of_the_single_container_that_could_become_outdated() -> None:
+    pages = (ROOT / "README.md", *ROOT.glob("docs/*.md"))
+    assert [page.name for page in pages if "container_name: evictd" in page.read_text()] == []
+    assert f"cp {SINGLE} " in (ROOT / "docs/first-host.md").read_text()
 
 
 def test_single_container_starts_with_the_default_stacks_settings() -> None:
