@@ -2,6 +2,7 @@
 
 `fleet.json` lists the logins, and the broker's access list and password file are generated from it.
 It holds only password hashes, so a login's file may be moved to the host that uses it.
+`mosquitto.conf` is written once, with absolute paths, and the operator may edit it.
 """
 
 import fcntl

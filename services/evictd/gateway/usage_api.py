@@ -1,4 +1,8 @@
-"""Serve memory by workload: the evictor's saved history, continued by the gateway's own records."""
+"""Serve memory by workload: the evictor's saved history, continued by the gateway's own records.
+
+After a restart of only the gateway, the preceding minutes are missing until the evictor next saves.
+`profile: kubelet` saves no history, so its records begin with the gateway's first sample.
+"""
 
 import asyncio
 import math
