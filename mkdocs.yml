@@ -13,35 +13,39 @@ validation:
 # Keep this in the order of docs/index.md.
 nav:
   - Overview: index.md
-  - Start:
-      - Installation: installation.md
-      - Walkthrough: walkthrough.md
-      - Limits: limits.md
-      - Troubleshooting: troubleshooting.md
-  - Guides:
-      - One container: single-container.md
-      - Docker Compose: compose.md
-      - Hosts that build and deploy: build-and-deploy.md
-      - Restarting a leaker: restart-above.md
-      - Dashboard: dashboard.md
+  - Operating a host:
+      - Protect your first host: first-host.md
+      - Choosing the victim: relief.md
+      - Restores: restore.md
+      - Disk pressure: disk.md
       - Monitoring: monitoring.md
-      - Responders: responders.md
-      - Holds: holds.md
-      - Draining a node: drain.md
-      - Admission: admission.md
-      - Image cleanup: image-cleanup.md
+      - Troubleshooting: troubleshooting.md
+  - Deployments:
+      - Installation: installation.md
+      - The single container: single-container.md
+      - The Compose stack: compose.md
       - Kubernetes: kubernetes.md
       - Helm and kubectl: kubectl.md
       - Fleets: fleet.md
+      - Limits: limits.md
+  - Guides:
+      - Walkthrough: walkthrough.md
+      - Dashboard: dashboard.md
+      - Hosts that build and deploy: build-and-deploy.md
+      - Restarting a leaker: restart-above.md
+      - Image cleanup: image-cleanup.md
+      - Responders: responders.md
+      - Writing a responder: writing-responders.md
+      - Disruption budgets: budgets.md
+      - Holds: holds.md
+      - Draining a node: drain.md
+      - Admission: admission.md
       - Simulation and replay: simulate.md
   - Concepts:
       - Signals and thresholds: eviction-rules.md
-      - Choosing the victim: relief.md
-      - Replicas: replicas.md
       - Last resort: last-resort.md
-      - Disk pressure: disk.md
+      - Replicas: replicas.md
       - Disk usage: disk-usage.md
-      - Restores: restore.md
       - Runtimes: runtimes.md
       - Profiles: profiles.md
   - Reference:
@@ -49,19 +53,21 @@ nav:
       - Commands: commands.md
       - Operations: operations.md
       - Gateway: gateway.md
+      - Metrics and entities: metrics.md
       - Protocol: protocol.md
       - Python API: python-api.md
       - Brokers: brokers.md
       - Kubelet files: kubelet-files.md
+      - Glossary: glossary.md
+  - Benchmarks:
       - Downtime: downtime.md
       - Thrashing benchmark: thrashing-benchmark.md
       - Real programs: real-programs.md
       - Performance: performance.md
-      - Glossary: glossary.md
+      - Incident benchmark: incident-benchmark.md
   - Development:
       - Architecture: architecture.md
       - Attribution: attribution.md
       - Testing: testing.md
       - Reliability: reliability.md
-      - Incident benchmark: incident-benchmark.md
       - Releasing: releasing.md
