@@ -115,14 +115,14 @@ def reader(docker_engine: Any, tmp_path: Path) -> Iterator[Reader]:
 @contextmanager
 def receive_notifications(
     output: Path, host: SingleContainer
-) -> Iterator[tuple[str, Callable[[], list[str]]]]:
-    """Yield a URL on the engine's loopback, and a function that lists the titles sent to it."""
+) -> Iterator[tuple[str, Callable[[], str]]]:
+    """Yield a URL on the engine's loopback, and a function that returns the text sent to it."""
 
     def read_lines() -> list[str]:
         return output.read_text().split("\n")[:-1]
 
-    def list_titles() -> list[str]:
-        return [json.loads(line)["title"] for line in read_lines()[1:]]
+    def read_messages() -> str:
+        return "\n".join(json.loads(line)["message"] for line in read_lines()[1:])
 
     command = (ENGINE_SCRIPT, "inside", sys.executable, "-c", RECEIVER)
     with (
@@ -131,7 +131,7 @@ def receive_notifications(
     ):
         try:
             until(read_lines)
-            yield f"json://127.0.0.1:{read_lines()[0]}", list_titles
+            yield f"json://127.0.0.1:{read_lines()[0]}", read_messages
         finally:
             server.kill()
 
@@ -150,20 +150,15 @@ def install_and_list_workloads(reader: Reader) -> None:
     host.until("worker is first", lambda: re.search(r"1\. +shop/worker", host.evictd("rank")))
 
 
-def watch_leak(reader: Reader, list_titles: Callable[[], list[str]]) -> None:
+def watch_leak(reader: Reader, read_messages: Callable[[], str]) -> None:
     host = reader.host
     reader.run("--name leaker")
-    node = host.engine.docker("info", "--format={{.Name}}").strip()
-    title = reader.take("console").strip().replace("HOST", node)
-    host.until(
-        "the restart is notified",
-        lambda: any(received.startswith(title) for received in list_titles()),
-        seconds=120,
-    )
+    shown = re.escape(reader.take("console").strip()).replace(r"151\.6Mi", r"[\d.]+Mi")
+    host.until("the restart is notified", lambda: re.search(shown, read_messages()), seconds=120)
     state = ("inspect", "--format={{.State.Running}} {{.State.OOMKilled}}", "leaker")
     host.until("it runs again", lambda: host.engine.docker(*state).split() == ["true", "false"])
     assert "restartAbove" in reader.run("evictd history")
-    assert not [received for received in list_titles() if "kernel" in received]
+    assert "leaker reached its" not in read_messages()
     assert "mode observe" in host.evictd("status")
 
 
@@ -175,13 +170,13 @@ def test_guide_sets_up_upgrades_and_removes_a_host(reader: Reader, tmp_path: Pat
         return host.evictd("history", "-o", "json"), host.evictd("client-config"), bool(is_stopped)
 
     install_and_list_workloads(reader)
-    with receive_notifications(tmp_path / "notifications", host) as (url, list_titles):
+    with receive_notifications(tmp_path / "notifications", host) as (url, read_messages):
         settings = reader.read_settings()
         settings["notifications"]["urls"] = [url]
         host.configure(**settings)
         assert ": sent" in reader.run("notify test")
-        assert list_titles()
-        watch_leak(reader, list_titles)
+        assert "Notifications work" in read_messages()
+        watch_leak(reader, read_messages)
 
         reader.run("evictd report")
         host.configure(**reader.read_settings() | {"lastResort": "none"})
