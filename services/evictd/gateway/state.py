@@ -153,7 +153,9 @@ class GatewayState:
         node, kind, found = change.place.node, change.place.kind, change.found
         if found is None or node not in self.nodes:
             self._update_membership(node)
-        if found is not None and (history := self.nodes.get(node)) is not None:
+        # After a restart, workers repeat their last events before this node counts as present.
+        history = self.local_history if node == self.local_node else self.nodes.get(node)
+        if found is not None and history is not None:
             if kind is topics.OBSERVATION:
                 self._record_observation(node, history, found.message)
             elif kind is topics.DECISION:
