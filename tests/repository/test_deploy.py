@@ -300,6 +300,12 @@ def test_single_container_has_the_privileges_of_the_separate_workers() -> None:
     [single], stack = services(SINGLE).values(), services(SYSTEM)
     for worker in (stack["collector"], stack["responder"]):
         assert set(worker["cap_add"]) <= set(single["cap_add"])
-        for key in ("pid", "security_opt", "userns_mode", "cap_drop", "cpu_shares", "restart"):
+        for key in ("pid", "security_opt", "userns_mode", "cap_drop", "restart"):
             assert single[key] == worker[key], key
     assert "oom_score_adj" not in single, "some engines refuse to start with a negative score"
+
+
+def test_single_container_runs_first_but_leaves_a_fifth_of_one_core() -> None:
+    [single] = services(SINGLE).values()
+    assert (single["cpu_shares"], single["cpu_quota"]) == (262_144, 80_000)
+    assert "cpus" not in single, "without CFS quotas, an engine rejects it instead of ignoring it"
