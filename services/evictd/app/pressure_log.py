@@ -113,6 +113,13 @@ class _EventData(Struct, frozen=True, kw_only=True, rename="camel"):
     limit: str | int | None = None
 
 
+class _DecisionOutline(Struct, frozen=True):
+    """A Decision without its ranking, which would take long to decode during an eviction."""
+
+    mode: str
+    action: str
+
+
 class _ConditionState(Struct):
     status: str | None = None
     findings: set[Hashable] = set()
@@ -144,9 +151,7 @@ class PressureLog:
                     parsed_topic.node, msgspec.json.decode(payload, type=Pressure)
                 )
             elif parsed_topic.kind is topics.DECISION:
-                self._record_decision(
-                    parsed_topic.node, msgspec.json.decode(payload, type=Decision)
-                )
+                self._record_decision(parsed_topic.node, payload)
             else:
                 self._record_event(parsed_topic.node, msgspec.json.decode(payload, type=Event))
 
@@ -191,9 +196,11 @@ class PressureLog:
                 change = ConditionChange(time=time, node=node, condition=condition, status=REMOVED)
                 self._append(CONDITIONS, change)
 
-    def _record_decision(self, node: str, decision: Decision) -> None:
-        if decision.mode != Mode.OBSERVE or decision.action != "Evict":
+    def _record_decision(self, node: str, payload: bytes) -> None:
+        outline = msgspec.json.decode(payload, type=_DecisionOutline)
+        if outline.mode != Mode.OBSERVE or outline.action != "Evict":
             return
+        decision = msgspec.json.decode(payload, type=Decision)
         victims = (qualified_name(row.pod) for row in decision.ranking if row.verdict == "Victim")
         self._record_activity(
             Activity(

@@ -48,6 +48,15 @@ def find_former_name(pod: Pod) -> str | None:
     return f"{pod.namespace}/{former}" if former else None
 
 
+def index_by_name(pods: Iterable[Pod]) -> dict[str, list[Pod]]:
+    """Return the pods by `namespace/name`. A first replica is listed under both of its names."""
+    index: dict[str, list[Pod]] = {}
+    for pod in pods:
+        for name in filter(None, (qualified_name(pod), find_former_name(pod))):
+            index.setdefault(name, []).append(pod)
+    return index
+
+
 def refers_to(reference: PodReference, pod: Pod) -> bool:
     """Whether a reference means this instance, which scaling or an update may have renamed."""
     if (reference.uid, reference.namespace) != (pod.uid, pod.namespace):

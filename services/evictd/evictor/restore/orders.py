@@ -15,7 +15,7 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, Retract
-from evictd.core.identity import is_started_again
+from evictd.core.identity import index_by_name, is_started_again
 from evictd.core.orders import OrderKind, OrderState
 from evictd.core.time import Now, past_boot_seconds
 from evictd.evictor import events
@@ -306,8 +306,9 @@ def _detect_started_or_removed(rules: Rules, context: RestoreContext) -> Restore
         return restores, ()
     effects: list[BusEffect] = []
     awaited = None if restores.returning is None else restores.returning.name
+    running = index_by_name(context.pods.values() if restores.absent else ())
     for name, workload in restores.absent.items():
-        if any(is_started_again(name, workload.stopped, pod) for pod in context.pods.values()):
+        if any(is_started_again(name, workload.stopped, pod) for pod in running.get(name, ())):
             restores, emitted = _mark_restored(rules, restores, name, now)
             effects.extend(emitted)
         elif workload.record_cleared and name != awaited:

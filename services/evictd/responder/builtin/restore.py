@@ -13,7 +13,7 @@ from msgspec import structs
 
 from evictd.core.effects import StartOutcome
 from evictd.core.formatting import qualified_name
-from evictd.core.identity import find_former_name, identify_stopped
+from evictd.core.identity import identify_stopped, index_by_name
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.policy import orders
@@ -63,10 +63,7 @@ class RestoreExecutor:
     def observe(self, observation: Observation, tasks: TaskGroup | None) -> None:
         """Clear the `Stopped` records of workloads that are running again or have been removed."""
         records = self._records()
-        pods_by_name: dict[str, list[Pod]] = {}
-        for pod in (observation.pods or ()) if records else ():
-            for name in filter(None, (qualified_name(pod), find_former_name(pod))):
-                pods_by_name.setdefault(name, []).append(pod)
+        pods_by_name = index_by_name((observation.pods or ()) if records else ())
         for topic, target, record in records:
             for pod in pods_by_name.get(qualified_name(target), ()):
                 if orders.is_running_again(record, target.namespace, target.name, (pod,)):
