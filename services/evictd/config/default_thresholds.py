@@ -3,6 +3,9 @@
 PSI signals are 100 minus the stall percentage, so `60%` means stalled more than 40% of the time.
 Keep the names stable: operators use them to replace a default, and a restarted evaluator matches
 them against its retained Pressure message.
+
+`workload-starved` needs PSI for cgroups, and sees only workloads that wait for a disk. The terms on
+the whole host's stalls cover the rest: zram, host processes, and cgroup v1 without a v2 hierarchy.
 """
 
 from evictd.core.signals import names

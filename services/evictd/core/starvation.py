@@ -19,9 +19,17 @@ AT_LIMIT_FRACTION = 0.95
 """Reclaim keeps a full cgroup's usage slightly below its limit."""
 
 
-def fills_limit(pod: Pod, used_bytes: int | None) -> bool:
-    """Return whether this usage is at the workload's own memory limit."""
-    return 0 < pod.limits.get(MEMORY, 0) * AT_LIMIT_FRACTION <= (used_bytes or 0)
+def is_at_own_limit(pod: Pod) -> bool:
+    """Return whether a workload fills its memory limit, so that its stalls are its own fault.
+
+    Cache counts only if its stalls are measured. Any reader of files fills its limit with cache, so
+    an unmeasured workload is taken to stall only if its working set does.
+    """
+    if pod.stats is None or (memory := pod.stats.memory) is None:
+        return False
+    is_measured = memory.stall_percent is not None or memory.starved_percent is not None
+    used = (is_measured and memory.usage_bytes) or memory.working_set_bytes or 0
+    return 0 < pod.limits.get(MEMORY, 0) * AT_LIMIT_FRACTION <= used
 
 
 def measure_starvation(pod: Pod) -> float:
@@ -29,8 +37,7 @@ def measure_starvation(pod: Pod) -> float:
     memory = pod.stats.memory if pod.stats else None
     if memory is None or not memory.starved_percent or not is_active(pod):
         return 0.0
-    is_own_fault = fills_limit(pod, memory.usage_bytes or memory.working_set_bytes)
-    return 0.0 if is_own_fault else min(100.0, max(0.0, memory.starved_percent))
+    return 0.0 if is_at_own_limit(pod) else min(100.0, max(0.0, memory.starved_percent))
 
 
 def build_reading(pods: Iterable[Pod]) -> SignalReading:

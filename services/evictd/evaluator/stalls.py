@@ -12,7 +12,7 @@ from msgspec import Struct, structs
 from evictd.core.pods import is_active
 from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_MEMORY_FULL, PSI_MEMORY_SOME
 from evictd.core.signals.thresholds import Readings
-from evictd.core.starvation import fills_limit
+from evictd.core.starvation import is_at_own_limit
 from evictd.core.time import elapsed_seconds
 from evictd_schemas import MemoryStatistics, Moment, Pod, SignalReading
 
@@ -111,9 +111,9 @@ def are_stalls_local(readings: Readings, pods: Iterable[Pod]) -> bool:
     for pod in filter(is_active, pods):
         memory = (pod.stats and pod.stats.memory) or MemoryStatistics()
         if memory.stall_percent is None:
-            explained |= fills_limit(pod, memory.working_set_bytes)
+            explained |= is_at_own_limit(pod)
         elif memory.stall_percent > significant_percent:
-            if not fills_limit(pod, memory.usage_bytes or memory.working_set_bytes):
+            if not is_at_own_limit(pod):
                 return False
             explained = True
     return explained

@@ -18,7 +18,7 @@ from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX
 from evictd.core.pods import MEMORY
-from evictd.core.starvation import fills_limit
+from evictd.core.starvation import is_at_own_limit
 from evictd.infra.files import parse_number, parse_pid, split_lines
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd_schemas import (
@@ -113,7 +113,7 @@ class WorkloadMeter:
         if percent := meter.measure(refaults, self._seconds()):
             memory = structs.replace(statistics.memory, starved_percent=percent)
             pod = structs.replace(pod, stats=structs.replace(statistics, memory=memory))
-        is_rereading = meter.is_rereading and not fills_limit(pod, statistics.memory.usage_bytes)
+        is_rereading = meter.is_rereading and not is_at_own_limit(pod)
         return structs.replace(
             result, pod=pod, is_rereading=is_rereading if meter.is_available else None
         )
