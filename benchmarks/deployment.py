@@ -15,7 +15,7 @@ from tests.integration.conftest import Mosquitto
 from tests.worker_processes import ROLES, TIMEOUT_SECONDS, WorkerProcesses, until
 
 from benchmarks.sandbox import enter_sandbox
-from benchmarks.workloads import BUSY, CgroupLauncher, DockerLauncher, Launcher
+from benchmarks.workloads import CgroupLauncher, DockerLauncher, Launcher
 
 THRESHOLD_MIB = 200
 NODE = "bench"
@@ -38,7 +38,6 @@ def build_parser(description: str | None) -> argparse.ArgumentParser:
     add("--runtime", choices=("cgroup", "docker"), default="cgroup")
     add("--restart", choices=("no", "on-failure"), default="no", help="policy of the containers")
     add("--workloads", type=int, default=50, help="idle workloads (default %(default)s)")
-    add("--busy", type=int, default=0, metavar="N", help="add N workloads that each use a core")
     add("--separate", action="store_true", help="one process per worker instead of `evictd up`")
     add("--dashboards", type=int, metavar="N", help="enable the gateway and open N dashboards")
     add("--settings", type=yaml.safe_load, default={}, metavar="YAML", help="override settings")
@@ -47,14 +46,12 @@ def build_parser(description: str | None) -> argparse.ArgumentParser:
 
 
 def prepare_host(options: argparse.Namespace) -> Launcher:
-    """Enter the sandbox and start the idle and busy workloads."""
+    """Enter the sandbox and start the idle workloads."""
     parent = enter_sandbox(options.memory)
     is_docker = options.runtime == "docker"
     launcher = DockerLauncher(parent, options.restart) if is_docker else CgroupLauncher(parent)
     with ThreadPoolExecutor(CONCURRENT_STARTS) as threads:
         list(threads.map(launcher.start, (f"idle-{n}" for n in range(options.workloads))))
-    for number in range(options.busy):
-        launcher.start(f"busy-{number}", BUSY)
     return launcher
 
 

@@ -15,6 +15,7 @@ from benchmarks.reaction.measurement import (
     print_runs,
 )
 from benchmarks.reaction.stages import report_stages
+from benchmarks.workloads import BUSY
 
 
 def main() -> None:
@@ -23,6 +24,7 @@ def main() -> None:
     add("--rounds", type=int, default=10, help="runs per rate (default 10)")
     add("--rates", type=float, nargs="+", default=[200, 800, math.inf], help="MiB/s, or inf")
     add("--earlyoom-rounds", type=int, metavar="N", help="the same for earlyoom alone")
+    add("--busy", type=int, default=0, metavar="N", help="add N workloads that each use a core")
     add("--no-earlyoom", action="store_true", help="measure only evictd")
     add("--stages", action="store_true", help="print when each message follows the breach")
     add("--plot", type=Path, metavar="FILE", help="plot every run")
@@ -36,6 +38,8 @@ def main() -> None:
         if options.compose
         else run_evictd(launcher, options)
     )
+    for number in range(options.busy):  # only now, because they would slow down loading the images
+        launcher.start(f"busy-{number}", BUSY)
 
     # earlyoom runs before and after evictd, so that a drift in machine load affects both.
     baseline = measure_earlyoom(launcher, baseline_rates[::2])
