@@ -4,7 +4,7 @@ import mmap
 
 import pytest
 
-from evictd.collector.sources.starvation import count_refaults
+from evictd.collector.sources.starvation import StarvationMeter, count_refaults
 from evictd.collector.sources.workloads import WorkloadMeter
 from evictd.core.starvation import build_reading
 from evictd.doctor.checks.host import check_starvation
@@ -60,6 +60,39 @@ def test_waiting_for_reread_pages_is_starvation(tmp_path, hybrid, step):
 def test_other_waits_are_not(tmp_path, figures):
     measured = measure(tmp_path, **figures)
     assert (build_reading([measured.pod]).available, measured.is_rereading) == (100, False)
+
+
+def follow(root, samples):
+    """Return the last result of samples that are 5 s apart, without any memory stall.
+
+    Each has the cache in Mi, the I/O stall in percent and the refaults in Mi/s.
+    """
+    (root / "memory.pressure").write_text(pressure())
+    meter, waited, reread = StarvationMeter(str(root)), 0, 0
+    for number, (cache, io, refaults) in enumerate(samples):
+        waited, reread = waited + 5 * io / 100, reread + 5 * refaults * MIB // mmap.PAGESIZE
+        (root / "io.pressure").write_text(pressure(seconds=waited))
+        result = meter.measure(reread, cache * MIB, 5 * number)
+    return result
+
+
+CALM = [(900, 0, 0), (900, 2, 0)]
+
+
+@pytest.mark.parametrize(
+    ("samples", "expected"),
+    [
+        pytest.param([*CALM, (700, 10, 10), (560, 35, 15)], 35, id="squeezed"),
+        pytest.param([*CALM, *((size, 30, 15) for size in range(890, 780, -10))], 30, id="slowly"),
+        pytest.param([*CALM, (850, 30, 10)], None, id="hardly"),
+        pytest.param([*CALM, (560, 60, 15), (850, 60, 15)], None, id="refilled"),
+        pytest.param([*CALM, (100, 0, 0), (100, 0, 0), (100, 90, 30)], None, id="lost while idle"),
+        pytest.param([(0, 0, 0), (60, 20, 0), (400, 95, 0), (30, 95, 30)], None, id="a backup"),
+        pytest.param([(400, 95, 30), (400, 95, 30), (100, 95, 30)], None, id="a running backup"),
+    ],
+)
+def test_lost_cache_shows_starvation_where_the_kernel_counts_no_stall(tmp_path, samples, expected):
+    assert follow(tmp_path, samples) == expected
 
 
 def test_starvation_is_unknown_without_psi(tmp_path):

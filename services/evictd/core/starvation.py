@@ -15,6 +15,10 @@ REFAULT_BYTES_PER_SECOND_MIN = 8 * MEBIBYTE
 """With fewer rereads, a workload waits because the disk is busy, as during a backup."""
 MEMORY_STALL_PERCENT_MIN = 5.0
 """The kernel counts a memory stall only for a page that was in use, so not in a sequential read."""
+CACHE_LOST_FRACTION = 0.1
+"""A workload lacks needed pages if its cache is this much smaller than when it last sufficed."""
+WAITING_PERCENT = 25.0
+"""A workload that waits for I/O for this share of the time may lack cache, even without rereads."""
 AT_LIMIT_FRACTION = 0.95
 """Reclaim keeps a full cgroup's usage slightly below its limit."""
 

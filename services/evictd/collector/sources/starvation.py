@@ -1,6 +1,10 @@
 """Measure for how long each workload waits for pages that were taken from it.
 
 The kernel's ten-second average would report that too late, so this compares its counters.
+
+A backup also rereads files and waits for them. Two things show that the pages were needed: a memory
+stall, or a cache that has shrunk since it last sufficed. The second is for the multi-generational
+LRU of current distributions, which counts almost no memory stall for files that are not mapped.
 """
 
 import mmap
@@ -9,7 +13,12 @@ import re
 from msgspec import Struct
 
 from evictd.collector.sources import psi
-from evictd.core.starvation import MEMORY_STALL_PERCENT_MIN, REFAULT_BYTES_PER_SECOND_MIN
+from evictd.core.starvation import (
+    CACHE_LOST_FRACTION,
+    MEMORY_STALL_PERCENT_MIN,
+    REFAULT_BYTES_PER_SECOND_MIN,
+    WAITING_PERCENT,
+)
 
 WINDOW_SECONDS = 5.0
 """The counters are compared over at least this time. On busy CPUs, shorter waits vary fivefold."""
@@ -33,6 +42,7 @@ class _Counters(Struct, frozen=True):
     seconds: float
     refaults: int
     io_seconds: float
+    cache_bytes: int
 
 
 class StarvationMeter:
@@ -41,6 +51,8 @@ class StarvationMeter:
     def __init__(self, unified_cgroup: str) -> None:
         self._cgroup = unified_cgroup
         self._history: list[_Counters] = []
+        self._sufficient_bytes = 0
+        """The cache at the start of the last window in which the workload did well without more."""
         self.is_rereading = False
 
     @property
@@ -48,7 +60,7 @@ class StarvationMeter:
         """Whether the kernel provides the counters."""
         return bool(self._history)
 
-    def measure(self, refaults: int, seconds: float) -> float | None:
+    def measure(self, refaults: int, cache_bytes: int, seconds: float) -> float | None:
         """Return the percentage of time for which the workload is starved, or None. Blocking."""
         if (io_seconds := psi.read_cgroup_io_seconds(self._cgroup)) is None:
             self._history, self.is_rereading = [], False
@@ -57,14 +69,21 @@ class StarvationMeter:
         while len(history) > 1 and seconds - history[1].seconds >= WINDOW_SECONDS:
             del history[0]
         if not history or seconds - history[-1].seconds >= SPACING_SECONDS:
-            history.append(_Counters(seconds, refaults, io_seconds))
+            history.append(_Counters(seconds, refaults, io_seconds, cache_bytes))
         first = history[0]
         reread, elapsed = (refaults - first.refaults) * mmap.PAGESIZE, seconds - first.seconds
-        self.is_rereading = (
-            reread >= REREAD_BYTES_MIN
-            and (psi.read_cgroup_stall_percent(self._cgroup, "some") or 0)
-            >= MEMORY_STALL_PERCENT_MIN
-        )
-        if not self.is_rereading or not 0 < elapsed <= reread / REFAULT_BYTES_PER_SECOND_MIN:
+        if elapsed <= 0:
             return None
-        return round(min(100.0, max(0.0, 100 * (io_seconds - first.io_seconds) / elapsed)), 1)
+        waiting = min(100.0, max(0.0, 100 * (io_seconds - first.io_seconds) / elapsed))
+        if reread < REREAD_BYTES_MIN and waiting < WAITING_PERCENT:
+            self._sufficient_bytes = first.cache_bytes
+        self.is_rereading = reread >= REREAD_BYTES_MIN and self._has_lost_needed_pages(cache_bytes)
+        is_starved = self.is_rereading and reread / elapsed >= REFAULT_BYTES_PER_SECOND_MIN
+        return round(waiting, 1) if is_starved else None
+
+    def _has_lost_needed_pages(self, cache_bytes: int) -> bool:
+        lost = self._sufficient_bytes - cache_bytes
+        if lost >= max(REREAD_BYTES_MIN, self._sufficient_bytes * CACHE_LOST_FRACTION):
+            return True
+        stalled = psi.read_cgroup_stall_percent(self._cgroup, "some") or 0
+        return stalled >= MEMORY_STALL_PERCENT_MIN

@@ -109,9 +109,10 @@ class WorkloadMeter:
         if cgroup is None or statistics is None or statistics.memory is None:
             return result
         meter = self._meters.setdefault(workload.pod.uid, StarvationMeter(cgroup))
-        pod = result.pod
-        if percent := meter.measure(refaults, self._seconds()):
-            memory = structs.replace(statistics.memory, starved_percent=percent)
+        pod, memory = result.pod, statistics.memory
+        cache = (memory.usage_bytes or 0) - (memory.rss_bytes or 0) - (memory.shmem_bytes or 0)
+        if percent := meter.measure(refaults, cache, self._seconds()):
+            memory = structs.replace(memory, starved_percent=percent)
             pod = structs.replace(pod, stats=structs.replace(statistics, memory=memory))
         is_rereading = meter.is_rereading and not is_at_own_limit(pod)
         return structs.replace(
