@@ -89,6 +89,13 @@ def cgroup_of(pid: int) -> str:
     return (PROC / str(pid) / "cgroup").read_text().strip().removeprefix("0::")
 
 
+def limit_reads(pid: int, disk: str, mib_per_second: int) -> None:
+    """Throttle the cgroup of a process. The guest's engine leaves `--device-read-bps` unapplied."""
+    device = Path(disk).stat().st_rdev
+    limit = f"{os.major(device)}:{os.minor(device)} rbps={mib_per_second << 20}"
+    Path(f"/sys/fs/cgroup{cgroup_of(pid)}/io.max").write_text(limit)
+
+
 def find_oldest_process(command: str) -> int | None:
     """Return the oldest process whose command line starts with `command`, or None."""
     search = ("pgrep", "--oldest", "--full", f"^{command}")

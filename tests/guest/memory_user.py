@@ -4,6 +4,8 @@
     leak         allocate steadily up to MIB; SIGUSR1 frees everything
     thrash       allocate up to MIB, then write to random pages
     thrash-file  allocate up to MIB, then read random pages of /data
+    query        read all of /data, create /warm, then keep reading MIB of it at random
+    work         allocate up to MIB, and keep all of it in use
 
 Each exits on SIGTERM, and waits until the file `START_FILE` exists if that variable is set. Only
 the standard library is imported.
@@ -18,6 +20,7 @@ import time
 from pathlib import Path
 
 MIB = 1 << 20
+BLOCK_BYTES = 256 << 10
 LEAK_MIB_PER_SECOND = 4
 """Leaves about 25 s after the hard threshold, since an emulated sample can take several."""
 THRASH_MIB_PER_SECOND = 40
@@ -80,11 +83,34 @@ def thrash_file(mebibytes: int) -> None:
         _ = data[choices.randrange(len(data))]
 
 
+def query(mebibytes: int) -> None:
+    """Read in large blocks. With single pages, the emulated CPU would be slower than the disk."""
+    descriptor = os.open("/data", os.O_RDONLY)
+    offsets = range(0, os.fstat(descriptor).st_size, BLOCK_BYTES)
+    buffers = [bytearray(BLOCK_BYTES)]
+    for offset in (*offsets, *offsets):  # The kernel counts a page as in use from its second read.
+        os.preadv(descriptor, buffers, offset)
+    os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_RANDOM)
+    Path("/warm").touch()
+    while True:
+        for offset in random.sample(offsets, mebibytes * MIB // BLOCK_BYTES):
+            os.preadv(descriptor, buffers, offset)
+        time.sleep(0.1)
+
+
+def work(mebibytes: int) -> None:
+    blocks = allocate(mebibytes, THRASH_MIB_PER_SECOND)
+    while True:
+        for block in blocks:
+            _ = block[:: mmap.PAGESIZE]
+        time.sleep(0.5)
+
+
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     while not Path(os.environ.get("START_FILE", "/")).exists():
         time.sleep(0.2)
     if "START_FILE" in os.environ:
         Path(os.environ["START_FILE"]).unlink()  # so that a restored instance stays idle
-    programs = {"serve": serve, "leak": leak, "thrash": thrash, "thrash-file": thrash_file}
-    programs[sys.argv[1]](int(sys.argv[2]))
+    programs = (serve, leak, thrash, thrash_file, query, work)
+    {item.__name__.replace("_", "-"): item for item in programs}[sys.argv[1]](int(sys.argv[2]))

@@ -17,9 +17,23 @@ from tests.guest.incidents import (
     wait_for_end,
 )
 from tests.guest.machine import PROC, run
-from tests.guest.stock_host import SingleContainerHost, StockHost, run_stock_host
+from tests.guest.stock_host import (
+    CANDIDATE,
+    DATA_ROOT,
+    IMAGE_DISK,
+    SingleContainerHost,
+    StockHost,
+    container,
+    run_stock_host,
+)
 
 pytestmark = pytest.mark.timeout(900, func_only=True)
+
+SWAP_MIB = 256
+TABLES_MIB = 900
+READ_MIB_PER_SECOND = 12
+SQUEEZED_MIB = 420
+"""What the job leaves available: over a fifth of memory, and with all swap less than the tables."""
 
 
 @pytest.fixture(scope="module")
@@ -75,6 +89,38 @@ def test_host_leak_is_evicted_after_a_reload(host: StockHost) -> None:
     host.shell("docker exec evictd evictd reload")
     with start_leak(host, "host", "evicted") as pid:
         assert_evicted_before_oom(host, pid)
+
+
+def test_job_that_starves_a_database_is_evicted_despite_swap(host: StockHost) -> None:
+    """No threshold on the whole host is met, so only the database's own stalls show the harm."""
+
+    def is_starved() -> bool:
+        latest = host.messages("observation")[-1].content
+        return bool(latest["signals"]["psi.workload.starved"]["available"] < 100)
+
+    run("docker", "rm", "--force", "db")  # The new database keeps its data in the page cache.
+    tables = DATA_ROOT / "tables"
+    run("dd", "if=/dev/zero", f"of={tables}", "bs=1M", f"count={TABLES_MIB}", "oflag=direct")
+    options = ("--label=evictd.protect=true", f"--volume={tables}:/data:ro")
+    with (
+        machine.swap_enabled("disk", SWAP_MIB),
+        container(host, "postgres", "query", 32, *options) as database,
+    ):
+        host.neighbors["db"] = database
+        host.until("the cache is warm", (PROC / f"{database}/root/warm").exists)
+        assert not host.events("EvictionThresholdMet")
+        size = machine.available_mib() - SQUEEZED_MIB
+        with container(host, "job", "work", size, CANDIDATE) as job:
+            machine.limit_reads(database, IMAGE_DISK, READ_MIB_PER_SECOND)
+            host.until("the job is evicted", lambda: host.events("Evicted"))
+            host.until("the database has recovered", lambda: not is_starved())
+            assert_others_are_unharmed(host)
+            (request,) = host.events("EvictionRequested")
+            assert request["subject"] == "_/job"
+            assert request["data"]["signal"] == "psi.workload.starved"
+            assert "_/postgres" in request["data"]["message"]
+            assert machine.oom_victims() == []
+            assert not machine.is_running(job)
 
 
 def test_is_healthy_after_the_incidents(host: StockHost) -> None:
