@@ -5,7 +5,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from evictd.config import rules_for, rules_of
+from evictd.config import load_text, rules_for, rules_of
 from evictd.config.profiles import SHIPPED_DEMO_ENTRY
 from evictd.core.compiled_config import Mode
 from evictd.core.demo_node_detection import SIMULATED_MACHINE, NodeKind, node_kind
@@ -65,3 +65,17 @@ def test_restrictive_entry_still_protects_a_real_host() -> None:
 def test_top_level_thresholds_replace_the_built_in_demo_settings() -> None:
     configuration = parse("evictionHard: {memory.available: 1Gi}")
     assert rules_of(configuration, "demo-1", NodeKind.DEMO) == rules_of(configuration, "demo-1")
+
+
+@pytest.mark.parametrize(
+    "setting",
+    [
+        "thresholds: [{name: workload-starved, signal: psi.workload.starved, below: 0%}]",
+        "evictionSoft: {swap.available: 10%}\nevictionSoftGracePeriod: {swap.available: 1m}",
+    ],
+)
+def test_demo_entry_causes_no_warning_about_the_hosts_settings(setting: str) -> None:
+    assert not load_text(f"{SHIPPED}\n{setting}", "evictd.yaml").warnings
+    assert load_text(
+        f"nodes: [{{match: edge-*, profile: kubelet}}]\n{setting}", "evictd.yaml"
+    ).warnings

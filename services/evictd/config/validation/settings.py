@@ -176,8 +176,11 @@ def _collect_warnings(configuration: Configuration, *, kubelet: bool) -> Iterato
     yield from reclaim.warn_about_reclaim(configuration)
     yield from warn_about_image_cleanup(configuration, kubelet=kubelet)
     for base, settings in _list_scopes(configuration):
+        is_demo = bool(base) and configuration.nodes[int(base[1])].demo
         for path, text in warn_about_node_settings(settings):
-            yield setting_path(configuration, base, path), text
+            place = setting_path(configuration, base, path)
+            if not is_demo or place != path:  # Top-level settings are not written for demo nodes.
+                yield place, text
     yield from warn_about_global_settings(configuration)
 
 
