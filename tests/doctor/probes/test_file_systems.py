@@ -50,9 +50,9 @@ def test_each_directory_is_reported_with_device_and_free_space() -> None:
     assert [item.state for item in results] == [Severity.OK, Severity.NOTE]
     assert results[0].text.startswith("/ (device ")
     assert results[0].text.endswith(
-        "77Gi of 95Gi free, 81 %, 31 % of the inodes; no threshold is met"
+        "77Gi of 95Gi free (81 %), 31 % of inodes free; no threshold is met"
     )
-    assert results[1].text.endswith("9Gi of 95Gi free, 9 %; thresholds met: imagefs.available<15%")
+    assert results[1].text.endswith("9Gi of 95Gi free (9 %); thresholds met: imagefs.available<15%")
 
 
 def test_unrelated_thresholds_are_ignored() -> None:

@@ -234,8 +234,8 @@ def _format_free_space(facts: FileSystemFacts, space: SignalReading) -> str:
     device = "" if facts.device is None else f" (device {facts.device})"
     signal = f"{facts.names[0]}.available"
     free, total = (format_rounded(signal, amount) for amount in (space.available, space.capacity))
-    inodes = "" if facts.inodes is None else f", {_format_percent(facts.inodes)} of the inodes"
-    return f"{facts.place}{device}: {free} of {total} free, {_format_percent(space)}{inodes}"
+    inodes = "" if facts.inodes is None else f", {_format_percent(facts.inodes)} of inodes free"
+    return f"{facts.place}{device}: {free} of {total} free ({_format_percent(space)}){inodes}"
 
 
 def _format_percent(reading: SignalReading) -> str:
