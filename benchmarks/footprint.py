@@ -24,6 +24,9 @@ SHIM = "containerd-shim"
 PROXY = "docker-proxy"
 HELPERS = "shims and proxies"
 ENGINE = "engine daemons"
+LIMIT = "200m"
+RESTART_ABOVE = "60%"
+"""An idle container is then as far from both as one at 200Mi with a limit of 400Mi and 80%."""
 
 
 @dataclass(frozen=True)
@@ -109,7 +112,12 @@ def measure_stack(launcher: Launcher, options: argparse.Namespace) -> dict[str, 
     """
     engine = compose.load_images(launcher)
     other_helpers = find_pids(SHIM, PROXY)
-    with compose.run_stack(engine, options, options.settings) as deployment:
+    settings = options.settings
+    if names := [f"idle-{number}" for number in range(options.restart_above)]:
+        engine.docker("update", f"--memory={LIMIT}", f"--memory-swap={LIMIT}", *names)
+        entries = {name: {"priority": "low", "restartAbove": RESTART_ABOVE} for name in names}
+        settings = {"mode": "act", "workloads": entries, **settings}
+    with compose.run_stack(engine, options, settings) as deployment:
         groups: dict[str, list[int]] = {}
         for service, state in sorted(deployment.stack.containers().items()):
             if state.startswith("Up"):
@@ -145,7 +153,16 @@ def main() -> None:
         default=120,
         help="duration; whole minutes cover scans and health checks evenly (default 120)",
     )
+    parser.add_argument(
+        "--restart-above",
+        type=int,
+        default=0,
+        metavar="N",
+        help="give N containers a memory limit and restartAbove",
+    )
     options = compose.parse_options(parser)
+    if options.restart_above and not options.compose:
+        parser.error("--restart-above needs --compose")
     measure_deployment = measure_stack if options.compose else measure_processes
     usage = measure_deployment(prepare_host(options), options)
     usage[ENGINE] = subtract_idle_engine(usage[ENGINE], options.seconds)
