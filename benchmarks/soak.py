@@ -2,7 +2,17 @@
 
 Run `python -m benchmarks.soak --minutes 30` as root from the repository root. Half of the replaced
 workloads keep their name and half get a new one. Evictions alternate between a request and a hog
-that breaches the hard threshold.
+that breaches the hard threshold. Evicted workloads are removed, and finished requests are deleted.
+
+It ends with each column's least-squares slope in the first and the last third of the run. Memory
+rises until these records are full, and freed memory is then reused rather than returned:
+
+- Finished Evictions: until one minute after their last request is deleted.
+- Cleared topics: the newest 250, and up to 10,000 of the last 16 minutes.
+- Ended instances, stop counts and eviction times: 200 in each cache.
+- Usage history: 320 intervals, for running and recently stopped workloads and 100 others.
+- The gateway's evictions, their reliefs, and events: 500 each.
+- SQLite's page cache: 2 MiB per journal.
 """
 
 import argparse

@@ -90,7 +90,7 @@ def cgroup_of(pid: int) -> str:
 
 
 def limit_reads(pid: int, disk: str, mib_per_second: int) -> None:
-    """Throttle the cgroup of a process. The guest's engine leaves `--device-read-bps` unapplied."""
+    """Throttle the cgroup of a process. The guest's engine does not apply its own read limits."""
     device = Path(disk).stat().st_rdev
     limit = f"{os.major(device)}:{os.minor(device)} rbps={mib_per_second << 20}"
     Path(f"/sys/fs/cgroup{cgroup_of(pid)}/io.max").write_text(limit)
