@@ -59,9 +59,9 @@ class Reader:
         assert (found, containing in text) == (language, True), text
         return text
 
-    def run(self, containing: str) -> str:
+    def run(self, containing: str, suffix: str = "") -> str:
         """Run the next block. One that builds the image starts in the checkout."""
-        script = self.take("sh", containing)
+        script = self.take("sh", containing).rstrip() + suffix
         directory = self.checkout if "docker build" in script else self.host.checkout
         command = (str(ENGINE_SCRIPT), "inside", "sh", "-ec", script)
         return str(
@@ -138,7 +138,11 @@ def receive_notifications(
 
 def install_and_list_workloads(reader: Reader) -> None:
     host = reader.host
-    reader.run("evictd doctor")
+    # Other modules run their own evictd on this machine, which `doctor` rightly reports.
+    report = reader.run("evictd doctor", suffix=" || [ $? = 1 ]")
+    assert re.search(r"^ *ok ", report, re.MULTILINE), report
+    problems = re.findall(r"^ *problem +(.+?)  ", report, re.MULTILINE)
+    assert set(problems) <= {"evictd instances"}, report
     assert "mode observe" in host.evictd("status")
     assert "<html" in run_on_host(host, "curl -sf http://127.0.0.1:18880/")
 
