@@ -95,6 +95,22 @@ def test_lost_cache_shows_starvation_where_the_kernel_counts_no_stall(tmp_path, 
     assert follow(tmp_path, samples) == expected
 
 
+def test_lost_cache_is_noticed_although_total_usage_stays_the_same(tmp_path):
+    paths = WorkloadPaths(memory_cgroup=str(tmp_path), unified_cgroup=str(tmp_path))
+    workload = Workload(pod=Pod(namespace="shop", name="db", uid="1"), whereabouts=paths)
+    (tmp_path / "memory.current").write_text(str(900 * MIB))
+    (tmp_path / "memory.pressure").write_text(pressure())
+    now = [0]
+    meter = WorkloadMeter(tmp_path, lambda: now[0])
+    for now[0], anonymous, reread, waited in ((0, 100, 0, 0), (5, 100, 0, 0), (10, 400, 75, 3)):
+        pages = reread * MIB // mmap.PAGESIZE
+        counters = f"anon {anonymous * MIB}\npgfault {now[0]}\nworkingset_refault_file {pages}\n"
+        (tmp_path / "memory.stat").write_text(counters)
+        (tmp_path / "io.pressure").write_text(pressure(seconds=waited))
+        (measured,) = meter.measure([workload])
+    assert build_reading([measured.pod]).available == 40
+
+
 def test_starvation_is_unknown_without_psi(tmp_path):
     assert measure(tmp_path, io=None, refaults=30, stalls=50).is_rereading is None
 
