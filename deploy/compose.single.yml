@@ -17,7 +17,7 @@ services:
     cap_add: [CHOWN, DAC_OVERRIDE, IPC_LOCK, KILL, SETGID, SETUID, SYS_PTRACE]
     security_opt: ["label=disable", "apparmor:unconfined"]
     mem_limit: 384m
-    cpu_shares: 262144 # the maximum, so that busy containers do not delay an eviction
+    cpu_shares: 262144 # the maximum, so that busy containers delay an eviction less
     cpu_quota: 80000 # 80% of one core, so that evictd cannot starve them in turn
     logging: {driver: json-file, options: {max-size: 5m, max-file: "3"}}
     healthcheck: {test: sh /opt/evictd/health.sh, interval: 60s, timeout: 10s, start_period: 30s}

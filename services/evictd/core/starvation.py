@@ -24,10 +24,10 @@ AT_LIMIT_FRACTION = 0.95
 
 
 def is_at_own_limit(pod: Pod) -> bool:
-    """Return whether a workload fills its memory limit, so that its stalls are its own fault.
+    """Return whether a workload is at its memory limit, which then explains its stalls.
 
-    Cache counts only if its stalls are measured. Any reader of files fills its limit with cache, so
-    an unmeasured workload is taken to stall only if its working set does.
+    Any workload that reads files fills its limit with cache. If its stalls are not measured, only
+    its working set is therefore compared with the limit.
     """
     if pod.stats is None or (memory := pod.stats.memory) is None:
         return False

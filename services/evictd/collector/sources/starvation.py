@@ -52,7 +52,7 @@ class StarvationMeter:
         self._cgroup = unified_cgroup
         self._history: list[_Counters] = []
         self._sufficient_bytes = 0
-        """The cache at the start of the last window in which the workload did well without more."""
+        """The cache size at the start of the last window with few rereads and few I/O stalls."""
         self.is_rereading = False
 
     @property

@@ -179,7 +179,7 @@ def _collect_warnings(configuration: Configuration, *, kubelet: bool) -> Iterato
         is_demo = bool(base) and configuration.nodes[int(base[1])].demo
         for path, text in warn_about_node_settings(settings):
             place = setting_path(configuration, base, path)
-            if not is_demo or place != path:  # Top-level settings are not written for demo nodes.
+            if not is_demo or place != path:  # Inherited settings are meant for real hosts.
                 yield place, text
     yield from warn_about_global_settings(configuration)
 
