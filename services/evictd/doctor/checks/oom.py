@@ -33,14 +33,12 @@ SAFE_SCORE = -500
 """Docker's `oom_score_adj`. Processes at or below it are killed after unprotected ones."""
 NAMES_MAX = 10
 CONTAINER_REMEDY = (
-    "in a container, the engine must have CAP_SYS_RESOURCE and allow a privileged exec; "
-    "`docker logs evictd` or `docker compose logs oom-guard` shows its answer"
+    "in a container, the engine must have CAP_SYS_RESOURCE and allow a privileged exec "
+    "(`docker logs evictd` or `docker compose logs oom-guard` shows its answer)"
 )
 REMEDIES = {
-    "evictd": (
-        f"set OOMScoreAdjust=-900 in the unit, as deploy/evictd.service does; {CONTAINER_REMEDY}"
-    ),
-    "broker": f"set OOMScoreAdjust=-900 in mosquitto.service; {CONTAINER_REMEDY}",
+    "evictd": f"{CONTAINER_REMEDY}; under systemd, set OOMScoreAdjust=-900 in evictd.service",
+    "broker": f"{CONTAINER_REMEDY}; under systemd, set OOMScoreAdjust=-900 in mosquitto.service",
     "engine": "set OOMScoreAdjust=-500 in docker.service, as Docker's package does",
 }
 
