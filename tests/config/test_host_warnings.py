@@ -269,7 +269,6 @@ def test_misspelt_workload_name_causes_warning() -> None:
     [
         ("shop/bd", "did you mean shop/db?"),
         ("shop-db-1", "did you mean shop/db?"),
-        ("shop/web", "did you mean shop/web-1, shop/web-2?"),
         ("nightly", "`evictd get workloads` lists the names"),
     ],
 )
@@ -278,7 +277,7 @@ def test_unmatched_kept_log_causes_warning(pattern: str, remedy: str) -> None:
         structs.replace(pod("db"), runtime_name="shop-db-1"),
         *(structs.replace(pod(name), service="web") for name in ("web-1", "web-2")),
     )
-    text = f"reclaim: {{truncateLogs: {{enabled: true, keep: [db, shop/web-*, {pattern}]}}}}"
+    text = f"reclaim: {{truncateLogs: {{enabled: true, keep: [db, shop/web, {pattern}]}}}}"
     (warning,) = warnings(text, observation)
     assert warning.endswith(
         f"keep[2]: {pattern!r} matches no running workload, so it keeps no log; {remedy}"

@@ -186,6 +186,13 @@ def test_log_that_will_be_truncated_is_reported_once():
     assert "evictd will truncate its log instead of stopping it" in text
 
 
+def test_replica_of_a_service_whose_log_is_kept_is_not_expected_to_be_truncated():
+    settings = "reclaim: {truncateLogs: {enabled: true, keep: [shop/app]}}\n"
+    writers = {"app-2": Writer("logs", 5, service="app")}
+    text = DiskHost(4 * GIB, 900, writers, settings=settings).run(2 * MINUTE).messages(*WARNINGS)[0]
+    assert "if that is not enough, stop it" in text
+
+
 def test_stopped_writer_leaves_no_unattributed_warning():
     host = DiskHost(4 * GIB, 1_400, {"app": Writer("logs", 5)}).run(20 * MINUTE)
     assert len(host.stops) == 1

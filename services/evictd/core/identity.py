@@ -101,6 +101,14 @@ def matches_workload(pattern: str, pod: Pod) -> bool:
     return any(matches_name(pattern, name) for name in names)
 
 
+def keeps_log(pattern: str, pod: Pod) -> bool:
+    """Whether an entry of `truncateLogs.keep` covers the pod.
+
+    Unlike in `workloads`, a wildcard also matches the slash, so `shop*` covers `shop/web`.
+    """
+    return matches_workload(pattern, pod) or fnmatchcase(qualified_name(pod), pattern)
+
+
 def group_by_service(pods: Iterable[Pod]) -> dict[str, list[Pod]]:
     """Return the replicas of each service by `service_key`, in the given order."""
     services: dict[str, list[Pod]] = {}

@@ -178,6 +178,40 @@ async def test_only_large_json_file_logs_are_truncated(
     assert [(await anyio.Path(log).stat()).st_size for log in logs.values()] == [0, 100, 20_000]
 
 
+@pytest.mark.parametrize(
+    ("replicas", "pattern", "truncated"),
+    [
+        (1, "shop/db", []),
+        (1, "shop/db-1", []),
+        (2, "shop/db", []),
+        (2, "db", []),
+        (2, "shop*", []),
+        (2, "shop/db-2", ["shop/db-1"]),
+        (2, "shop/web", ["shop/db-1", "shop/db-2"]),
+    ],
+)
+async def test_kept_log_survives_the_scaling_of_its_service(
+    store: ImageEngine, tmp_path: Path, replicas: int, pattern: str, truncated: list[str]
+) -> None:
+    store.information["DockerRootDir"] = str(tmp_path)
+    for number in map(str, range(1, replicas + 1)):
+        container_id = store.add(
+            number,
+            f"shop-db-{number}",
+            com_docker_compose_project="shop",
+            com_docker_compose_service="db",
+            com_docker_compose_container__number=number,
+        )
+        log = anyio.Path(tmp_path, "containers", container_id, f"{container_id}-json.log")
+        await log.parent.mkdir(parents=True)
+        await log.write_bytes(b"x" * 20_000)
+    settings = LongLogs(above_bytes=8192, kept=KeepList(patterns=(pattern,)))
+    docker = DockerRuntime(Engine(store.address), reclaims=ReclaimOptions(long_logs=settings))
+    outcome = await run_step(docker, "truncateLogs")
+    await docker.close()
+    assert (sorted(outcome.taken), outcome.error) == (truncated, None)
+
+
 @pytest.mark.parametrize("mounted", ["missing", "empty"])
 async def test_missing_or_wrong_mount_is_reported_before_any_log_is_large(
     store: ImageEngine,

@@ -7,7 +7,6 @@ looks like a typo, and always if it is meant to protect a workload or its log.
 import glob
 import re
 from collections.abc import Iterator, Sequence
-from fnmatch import fnmatchcase
 
 from evictd.config.errors import Note, did_you_mean
 from evictd.config.validation.ineffective import HIDING_MESSAGE, covers
@@ -18,7 +17,13 @@ from evictd.config.workload_entries import (
     sets_only_restart,
 )
 from evictd.core.formatting import qualified_name
-from evictd.core.identity import group_by_service, is_pattern, matches_workload, service_key
+from evictd.core.identity import (
+    group_by_service,
+    is_pattern,
+    keeps_log,
+    matches_workload,
+    service_key,
+)
 from evictd.core.pods import is_active
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Configuration
@@ -59,15 +64,12 @@ def match_warnings(
 def _check_kept_logs(
     configuration: Configuration, observation: Observation, stopped: Sequence[Pod]
 ) -> Iterator[Note]:
-    """Match as the reclaim step does: by a workload's own name, not its service's or an alias."""
     settings, pods = configuration.reclaim.truncate_logs, (*(observation.pods or ()), *stopped)
     names = [name for pod in pods for name in (qualified_name(pod), pod.name)]
     for index, pattern in enumerate(settings.keep if settings.enabled else ()):
-        if any(fnmatchcase(name, pattern) for name in names):
+        if any(keeps_log(pattern, pod) for pod in pods):
             continue
-        meant = [
-            pod for pod in pods if pattern == pod.runtime_name or matches_workload(pattern, pod)
-        ]
+        meant = [pod for pod in pods if pattern == pod.runtime_name]
         remedy = (
             (f"; did you mean {_list(meant)}?" if meant else "")
             or did_you_mean(pattern, map(glob.escape, names))

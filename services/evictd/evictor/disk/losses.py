@@ -1,18 +1,18 @@
 """Keep the measured disk growth up to date, and allow for logs that a reclaim will truncate."""
 
 from collections.abc import Iterator
-from fnmatch import fnmatchcase
 
 from msgspec import structs
 
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
+from evictd.core.identity import keeps_log
 from evictd.core.orders import TRUNCATE_LOGS
 from evictd.core.signals.names import Resource, resource_of
 from evictd.evictor.attribution.disk.growth import GrowthWindow, compute_losses
 from evictd.evictor.attribution.disk.peaks import FITTING_SHARE
 from evictd.evictor.state import EvictorState
-from evictd_schemas import DiskGrowth, Layout, ReclaimOutcome, StepOutcome
+from evictd_schemas import DiskGrowth, Layout, Pod, ReclaimOutcome, StepOutcome
 
 
 def update_losses(rules: Rules, state: EvictorState) -> EvictorState:
@@ -35,10 +35,15 @@ def find_truncation_size(rules: Rules, state: EvictorState, signal: str, uid: st
     track = tracker.tracks.get(uid) if tracker else None
     if settings is None or track is None or resource_of(signal) is Resource.INODES:
         return None
-    names = (qualified_name(track.pod), track.pod.name)
-    is_kept = any(fnmatchcase(name, pattern) for name in names for pattern in settings.keep)
+    is_kept = any(keeps_log(pattern, _find_pod(state, track)) for pattern in settings.keep)
     has_failed = any(step.error for _, step in _list_truncations(state))
     return None if is_kept or has_failed or not track.is_logging(signal) else settings.above_bytes
+
+
+def _find_pod(state: EvictorState, track: GrowthWindow) -> Pod:
+    """Return the measured workload, with only its own name if no complete list has included it."""
+    named = Pod(namespace=track.pod.namespace, name=track.pod.name, uid=track.pod.uid)
+    return next((pod for pod in state.last_pass.workloads or () if pod.uid == named.uid), named)
 
 
 def _limit_log(rules: Rules, state: EvictorState, signal: str, growth: DiskGrowth) -> DiskGrowth:

@@ -68,6 +68,18 @@ def parse_container_labels(
     return settings if swarm is None else apply_swarm_spec(settings, swarm, container.labels)
 
 
+def identify_container(container: ContainerDetails, name: WorkloadName, replicas: Replicas) -> Pod:
+    """Return a `Pod` that has only the container's UID and the names that patterns can match."""
+    return Pod(
+        namespace=name.namespace,
+        name=name.name,
+        uid=container_uid(container),
+        service=naming.find_service(container, name),
+        replica_name=naming.find_replica_name(name, replicas),
+        aliases=naming.list_aliases(container, name),
+    )
+
+
 def build_pod(
     container: ContainerDetails,
     name: WorkloadName,
@@ -83,14 +95,7 @@ def build_pod(
 
     Configuration overrides labels; built-in protection overrides both.
     """
-    named = Pod(
-        namespace=name.namespace,
-        name=name.name,
-        uid=container_uid(container),
-        service=naming.find_service(container, name),
-        replica_name=naming.find_replica_name(name, replicas or {}),
-        aliases=naming.list_aliases(container, name),
-    )
+    named = identify_container(container, name, replicas or {})
     settings = find_settings(settings_for, named)
     enable = (
         label_settings.enable if settings is None or settings.enable is None else settings.enable

@@ -14,13 +14,17 @@ from functools import partial
 from pathlib import Path, PurePosixPath
 
 from evictd.core.errors import HostError
+from evictd.core.formatting import qualified_name
+from evictd.core.identity import keeps_log
 from evictd.core.reclaim_descriptions import LOGS_SECTION, list_names
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
+from evictd.runtimes.docker.container_to_pod import identify_container
+from evictd.runtimes.docker.models import ContainerConfig, ContainerDetails
 from evictd.runtimes.docker.reclaim_step import ReclaimItem, ReclaimStep
 from evictd.runtimes.settings import LongLogs
-from evictd_schemas import Kept
+from evictd_schemas import Kept, Pod
 
 MOUNTED_DATA_ROOT = "/engine"
 """Where evictd's container has the engine's `containers` directory, wherever the host has it."""
@@ -50,6 +54,8 @@ class TruncateLogsStep(ReclaimStep):
         self._root = ""
         self._logs: Sequence[ReclaimItem] = ()
         """All logs at the last listing, which found them below `_root`."""
+        self._kept_names: Collection[str] = ()
+        """The workloads that `keep` covered at the last listing."""
 
     async def list_candidates(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
         """List oversized logs, largest first.
@@ -60,7 +66,13 @@ class TruncateLogsStep(ReclaimStep):
         information = await self._engine.information()
         if information.is_podman:
             raise HostError(PODMAN_LOGS)
-        names = await name_running(self._engine)
+        pods, patterns = await _identify_running(self._engine), self._settings.kept.patterns
+        names = {container_id: qualified_name(pod) for container_id, pod in pods.items()}
+        self._kept_names = {
+            qualified_name(pod)
+            for pod in pods.values()
+            if any(keeps_log(pattern, pod) for pattern in patterns)
+        }
         self._root = await self._run_blocking(
             partial(find_writable_root, information.docker_root_dir, names)
         )
@@ -85,7 +97,7 @@ class TruncateLogsStep(ReclaimStep):
         )
 
     def _find_key_that_keeps(self, log: ReclaimItem) -> str | None:
-        if self._settings.kept.matches(log.name, log.name.partition("/")[2]):
+        if log.name in self._kept_names:
             return "keep"
         return None if log.listed_bytes > self._settings.above_bytes else "above"
 
@@ -116,13 +128,23 @@ def find_writable_root(data_root: str, container_ids: Collection[str], view: str
 
 async def name_running(engine: Engine) -> dict[str, str]:
     """Map the ID of each running container to its workload's name."""
+    pods = await _identify_running(engine)
+    return {container_id: qualified_name(pod) for container_id, pod in pods.items()}
+
+
+async def _identify_running(engine: Engine) -> dict[str, Pod]:
+    """Map the ID of each running container to its names, without inspecting it."""
     summaries = await engine.containers()
     names = naming.assign_names(summaries)
-    return {
-        summary.id: f"{names[summary.id].namespace}/{names[summary.id].name}"
-        for summary in summaries
-        if summary.state in RUNNING_STATES
-    }
+    replicas = naming.group_replicas((names[item.id] for item in summaries), summaries)
+    containers = (
+        ContainerDetails(
+            id=item.id, name=naming.container_name(item), config=ContainerConfig(labels=item.labels)
+        )
+        for item in summaries
+        if item.state in RUNNING_STATES
+    )
+    return {item.id: identify_container(item, names[item.id], replicas) for item in containers}
 
 
 def _measure_logs(root: str, names: Mapping[str, str]) -> list[ReclaimItem]:
