@@ -16,6 +16,7 @@ from pathlib import Path
 from tests.worker_processes import until
 
 from benchmarks.outcomes.host import Host
+from benchmarks.outcomes.runs import earlyoom_command
 from benchmarks.outcomes.scenarios import SERVICE, Part, Scenario
 
 POLICIES = ("evictd", "earlyoom", "none")
@@ -103,7 +104,8 @@ class Incident:
         if self._policy == "evictd":
             self._start_evictd()
         elif self._policy == "earlyoom":
-            self._host.start("daemon", ["earlyoom"], self._directory)
+            command = earlyoom_command("redis-server", "postgres")
+            self._host.start("daemon", command, self._directory)
         self._host.leave_available(scenario.available_mib)
         time.sleep(IDLE_SECONDS)
 

@@ -12,6 +12,11 @@ from typing import Protocol
 KEPT_FILES = ("*.log", "*.csv", "**/events.jsonl", "outages.json", "result.json", "evictd.yaml")
 
 
+def earlyoom_command(*protected: str) -> list[str]:
+    """Return earlyoom's command line, with its defaults and the process names to spare."""
+    return ["earlyoom", "--avoid", f"^({'|'.join(protected)}|dockerd|containerd.*)$"]
+
+
 class Result(Protocol):
     """What the summary counts of one run."""
 

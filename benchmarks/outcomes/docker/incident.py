@@ -24,7 +24,7 @@ from benchmarks.outcomes.docker.leak import find_leaker, prepare_engine, run_lea
 from benchmarks.outcomes.docker.scenarios import LEAKER, KernelKills, Scenario
 from benchmarks.outcomes.docker.stack import Stack
 from benchmarks.outcomes.host import Host, count_oom_kills
-from benchmarks.outcomes.runs import run_logged
+from benchmarks.outcomes.runs import earlyoom_command, run_logged
 
 EVICTD_POLICIES = {"evictd": {}, "evictd-evict": {"lastResort": "evict"}}
 """Each with the settings that differ from the defaults."""
@@ -115,7 +115,8 @@ class Incident:
             with self._shared.stack.run(settings, self._directory) as pids:
                 yield pids
         elif self._policy == "earlyoom":
-            with run_logged(["earlyoom"], self._directory / "earlyoom.log") as earlyoom:
+            command = earlyoom_command("redis-server")
+            with run_logged(command, self._directory / "earlyoom.log") as earlyoom:
                 yield {"earlyoom": earlyoom.pid}
         else:
             yield {}

@@ -9,7 +9,7 @@ from tests.lab.conftest import DockerEngine
 
 from benchmarks.outcomes.docker.downtime.services import APP, DB, PROJECT, Service
 from benchmarks.outcomes.docker.single_container import CONFIGURATION, run_single_container
-from benchmarks.outcomes.runs import run_logged
+from benchmarks.outcomes.runs import earlyoom_command, run_logged
 from benchmarks.reaction.compose import IN_SINGLE
 
 
@@ -44,13 +44,12 @@ class MemLimit(Policy):
 class Earlyoom(Policy):
     @contextmanager
     def run_daemon(self, _engine: DockerEngine, logs: Path, /) -> Iterator[int | None]:
-        command = ("earlyoom", "--avoid", f"^({DB}|dockerd|containerd.*)$")
-        with run_logged(command, logs / "earlyoom.log") as earlyoom:
+        with run_logged(earlyoom_command(DB), logs / "earlyoom.log") as earlyoom:
             yield earlyoom.pid
 
 
 class Evictd(Policy):
-    """The shipped single container with empty state, set up by the steps in the README."""
+    """The shipped single container with empty state, set up as in docs/first-host.md."""
 
     daemon_mib = 70
 
