@@ -3,6 +3,7 @@
 `release-0.1.0` is from commit 2e57aeb. Commit dfc5592 was released with the same version number.
 `release-0.2.0` is from commit 20a3597, and `release-0.3.0` from 35c1d20. The latter's state
 directory was written with the single container's settings for the broker and configuration.
+`release-0.5.2` has only the public API and the stored names.
 """
 
 import json
