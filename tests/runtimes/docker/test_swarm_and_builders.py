@@ -25,7 +25,7 @@ def add_step(double, number, **changes):
     fields = {"image": f"sha256:{'c' * 64}", "logs": "none", "test": ["NONE"]} | changes
     details = double.inspections[container]
     details["Config"] |= {"Image": fields["image"], "Healthcheck": {"Test": fields["test"]}}
-    details["HostConfig"] = {"LogConfig": {"Type": fields["logs"]}}
+    details["HostConfig"] = {"LogConfig": {"Type": fields["logs"], "Config": {}}}
 
 
 def configure(text):

@@ -203,11 +203,11 @@ class ContainerDetails(Struct, frozen=True, kw_only=True, rename="pascal"):
 
         It sets no label, but always names the image by its ID, and disables logs and health checks.
         """
-        config, logs = self.config, self.host_config.log_config
+        check, logs = self.config.healthcheck, self.host_config.log_config
         return (
-            config.image.startswith("sha256:")
-            and config.healthcheck == HealthCheck(test=("NONE",))
-            and logs == LogConfig(type="none")
+            self.config.image.startswith("sha256:")
+            and (check is not None and check.test == ("NONE",))
+            and (logs is not None and logs.type == "none")
         )
 
     def lends_network(self, network_mode: str) -> bool:
