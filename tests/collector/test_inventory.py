@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import shutil
 from collections.abc import Callable, Set
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -245,6 +246,13 @@ def test_engine_measures_what_cannot_be_read(disk_host: Host) -> None:
     known = {name: size for name, size in LISTED.items() if "shop/web" not in name}
     assert summarize(inventory) == known | {"Rest": 75}
     assert "cannot be read (check sources.rootPath): the logs of shop/web" in inventory.problems
+
+
+def test_container_that_was_removed_after_the_listing_is_no_problem(disk_host: Host) -> None:
+    shutil.rmtree(disk_host.root / "var/docker/containers/web")
+    inventory = disk_host.take(WEB, JOB)
+    assert inventory.problems == ()
+    assert LISTED.keys() - summarize(inventory).keys() == {"Logs shop/web Running"}
 
 
 def test_layer_without_a_directory_is_taken_out_of_the_images(disk_host: Host) -> None:

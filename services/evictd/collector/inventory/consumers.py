@@ -9,6 +9,7 @@ from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from itertools import islice
+from pathlib import Path
 
 from msgspec import Struct, structs
 
@@ -121,10 +122,11 @@ class Surveyor:
         path, size = owner.container.log_file, owner.usage and owner.usage.logs
         if path is None or self._host.is_unmonitored(path):
             return
-        scan = self._scan
-        size = size or disk.measure_logs(disk.join_host_path(scan.host.root, path), scan.time)
-        # A container that has never run has no log.
-        unknown = UNREADABLE if owner.state is ItemState.RUNNING else None
+        file = disk.join_host_path(self._host.root, path)
+        size = size or disk.measure_logs(file, self._scan.time)
+        # A container that has never run has no log, and neither has one that was just removed.
+        is_missing = size is None and owner.state is ItemState.RUNNING
+        unknown = UNREADABLE if is_missing and not _was_removed(file.parent) else None
         self._add(ItemKind.LOGS, owner.container.workload, path, size or unknown, [owner])
 
     def _add_deleted_files(self, owner: _Owner) -> None:
@@ -339,6 +341,11 @@ def _describe(reason: str) -> str:
 def _is_scanned(size: Size, scan_time: datetime) -> bool:
     is_background = not isinstance(size, FileSystemStatistics) and size.infrequent
     return size.time is not None and size.time >= scan_time and not is_background
+
+
+def _was_removed(directory: Path) -> bool:
+    """Whether a container's directory is missing from a parent that can be read."""
+    return os.access(directory.parent, os.X_OK) and not os.path.lexists(directory)
 
 
 def _list_owners(
