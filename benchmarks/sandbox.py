@@ -21,6 +21,8 @@ CGROUPS = Path("/sys/fs/cgroup")
 IS_CGROUP_V1 = (CGROUPS / "memory").is_dir()
 MEMORY_CGROUPS = CGROUPS / "memory" if IS_CGROUP_V1 else CGROUPS
 CGROUP_VARIABLE = "BENCHMARK_CGROUP"
+PROCESS_NAME = "benchmark"
+"""Tells the benchmark apart from its Python workloads."""
 CLONE_NEWNS = 0x20000
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
 DIE_WITH_PARENT = ("setpriv", "--pdeathsig", "KILL")
@@ -41,6 +43,7 @@ def enter_sandbox(memory_mib: int) -> str:
     The original process does not return: it cleans up and exits with the program's exit code.
     """
     if os.getppid() == 1 and CGROUP_VARIABLE in os.environ:
+        Path("/proc/self/comm").write_text(PROCESS_NAME)
         return f"{os.environ[CGROUP_VARIABLE]}/jobs"
     if os.geteuid() != 0 or not all(map(shutil.which, ("lxcfs", "earlyoom", "ip"))):
         sys.exit("run as root, after `apt-get install lxcfs earlyoom iproute2`")

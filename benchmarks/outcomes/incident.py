@@ -104,8 +104,7 @@ class Incident:
         if self._policy == "evictd":
             self._start_evictd()
         elif self._policy == "earlyoom":
-            command = earlyoom_command("redis-server", "postgres")
-            self._host.start("daemon", command, self._directory)
+            self._host.start("daemon", earlyoom_command(SERVICE, "postgres"), self._directory)
         self._host.leave_available(scenario.available_mib)
         time.sleep(IDLE_SECONDS)
 

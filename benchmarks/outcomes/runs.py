@@ -9,12 +9,15 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Protocol
 
+from benchmarks.sandbox import PROCESS_NAME
+
 KEPT_FILES = ("*.log", "*.csv", "**/events.jsonl", "outages.json", "result.json", "evictd.yaml")
 
 
 def earlyoom_command(*protected: str) -> list[str]:
-    """Return earlyoom's command line, with its defaults and the process names to spare."""
-    return ["earlyoom", "--avoid", f"^({'|'.join(protected)}|dockerd|containerd.*)$"]
+    """Return earlyoom's command line. It spares these processes, the engine and the benchmark."""
+    names = (*protected, "dockerd", "containerd.*", PROCESS_NAME)
+    return ["earlyoom", "--avoid", f"^({'|'.join(names)})$"]
 
 
 class Result(Protocol):

@@ -115,8 +115,9 @@ class Incident:
             with self._shared.stack.run(settings, self._directory) as pids:
                 yield pids
         elif self._policy == "earlyoom":
-            command = earlyoom_command("redis-server")
-            with run_logged(command, self._directory / "earlyoom.log") as earlyoom:
+            with run_logged(
+                earlyoom_command(SERVICE), self._directory / "earlyoom.log"
+            ) as earlyoom:
                 yield {"earlyoom": earlyoom.pid}
         else:
             yield {}

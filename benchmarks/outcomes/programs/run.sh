@@ -19,7 +19,8 @@ node) exec node "$here/service.js" "$@" ;;
 java) exec java "${@:4}" "$here/Service.java" "${@:1:3}" ;;
 redis) # MIB [OPTION...]
   when_ready redis "$WORKLOAD" debug populate $((16 * $1)) item $VALUE_BYTES
-  exec redis-server --port 0 --unixsocket "$WORKLOAD.socket" --save '' --enable-debug-command yes "${@:2}"
+  ln -sf "$(command -v redis-server)" "$WORKLOAD" # earlyoom tells instances apart only by name
+  exec "./$WORKLOAD" --port 0 --unixsocket "$WORKLOAD.socket" --save '' --enable-debug-command yes "${@:2}"
   ;;
 postgres) # MIB of shared buffers, which a table fills
   bin=$(dirname "$(find /usr/lib/postgresql -name initdb -print -quit)")
