@@ -81,7 +81,9 @@ virtual_environment() { # [dev]
   if [ "${1:-}" = dev ]; then
     .venv/bin/python -c "$DEV_PACKAGES" >.venv/dev.txt
     log "+ .venv/bin/pip install --constraint constraints.txt --requirement .venv/dev.txt"
-    pip_install --requirement .venv/dev.txt || die "the test tools could not be installed"
+    # Most of the tools' modules are never imported, so they are not compiled in advance.
+    pip_install --no-compile --requirement .venv/dev.txt ||
+      die "the test tools could not be installed"
   fi
   printf '%s\n' "$wanted" >"$mark"
 }

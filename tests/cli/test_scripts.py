@@ -133,7 +133,7 @@ def test_dev_packages_come_from_pyproject(sh: Script) -> None:
     assert "pytest>=8" in listed.stdout.splitlines()
 
 
-PARALLEL_OPTIONS = "-n 3 --dist loadfile --no-loadscope-reorder"
+PARALLEL_OPTIONS = "--dist loadfile --no-loadscope-reorder"
 README_TEST = "tests/integration/test_readme.py"
 QUICK_TESTS = f"{README_TEST} tests/core/ tests/house/"
 
@@ -141,9 +141,12 @@ QUICK_TESTS = f"{README_TEST} tests/core/ tests/house/"
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
-        ("", f"{PARALLEL_OPTIONS} -m not slow {QUICK_TESTS}"),
-        ("-x -k ranking", f"{PARALLEL_OPTIONS} -m not slow -x -k ranking {QUICK_TESTS}"),
-        ("integration", f"{PARALLEL_OPTIONS} -m not slow --ignore {README_TEST} tests/integration"),
+        ("", f"-n 3 {PARALLEL_OPTIONS} -m not slow {QUICK_TESTS}"),
+        ("-x -k ranking", f"-n 3 {PARALLEL_OPTIONS} -m not slow -x -k ranking {QUICK_TESTS}"),
+        (
+            "integration",
+            f"-n 4 {PARALLEL_OPTIONS} -m not slow --ignore {README_TEST} tests/integration",
+        ),
         ("-x tests/core/signals", "-x tests/core/signals"),
     ],
 )

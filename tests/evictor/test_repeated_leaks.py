@@ -52,6 +52,7 @@ def start_again(host, absent_seconds=1, normal=NORMAL):
 @pytest.mark.parametrize(
     "lifetimes", [(3,), (MINUTE,), (3 * HOUR,), (3, 6 * HOUR, 30, 10 * MINUTE)], ids=str
 )
+@pytest.mark.slow
 def test_baseline_is_the_same_in_every_round(past, lifetimes, absent_seconds):
     host = build_host(past)
     assert leak_until_evicted(host, MINUTE) == NORMAL

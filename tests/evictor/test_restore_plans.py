@@ -431,6 +431,7 @@ def test_configured_transition_period_and_kubelet_profile_delay_a_bystander(sett
 
 @pytest.mark.parametrize("settings", ["", "evictionPressureTransitionPeriod: 10m"])
 @pytest.mark.parametrize(("own", "other"), [({}, DEPENDENT), (GROUP, GROUP)])
+@pytest.mark.slow
 def test_workloads_stopped_with_a_restarted_one_follow_it_every_time(settings, own, other):
     host = Host(settings, app={"action": "restart", **own}, web=other, api=other)
     for _ in range(3):

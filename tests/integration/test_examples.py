@@ -213,6 +213,7 @@ def test_mqtt_workload_can_use_the_workload_login(tmp_path: Path) -> None:
             assert harness.entry("web", ASK)["message"] == "exited with 0"
 
 
+@pytest.mark.slow
 def test_mqtt_workload_is_notified_of_cancellation(tmp_path: Path, broker: Any) -> None:
     trace = tmp_path / "trace"
     script = (

@@ -83,6 +83,7 @@ def test_hold_is_confirmed_and_can_be_ended(deployment: Deployment) -> None:
 
 
 @pytest.mark.timeout(240)
+@pytest.mark.slow
 def test_schemathesis_finds_no_server_error_or_undocumented_response(
     deployment: Deployment, tmp_path: Path
 ) -> None:

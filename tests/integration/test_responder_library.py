@@ -174,6 +174,7 @@ def test_completion_is_reported_after_reconnect(tmp_path: Path, broker: Any) -> 
             assert responder.trace == ["begin web", "end web"]
 
 
+@pytest.mark.slow
 def test_long_broker_outage_cancels_handler(tmp_path: Path, broker: Any) -> None:
     """Another responder may have become Active. The handler restarts after reconnecting."""
     with run_harness(tmp_path, broker) as harness:

@@ -61,6 +61,7 @@ def test_lost_file_ends_neither_protection_nor_commands(node, cgroups, content, 
 
 
 @pytest.mark.parametrize("workers", [("up",), (*ROLES, "gateway")], ids=["one process", "Compose"])
+@pytest.mark.slow
 def test_gateway_without_its_token_fails_the_checks_until_it_has_one(node, cgroups, workers):
     token = node.directory / "token"
     node.settings["gateway"] = {"listen": ANY_PORT, "published": ANY_PORT, "tokenFile": str(token)}

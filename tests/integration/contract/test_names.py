@@ -13,6 +13,7 @@ def long_name(character: str) -> str:
 
 
 @pytest.mark.parametrize("character", ["w", "ü", "☃", "😀"])
+@pytest.mark.slow
 def test_a_pod_with_the_longest_name_is_evicted_like_any_other(
     client: NodeClient, character: str
 ) -> None:

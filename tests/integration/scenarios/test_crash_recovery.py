@@ -194,6 +194,7 @@ def active_responders(deployment: Deployment) -> list[str]:
 
 
 @pytest.mark.parametrize("worker", ROLES)
+@pytest.mark.slow
 def test_worker_crash_during_drain(
     worker: str, separate: Deployment, cgroups: FakeCgroups, act_settings: Callable[[], Settings]
 ) -> None:
@@ -213,6 +214,7 @@ def test_broker_data_loss_during_drain(
 
 
 @pytest.mark.parametrize("kill", [crash_managed_broker, crash_evictd])
+@pytest.mark.slow
 def test_managed_broker_or_evictd_crash_during_drain(
     kill: Kill, combined: Deployment, cgroups: FakeCgroups, act_settings: Callable[[], Settings]
 ) -> None:

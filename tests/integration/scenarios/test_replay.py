@@ -53,6 +53,7 @@ def has_last_decision(file: Path) -> bool:
 
 
 @pytest.mark.parametrize("workers", [("up",), ROLES], ids=["combined", "separate"])
+@pytest.mark.slow
 def test_live_and_replay_decide_the_same(
     workers: tuple[str, ...], request: pytest.FixtureRequest
 ) -> None:
