@@ -28,9 +28,6 @@ ATTEMPT_SECONDS = 120  # starting everything on two busy cores
 ENGINE_FAULT = "failed to create shim task"
 # Under load, the engine occasionally loses a network namespace while starting a container. The
 # harness then retries `up` once.
-STALE_NETWORK = "has active endpoints"
-# Docker 20.10 can refuse to remove a network that no container uses any more. The next `up` reuses
-# it. See https://github.com/moby/moby/issues/43286.
 TOPICS = "evictd/v1"
 
 
@@ -65,14 +62,7 @@ class ComposeStack:
             self.wait_until_healthy()
             yield self
         finally:
-            self._remove()
-
-    def _remove(self) -> None:
-        down = self.attempt(*self.command, "down", "--remove-orphans", "--volumes", "--timeout=20")
-        if down.returncode:
-            assert STALE_NETWORK in down.stderr, down.stderr
-            attached = self.engine.docker("ps", "-aq", f"--filter=network={self.project}_default")
-            assert (self.containers(), attached) == ({}, ""), down.stderr
+            self.compose("down", "--remove-orphans", "--volumes", "--timeout", "20")
 
     def wait_until_healthy(self) -> None:
         for service in ("bus", *self.workers):
