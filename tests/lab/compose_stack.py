@@ -62,7 +62,16 @@ class ComposeStack:
             self.wait_until_healthy()
             yield self
         finally:
+            self._remove()
+
+    def _remove(self) -> None:
+        """Remove the project. If that fails, show what is left and what uses its network."""
+        try:
             self.compose("down", "--remove-orphans", "--volumes", "--timeout", "20")
+        except AssertionError as failure:
+            for query in (("ps", "--all"), ("network", "inspect", f"{self.project}_default")):
+                failure.add_note(self.attempt("docker", *query).stdout)
+            raise
 
     def wait_until_healthy(self) -> None:
         for service in ("bus", *self.workers):
