@@ -74,9 +74,9 @@ def leave_free(host: Host, size: int) -> None:
         os.posix_fallocate(filler.fileno(), filler.tell(), host.available_bytes() - size)
 
 
-def log_from_proxy(shop: SingleContainer, script: str) -> None:
+def log_from(shop: SingleContainer, container: str, script: str) -> None:
     command = ("sh", "-c", 'python3 -uc "$0" >/proc/1/fd/1', script)
-    shop.engine.docker("exec", "shop-proxy-1", *command, seconds=120)
+    shop.engine.docker("exec", container, *command, seconds=120)
 
 
 def run_doctor(shop: SingleContainer) -> str:
@@ -85,7 +85,7 @@ def run_doctor(shop: SingleContainer) -> str:
 
 def test_protected_log_is_truncated_on_a_full_disk(shop: SingleContainer, host: Host) -> None:
     restart_with(shop, reclaim=TRUNCATION)
-    log_from_proxy(shop, FLOOD.format(40))
+    log_from(shop, "shop-proxy-1", FLOOD.format(40))
     followed = host.directory / "followed"
     follow = ("docker", "logs", "--follow", "--tail=0", "shop-proxy-1")
     with followed.open("wb") as output:
@@ -93,7 +93,7 @@ def test_protected_log_is_truncated_on_a_full_disk(shop: SingleContainer, host: 
     try:
         leave_free(host, 0)
         shop.until("the log is truncated", lambda: host.available_bytes() > 30 * MIB)
-        log_from_proxy(shop, "print('afterwards')")
+        log_from(shop, "shop-proxy-1", "print('afterwards')")
         assert shop.engine.docker("logs", "shop-proxy-1") == "afterwards\n"
         shop.until("it is reported", lambda: "truncated the log of shop/proxy" in shop.read_log())
         if "containerd" not in host.docker("info", "--format={{.DriverStatus}}"):
@@ -107,6 +107,25 @@ def test_protected_log_is_truncated_on_a_full_disk(shop: SingleContainer, host: 
     directory = host.disk / "containers" / shop.inspect("proxy")["Id"]
     shop.engine.docker("rm", "--force", "shop-proxy-1")
     assert not directory.exists()
+
+
+def test_keep_covers_every_replica_of_a_service(shop: SingleContainer, host: Host) -> None:
+    replicas = ("shop-proxy-1", "shop-proxy-2")
+    settings = {"enabled": True, "above": "1Mi", "keep": ["shop/proxy"]}
+    restart_with(shop, reclaim={"truncateLogs": settings})
+    shop.compose("up", "-d", "--no-recreate", "--scale=proxy=2")
+    options = ("--detach", "--name=chatty", "--network=none")
+    shop.engine.docker("run", *options, shop.engine.image, "sh", "-c", IDLE)
+    try:
+        for container in (*replicas, "chatty"):
+            log_from(shop, container, f"print('first')\n{FLOOD.format(4)}")
+        leave_free(host, 50 * MIB)
+        shop.until("a log is truncated", lambda: "truncated the log of _/chatty" in shop.read_log())
+        assert shop.engine.docker("logs", "chatty") == ""
+        for container in replicas:
+            assert shop.engine.docker("logs", container).startswith("first\n")
+    finally:
+        shop.engine.docker("rm", "--force", "chatty")
 
 
 def test_service_of_an_earlier_release_is_given_the_missing_lines(
