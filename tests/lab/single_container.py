@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -15,6 +16,12 @@ from tests.lab.compose_stack import ROOT, ComposeStack
 
 SINGLE = ROOT / "deploy/compose.single.yml"
 CONNECT = "docker exec evictd evictd client-config -o script | sh"
+
+
+def find_example(text: str, containing: str) -> str:
+    """Return the first code block of a page that contains the text."""
+    blocks = re.findall(r"^```\w+\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
+    return str(next(block for block in blocks if containing in block))
 
 
 @dataclass(frozen=True, kw_only=True)

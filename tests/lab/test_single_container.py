@@ -32,7 +32,7 @@ from tests.lab.compose_checkout import (
 )
 from tests.lab.compose_stack import FULL, ROOT, SMALL, ComposeStack, build_stack
 from tests.lab.conftest import ENGINE_SCRIPT
-from tests.lab.single_container import CONNECT, SingleContainer, run_single_container
+from tests.lab.single_container import CONNECT, SingleContainer, find_example, run_single_container
 from tests.pressure_examples import WALKTHROUGH
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
@@ -41,11 +41,6 @@ MANUAL = (ROOT / "docs/single-container.md").read_text()
 SETTLING_TIME = timedelta(seconds=40)
 """Keeps a leak apart from the growth at start-up, so that the normal usage is known."""
 CAP_SYS_RESOURCE = 24
-
-
-def find_example(text: str, containing: str) -> str:
-    blocks = re.findall(r"^```\w+\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
-    return str(next(block for block in blocks if containing in block))
 
 
 @pytest.fixture(scope="module")
