@@ -19,7 +19,7 @@ CONNECT = "docker exec evictd evictd client-config -o script | sh"
 
 
 def find_example(text: str, containing: str) -> str:
-    """Return the first code block of a page that contains the text."""
+    """Return the first code block in the Markdown `text` that has the string `containing`."""
     blocks = re.findall(r"^```\w+\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
     return str(next(block for block in blocks if containing in block))
 
@@ -40,6 +40,10 @@ class SingleContainer(ComposeStack):
 
     def wait_until_healthy(self) -> None:
         self.evictd("wait", "--timeout=110s")
+
+    def restart(self) -> None:
+        self.engine.docker("restart", "evictd")
+        self.wait_until_healthy()
 
     def retained(self, topic_filter: str) -> dict[str, Any] | None:
         text = run_on_host(self, f"mosquitto_sub -C 1 -W 2 -t '{topic_filter}' || true")

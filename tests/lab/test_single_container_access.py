@@ -50,11 +50,6 @@ def host(built: ComposeStack, tmp_path: Path) -> Iterator[SingleContainer]:
             project.engine.docker("rm", "--force", "web", "batch")
 
 
-def restart(host: SingleContainer) -> None:
-    host.engine.docker("restart", "evictd")
-    host.wait_until_healthy()
-
-
 def list_nodes(host: SingleContainer) -> set[str]:
     return {row.split()[0] for row in host.evictd("get", "nodes", "--no-headers").splitlines()}
 
@@ -87,14 +82,15 @@ def test_joins_a_fleet_under_a_new_name_and_restores_what_it_stopped_before(
         at_center("fleet", "add-node", str(fleet.directory.path), "edge-1")
         with host.configuration.open("a") as file:
             file.write((fleet.directory.path / "nodes/edge-1/evictd.yaml").read_text())
-        restart(host)
+        host.restart()
         fleet.await_bridge("edge-1")
         host.until("the node reports", lambda: "edge-1" in fleet.evictd("get", "nodes").stdout)
 
         assert list_nodes(host) == {former_name, "edge-1"}
         remove = REMOVE_NODE.strip().replace("edge-1", former_name)
-        run_on_host(host, f"{CONNECT}\n{remove} || [ $? = 27 ]")  # It ends with its timeout.
-        restart(host)
+        run_on_host(host, f"{CONNECT}\n{remove} || [ $? = 27 ]")  # 27 is the timeout of -W.
+        assert list_nodes(host) == {"edge-1"}
+        host.restart()
         fleet.await_bridge("edge-1")
         assert list_nodes(host) == {"edge-1"}
 
@@ -114,7 +110,7 @@ def test_other_hosts_need_the_token_from_the_file(host: SingleContainer, network
     del settings["token"]
     host.configure(gateway=settings | {"tokenFile": "/etc/evictd/token"})
     if network == "host":
-        restart(host)
+        host.restart()
     else:
         published = PORTS_EXAMPLE.replace("127.0.0.1:18880", "0.0.0.0:18880")
         with host.edit_service() as service:

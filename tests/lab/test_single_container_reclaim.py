@@ -65,8 +65,7 @@ def shop(built: ComposeStack, host: Host) -> Iterator[SingleContainer]:
 def restart_with(shop: SingleContainer, **settings: Any) -> None:
     document = {"mode": "act", "lastResort": "none", **settings}
     shop.configuration.write_text(yaml.safe_dump(document))
-    shop.engine.docker("restart", "evictd")
-    shop.wait_until_healthy()
+    shop.restart()
 
 
 def leave_free(host: Host, size: int) -> None:
