@@ -983,6 +983,11 @@ components:
           items:
             type: string
           default: []
+        addresses:
+          type: object
+          additionalProperties:
+            type: string
+          default: {}
       required:
       - namespace
       - name
@@ -3451,6 +3456,11 @@ components:
         unstartable:
           type: boolean
           default: false
+        addressChanges:
+          type: array
+          items:
+            $ref: '#/components/schemas/AddressChange'
+          default: []
         epoch:
           type: integer
           default: 0
@@ -3460,6 +3470,35 @@ components:
       required:
       - orderUid
       - state
+    AddressChange:
+      title: AddressChange
+      description: 'A workload''s IP address on one network, before it was stopped
+        and after it started again.
+
+
+        `takenFrom` is the workload that last had the `new` address, and `lostTo`
+        the one that now
+
+        has the `former` address. Each is a `namespace/name`, or empty if none is
+        known.'
+      type: object
+      properties:
+        network:
+          type: string
+        former:
+          type: string
+        new:
+          type: string
+        takenFrom:
+          type: string
+          default: ''
+        lostTo:
+          type: string
+          default: ''
+      required:
+      - network
+      - former
+      - new
     Stopped:
       title: Stopped
       description: 'A workload that evictd stopped. It is keyed by name, because a
@@ -3472,8 +3511,10 @@ components:
         Its `group` is restored only when there is headroom for all members. `labels`
         lets disruption
 
-        budgets keep counting it. `service`, `replicaName` and `aliases` are as in
-        its pod.'
+        budgets keep counting it. `service`, `replicaName`, `aliases` and `addresses`
+        are as in its
+
+        pod.'
       type: object
       properties:
         uid:
@@ -3546,6 +3587,11 @@ components:
           items:
             type: string
           default: []
+        addresses:
+          type: object
+          additionalProperties:
+            type: string
+          default: {}
         epoch:
           type: integer
           default: 0

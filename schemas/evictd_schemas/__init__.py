@@ -72,6 +72,7 @@ from evictd_schemas.observation import (
 from evictd_schemas.oom_kills import OomKill
 from evictd_schemas.orders import (
     AcceptedHolds,
+    AddressChange,
     Kept,
     Order,
     OrderStatus,
@@ -99,6 +100,7 @@ __all__ = [
     "API_VERSION",
     "AbsentPod",
     "AcceptedHolds",
+    "AddressChange",
     "Condition",
     "ConfigurationStatus",
     "Container",

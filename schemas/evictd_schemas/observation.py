@@ -233,6 +233,10 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """For the only replica of a Compose service, its name while there are several: `web-1`."""
     label_problems: tuple[str, ...] = ()
     """A message for each evictd label or annotation that is invalid, unknown or misplaced."""
+    addresses: dict[str, str] = {}
+    """The IP address that the engine chose on each network, by network name: IPv4 if there is one.
+    Static addresses are omitted.
+    """
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

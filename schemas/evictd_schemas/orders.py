@@ -56,6 +56,20 @@ class StepOutcome(Struct, frozen=True, kw_only=True, rename="camel"):
     kept: tuple[Kept, ...] = ()
 
 
+class AddressChange(Struct, frozen=True, kw_only=True, rename="camel"):
+    """A workload's IP address on one network, before it was stopped and after it started again.
+
+    `taken_from` is the workload that last had the `new` address, and `lost_to` the one that now
+    has the `former` address. Each is a `namespace/name`, or empty if none is known.
+    """
+
+    network: str
+    former: str
+    new: str
+    taken_from: str = ""
+    lost_to: str = ""
+
+
 class OrderStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     """The progress of a disk cleanup, workload restore or other task that the evictor requested.
 
@@ -69,6 +83,7 @@ class OrderStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     finished: Moment | None = None
     message: str = ""
     unstartable: bool = False
+    address_changes: tuple[AddressChange, ...] = ()
     epoch: int = 0
     rev: int = 0
 
@@ -78,7 +93,8 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
 
     `last_usage` (working set plus swap, in bytes) and `last_processes` are its usage when stopped.
     Its `group` is restored only when there is headroom for all members. `labels` lets disruption
-    budgets keep counting it. `service`, `replica_name` and `aliases` are as in its pod.
+    budgets keep counting it. `service`, `replica_name`, `aliases` and `addresses` are as in its
+    pod.
     """
 
     uid: str
@@ -98,6 +114,7 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     service: str = ""
     replica_name: str = ""
     aliases: tuple[str, ...] = ()
+    addresses: dict[str, str] = {}
     epoch: int = 0
     rev: int = 0
 

@@ -228,6 +228,7 @@ def record_stopped(
         service=pod.service,
         replica_name=pod.replica_name,
         aliases=pod.aliases,
+        addresses=pod.addresses,
     )
     topic = topics.STOPPED.at(rules.node, namespace=pod.namespace, name=pod.name)
     return (Publish(topic=topic, message=stopped),)
