@@ -17,6 +17,7 @@ nav:
       - Protect your first host: first-host.md
       - Choosing the victim: relief.md
       - Restores: restore.md
+      - Proxies and addresses: proxies.md
       - Disk pressure: disk.md
       - Monitoring: monitoring.md
       - Troubleshooting: troubleshooting.md

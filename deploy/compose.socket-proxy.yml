@@ -58,7 +58,7 @@ services:
       - -allowfrom=responder
       - -allowGET=(/v1\.[0-9]+)?/(_ping|version|info|events|system/df|containers/json|containers/[^/]+/json|images/json|images/.+/json|exec/[^/]+/json|tasks/[^/]+|services/[^/]+)
       - -allowPOST=(/v1\.[0-9]+)?/(containers/[^/]+/(stop|start)|images/prune|build/prune)
-      # `exec` responders need this line instead. Exec is equivalent to root on the host.
+      # `exec` responders and reloadCommand need this line instead. Exec is equivalent to root on the host.
       # - -allowPOST=(/v1\.[0-9]+)?/(containers/[^/]+/(stop|start|exec)|exec/[^/]+/start|images/prune|build/prune)
       # reclaim.unusedImages and reclaim.deadContainers also need this line:
       # - -allowDELETE=(/v1\.[0-9]+)?/(images/.+|containers/[^/]+)

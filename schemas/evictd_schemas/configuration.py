@@ -246,6 +246,11 @@ class Workload(Section, frozen=True, kw_only=True):
     own limit (`80%`), even if it is protected. `0%` means never. On its own, this key does not opt
     the workload in to other evictions. Default: the label's value, or never.
     """
+    reload_command: tuple[str, ...] | None = None
+    """A command to run inside this container, such as `[nginx, -s, reload]`, when a workload that
+    evictd stopped returns at another address. On its own, this key does not opt the workload in to
+    evictions. Default: none.
+    """
 
 
 class Selector(Section, frozen=True, kw_only=True):

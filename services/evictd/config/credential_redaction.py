@@ -6,7 +6,7 @@ from msgspec.structs import asdict, replace
 
 from evictd.core.redaction import REDACTED, redact_arguments, redact_url
 from evictd.infra.bus.tls import is_pem
-from evictd_schemas.configuration import Configuration, ConfiguredResponder
+from evictd_schemas.configuration import Configuration, ConfiguredResponder, Workload
 from evictd_schemas.connections import Bridge, Tls
 from evictd_schemas.integrations import HomeAssistant
 
@@ -27,6 +27,7 @@ def redact_for_display(configuration: Configuration) -> Configuration:
         broker_tls=_redact_tls(configuration.broker_tls),
         bridge=_redact_bridge(configuration.bridge),
         responders=_redact_responders(configuration, redact_url, redact_arguments),
+        workloads=_redact_workloads(configuration, redact_arguments),
         gateway=replace(gateway, token=REDACTED) if gateway.token else gateway,
         notifications=replace(notifications, urls=urls) if urls else notifications,
         home_assistant=_redact_home_assistant(home_assistant),
@@ -50,6 +51,7 @@ def redact_for_export(configuration: Configuration) -> Configuration:
         notifications=_DEFAULTS.notifications,
         home_assistant=_DEFAULTS.home_assistant,
         responders=_redact_responders(configuration, lambda _: REDACTED, lambda _: [REDACTED]),
+        workloads=_redact_workloads(configuration, lambda _: [REDACTED]),
     )
 
 
@@ -67,6 +69,16 @@ def _redact_responders(
         )
         for responder in configuration.responders
     )
+
+
+def _redact_workloads(
+    configuration: Configuration, command: Callable[[Sequence[str]], Sequence[str]]
+) -> dict[str, Workload]:
+    return configuration.workloads | {
+        pattern: replace(entry, reload_command=tuple(command(entry.reload_command)))
+        for pattern, entry in configuration.workloads.items()
+        if entry.reload_command
+    }
 
 
 def _redact_home_assistant(settings: HomeAssistant) -> HomeAssistant:

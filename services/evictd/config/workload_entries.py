@@ -8,9 +8,9 @@ from evictd_schemas.configuration import Configuration, Workload
 
 
 def sets_only_restart(workload: Workload) -> bool:
-    """Whether the entry has no key but `restartAbove`, and so does not opt its workloads in."""
-    level = workload.restart_above
-    return level is not None and workload == Workload(restart_above=level)
+    """Whether the entry sets only `restartAbove` or `reloadCommand`, which opt no workload in."""
+    kept = Workload(restart_above=workload.restart_above, reload_command=workload.reload_command)
+    return workload == kept != Workload()
 
 
 def is_protection(workload: Workload) -> bool:

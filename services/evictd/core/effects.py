@@ -92,6 +92,8 @@ class StartOutcome(Struct, frozen=True, kw_only=True):
 
     result: StartResult
     why: str = ""
+    addresses: dict[str, str] = {}
+    """As in the new instance's pod, if the runtime knows them already."""
 
     @property
     def runs(self) -> bool:

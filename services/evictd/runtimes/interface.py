@@ -331,6 +331,26 @@ class NetworkSharer(Protocol):
         ...
 
 
+class Proxy(Struct, frozen=True, kw_only=True):
+    """A running workload with a `reloadCommand`, and the networks on which it has an address.
+
+    `reload` runs the command, and returns why it failed, or None. The caller sets the timeout.
+    """
+
+    pod: PodReference
+    networks: frozenset[str]
+    reload: Callable[[], Awaitable[str | None]]
+
+
+@runtime_checkable
+class ProxyLister(Protocol):
+    """A runtime that can run a workload's `reloadCommand`."""
+
+    async def list_proxies(self) -> Sequence[Proxy]:
+        """Return the workloads for which the configuration has one. Raises like `list`."""
+        ...
+
+
 @runtime_checkable
 class UsageReporter(Protocol):
     """A runtime that can report memory usage when the host's files do not provide it."""

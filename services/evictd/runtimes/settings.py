@@ -133,6 +133,7 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     group: str | None = None
     depends_on: tuple[str, ...] | None = None
     restart_above: str | None = None
+    reload_command: tuple[str, ...] | None = None
     requests: Resources = {}
     responders: tuple[DeclaredResponder, ...] | None = None
     webhooks: tuple[DeclaredResponder, ...] = ()
@@ -240,6 +241,7 @@ def _build_settings(
         restart_above=workload.restart_above,
         priority=None if workload.priority is None else parse_priority(workload.priority),
         enable=workload.enable,
+        reload_command=workload.reload_command,
         protect=workload.protect,
         restore=workload.restore,
         action=workload.action,

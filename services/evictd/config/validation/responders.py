@@ -45,6 +45,14 @@ def exec_problem(configuration: Configuration) -> str | None:
     )
 
 
+def command_problems(arguments: Sequence[str], example: str) -> Iterator[str]:
+    """Yield the reasons why a list of arguments cannot be run."""
+    if not arguments or not arguments[0].strip():
+        yield f"the first item must name a program, as in {example}"
+    if any("\0" in argument for argument in arguments):
+        yield "must not contain a NUL character"
+
+
 def build_registration(entry: ConfiguredResponder) -> Registration:
     """Build the MQTT message that announces a configured responder's priority and selector."""
     labels = {} if entry.selector is None else entry.selector.match_labels
@@ -97,10 +105,8 @@ def _validate_responder(entry: ConfiguredResponder) -> Iterator[Note]:
     if sum(actions) != 1:
         yield (), "needs exactly one of exec, command, webhook and topic"
     for key, arguments in (("exec", entry.exec), ("command", entry.command)):
-        if arguments and not arguments[0].strip():
-            yield (key,), "the first item must name a program, as in [redis-cli, save]"
-        if any("\0" in argument for argument in arguments):
-            yield (key,), "must not contain a NUL character"
+        for fault in command_problems(arguments, "[redis-cli, save]") if arguments else ():
+            yield (key,), fault
     if entry.webhook is not None and (text := webhook_problem(entry.webhook)) is not None:
         yield ("webhook",), text
     if entry.timeout_seconds is not None and entry.timeout_seconds <= 0:

@@ -8,6 +8,7 @@ import msgspec
 from evictd.config.errors import Note
 from evictd.config.profiles import bytes_of
 from evictd.config.validation.reclaim import size_problem
+from evictd.config.validation.responders import command_problems
 from evictd.core.restart_level import RestartLevelError, parse_restart_level
 from evictd.core.signals.quantities import MEBIBYTE
 from evictd.core.validation.messages import declared_responder_problems
@@ -15,6 +16,7 @@ from evictd.core.workload_policy import PRIORITIES, EvictionAction, parse_priori
 from evictd_schemas.configuration import Configuration, Workload
 from evictd_schemas.topics import segment_problem
 
+RELOAD_EXAMPLE = "[nginx, -s, reload]"
 DEPENDENCY_NAME = re.compile(r"[^/\s]+(/[^/\s]+)?")
 """Matches a `dependsOn` item: `name` or `namespace/name`."""
 
@@ -29,6 +31,8 @@ def validate_workloads(configuration: Configuration) -> Iterator[Note]:
                 parse_restart_level(workload.restart_above)
             except RestartLevelError as error:
                 yield ("workloads", pattern, "restartAbove"), str(error)
+        for text in _validate_reload_command(workload.reload_command):
+            yield ("workloads", pattern, "reloadCommand"), text
 
 
 def warn_about_workloads(configuration: Configuration) -> Iterator[Note]:
@@ -39,6 +43,8 @@ def warn_about_workloads(configuration: Configuration) -> Iterator[Note]:
         if workload.action == EvictionAction.WEBHOOK.value and not has_webhook:
             text = "no responder has a webhook, so only a hard eviction stops this workload"
             yield (*path, "action"), text
+        if workload.reload_command and configuration.sources.runtimes.kubernetes.enabled:
+            yield (*path, "reloadCommand"), "has no effect on Kubernetes pods; remove it"
         if workload.enable is False and workload.protect is False:
             yield (
                 (*path, "protect"),
@@ -67,6 +73,13 @@ def _validate_workload(workload: Workload) -> Iterator[Note]:
     for index, name in enumerate(workload.depends_on or ()):
         if DEPENDENCY_NAME.fullmatch(name) is None:
             yield ("dependsOn", index), f"{name!r} is neither a name nor a namespace/name"
+
+
+def _validate_reload_command(command: tuple[str, ...] | None) -> Iterator[str]:
+    if command is not None:
+        yield from command_problems(command, RELOAD_EXAMPLE)
+        if len(command) == 1 and len(command[0].split()) > 1:
+            yield f"gets no shell; separate the arguments with commas, as in {RELOAD_EXAMPLE}"
 
 
 def _is_priority(value: int | str) -> bool:

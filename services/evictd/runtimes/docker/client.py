@@ -294,10 +294,11 @@ class Engine:
     ) -> AsyncIterator[EngineEvent]:
         """Yield container events from the given time (None for now) until the stream ends.
 
-        `images` adds image events. A TCP stream also ends after `EVENTS_IDLE_SECONDS` of silence;
-        resubscribe to receive missed events. Raises `PeerError` on a malformed event.
+        Network events are included, or with `images`, image events. A TCP stream also ends after
+        `EVENTS_IDLE_SECONDS` of silence; resubscribe to receive missed events. Raises `PeerError`
+        on a malformed event.
         """
-        types = ["container", "image"] if images else ["container"]
+        types = ["container", "image" if images else "network"]
         parameters = {"filters": json.dumps({"type": types})}
         if since_nanoseconds is not None:
             whole_seconds, rest = divmod(since_nanoseconds, 10**9)

@@ -125,6 +125,7 @@ def build_pod(
         if naming.is_one_off(container.labels)
         else label_settings.restore,
         requests=_build_requests(container.host_config),
+        addresses=container.dynamic_addresses,
         limits=_build_limits(container.host_config),
         eviction_responders=label_settings.responders,
         lacks_restart_policy=unit is None and container.host_config.lacks_restart_policy,

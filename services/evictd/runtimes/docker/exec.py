@@ -18,7 +18,7 @@ from evictd.runtimes.docker.models import ContainerDetails
 from evictd_schemas import PodReference
 
 ENDPOINTS = ("POST /containers/{id}/exec", "POST /exec/{id}/start", "GET /exec/{id}/json")
-"""Endpoints that a socket proxy must allow for `exec` responders."""
+"""Endpoints that a socket proxy must allow for `exec` responders and `reloadCommand`."""
 FRAME_HEADER = struct.Struct(">4xI")
 """Precedes each piece of output: the stream number, padding, and the length in bytes."""
 READ_BYTES_MAX = 16_384

@@ -154,6 +154,13 @@ class PortBinding(Struct, frozen=True, kw_only=True):
     host_port: str = field(default="", name="HostPort")
 
 
+class StaticAddresses(Struct, frozen=True, kw_only=True):
+    """The addresses that were requested for a container on one network."""
+
+    ipv4: str | None = field(default=None, name="IPv4Address")
+    ipv6: str | None = field(default=None, name="IPv6Address")
+
+
 class NetworkAttachment(Struct, frozen=True, kw_only=True):
     """A container's addresses on one network."""
 
@@ -161,6 +168,18 @@ class NetworkAttachment(Struct, frozen=True, kw_only=True):
     gateway: str = field(default="", name="Gateway")
     aliases: tuple[str, ...] | None = field(default=None, name="Aliases")
     names: tuple[str, ...] | None = field(default=None, name="DNSNames")
+    ipv6_address: str | None = field(default=None, name="GlobalIPv6Address")
+    static: StaticAddresses | None = field(default=None, name="IPAMConfig")
+
+    @property
+    def main_address(self) -> str:
+        """The IPv4 address, or else the IPv6 address; empty if there is neither."""
+        return self.address or self.ipv6_address or ""
+
+    @property
+    def is_static(self) -> bool:
+        """Whether the container gets the same `main_address` at every start."""
+        return bool(self.static and (self.static.ipv4 if self.address else self.static.ipv6))
 
     @property
     def addresses(self) -> frozenset[str]:
@@ -196,6 +215,18 @@ class ContainerDetails(Struct, frozen=True, kw_only=True, rename="pascal"):
     def labels(self) -> dict[str, str]:
         """The container's labels, including those inherited from its image."""
         return self.config.labels or {}
+
+    @property
+    def networks(self) -> dict[str, NetworkAttachment]:
+        """The networks on which the container has an address of its own, by name."""
+        attached = (self.network_settings and self.network_settings.networks) or {}
+        return {name: item for name, item in attached.items() if item and item.main_address}
+
+    @property
+    def dynamic_addresses(self) -> dict[str, str]:
+        """The addresses that the engine chose, by network name."""
+        networks = self.networks.items()
+        return {name: item.main_address for name, item in networks if not item.is_static}
 
     @property
     def is_build_step(self) -> bool:
@@ -507,6 +538,12 @@ class EngineEvent(Struct, frozen=True, kw_only=True, rename="pascal"):
     action: str = ""
     actor: EventActor = EventActor()
     time_nano: int = field(default=0, name="timeNano")
+
+    @property
+    def container_id(self) -> str:
+        """The container that has changed, or has joined or left a network."""
+        joined = (self.actor.attributes or {}).get("container") if self.type == "network" else None
+        return str(joined or self.actor.id)
 
 
 def parse_timestamp(text: str) -> datetime | None:

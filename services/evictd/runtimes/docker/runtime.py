@@ -40,6 +40,7 @@ from evictd.runtimes.docker.models import (
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.networks import SharedNetworks
 from evictd.runtimes.docker.paths import DockerPaths
+from evictd.runtimes.docker.proxies import find_proxies
 from evictd.runtimes.docker.reclaim import EngineReclaimer
 from evictd.runtimes.docker.start import (
     ContainerStarter,
@@ -48,7 +49,14 @@ from evictd.runtimes.docker.start import (
 from evictd.runtimes.docker.stats import StatsReader
 from evictd.runtimes.docker.storage import StorageReader
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits, is_unit
-from evictd.runtimes.interface import Change, ChangeKind, DetachedWorkloads, Listing, ShouldContinue
+from evictd.runtimes.interface import (
+    Change,
+    ChangeKind,
+    DetachedWorkloads,
+    Listing,
+    Proxy,
+    ShouldContinue,
+)
 from evictd.runtimes.settings import ReclaimOptions, SettingsFor, no_settings
 from evictd.runtimes.storage import EngineStorage, EngineUsage, UsagePart
 from evictd.runtimes.systemd import Manager
@@ -200,7 +208,7 @@ class DockerRuntime:
                 async for event in self._engine.events(since):
                     since = max(since or 0, event.time_nano + 1)
                     if not event.action.startswith("exec"):  # as sent for every health check
-                        self._discovery.invalidate(event.actor.id)
+                        self._discovery.invalidate(event.container_id)
                     if (kind := CHANGE_KINDS.get(event.action)) is not None:
                         yield Change(kind=kind, runtime_id=event.actor.id)
             finally:
@@ -318,6 +326,12 @@ class DockerRuntime:
             await self._wait_until_running(workload_name)
             return await self._networks.find_detached(workload_name, "")
         return await self._networks.find_detached(workload_name, runtime_id)
+
+    async def list_proxies(self) -> Sequence[Proxy]:
+        """List the running containers that have a `reloadCommand`."""
+        await self.list()
+        listed = self._discovery.listed.values()
+        return tuple(find_proxies(self._engine.address, listed, self._settings_for))
 
     @property
     def reclaim_steps(self) -> frozenset[str]:

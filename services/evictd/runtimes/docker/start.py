@@ -63,11 +63,11 @@ class ContainerStarter:
 
     async def _wait_until_running(self, container: ContainerDetails) -> StartOutcome:
         if container.state.running:
-            return StartOutcome(result=StartResult.RUNNING)
+            return StartOutcome(result=StartResult.RUNNING, addresses=container.dynamic_addresses)
         await self._engine.start(container.id)
         started = await self._engine.inspect(container.id)
         if started is not None and started.state.running:
-            return StartOutcome(result=StartResult.STARTED)
+            return StartOutcome(result=StartResult.STARTED, addresses=started.dynamic_addresses)
         detail = "removed" if started is None else f"exit code {started.state.exit_code}"
         return StartOutcome(
             result=StartResult.FAILED,
