@@ -14,6 +14,7 @@ NotificationKind = Literal[
     "leak",
     "disk",
     "reclaimed",
+    "address",
 ]
 
 
@@ -59,7 +60,7 @@ class Notifications(Section, frozen=True, kw_only=True):
     """Up to 10 Apprise URLs, such as `ntfys://ntfy.example.com/evictd`. Default: none."""
     events: tuple[NotificationKind, ...] = get_args(NotificationKind)
     """What to notify about: `evicted`, `restored`, `unrelieved`, `degraded`, `wouldEvict`,
-    `oomKill`, `leak`, `disk` and `reclaimed`. Default: all.
+    `oomKill`, `leak`, `disk`, `reclaimed` and `address`. Default: all.
     """
     repeat_interval: str = "1h"
     """The shortest time between two notifications about the same problem. Default `1h`."""

@@ -51,6 +51,11 @@ async def running_outbox(failures=0):
         ("EvictionLoop", {}, "evicted"),
         ("StillStopped", {}, "evicted"),
         ("Restored", {}, "restored"),
+        ("AddressChanged", {}, "address"),
+        ("ProxyReloadFailed", {}, "degraded"),
+        ("ProxyReloadFailed", {"repeated": True}, None),
+        ("ProxyReloaded", {"recovered": True}, "restored"),
+        ("ProxyReloaded", {"recovered": False}, None),
         ("NothingLeftToEvict", {}, "unrelieved"),
         ("WouldEvict", {}, "wouldEvict"),
         ("EvictionRequested", {"signal": "memory.available", "dryRun": True}, "wouldEvict"),
@@ -177,3 +182,13 @@ def test_loop_notifies_once_an_hour_and_when_it_gets_worse():
     assert notify(3_800, reasons=["Evicted"]) == []
     assert notify(3_900, reasons=["StillStopped", "Restored"]) == ["StillStopped", "Restored"]
     assert notify(9_000, reasons=["Evicted"]) == ["Evicted"]
+
+
+@pytest.mark.parametrize(("proxies", "is_repeated"), [([], True), (["shop/proxy"], False)])
+def test_address_change_in_a_loop_is_repeated_if_it_needs_an_operator(proxies, is_repeated):
+    loops, repeats = LoopFilter(), RepeatFilter(3600)
+    loops.accept("edge-7", event("EvictionLoop"), 0)
+    assert not loops.accept("edge-7", event("Evicted"), 1)
+    assert loops.accept("edge-7", event("AddressChanged"), 2)
+    assert repeats.accept(notice("AddressChanged", "1", proxies=proxies), 2)
+    assert repeats.accept(notice("AddressChanged", "2", proxies=proxies), 3) is is_repeated

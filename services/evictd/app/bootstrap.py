@@ -173,21 +173,23 @@ class Application:
                 effects=ControllerEffect,
             )
         if Role.RESPONDER in self.roles:
-            from evictd.responder.builtin import steering
+            from evictd.responder.builtin import address_monitor, steering
             from evictd.responder.builtin.disk_reclaim import Disks
             from evictd.responder.builtin.hold_file import HOLD_FILE_NAME
             from evictd.responder.builtin.policy.state import ResponderEffect, StopState
             from evictd.responder.builtin.service import DefaultResponder
             from evictd.runtimes.process_runtime import ProcessRuntime
 
+            directory = state_directory_of(self.configuration)
             yield WorkerSpec(
                 role=Role.RESPONDER,
                 build=lambda context: DefaultResponder(
                     context,
                     (*runtimes, ProcessRuntime(self._get_excluded_processes)),
-                    hold_file=state_directory_of(self.configuration) / HOLD_FILE_NAME,
+                    hold_file=directory / HOLD_FILE_NAME,
                     disks=Disks(filesystem_paths(sources.file_systems), context.run_blocking),
-                    scores_file=state_directory_of(self.configuration) / steering.FILE_NAME,
+                    scores_file=directory / steering.FILE_NAME,
+                    addresses_file=directory / address_monitor.FILE_NAME,
                 ),
                 state=StopState,
                 effects=ResponderEffect,

@@ -31,6 +31,7 @@ KUBELET_OPENING = "The node was low on resource: "
 FOLLOWER_OPENING = "Evicted together with "
 
 EVENT_TITLES = {
+    "AddressChanged": "Address changed",
     "DiskFilling": "Disk filling",
     "DiskFull": "Disk full",
     "DryRunFinished": "Dry run finished",
@@ -57,6 +58,8 @@ EVENT_TITLES = {
     "OOMScoreRestored": "OOM score restored",
     "ObservationStale": "Samples stopped",
     "ProtectionDegraded": "Protection degraded",
+    "ProxyReloadFailed": "Proxy reload failed",
+    "ProxyReloaded": "Proxy reloaded",
     "ReclaimFinished": "Disk cleanup",
     "ResponderActive": "Responder started",
     "ResponderCompleted": "Responder finished",

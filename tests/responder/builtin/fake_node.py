@@ -87,6 +87,7 @@ class FakeNode:
         self.journal: MemoryJournal[StopState, ResponderEffect] = MemoryJournal()
         self.rules = Rules(node=NODE, mode=mode)
         self.hold_file: Path | None = None
+        self.addresses_file: Path | None = None
         self.disks: Disks | None = None
         self.received: list[Delivery] = []
         self.runs = 0
@@ -144,6 +145,7 @@ class FakeNode:
             self.runtimes,
             self.hold_file,
             self.disks,
+            addresses_file=self.addresses_file,
         )
         running = asyncio.create_task(responder.run())
         await asyncio.sleep(0.1)

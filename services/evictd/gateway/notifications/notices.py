@@ -18,6 +18,7 @@ SEVERITIES: dict[NotificationKind, str] = {
     "degraded": "failure",
     "oomKill": "failure",
     "evicted": "warning",
+    "address": "warning",
     "wouldEvict": "warning",
     "disk": "warning",
     "leak": "warning",
@@ -26,6 +27,7 @@ SEVERITIES: dict[NotificationKind, str] = {
 }
 """Apprise's notification type for each kind, most urgent first."""
 RECLAIM_REASONS = ("ReclaimFinished", "ImageGCFinished")
+ADDRESS_REASONS = ("AddressChanged", "ProxyReloadFailed", "ProxyReloaded")
 DEGRADED_REASONS = ("ProtectionDegraded", "SourceFailed")
 
 
@@ -73,9 +75,27 @@ def _notice_for_fault(node: str, event: Event, subject: str, text: str) -> Notic
     reason = event.data.get("reason")
     if reason == "RestartAboveIgnored":
         return degraded_notice(node, f"restartAbove {subject}", text)
+    if reason in ADDRESS_REASONS:
+        return _notice_for_address(node, event, subject, text)
     if reason in DEGRADED_REASONS:
         return degraded_notice(node, str(event.data.get("source", text)), text)
     return None
+
+
+def _notice_for_address(node: str, event: Event, subject: str, text: str) -> Notice | None:
+    """A change that no `reloadCommand` handles needs an operator each time, so it is no repeat."""
+    reason, key = event.data.get("reason"), event.id
+    kind: NotificationKind
+    if reason == "AddressChanged":
+        kind, title = "address", f"{subject} has a new address"
+        key = subject if event.data.get("proxies") else key
+    elif reason == "ProxyReloadFailed" and event.data.get("repeated") is not True:
+        kind, title = "degraded", f"{subject} could not be reloaded"
+    elif event.data.get("recovered") is True:
+        kind, title = "restored", f"{subject} was reloaded"
+    else:
+        return None
+    return Notice(node=node, kind=kind, key=key, title=title, text=text)
 
 
 def _notice_for_stop(node: str, event: Event, subject: str, text: str) -> Notice:

@@ -30,6 +30,7 @@ LOGGER = logging.getLogger("evictd.events")
 LOGGER.addHandler(logging.NullHandler())
 
 EVENT_LOG_LEVELS = {
+    "AddressChanged": logging.WARNING,
     "EvictionFailed": logging.ERROR,
     "NothingLeftToEvict": logging.ERROR,
     "DiskFull": logging.ERROR,
@@ -49,6 +50,7 @@ EVENT_LOG_LEVELS = {
     "OOMKillLoop": logging.ERROR,
     "OOMScoreRaised": logging.WARNING,
     "ProtectionDegraded": logging.WARNING,
+    "ProxyReloadFailed": logging.ERROR,
     "ResponderInterrupted": logging.WARNING,
     "ResponderStale": logging.WARNING,
     "RestartAboveIgnored": logging.WARNING,

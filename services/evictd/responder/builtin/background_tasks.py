@@ -23,6 +23,7 @@ from evictd.core.workload_kinds import BUILD_NAMESPACE
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
+from evictd.responder.builtin.address_monitor import AddressMonitor
 from evictd.responder.builtin.disk_reclaim import ReclaimExecutor
 from evictd.responder.builtin.hold_file import WHOLE_NODE, HoldFile
 from evictd.responder.builtin.policy import orders
@@ -81,11 +82,13 @@ class OrderTasks:
         reattacher: NetworkReattacher,
         reclaimer: ReclaimExecutor,
         hold_file: HoldFile,
+        *,
+        addresses: AddressMonitor,
     ) -> None:
         self._context = context
         self._publisher = publisher
         self._reclaimer = reclaimer
-        self.restorer = RestoreExecutor(context, publisher, reattacher, self.moment)
+        self.restorer = RestoreExecutor(context, publisher, reattacher, addresses, self.moment)
         self._hold_file = hold_file
         self._scopes: dict[str, tuple[str, anyio.CancelScope]] = {}
         self.boot_id: str | None = None
@@ -195,12 +198,15 @@ class RuntimeTasks:
         self._stopping: dict[tuple[str, str, Urgency], list[float]] = {}
         self._starting: set[tuple[str, str]] = set()
         self._observed: set[tuple[str, str]] = set()
+        self._addresses: dict[str, dict[str, str]] = {}
+        """By UID. Only the collector notices that a running container has joined a network."""
         self._needs_preload = False
         self._preloading = False
 
     def observe(self, pods: Sequence[Pod], tasks: TaskGroup) -> None:
         """Prepare to stop new workloads, and find out why targets of Evictions have vanished."""
         self._executor.observe(pods)
+        self._addresses = {pod.uid: pod.addresses for pod in pods}
         previous, self._observed = self._observed, {(pod.name, pod.uid) for pod in pods}
         self._needs_preload |= not self._observed <= previous
         if self._needs_preload and not self._preloading:
@@ -264,6 +270,9 @@ class RuntimeTasks:
             lookup = await self._query_runtimes(effect)
             if lookup.pod is None:
                 await self._check_oom_kill(key, effect.pod)
+            elif addresses := self._addresses.get(effect.pod.uid):
+                pod = structs.replace(lookup.pod, addresses=addresses)
+                lookup = structs.replace(lookup, pod=pod)
             lookup = structs.replace(
                 lookup, held=await self._hold_reason(key, effect.pod, lookup.pod)
             )

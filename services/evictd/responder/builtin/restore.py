@@ -16,6 +16,7 @@ from evictd.core.formatting import qualified_name
 from evictd.core.identity import identify_stopped, index_by_name
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
+from evictd.responder.builtin.address_monitor import AddressMonitor
 from evictd.responder.builtin.policy import orders
 from evictd.responder.builtin.runtime_executor import NetworkReattacher
 from evictd_schemas import (
@@ -48,6 +49,7 @@ class RestoreExecutor:
         context: WorkerContext[Any, Any, Any],
         publisher: Publisher,
         reattacher: NetworkReattacher,
+        addresses: AddressMonitor,
         moment: Callable[[], Moment],
     ) -> None:
         self._node = context.node
@@ -55,6 +57,7 @@ class RestoreExecutor:
         self._publisher = publisher
         self._executor = reattacher.executor
         self._reattacher = reattacher
+        self._addresses = addresses
         self._moment = moment
         self._missed: dict[str, int] = {}
         self._last_check_seconds = float("-inf")
@@ -108,8 +111,9 @@ class RestoreExecutor:
         outcome = await self._start(order, target, record)
         status, updated = orders.restore_result(order, record, outcome, self._moment())
         self._update_record(topic, record, updated)
+        changes = self._addresses.compare_with_stop(qualified_name(target), outcome.addresses)
         await self._flush_journal()
-        return status
+        return structs.replace(status, address_changes=changes)
 
     def _update_record(self, topic: str, record: Stopped, updated: Stopped | None) -> None:
         """Replace a `Stopped` record, or delete it if `updated` is None, unless its UID changed.
@@ -149,6 +153,7 @@ class RestoreExecutor:
                     and self._publisher.published.get(topic) == record
                 ):
                     self._publisher.retract(topic)
+                    self._addresses.forget_stop(qualified_name(target))
         finally:
             self._checking = False
         stopped = {topic for topic, _, _ in self._records()}

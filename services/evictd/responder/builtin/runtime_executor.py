@@ -89,6 +89,7 @@ class RuntimeExecutor:
             id(runtime): SharedRead(partial(self._index_runtime, runtime)) for runtime in runtimes
         }
         self._receivers = [item for item in runtimes if isinstance(item, ObservationReceiver)]
+        self._suppressors = [item for item in runtimes if isinstance(item, RestartSuppressor)]
         self.list_all = SharedRead(self._list_all)
 
     def observe(self, pods: Sequence[Pod]) -> None:
@@ -211,10 +212,7 @@ class RuntimeExecutor:
 
     def is_unwanted_restart(self, pod: Pod) -> bool:
         """Return whether an observed instance only ran until its runtime completed a stop."""
-        return any(
-            isinstance(runtime, RestartSuppressor) and runtime.is_unwanted_restart(pod)
-            for runtime in self._runtimes
-        )
+        return any(runtime.is_unwanted_restart(pod) for runtime in self._suppressors)
 
     async def find_detached(self, pod: PodReference, runtime_id: str) -> DetachedWorkloads:
         """Find the workloads that lost their shared network namespace when `pod` restarted."""

@@ -14,7 +14,8 @@ import anyio
 from anyio.abc import TaskGroup
 from msgspec import structs
 
-from evictd.core.effects import Assigned, OwnedMessage, Stop, Tick
+from evictd.core.effects import Assigned, OwnedMessage, Publish, Stop, Tick
+from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.time import Now
 from evictd.core.validation import fields
@@ -26,6 +27,7 @@ from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.decoder import DecodedMessage, MessageDecoder
 from evictd.infra.worker.loop import run_steps
 from evictd.infra.worker.publisher import Publisher
+from evictd.responder.builtin.address_monitor import AddressMonitor
 from evictd.responder.builtin.background_tasks import OrderTasks, RuntimeTasks, urgency_of
 from evictd.responder.builtin.disk_reclaim import Disks, ReclaimExecutor
 from evictd.responder.builtin.hold_file import HoldFile
@@ -182,6 +184,8 @@ class DefaultResponder:
         hold_file: Path | None = None,
         disks: Disks | None = None,
         scores_file: Path | None = None,
+        *,
+        addresses_file: Path | None = None,
     ) -> None:
         self._context = context
         self.publisher = Publisher(
@@ -202,8 +206,14 @@ class DefaultResponder:
         self._image_gc = ImageGarbageCollector(
             context, self.publisher, self.reclaimer, disks, self._hold_file
         )
+        self._addresses = AddressMonitor(context, self.publisher, runtimes, addresses_file)
         self.order_tasks = OrderTasks(
-            context, self.publisher, self.reattacher, self.reclaimer, self._hold_file
+            context,
+            self.publisher,
+            self.reattacher,
+            self.reclaimer,
+            self._hold_file,
+            addresses=self._addresses,
         )
         self._steering = Steering(context, self.publisher, self._hold_file, scores_file)
         self.refused = 0
@@ -241,6 +251,7 @@ class DefaultResponder:
         """
         rows = await self._context.journal.rows()
         records = await self._context.journal.records()
+        await self._addresses.load()
         self._journalled = {row.key for row in rows}
         for row in rows:
             self.unavailable.track(row.key, row.state or StopState())
@@ -252,6 +263,7 @@ class DefaultResponder:
             tasks.start_soon(self._image_gc.run)
             tasks.start_soon(self._hold_file.watch)
             tasks.start_soon(self._steering.run)
+            tasks.start_soon(self._addresses.run)
             self._context.bus.attach(self)
             self._republish_records(records)
             try:
@@ -280,6 +292,13 @@ class DefaultResponder:
             if topic != stored_topic:
                 self._context.journal.hold(stored_topic, None)
             self.publisher.publish(topic, record)
+            self._record_addresses(topic, record)
+
+    def _record_addresses(self, topic: str, message: OwnedMessage) -> None:
+        """Pass a message to the address monitor if it is a `Stopped` record."""
+        if isinstance(message, Stopped) and (parsed_topic := topics.parse(topic)) is not None:
+            name = f"{parsed_topic.names['namespace']}/{parsed_topic.names['name']}"
+            self._addresses.record_stop(name, message.uid, message.addresses)
 
     def deliver(self, delivery: Delivery) -> None:
         """Decode a message and dispatch it by topic."""
@@ -347,6 +366,8 @@ class DefaultResponder:
                 self.runtime_tasks.observe(observation.pods, self._tasks)
             if not decoded.listed:
                 self.unavailable.observe(observation.pods)
+                is_unwanted = self.executor.is_unwanted_restart
+                self._addresses.observe([pod for pod in observation.pods if not is_unwanted(pod)])
                 self.order_tasks.restorer.observe(observation, self._tasks)
 
     def _receive_order(self, decoded: DecodedMessage) -> None:
@@ -371,6 +392,7 @@ class DefaultResponder:
         elif decoded.listed and topic not in self.publisher.published:
             self._context.epoch.raise_above(decoded.message.epoch)
             self.publisher.adopt(topic, decoded.message)
+            self._record_addresses(topic, decoded.message)
 
     def _step(
         self, key: str, state: StopState, update: ResponderInput | Tick, now: Now
@@ -401,9 +423,14 @@ class DefaultResponder:
                 if key in self._context.inbox.urgent_keys:
                     await anyio.sleep(STOP_HEAD_START_SECONDS)
             case Start():
+                if (state := self.states.get(key)) and (pod := state.pod):
+                    self._addresses.record_stop(qualified_name(pod), pod.uid, pod.addresses)
                 self._spawn(partial(self.runtime_tasks.start, key, effect))
             case LookUpWorkload():
                 self._spawn(partial(self.runtime_tasks.look_up, key, effect))
+            case Publish(topic=topic, message=message):
+                self.publisher.publish(topic, message)
+                self._record_addresses(topic, message)
             case _:
                 await self.publisher.perform(key, effect)
 

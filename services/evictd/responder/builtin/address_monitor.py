@@ -1,0 +1,199 @@
+"""Report changed addresses, and run each affected proxy's `reloadCommand`.
+
+`policy.addresses` decides. The commands and the writes of its state run in the background, so no
+stop or start waits for them.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import anyio
+import msgspec
+import structlog
+from anyio.abc import TaskGroup
+from msgspec import structs
+
+from evictd.core.addresses import Addresses, describe_changes, describe_reload_failure
+from evictd.core.compiled_config import Mode
+from evictd.core.effects import emit
+from evictd.core.errors import EvictdError
+from evictd.core.formatting import qualified_name
+from evictd.infra.state_file import StateFile
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.publisher import Publisher
+from evictd.responder.builtin.policy import addresses
+from evictd.responder.builtin.policy.addresses import AddressState, Return
+from evictd.runtimes.interface import Proxy, ProxyLister, Runtime
+from evictd_schemas import AddressChange, Pod, PodReference
+from evictd_schemas.topics import Role
+
+FILE_NAME = "addresses.json"
+FILE_SECONDS = 5.0
+RELOAD_SECONDS = 30.0
+PAUSE_SECONDS = 1.0
+"""The least time between two reloads of a proxy. The starts within it share one reload."""
+CONCURRENT_RELOADS_MAX = 4
+
+log = structlog.get_logger(__name__)
+
+
+class AddressMonitor:
+    """Follows the addresses of the workloads that evictd stops. A `path` of None stores nothing."""
+
+    def __init__(
+        self,
+        context: WorkerContext[Any, Any, Any],
+        publisher: Publisher,
+        runtimes: Sequence[Runtime],
+        path: Path | None,
+    ) -> None:
+        self._context = context
+        self._publisher = publisher
+        self._listers = [runtime for runtime in runtimes if isinstance(runtime, ProxyLister)]
+        self._file = StateFile(path, context.run_blocking)
+        self._state = self._compared_state = AddressState()
+        self._pods: Sequence[Pod] = ()
+        self._observed: dict[str, Addresses] = {}
+        self._reloading: set[str] = set()
+        self._slots = anyio.Semaphore(CONCURRENT_RELOADS_MAX)
+        self._work_added = asyncio.Event()
+        self._state_changed = asyncio.Event()
+
+    async def load(self) -> None:
+        """Read the state of the previous process. Call this first."""
+        decode = partial(msgspec.json.decode, type=AddressState)
+        self._state = await self._file.read(decode, FILE_SECONDS) or self._state
+
+    def record_stop(self, name: str, uid: str, former: Addresses) -> None:
+        """Wait for the return of a workload, `namespace/name`, that evictd has stopped."""
+        self._update(addresses.record_stop(self._state, name, uid, former))
+
+    def forget_stop(self, name: str) -> None:
+        """Stop waiting for a workload that was removed."""
+        self._update(addresses.forget_stop(self._state, name))
+
+    def compare_with_stop(self, name: str, new: Addresses) -> tuple[AddressChange, ...]:
+        """Return the changed addresses of a workload that has just started."""
+        return addresses.compare_with_stop(self._state, name, new, self._pods)
+
+    def observe(self, pods: Sequence[Pod]) -> None:
+        """Take the running workloads of a live observation."""
+        previous, self._observed = self._observed, {pod.uid: pod.addresses for pod in pods}
+        self._pods = pods
+        if self._observed.keys() - previous.keys():
+            self._update(addresses.retry_reloads(self._state))
+        if self._observed != previous or self._state is not self._compared_state:
+            self._update(addresses.detect_returns(self._state, pods))
+            self._compared_state = self._state
+        self._wake_if_due()
+
+    async def run(self) -> None:
+        """Serve until cancelled."""
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._save_changes)
+            while True:
+                await self._work_added.wait()
+                self._work_added.clear()
+                try:
+                    proxies = [item for one in self._listers for item in await one.list_proxies()]
+                except EvictdError as error:  # The next observation causes another attempt.
+                    log.debug("failed to list proxies", problem=str(error))
+                    await anyio.sleep(PAUSE_SECONDS)
+                else:
+                    self._dispatch(proxies if self._is_acting() else (), tasks)
+
+    def _dispatch(self, proxies: Sequence[Proxy], tasks: TaskGroup) -> None:
+        for returned in self._state.returns:
+            if returned.changes:
+                self._report_changes(returned, proxies)
+        networks = {proxy.pod: proxy.networks for proxy in proxies}
+        self._update(addresses.schedule_reloads(self._state, networks))
+        for proxy in proxies:
+            if self._is_due(uid := proxy.pod.uid):
+                self._reloading.add(uid)
+                self._update(addresses.begin_reload(self._state, uid))
+                tasks.start_soon(self._reload, proxy)
+
+    async def _reload(self, proxy: Proxy) -> None:
+        problem: str | None = f"it did not end within {RELOAD_SECONDS:g} s"
+        async with self._slots:
+            if self._is_acting():
+                with anyio.move_on_after(RELOAD_SECONDS) as timeout:
+                    problem = await proxy.reload()
+                self._record_result(proxy.pod, problem, has_timed_out=timeout.cancelled_caught)
+        await anyio.sleep(PAUSE_SECONDS)
+        self._reloading.discard(proxy.pod.uid)
+        self._wake_if_due()
+
+    def _record_result(
+        self, pod: PodReference, problem: str | None, *, has_timed_out: bool
+    ) -> None:
+        if (pending := self._state.reloads.get(pod.uid)) is None:
+            return
+        name = qualified_name(pod)
+        if problem is None:
+            self._update(addresses.complete_reload(self._state, pod.uid))
+            message = f"The reloadCommand of {name} succeeded"
+            self._emit("ProxyReloaded", pod, message, {"recovered": pending.has_failed})
+            return
+        self._update(addresses.fail_reload(self._state, pod.uid, has_timed_out=has_timed_out))
+        is_retried = pod.uid in self._state.reloads
+        message = describe_reload_failure(name, problem, is_retried=is_retried)
+        details = {"problem": problem, "repeated": pending.has_failed and is_retried}
+        self._emit("ProxyReloadFailed", pod, message, details)
+
+    def _report_changes(self, returned: Return, proxies: Sequence[Proxy]) -> None:
+        concerned = (item for item in proxies if returned.concerns(item.pod, item.networks))
+        names = [qualified_name(proxy.pod) for proxy in concerned]
+        message = describe_changes(qualified_name(returned.pod), returned.changes, names)
+        details = {"addressChanges": msgspec.to_builtins(returned.changes), "proxies": names}
+        self._emit("AddressChanged", returned.pod, message, details, transition=returned.pod.uid)
+
+    def _is_acting(self) -> bool:
+        rules = self._context.rules(self._context.node)
+        return rules is not None and rules.mode is Mode.ACT
+
+    def _is_due(self, uid: str) -> bool:
+        pending = self._state.reloads.get(uid)
+        return pending is not None and pending.is_due and uid not in self._reloading
+
+    def _wake_if_due(self) -> None:
+        if self._state.returns or any(map(self._is_due, self._state.reloads)):
+            self._work_added.set()
+
+    def _update(self, state: AddressState) -> None:
+        """Replace the state. New owners alone are not worth a write."""
+        if structs.replace(state, owners=self._state.owners) != self._state:
+            self._state_changed.set()
+        self._state = state
+
+    async def _save_changes(self) -> None:
+        while True:
+            await self._state_changed.wait()
+            self._state_changed.clear()
+            await self._file.write(partial(msgspec.json.encode, self._state), FILE_SECONDS)
+
+    def _emit(
+        self,
+        reason: str,
+        pod: PodReference,
+        message: str,
+        details: dict[str, Any],
+        transition: str = "",
+    ) -> None:
+        time = self._context.clock.now().utc
+        effect = emit(
+            node=self._context.node,
+            worker=Role.RESPONDER,
+            reason=reason,
+            message=message,
+            time=time,
+            about=pod.uid,
+            transition=transition or time.isoformat(),
+            subject=qualified_name(pod),
+            details={"pod": msgspec.to_builtins(pod), **details},
+        )
+        self._publisher.emit(effect.topic, effect.event)

@@ -1,0 +1,236 @@
+"""The responder reports changed addresses, and reloads the proxies that they concern."""
+
+import asyncio
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+from msgspec import structs
+from tests.responder.builtin.fake_node import NODE, START, FakeNode, eviction, topic
+
+from evictd.core.compiled_config import Mode, Rules
+from evictd.core.effects import StartOutcome
+from evictd.core.errors import PeerError
+from evictd.responder.builtin.address_monitor import RELOAD_SECONDS
+from evictd.responder.builtin.policy.addresses import TIMEOUTS_MAX
+from evictd.runtimes.interface import Proxy
+from evictd.testing.fake_runtime import FakeRuntime
+from evictd_schemas import (
+    AddressChange,
+    Observation,
+    Order,
+    OrderStatus,
+    Pod,
+    PodReference,
+    SignalReading,
+    topics,
+)
+
+pytestmark = pytest.mark.looptime
+
+
+def addresses(number: int) -> dict[str, str]:
+    return {"front": f"10.0.0.{number}"} if number else {}
+
+
+class ProxiedRuntime(FakeRuntime):
+    """Gives the address 9 to each workload that evictd starts."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.proxies = {"proxy": {"front"}}
+        self.reloads: list[str] = []
+        self.problem: str | None = None
+        self.reload_seconds = 0.0
+        self.is_reachable = True
+
+    async def start(self, namespace: str, name: str, runtime_id: str) -> StartOutcome:
+        outcome = await super().start(namespace, name, runtime_id)
+        self.begin(Pod(namespace=namespace, name=name, uid="", addresses=addresses(9)))
+        return structs.replace(outcome, addresses=addresses(9))
+
+    async def list_proxies(self) -> list[Proxy]:
+        if not self.is_reachable:
+            raise PeerError("the engine is down")
+        return [
+            Proxy(
+                pod=PodReference(namespace="shop", name=name, uid=name),
+                networks=frozenset(networks),
+                reload=partial(self._reload, name),
+            )
+            for name, networks in self.proxies.items()
+        ]
+
+    async def _reload(self, name: str) -> str | None:
+        self.reloads.append(name)
+        await asyncio.sleep(self.reload_seconds)
+        return self.problem
+
+
+class Shop(FakeNode):
+    def __init__(self) -> None:
+        self.engine = ProxiedRuntime()
+        super().__init__(self.engine)
+
+    async def observe(self) -> None:
+        observation = Observation(
+            node=NODE,
+            time=START,
+            sequence=len(self.received),
+            signals={"memory.available": SignalReading(available=1, capacity=2)},
+            pods=tuple(item.pod for item in (await self.engine.list()).workloads),
+        )
+        self.publish(observation, topics.OBSERVATION.at(NODE))
+        await asyncio.sleep(2)
+
+    async def begin(self, name: str, number: int, **fields: Any) -> PodReference:
+        pod = Pod(namespace="shop", name=name, uid="", addresses=addresses(number), **fields)
+        reference = self.engine.begin(pod)
+        await self.observe()
+        return reference
+
+    async def evict(self, pod: PodReference) -> None:
+        self.publish(eviction(pod, name=pod.uid), topic(pod.uid))
+        await asyncio.sleep(1)
+        await self.observe()
+
+    async def move(self, name: str, former: int, new: int) -> None:
+        await self.evict(await self.begin(name, former))
+        await self.begin(name, new)
+
+    def events(self, reason: str) -> list[dict[str, Any]]:
+        sent = (item for item in self.received if item.topic.endswith(f"/{reason}"))
+        return [msgspec.json.decode(item.payload)["data"] for item in sent]
+
+
+@pytest.fixture(autouse=True)
+def forbid_blocking_calls() -> None:
+    """Allow them: on virtual time, the state file is accessed without a thread."""
+
+
+@pytest.fixture
+async def shop(tmp_path: Path) -> Shop:
+    node = Shop()
+    node.addresses_file = tmp_path / "addresses.json"
+    return node
+
+
+async def test_swap_names_both_owners_after_a_restart_of_evictd(shop: Shop) -> None:
+    shop.engine.proxies = {}
+    async with shop.run_responder():
+        await shop.evict(await shop.begin("web", 2))
+        await shop.move("api", 3, 2)
+    async with shop.run_responder():
+        await shop.begin("web", 3)
+    first, second = (event["message"] for event in shop.events("AddressChanged"))
+    assert "shop/api changed from 10.0.0.3 to 10.0.0.2 on front" in first
+    assert "took the address of shop/web" in first
+    assert "a DNS resolver or a reloadCommand" in first
+    assert "took the address of shop/api" in second
+    assert "former address now leads to shop/api" in second
+
+
+async def test_same_address_and_unrelated_restart_cause_nothing(shop: Shop) -> None:
+    async with shop.run_responder():
+        await shop.move("web", 2, 2)
+        await shop.begin("web", 3)
+    assert (shop.events("AddressChanged"), shop.engine.reloads) == ([], [])
+
+
+async def test_restart_reloads_only_proxies_that_can_reach_it(shop: Shop) -> None:
+    shop.engine.proxies = {"near": {"front", "back"}, "far": {"back"}, "host": set()}
+    async with shop.run_responder():
+        await shop.evict(await shop.begin("web", 2, action="restart"))
+        await shop.begin("other", 2)
+    assert sorted(shop.engine.reloads) == ["host", "near"]
+    (event,) = shop.events("AddressChanged")
+    assert event["message"].endswith("Running the reloadCommand of shop/near and shop/host")
+
+
+async def test_order_status_has_the_change_although_the_file_is_damaged(shop: Shop) -> None:
+    async with shop.run_responder():
+        await shop.evict(await shop.begin("api", 9))
+        await shop.evict(web := await shop.begin("web", 2))
+    assert shop.addresses_file is not None
+    shop.addresses_file.write_text('{"stops": 1')
+    async with shop.run_responder():
+        await shop.begin("job", 2)
+        order = Order(uid="1", kind="Restore", target=web)
+        shop.publish(order, topics.ORDER.at(NODE, name="restore"))
+        await asyncio.sleep(1)
+    status = shop.retained(topics.ORDER_STATUS.at(NODE, name="restore"), OrderStatus)
+    change = AddressChange(
+        network="front",
+        former="10.0.0.2",
+        new="10.0.0.9",
+        taken_from="shop/api",
+        lost_to="shop/job",
+    )
+    assert status.address_changes == (change,)
+
+
+async def test_refused_reload_is_retried_after_each_start_until_it_succeeds(shop: Shop) -> None:
+    shop.engine.problem = "host not found"
+    async with shop.run_responder():
+        await shop.move("web", 3, 2)
+        await shop.observe()
+        assert len(shop.engine.reloads) == 1
+        await shop.begin("static", 0)
+    shop.engine.problem = None
+    async with shop.run_responder():
+        await shop.begin("api", 3)
+        await shop.begin("job", 4)
+    failures = [(item["problem"], item["repeated"]) for item in shop.events("ProxyReloadFailed")]
+    assert failures == [("host not found", False), ("host not found", True)]
+    assert [item["recovered"] for item in shop.events("ProxyReloaded")] == [True]
+
+
+async def test_replica_that_missed_a_reload_causes_another(shop: Shop) -> None:
+    async with shop.run_responder():
+        await shop.evict(await shop.begin("web-2", 4))
+        await shop.move("web-1", 3, 2)
+        await shop.begin("web-2", 4)
+    assert (len(shop.events("AddressChanged")), len(shop.engine.reloads)) == (1, 2)
+
+
+async def test_slow_reload_delays_no_stop_and_is_repeated_for_a_new_change(shop: Shop) -> None:
+    shop.engine.reload_seconds = 20
+    async with shop.run_responder():
+        await shop.move("web", 3, 2)
+        await shop.move("api", 4, 3)
+        assert (len(shop.engine.stops), len(shop.engine.reloads)) == (2, 1)
+        await asyncio.sleep(100)
+    assert len(shop.events("ProxyReloaded")) == 2
+
+
+async def test_command_that_hangs_is_given_up(shop: Shop) -> None:
+    shop.engine.reload_seconds = 3_600
+    async with shop.run_responder():
+        await shop.move("web", 3, 2)
+        for _ in range(2 * TIMEOUTS_MAX):
+            await asyncio.sleep(RELOAD_SECONDS)
+            await shop.begin("job", 4)
+    assert len(shop.engine.reloads) == TIMEOUTS_MAX
+    last = shop.events("ProxyReloadFailed")[-1]
+    assert last["message"].endswith("it did not end within 30 s; reload it by hand")
+    assert not last["repeated"]
+
+
+async def test_reload_waits_for_the_engine(shop: Shop) -> None:
+    async with shop.run_responder():
+        shop.engine.is_reachable = False
+        await shop.move("web", 3, 2)
+        shop.engine.is_reachable = True
+        await shop.observe()
+    assert shop.engine.reloads == ["proxy"]
+
+
+@pytest.mark.parametrize("mode", [Mode.OBSERVE, Mode.DRY_RUN])
+async def test_passive_modes_only_report(shop: Shop, mode: Mode) -> None:
+    async with shop.run_responder():
+        await shop.evict(await shop.begin("web", 3))
+        shop.rules = Rules(node=NODE, mode=mode)
+        await shop.begin("web", 2)
+    assert (len(shop.events("AddressChanged")), shop.engine.reloads) == (1, [])
