@@ -347,3 +347,36 @@ def test_replaced_settings_are_saved(offline_run: Run) -> None:
     (copy,) = Path().glob("evictd.yaml.*.old")
     assert copy.read_text() == text
     assert copy.name in output
+
+
+@pytest.mark.parametrize("options", [(), ("--update",)])
+def test_reload_command_is_only_suggested(
+    offline_run: Run, pods: list[Pod], options: tuple[str, ...]
+) -> None:
+    if options:
+        FILE.write_text("workloads:\n  db: {protect: true}\n")
+    pods += [pod("edge", image="nginx:1.27"), pod("nginx", image="shop-front")]
+    pods += [pod("proxy", image="traefik:v3"), pod("nginx-exporter", image="exporter")]
+    assert offline_run("init", *options).exit_code == 0
+    suggested = re.findall(
+        r'"(.+)": {.+}  # .*reloadCommand: \[nginx, -s, reload]', FILE.read_text()
+    )
+    assert suggested == ["shop/edge", "shop/nginx"]
+    assert not any(item.reload_command for item in load(FILE).configuration.workloads.values())
+
+
+@pytest.mark.parametrize("key", ["shop/edge", "ed*"])
+@pytest.mark.parametrize("script", ["nginx -s reload", r"nginx -t\nnginx -s reload"])
+@pytest.mark.parametrize("options", [("--config", "old.yaml"), ("--update",)])
+def test_reload_command_is_kept_on_one_line(
+    offline_run: Run, pods: list[Pod], key: str, script: str, options: tuple[str, ...]
+) -> None:
+    source = FILE if "--update" in options else Path("old.yaml")
+    source.write_text(f'workloads:\n  {key}: {{reloadCommand: [sh, -c, "{script}"]}}\n')
+    written = load(source).configuration.workloads[key]
+    pods.append(pod("edge", image="nginx"))
+    assert offline_run("init", *options).exit_code == 0
+    entries = load(FILE).configuration.workloads
+    assert next(iter(entries.values())) == structs.replace(written, protect=True)
+    assert len(FILE.read_text().split("workloads:\n")[1].splitlines()) == len(entries)
+    assert "add reloadCommand" not in FILE.read_text()

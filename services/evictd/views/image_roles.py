@@ -27,6 +27,12 @@ product are named after it, as are `postgres-exporter` and `mongo-express`.
 """
 BUILD_SUFFIX = r"(-(\d+|alpine|debian|ubuntu|c\d+s|centos\d+|rhel\d+))*"
 """Some vendors put the version or base system in the name, as in `sclorg/postgresql-16-c9s`."""
+NGINX_RELOAD = "[nginx, -s, reload]"
+RELOAD_COMMANDS = {
+    "nginx": NGINX_RELOAD,
+    "openresty": "[openresty, -s, reload]",
+}
+"""These proxies by default resolve names only when they load their configuration."""
 
 
 def describe_image(image: str) -> str | None:
@@ -34,8 +40,25 @@ def describe_image(image: str) -> str | None:
 
     The registry, vendor, tag and digest are ignored.
     """
+    found = _identify_image(image)
+    return None if found is None else f"runs {found[0]}, {found[1]}"
+
+
+def guess_reload_command(image: str, name: str) -> str | None:
+    """Return the likely `reloadCommand` of a container. For an unknown image, its name decides."""
+    if (found := _identify_image(image)) is not None:
+        return RELOAD_COMMANDS.get(found[0].partition("-")[0])
+    if not image or not (words := re.findall("[a-z]+", name.lower())):
+        return None
+    return (
+        f"{NGINX_RELOAD} if it is nginx" if words[-1] == "proxy" else RELOAD_COMMANDS.get(words[-1])
+    )
+
+
+def _identify_image(image: str) -> tuple[str, str] | None:
+    """Return the product and its role."""
     repository = re.sub(r":[^/]*$", "", image.partition("@")[0])
     for role, pattern in REPOSITORIES.items():
         if match := re.search(f"(?:^|/)({pattern}){BUILD_SUFFIX}$", repository):
-            return f"runs {match[1]}, {role}"
+            return match[1], role
     return None

@@ -1,6 +1,7 @@
 """Generate the commented configuration file that `evictd init` writes."""
 
 import glob
+import json
 import math
 from collections.abc import Sequence
 from typing import Any
@@ -15,7 +16,7 @@ from evictd.core.demo_node_detection import DEMO_PATTERN
 from evictd.core.formatting import sanitize_text
 from evictd.core.identity import format_workload_key
 from evictd.views.formatting import format_yaml
-from evictd.views.suggested_entries import SuggestedEntry, suggest_entries
+from evictd.views.suggested_entries import Keys, SuggestedEntry, suggest_entries
 from evictd_schemas import Pod
 
 HEADER = """\
@@ -60,10 +61,10 @@ def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
     header = HEADER if "lastResort" in kept else f"{HEADER}\n{LAST_RESORT_COMMENT}"
     if "reclaim" not in kept:
         header += f"\n{TRUNCATION_COMMENT}"
-    existing = kept.pop("workloads", None)
+    existing = kept.pop("workloads", None) or {}
     suggested = list(suggest_entries(base.configuration, pods))
     entries = [
-        *(format_yaml(existing).split("\n") if existing else ()),
+        *(f"{_format_key(pattern)}: {_format_keys(keys)}" for pattern, keys in existing.items()),
         *(_format_entry(item) for item in suggested if not (item.keys and item.restart_entry)),
     ]
     if all(line.startswith("#") for line in entries):
@@ -127,5 +128,15 @@ def _format_entry(entry: SuggestedEntry) -> str:
     """Return one line of YAML for the `workloads:` section."""
     if entry.keys is None:
         return sanitize_text(f"# {entry.name} {entry.comment}")
-    keys = yaml.safe_dump(entry.keys, default_flow_style=True, sort_keys=False, width=math.inf)
-    return f"{format_workload_key(entry.name)}: {keys.strip()}  # {sanitize_text(entry.comment)}"
+    keys = _format_keys(entry.keys)
+    return f"{format_workload_key(entry.name)}: {keys}  # {sanitize_text(entry.comment)}"
+
+
+def _format_key(pattern: str) -> str:
+    return yaml.safe_dump(pattern, default_style='"', allow_unicode=True, width=math.inf).strip()
+
+
+def _format_keys(keys: Keys) -> str:
+    """Return an entry's settings on one line, even if a command has line breaks."""
+    text = yaml.safe_dump(keys, default_flow_style=True, sort_keys=False, width=math.inf).strip()
+    return json.dumps(keys, ensure_ascii=False) if "\n" in text else text

@@ -1,5 +1,6 @@
 """Suggest the `workloads:` entries that `evictd init` adds, one for each service."""
 
+import json
 import re
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any, TypeAlias
@@ -19,7 +20,7 @@ from evictd.core.pods import is_active, is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.workload_kinds import is_build
-from evictd.views.image_roles import describe_image
+from evictd.views.image_roles import describe_image, guess_reload_command
 from evictd.views.ranking import OWN_COMPONENTS
 from evictd.views.workloads import memory_used
 from evictd_schemas import Pod
@@ -58,8 +59,8 @@ CLIENT_WORDS = frozenset({"backup", "backups", "cron", "exporter"})
 class SuggestedEntry(Struct, frozen=True, kw_only=True):
     """An entry for `name`. Without `keys`, there is only a comment on why none is needed.
 
-    `restart_entry` is the existing pattern that sets only `restartAbove` for these workloads. The
-    new entry repeats that setting and must precede it, because only the first match applies.
+    `restart_entry` is the existing pattern that matches these workloads without opting them in.
+    The new entry repeats its settings and must precede it, because only the first match applies.
     """
 
     name: str
@@ -89,15 +90,17 @@ def suggest_entries(configuration: Configuration, pods: Sequence[Pod]) -> Iterat
                     name = f"{pod.namespace}/{pod.replica_name or pod.name}"
                 unlisted.setdefault((name, entry), []).append(pod)
         for (name, entry), members in unlisted.items():
+            written = {} if entry is None else msgspec.to_builtins(configuration.workloads[entry])
             if exemption := next(filter(None, map(_describe_own_settings, members)), None):
-                yield SuggestedEntry(name=name, comment=exemption)
+                comment = exemption + _suggest_reload(members[0], written)
+                yield SuggestedEntry(name=name, comment=comment)
                 continue
             keys, reason = _copy_keys(configuration, members, replicas) or _guess_keys(
                 name, members, dependencies
             )
-            if entry is not None:
-                keys = {**keys, "restartAbove": configuration.workloads[entry].restart_above}
+            keys = json.loads(json.dumps(keys | written))  # with lists for tuples, as in the file
             comment = "; ".join(filter(None, (_describe_usage(members), reason)))
+            comment += _suggest_reload(members[0], keys)
             yield SuggestedEntry(name=name, comment=comment, keys=keys, restart_entry=entry)
 
 
@@ -174,6 +177,12 @@ def _guess_keys(name: str, pods: Sequence[Pod], dependencies: Collection[str]) -
     if any(qualified_name(pod) in dependencies for pod in pods):
         return {"priority": "high"}, "other workloads depend on it"
     return {"priority": pods[0].priority or "normal"}, ""
+
+
+def _suggest_reload(pod: Pod, keys: Keys) -> str:
+    """Return the end of a proxy's comment. Only the operator may decide to run a command."""
+    command = None if "reloadCommand" in keys else guess_reload_command(pod.image, pod.name)
+    return f"; without a DNS resolver, add reloadCommand: {command}" if command else ""
 
 
 def _describe_usage(pods: Sequence[Pod]) -> str:
