@@ -13,7 +13,7 @@ from tests.responder.builtin.fake_node import NODE, START, FakeNode, eviction, t
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import StartOutcome
 from evictd.core.errors import PeerError
-from evictd.responder.builtin.address_monitor import RELOAD_SECONDS
+from evictd.responder.builtin.address_monitor import OVERLAPPING_ATTEMPTS_MAX, RELOAD_SECONDS
 from evictd.responder.builtin.policy.addresses import TIMEOUTS_MAX
 from evictd.runtimes.interface import Proxy
 from evictd.testing.fake_runtime import FakeRuntime
@@ -195,14 +195,18 @@ async def test_replica_that_missed_a_reload_causes_another(shop: Shop) -> None:
     assert (len(shop.events("AddressChanged")), len(shop.engine.reloads)) == (1, 2)
 
 
-async def test_slow_reload_delays_no_stop_and_is_repeated_for_a_new_change(shop: Shop) -> None:
+async def test_slow_reload_delays_neither_a_stop_nor_the_next_attempt(shop: Shop) -> None:
     shop.engine.reload_seconds = 20
     async with shop.run_responder():
+        api = await shop.begin("api", 4)
         await shop.move("web", 3, 2)
-        await shop.move("api", 4, 3)
-        assert (len(shop.engine.stops), len(shop.engine.reloads)) == (2, 1)
+        await shop.evict(api)
+        await shop.begin("api", 3)
+        assert (len(shop.engine.stops), len(shop.engine.reloads)) == (2, 2)
+        await shop.move("job", 5, 4)
+        assert len(shop.engine.reloads) == OVERLAPPING_ATTEMPTS_MAX
         await asyncio.sleep(100)
-    assert len(shop.events("ProxyReloaded")) == 2
+    assert len(shop.events("ProxyReloaded")) == OVERLAPPING_ATTEMPTS_MAX + 1
 
 
 async def test_command_that_hangs_is_given_up(shop: Shop) -> None:

@@ -5,6 +5,7 @@ stop or start waits for them.
 """
 
 import asyncio
+import itertools
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
@@ -35,7 +36,11 @@ FILE_SECONDS = 5.0
 RELOAD_SECONDS = 30.0
 PAUSE_SECONDS = 1.0
 """The least time between two reloads of a proxy. The starts within it share one reload."""
-CONCURRENT_RELOADS_MAX = 4
+OVERLAPPING_ATTEMPTS_MAX = 3
+"""Per proxy. nginx can spend 10 s on the name of a stopped upstream before it fails, and the
+attempt that follows that upstream's start must not wait for this.
+"""
+CONCURRENT_RELOADS_MAX = 8
 
 log = structlog.get_logger(__name__)
 
@@ -57,7 +62,8 @@ class AddressMonitor:
         self._state = self._compared_state = AddressState()
         self._pods: Sequence[Pod] = ()
         self._observed: dict[str, Addresses] = {}
-        self._reloading: set[str] = set()
+        self._attempts: list[tuple[str, int]] = []
+        """The proxy's UID and the round of each reload in progress."""
         self._slots = anyio.Semaphore(CONCURRENT_RELOADS_MAX)
         self._work_added = asyncio.Event()
         self._state_changed = asyncio.Event()
@@ -94,18 +100,18 @@ class AddressMonitor:
         """Serve until cancelled."""
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._save_changes)
-            while True:
+            for round_number in itertools.count():
                 await self._work_added.wait()
                 self._work_added.clear()
                 try:
                     proxies = [item for one in self._listers for item in await one.list_proxies()]
                 except EvictdError as error:  # The next observation causes another attempt.
                     log.debug("failed to list proxies", problem=str(error))
-                    await anyio.sleep(PAUSE_SECONDS)
                 else:
-                    self._dispatch(proxies if self._is_acting() else (), tasks)
+                    self._dispatch(proxies if self._is_acting() else (), round_number, tasks)
+                await anyio.sleep(PAUSE_SECONDS)
 
-    def _dispatch(self, proxies: Sequence[Proxy], tasks: TaskGroup) -> None:
+    def _dispatch(self, proxies: Sequence[Proxy], round_number: int, tasks: TaskGroup) -> None:
         for returned in self._state.returns:
             if returned.changes:
                 self._report_changes(returned, proxies)
@@ -113,29 +119,30 @@ class AddressMonitor:
         self._update(addresses.schedule_reloads(self._state, networks))
         for proxy in proxies:
             if self._is_due(uid := proxy.pod.uid):
-                self._reloading.add(uid)
-                self._update(addresses.begin_reload(self._state, uid))
-                tasks.start_soon(self._reload, proxy)
+                self._attempts.append((uid, round_number))
+                self._update(addresses.begin_reload(self._state, uid, round_number))
+                tasks.start_soon(self._reload, proxy, round_number)
 
-    async def _reload(self, proxy: Proxy) -> None:
+    async def _reload(self, proxy: Proxy, round_number: int) -> None:
         problem: str | None = f"it did not end within {RELOAD_SECONDS:g} s"
         async with self._slots:
             if self._is_acting():
                 with anyio.move_on_after(RELOAD_SECONDS) as timeout:
                     problem = await proxy.reload()
-                self._record_result(proxy.pod, problem, has_timed_out=timeout.cancelled_caught)
-        await anyio.sleep(PAUSE_SECONDS)
-        self._reloading.discard(proxy.pod.uid)
+                self._record_result(
+                    proxy.pod, round_number, problem, has_timed_out=timeout.cancelled_caught
+                )
+        self._attempts.remove((proxy.pod.uid, round_number))
         self._wake_if_due()
 
     def _record_result(
-        self, pod: PodReference, problem: str | None, *, has_timed_out: bool
+        self, pod: PodReference, round_number: int, problem: str | None, *, has_timed_out: bool
     ) -> None:
         if (pending := self._state.reloads.get(pod.uid)) is None:
             return
         name = qualified_name(pod)
         if problem is None:
-            self._update(addresses.complete_reload(self._state, pod.uid))
+            self._update(addresses.complete_reload(self._state, pod.uid, round_number))
             message = f"The reloadCommand of {name} succeeded"
             self._emit("ProxyReloaded", pod, message, {"recovered": pending.has_failed})
             return
@@ -158,7 +165,8 @@ class AddressMonitor:
 
     def _is_due(self, uid: str) -> bool:
         pending = self._state.reloads.get(uid)
-        return pending is not None and pending.is_due and uid not in self._reloading
+        running = sum(proxy == uid for proxy, _ in self._attempts)
+        return pending is not None and pending.is_due and running < OVERLAPPING_ATTEMPTS_MAX
 
     def _wake_if_due(self) -> None:
         if self._state.returns or any(map(self._is_due, self._state.reloads)):

@@ -52,6 +52,7 @@ class PendingReload(Struct, frozen=True, kw_only=True, rename="camel"):
     is_due: bool = True
     has_failed: bool = False
     timeouts: int = 0
+    latest_attempt: int = 0
 
 
 class AddressState(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -142,18 +143,21 @@ def schedule_reloads(
     return structs.replace(state, returns=(), reloads=reloads)
 
 
-def begin_reload(state: AddressState, uid: str) -> AddressState:
+def begin_reload(state: AddressState, uid: str, attempt: int) -> AddressState:
     """Record that a due reload is running. A start during it makes it due again."""
-    return _set_reload(state, uid, structs.replace(state.reloads[uid], is_due=False))
+    running = structs.replace(state.reloads[uid], is_due=False, latest_attempt=attempt)
+    return _set_reload(state, uid, running)
 
 
-def complete_reload(state: AddressState, uid: str) -> AddressState:
+def complete_reload(state: AddressState, uid: str, attempt: int) -> AddressState:
     """Record a successful reload, which the workloads that are still stopped have missed."""
     stops = {
         name: structs.replace(stop, missed_reload=stop.changes is None)
         for name, stop in state.stops.items()
     }
-    again = PendingReload() if state.reloads[uid].is_due else None
+    pending = state.reloads[uid]
+    is_outdated = pending.is_due or attempt != pending.latest_attempt
+    again = structs.replace(pending, has_failed=False, timeouts=0) if is_outdated else None
     return _set_reload(structs.replace(state, stops=stops), uid, again)
 
 
