@@ -1,9 +1,9 @@
 """The directories of files that each release wrote. Their keys and passwords protect nothing.
 
 `release-0.1.0` is from commit 2e57aeb. Commit dfc5592 was released with the same version number.
-`release-0.2.0` is from commit 20a3597, and `release-0.3.0` from 35c1d20. The latter's state
-directory was written with the single container's settings for the broker and configuration.
-`release-0.5.2` has only the public API and the stored names.
+`release-0.2.0` is from commit 20a3597, `release-0.3.0` from 35c1d20, and `release-0.5.2` from
+27bd78b. The last two state directories were written with the single container's settings for the
+broker and configuration.
 """
 
 import json

@@ -12,6 +12,8 @@ with the names and sizes that the tests expect. Other stored files need their ow
 - `browser-session.json`: the token, `Host` header, cookie and CSRF token of that login.
 - `pending-restores.json`: the Decision, `Stopped` records and clock of the evictor's test harness,
   in the incidents of `test_pending_restores.py`.
+- `disk-inventory.json`, `state/disk-history`: the retained `disk` message and the history of a
+  Docker host, after two minutes and a clean stop.
 - `fleet/`: the result of `evictd fleet init`, `add-node` and `add-login`.
 """
 

@@ -25,7 +25,7 @@ from tests.lab.conftest import (  # noqa: F401  # for the fixture
 
 pytestmark = pytest.mark.timeout(1800)
 
-RELEASES = ("3bd8c0e5", "35c1d20")
+RELEASES = ("27bd78b2", "3bd8c0e5")
 RELEASED_IMAGE = "evictd:released"
 COMMENT = "# written by the operator"
 LEAK = "import time; held = b'x' * (250 << 20); time.sleep(600)"
