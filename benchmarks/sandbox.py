@@ -74,11 +74,16 @@ def _start_host(stack: ExitStack, memory_mib: int) -> subprocess.Popen[bytes]:
     return host
 
 
-def _mount_lxcfs(stack: ExitStack) -> Path:
-    """Mount lxcfs in a private `/run`, which also hides the host's sockets. Return its meminfo."""
+def make_mounts_private() -> None:
+    """Give this process its own mount namespace, so that its mounts end with it."""
     if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS) != 0:
         sys.exit(f"cannot create a mount namespace: {os.strerror(ctypes.get_errno())}")
     subprocess.run(["mount", "--make-rprivate", "/"], check=True)
+
+
+def _mount_lxcfs(stack: ExitStack) -> Path:
+    """Mount lxcfs in a private `/run`, which also hides the host's sockets. Return its meminfo."""
+    make_mounts_private()
     subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/run"], check=True)
     mount = Path("/run/virtual")
     mount.mkdir()

@@ -22,6 +22,7 @@ CAPACITY_MIB = 2048
 SHARED_MEMORY = Path("/dev/shm")  # noqa: S108 - a private tmpfs
 BALLAST = SHARED_MEMORY / "ballast"
 MEMINFO_PERIOD_SECONDS = 0.005
+VMSTAT_PERIOD_SECONDS = 0.05
 
 
 def read_counters(path: Path) -> dict[str, int]:
@@ -29,7 +30,7 @@ def read_counters(path: Path) -> dict[str, int]:
 
 
 def count_oom_kills() -> int:
-    """Return the whole machine's count, since a cgroup's disappears with its container."""
+    """Return the count in `/proc/vmstat`, since a cgroup's disappears with its container."""
     return read_counters(Path("/proc/vmstat"))["oom_kill"]
 
 
@@ -54,16 +55,36 @@ class Host:
         usage = int((self.memory / "memory.usage_in_bytes").read_text())
         return max(0, CAPACITY_MIB - (usage - cache) / MIB)
 
-    def publish_meminfo(self) -> None:
+    def read_cpu_stall_seconds(self) -> float:
+        """Return for how long the host has had work to do, but no core."""
+        return int((self._unified / "cpu.pressure").read_text().rpartition("=")[2]) / 1e6
+
+    def publish_meminfo(self, period_seconds: float) -> None:
         """Make `/proc/meminfo` agree with `available_mib`. lxcfs counts shared memory as free."""
         _cover_proc_file("meminfo")
-        threading.Thread(target=self._rewrite_meminfo, daemon=True).start()
+        threading.Thread(target=self._rewrite_meminfo, args=[period_seconds], daemon=True).start()
 
     def hide_vmstat(self) -> None:
         """Hide the kernel's count of OOM kills, which includes those outside the sandbox."""
         _cover_proc_file("vmstat")
 
-    def _rewrite_meminfo(self) -> None:
+    def publish_vmstat(self) -> None:
+        """Make `/proc/vmstat` count only the OOM kills in this host's Docker containers."""
+        _cover_proc_file("vmstat")
+        threading.Thread(target=self._rewrite_vmstat, daemon=True).start()
+
+    def _rewrite_vmstat(self) -> None:
+        os.nice(-10)  # applies to this thread
+        descriptor = os.open("/run/vmstat", os.O_WRONLY)
+        kills: dict[int, int] = {}  # by inode, since a restart creates a cgroup of the same name
+        while True:
+            with suppress(OSError):  # a cgroup has just been removed
+                for path in self.memory.glob("docker/*/memory.oom_control"):
+                    kills[path.stat().st_ino] = read_counters(path)["oom_kill"]
+            os.pwrite(descriptor, b"oom_kill %d\n" % sum(kills.values()), 0)
+            time.sleep(VMSTAT_PERIOD_SECONDS)
+
+    def _rewrite_meminfo(self, period_seconds: float) -> None:
         os.nice(-10)  # applies to this thread
         descriptor = os.open("/run/meminfo", os.O_WRONLY)
         while True:
@@ -71,7 +92,7 @@ class Host:
             sizes |= {"SwapTotal": 0, "SwapFree": 0}
             text = "".join(f"{name}: {int(mib * 1024):12} kB\n" for name, mib in sizes.items())
             os.pwrite(descriptor, text.encode(), 0)
-            time.sleep(MEMINFO_PERIOD_SECONDS)
+            time.sleep(period_seconds)
 
     def prepare(self) -> None:
         self._io.mkdir()
@@ -160,8 +181,8 @@ def require_host(programs: Iterable[str], packages: str) -> None:
         sys.exit(f"run `apt-get install {packages}` first")
 
 
-def enter_host() -> Host:
+def enter_host(meminfo_period_seconds: float = MEMINFO_PERIOD_SECONDS) -> Host:
     """Rerun this program in the sandbox, and there return its host."""
     host = Host(enter_sandbox(CAPACITY_MIB).removesuffix("/jobs"))
-    host.publish_meminfo()
+    host.publish_meminfo(meminfo_period_seconds)
     return host

@@ -11,7 +11,7 @@ from typing import Protocol
 
 from benchmarks.sandbox import PROCESS_NAME
 
-KEPT_FILES = ("*.log", "*.csv", "**/events.jsonl", "outages.json", "result.json", "evictd.yaml")
+KEPT_FILES = ("*.log", "*.csv", "**/events.jsonl", "result.json", "evictd.yaml")
 
 
 def earlyoom_command(*protected: str) -> list[str]:

@@ -1,8 +1,14 @@
 """The downtime benchmark's accounting, from the probes to the table."""
 
+import json
+
 import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
 from benchmarks.outcomes.docker.downtime.outages import Outage, Probe, find_outages, is_steady
-from benchmarks.outcomes.docker.downtime.report import Result, format_run, format_table
+from benchmarks.outcomes.docker.downtime.report import format_run, format_table
+from benchmarks.outcomes.docker.downtime.scoring import score
+from benchmarks.outcomes.programs.probe import probe
 
 
 def make_probes(pattern):
@@ -49,19 +55,33 @@ def test_steady_needs_uninterrupted_answers_after_the_fault(pattern, since, expe
     assert is_steady(make_probes(pattern), since, 3) is expected
 
 
-def test_table_gives_ranges_and_marks_open_outages():
-    runs = [
-        Result({"db": [], "app": [Outage(0, 1.52)]}, 1, 0, 60),
-        Result({"db": [Outage(0, 7)], "app": [Outage(0, 3), Outage(58, 60, True)]}, 2, 0, 60),
-    ]
-    assert format_table({("leak", "none"): runs}).splitlines() == [
-        "| Incident | Policy | Runs | db | app | Stops of app | Longest outage | Kernel kills |",
-        "|---|---|---|---|---|---|---|---|",
-        "| `leak` | `none` | 2 | 0 to 7 | 1.5 to 5+ | 1 to 2 | 1.5 to 7 | 0 |",
+async def test_client_tells_errors_from_answers_of_the_wrong_service(capsys):
+    async def respond(request):
+        return web.Response(text="web", status=502 if request.path == "/search/" else 200)
+
+    async with RawTestServer(respond) as server:
+        await probe({name: f"{server.port}/{name}/" for name in ("web", "api", "search")}, None)
+    result = Probe(*json.loads(capsys.readouterr().out))
+    assert (result.failed, result.misdirected) == (["api", "search"], ["api"])
+
+
+def test_table_gives_ranges_and_marks_lasting_harm():
+    swapped = [Probe(0, ["web"]), Probe(1, ["web", "api"], ["web", "api"])]
+    results = {
+        ("node-leaks", "evictd"): [
+            score(run, ["api"], 0, []) for run in (make_probes("x."), swapped)
+        ],
+        ("node-leaks", "earlyoom"): [],
+        ("node-leaks", "none"): [score(make_probes(".."), ["redis"], 1, [])],
+    }
+    assert format_table(results).splitlines() == [
+        "| Incident | evictd | earlyoom | No daemon |",
+        "|---|---|---|---|",
+        "| Node leaks | 1 to 3+ (0 to 2 misdirected) |  | 0 † |",
     ]
 
 
-def test_warning_appears_with_the_run_and_below_the_table():
-    run = Result({"app": []}, 0, 0, 60, ("the daemon exited",))
-    assert format_run(run).endswith("longest outage 0, kernel kills 0; the daemon exited")
-    assert format_table({("leak", "evictd"): [run]}).endswith("`evictd`: the daemon exited")
+def test_stalled_client_is_reported_with_the_run_and_below_the_table():
+    run = score([Probe(0, []), Probe(2.5, [])], [], 0, [])
+    assert "the client stalled for 2.5 s" in format_run(run)
+    assert "`evictd`: the client stalled" in format_table({("node-leaks", "evictd"): [run]})

@@ -43,9 +43,9 @@ def run_engine(cgroup: str, image: Path, logs: Path) -> Iterator[DockerEngine]:
     subprocess.run(["umount", DISK], check=True)
 
 
-def raise_cpu_priority(cgroup: str) -> None:
+def raise_cpu_priority(cgroup: str, shares: int = CPU_SHARES) -> None:
     """Keep other work on the machine, such as the setup of other runs, from starving this host."""
-    (CGROUPS / "cpu" / cgroup / "cpu.shares").write_text(str(CPU_SHARES))
+    (CGROUPS / "cpu" / cgroup / "cpu.shares").write_text(str(shares))
 
 
 def read_available() -> tuple[int, int]:

@@ -12,7 +12,7 @@ from benchmarks.outcomes.docker.disk.host import DISK
 from benchmarks.outcomes.docker.disk.project import Project
 from benchmarks.outcomes.docker.disk.recorders import DatabaseClient
 from benchmarks.outcomes.docker.disk.scoring import OperatorAction, Stop, find_stops
-from benchmarks.outcomes.docker.downtime.services import FAULTS, PROJECT
+from benchmarks.outcomes.docker.names import FAULTS, PROJECT
 from benchmarks.outcomes.host import MIB
 
 POLL_SECONDS = 0.25

@@ -12,6 +12,7 @@ from pathlib import Path
 import msgspec
 from tests.lab.conftest import DockerEngine
 
+from benchmarks.outcomes.docker.container_events import CONTAINER_LOG, WATCH_CONTAINERS
 from benchmarks.outcomes.docker.disk import host
 from benchmarks.outcomes.docker.disk.incident import Incident
 from benchmarks.outcomes.docker.disk.project import SITE_PORT, Project
@@ -27,7 +28,6 @@ from benchmarks.outcomes.docker.disk.settings import edit_configuration
 from benchmarks.outcomes.docker.disk.template import DISK_IMAGE, STARTER_CONFIGURATION
 from benchmarks.outcomes.docker.downtime.client import Client, run_client
 from benchmarks.outcomes.docker.downtime.outages import find_outages
-from benchmarks.outcomes.docker.downtime.project import CONTAINER_LOG, WATCH_CONTAINERS
 from benchmarks.outcomes.docker.single_container import CONFIGURATION, run_single_container
 from benchmarks.outcomes.runs import run_logged
 

@@ -11,8 +11,8 @@ from pathlib import Path
 from tests.lab.compose_stack import ComposeStack
 from tests.lab.conftest import DockerEngine
 
-from benchmarks.outcomes.docker.downtime.services import APP, FAULTS, PROJECT, WORKER
 from benchmarks.outcomes.docker.engine import HOST_PATHS, PROGRAMS
+from benchmarks.outcomes.docker.names import APP, FAULTS, PROJECT, WORKER
 
 DATABASE, PROXY, BYSTANDER, UNLISTED = "redis", "traefik", "idle", "importer"
 """`evictd init` protects the first two because of their names."""

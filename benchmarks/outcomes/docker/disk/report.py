@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from textwrap import indent
 
 from benchmarks.outcomes.docker.disk.scoring import Result, Stop
-from benchmarks.outcomes.docker.downtime.report import format_range, format_rows, format_totals
+from benchmarks.outcomes.docker.tables import format_range, format_rows, format_totals
 
 
 def format_run(result: Result) -> str:

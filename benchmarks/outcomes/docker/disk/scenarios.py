@@ -12,7 +12,7 @@ from functools import partial
 from benchmarks.outcomes.docker.disk.incident import Incident
 from benchmarks.outcomes.docker.disk.project import DATABASE, PROXY, UNLISTED
 from benchmarks.outcomes.docker.disk.scoring import Expectation
-from benchmarks.outcomes.docker.downtime.services import APP, PROJECT, WORKER
+from benchmarks.outcomes.docker.names import APP, PROJECT, WORKER
 
 
 @dataclass(frozen=True)

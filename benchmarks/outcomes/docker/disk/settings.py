@@ -6,7 +6,7 @@ import yaml
 from tests.lab.compose_stack import ROOT
 
 from benchmarks.outcomes.docker.disk.project import UNLISTED
-from benchmarks.outcomes.docker.downtime.services import PROJECT
+from benchmarks.outcomes.docker.names import PROJECT
 
 CLEANUP_PAGE = ROOT / "docs/image-cleanup.md"
 

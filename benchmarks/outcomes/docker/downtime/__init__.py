@@ -1,1 +1,1 @@
-"""How long the services of a Compose project are unavailable. See docs/downtime.md."""
+"""How many requests to real servers fail during memory incidents. See docs/downtime.md."""

@@ -1,61 +1,75 @@
-"""Compare the seconds of downtime under evictd, earlyoom, oom_score_adj and mem_limit.
+"""Count the failed requests to real servers under evictd, earlyoom, mem_limit and no daemon.
 
-Run as root, on an idle machine.
+Run as root, on an idle machine. Each of the `--jobs` needs 2Gi of memory and a third of a core.
 """
 
 import argparse
-import time
+import signal
+import sys
+from contextlib import ExitStack
+from pathlib import Path
 
-from benchmarks.outcomes.docker.downtime.measurement import measure
-from benchmarks.outcomes.docker.downtime.policies import DEFAULT_POLICIES, EVICTD_POLICIES, POLICIES
-from benchmarks.outcomes.docker.downtime.project import Project
-from benchmarks.outcomes.docker.downtime.report import Result, format_run, format_table
-from benchmarks.outcomes.docker.downtime.scenarios import (
-    LEAK_SECONDS,
-    LOOP_SECONDS,
-    define_scenarios,
-)
-from benchmarks.outcomes.docker.downtime.services import PROJECT
-from benchmarks.outcomes.docker.engine import enter_docker_host
+import msgspec
+
+from benchmarks.outcomes.docker.disk.measurement import EVICTD, RESULT
+from benchmarks.outcomes.docker.downtime.measurement import Run
+from benchmarks.outcomes.docker.downtime.policies import DEFAULT_POLICIES, POLICIES
+from benchmarks.outcomes.docker.downtime.report import LEGEND, format_run, format_table
+from benchmarks.outcomes.docker.downtime.scenarios import SCENARIOS
+from benchmarks.outcomes.docker.downtime.scoring import Result
+from benchmarks.outcomes.docker.downtime.template import create_template
 from benchmarks.outcomes.docker.options import build_docker_parser, list_runs
+from benchmarks.outcomes.docker.parallel import run_side_by_side
 from benchmarks.outcomes.host import require_host
-from benchmarks.outcomes.runs import run_directory
+from benchmarks.reaction.compose import build_images
+from benchmarks.sandbox import STOP_SIGNALS
 
 
 def parse_options() -> argparse.Namespace:
-    parser = build_docker_parser(__doc__, define_scenarios(), POLICIES)
+    parser = build_docker_parser(__doc__, SCENARIOS, POLICIES)
     parser.set_defaults(policies=DEFAULT_POLICIES)
-    for option, default, scenario in (
-        ("--leak-seconds", LEAK_SECONDS, "recurring-leak"),
-        ("--loop-seconds", LOOP_SECONDS, "crash-loop"),
-    ):
-        description = f"duration of {scenario} (default {default})"
-        parser.add_argument(option, type=int, default=default, metavar="N", help=description)
+    add = parser.add_argument
+    add("--jobs", type=int, default=1, metavar="N", help="runs at the same time (default 1)")
+    add("--thrashing", action="store_true", help="let a full host page out its programs")
     options = parser.parse_args()
-    if min(options.rounds, options.leak_seconds, options.loop_seconds) < 1:
-        parser.error("--rounds, --leak-seconds and --loop-seconds must be at least 1")
+    if min(options.rounds, options.jobs) < 1:
+        parser.error("--rounds and --jobs must be at least 1")
+    if options.thrashing and options.jobs > 1:
+        parser.error("a thrashing host slows the others down; use --thrashing without --jobs")
     return options
 
 
 def main() -> None:
     options = parse_options()
     require_host(("earlyoom", "lxcfs", "ip"), "earlyoom lxcfs iproute2")
-    host, engine, directory = enter_docker_host(options.images)
-    project = Project(engine, directory / PROJECT)
-    scenarios = define_scenarios(options.leak_seconds, options.loop_seconds)
-    results: dict[tuple[str, str], list[Result]] = {}
-    try:
-        for name, policy, number in list_runs(options, EVICTD_POLICIES):
-            began = time.monotonic()
-            with run_directory(options.logs, f"{name}.{policy}.{number}") as logs:
-                result = measure(host, project, scenarios[name], POLICIES[policy], logs)
-            results.setdefault((name, policy), []).append(result)
-            duration = f"{result.seconds:.0f} s, {time.monotonic() - began:.0f} s with setup"
-            print(f"{name:17}{policy:16}{format_run(result)} ({duration})")
-    finally:
-        if results:
-            print("\nSeconds down. `+` marks an outage that outlasted its run.\n")
-            print(format_table(results))
+    for stop_signal in STOP_SIGNALS:
+        signal.signal(stop_signal, lambda received, _frame: sys.exit(128 + received))
+    build_images(options.images)
+    results: dict[tuple[str, str], list[Result]] = {
+        (scenario, policy): [] for scenario in options.scenarios for policy in options.policies
+    }
+    planned = sorted(list_runs(options, [EVICTD]), key=lambda run: -list(SCENARIOS).index(run[0]))
+    with ExitStack() as stack:
+        template = stack.enter_context(create_template())
+
+        def describe(scenario: str, policy: str, logs: Path) -> Run:
+            return Run(scenario, policy, template, str(logs), options.thrashing)
+
+        try:
+            for (scenario, policy, number), logs in run_side_by_side(
+                stack, f"{__package__}.measurement", describe, planned, options
+            ):
+                summary = "did not finish"
+                if (logs / RESULT).exists():
+                    result = msgspec.json.decode((logs / RESULT).read_bytes(), type=Result)
+                    results[scenario, policy].append(result)
+                    summary = format_run(result)
+                print(f"{scenario}.{policy}.{number}: {summary}", flush=True)
+        finally:
+            signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+            print(f"\n{LEGEND}\n\n{format_table(results)}")
+    if unfinished := len(planned) - sum(map(len, results.values())):
+        sys.exit(f"runs that did not finish: {unfinished}")
 
 
 if __name__ == "__main__":

@@ -15,6 +15,8 @@ from benchmarks.outcomes.docker.engine import PROGRAMS
 from benchmarks.outcomes.runs import run_logged
 from benchmarks.sandbox import MEMORY_CGROUPS
 
+STARTUP_SECONDS = 120
+
 
 class Client:
     """The probes of one run."""
@@ -37,7 +39,9 @@ class Client:
 
     def wait_until_steady(self, seconds: float) -> None:
         since = time.monotonic()
-        until("every service answers", lambda: is_steady(self.read(), since, seconds))
+        until(
+            "every service answers", lambda: is_steady(self.read(), since, seconds), STARTUP_SECONDS
+        )
 
 
 @contextmanager

@@ -1,38 +1,88 @@
-"""Make a running service misbehave. `programs/server.py` carries out the order."""
+"""Make a service misbehave. Each function returns once its fault has ended."""
 
-import fcntl
-import json
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from dataclasses import asdict, dataclass
+import select
+import socket
+import time
+from contextlib import suppress
 from pathlib import Path
-from typing import TextIO
+
+from benchmarks.outcomes.docker.downtime.incident import FAULT_SECONDS_MAX, Incident
+from benchmarks.outcomes.docker.downtime.project import name_container
+from benchmarks.outcomes.docker.downtime.services import PROXY_PORT, REDIS_PORT
+from benchmarks.outcomes.docker.names import DB, FAULTS
+from benchmarks.outcomes.host import MIB
+from benchmarks.outcomes.runs import run_logged
+
+ORDER_SECONDS = 2
+"""Enough for every running process to read an order."""
+PEAK_SECONDS = 5
+QUERY_PAUSE_SECONDS = 10
+RUNAWAY_QUERY = """
+SELECT array_length(array_agg(repeat(repeat(md5(n::text), 128), 768) || pg_sleep(0.1)), 1)
+FROM generate_series(1, 600) AS n"""
+"""Collects 3Mi ten times a second."""
 
 
-@dataclass(frozen=True)
-class Leak:
-    """Growth that ends with its process. A recurring leak begins again after every start."""
-
-    mib_per_second: int
-    is_recurring: bool = False
-    is_in_child: bool = False
-
-    @contextmanager
-    def inject(self, order: Path) -> Iterator[Callable[[], bool]]:
-        """Write the file `order`, and yield a function that tells whether the leak has ended."""
-        draft = order.with_suffix(".new")
-        draft.write_text(json.dumps(asdict(self)))
-        with draft.open() as file:
-            draft.rename(order)
-            try:
-                yield lambda: not order.exists() and _try_lock(file)
-            finally:
-                order.unlink(missing_ok=True)
+def send_request(incident: Incident, path: str) -> None:
+    """Send one request that allocates until its process ends. It is not counted."""
+    with socket.create_connection(("127.0.0.1", PROXY_PORT)) as connection:
+        connection.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
+        incident.wait_for_end(lambda: select.select([connection], [], [], 0)[0])
 
 
-def _try_lock(file: TextIO) -> bool:
-    try:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
+def leak_once(incident: Incident, service: str, mib_per_second: int) -> None:
+    """Make the running processes leak until their container exits."""
+    order = _order_leak(incident, service, mib_per_second)
+    time.sleep(ORDER_SECONDS)
+    order.unlink()
+    incident.wait_for_end(lambda: service in incident.list_stops())
+
+
+def keep_leaking(incident: Incident, service: str, mib_per_second: int, seconds: int) -> None:
+    """Make each of the service's processes leak, including those that start meanwhile."""
+    _order_leak(incident, service, mib_per_second)
+    time.sleep(seconds)
+    _order_leak(incident, service, 0)
+
+
+def _order_leak(incident: Incident, service: str, mib_per_second: int) -> Path:
+    draft = incident.directory / FAULTS / "draft"
+    draft.write_text(str(mib_per_second))
+    return draft.rename(draft.with_name(service))
+
+
+def run_query_twice(incident: Incident) -> None:
+    """Run a query that cannot fit, and retry it after the services have recovered."""
+    _run_query(incident, "first-query.log")
+    incident.wait_for_recovery()
+    time.sleep(QUERY_PAUSE_SECONDS)
+    _run_query(incident, "second-query.log")
+
+
+def _run_query(incident: Incident, log: str) -> None:
+    command = ("docker", "exec", name_container(DB), "psql", f"--command={RUNAWAY_QUERY}")
+    with run_logged(command, incident.directory / log, incident.engine.environment) as psql:
+        incident.wait_for_end(lambda: psql.poll() is not None)
+
+
+def fill_redis(_incident: Incident, mib: int, mib_per_second: int) -> None:
+    """Store `mib` in Redis and then delete them, unless Redis ends before that."""
+    with (
+        socket.create_connection(("127.0.0.1", REDIS_PORT), FAULT_SECONDS_MAX) as connection,
+        connection.makefile("rb") as replies,
+        suppress(ConnectionError),
+    ):
+
+        def call(command: str) -> None:
+            connection.sendall(f"{command}\r\n".encode())
+            if (reply := replies.readline()).startswith(b"-"):
+                raise RuntimeError(f"Redis refused {command}: {reply.decode()}")
+
+        call(f"SETRANGE item {MIB - 4096} x")
+        for number in range(mib):
+            due = time.monotonic() + 1 / mib_per_second
+            call(f"COPY item item:{number}")
+            time.sleep(max(0, due - time.monotonic()))
+        time.sleep(PEAK_SECONDS)
+        call("FLUSHALL SYNC")
+        call("MEMORY PURGE")

@@ -1,76 +1,88 @@
-"""Run one scenario under one policy, and measure the outages.
+"""Run one scenario under one policy on a virtual host of its own, and write `result.json`."""
 
-The services have answered for at least 10 s when an incident begins, so that its first stop is not
-part of a crash loop. A single incident ends once the leaking process has ended and every service
-has answered for 3 s.
-"""
-
-import json
+import sys
 import time
-from collections.abc import Callable
 from contextlib import ExitStack
-from dataclasses import asdict
+from dataclasses import dataclass
 from pathlib import Path
 
-from benchmarks.outcomes.docker.downtime.client import Client, run_client
-from benchmarks.outcomes.docker.downtime.outages import find_outages, is_steady
-from benchmarks.outcomes.docker.downtime.policies import Policy
-from benchmarks.outcomes.docker.downtime.project import Project, count_stops
-from benchmarks.outcomes.docker.downtime.report import Result
-from benchmarks.outcomes.docker.downtime.scenarios import Scenario
-from benchmarks.outcomes.docker.downtime.services import APP
-from benchmarks.outcomes.docker.engine import is_running
-from benchmarks.outcomes.host import Host, count_oom_kills
+import msgspec
 
-IDLE_SECONDS = 1
-ESTABLISHED_SECONDS = 10
-"""Docker and evictd take a failure this soon after a start for a crash loop."""
-STEADY_SECONDS = 3
-"""How long every service must answer after the fault's end before the run ends."""
-POLL_SECONDS = 0.05
+from benchmarks.outcomes.docker.disk.host import raise_cpu_priority
+from benchmarks.outcomes.docker.disk.measurement import RESULT
+from benchmarks.outcomes.docker.downtime.client import run_client
+from benchmarks.outcomes.docker.downtime.incident import Incident
+from benchmarks.outcomes.docker.downtime.policies import POLICIES
+from benchmarks.outcomes.docker.downtime.project import run_project
+from benchmarks.outcomes.docker.downtime.scenarios import SCENARIOS, Scenario
+from benchmarks.outcomes.docker.downtime.scoring import Result, score
+from benchmarks.outcomes.docker.downtime.services import PROXY_PORT
+from benchmarks.outcomes.docker.downtime.template import install_template
+from benchmarks.outcomes.docker.engine import is_running, start_dockerd
+from benchmarks.outcomes.host import Host, count_oom_kills, enter_host
+from benchmarks.sandbox import CGROUPS, MEMORY_CGROUPS
+
+CPU_STALL_MAX = 0.25
+SETUP_CPU_SHARES = 8 * 1024
+"""Above the rest of the machine, but below the hosts that are being measured."""
+MEMINFO_PERIOD_SECONDS = 0.05
+"""Twice as often as earlyoom reads the file. The default costs each host a tenth of a core."""
 
 
-def measure(host: Host, project: Project, scenario: Scenario, policy: Policy, logs: Path) -> Result:
+@dataclass(frozen=True)
+class Run:
+    """The arguments of this program, which it receives as JSON."""
+
+    scenario: str
+    policy: str
+    template: str
+    logs: str
+    can_thrash: bool
+
+
+def measure(run: Run) -> None:
+    host = enter_host(MEMINFO_PERIOD_SECONDS)
+    host.mount_shared_memory()
+    host.publish_vmstat()
+    scenario, policy, logs = SCENARIOS[run.scenario], POLICIES[run.policy], Path(run.logs)
+    data_root = install_template(Path(run.template), can_thrash=run.can_thrash)
+    if run.can_thrash:
+        host.drop_caches()
+    engine, _ = start_dockerd(host.name, logs, data_root)
+    raise_cpu_priority(host.name, SETUP_CPU_SHARES)
+    # The client and earlyoom inherit this cgroup, and so get the host's priority.
+    (CGROUPS / "cpu" / host.name / "cgroup.procs").write_text("0")
+    targets = {
+        name: f"{PROXY_PORT}/{name}/" for name, item in scenario.services.items() if item.location
+    }
     with ExitStack() as stack:
-        stack.enter_context(project.run(scenario.services, policy, logs))
-        ports = {name: service.port for name, service in scenario.services.items()}
-        client = stack.enter_context(run_client(ports, logs))
-        client.wait_until_steady(0)
-        established = time.monotonic() + ESTABLISHED_SECONDS
+        stack.enter_context(run_project(engine, scenario.services, policy, logs))
+        client = stack.enter_context(run_client(targets, logs))
+        client.wait_until_steady(2)
         # The ballast precedes the daemon, which would take it for growth.
         host.leave_available(scenario.available_mib + policy.daemon_mib)
-        daemon = stack.enter_context(policy.run_daemon(project.engine, logs))
+        daemon = stack.enter_context(policy.run_daemon(engine, logs))
         stack.callback(host.remove_ballast)  # first, because the cleanup needs memory
-        client.wait_until_steady(max(IDLE_SECONDS, established - time.monotonic()))
+        raise_cpu_priority(host.name)
+        client.wait_until_steady(policy.idle_seconds)
         host.leave_available(scenario.available_mib)
-
-        start = {"unix_time": time.time(), "available_mib": round(host.available_mib())}
-        earlier_kills, began = count_oom_kills(), time.monotonic()
-        has_fault_ended = stack.enter_context(scenario.fault.inject(project.faults / APP))
-        ended = _wait_for_recovery(client, has_fault_ended, began + scenario.seconds)
-        stops, kills = count_stops(APP, logs), count_oom_kills() - earlier_kills
-
-        warnings = []
-        if not stops and not has_fault_ended():
-            warnings.append("nothing ended the fault")
-        if daemon is not None and not is_running(daemon):
-            warnings.append("the daemon exited")
-        probes = client.read_through(ended)
-        outages = {name: find_outages(probes, name, began, ended) for name in scenario.services}
-        result = Result(outages, stops, kills, ended - began, tuple(warnings))
-        (logs / "outages.json").write_text(json.dumps({"start": start, **asdict(result)}, indent=1))
-        return result
+        (MEMORY_CGROUPS / "cgroup.procs").write_text("0")  # so as not to stall with the host
+        result = _play(host, scenario, Incident(engine, client, logs), daemon)
+        (logs / RESULT).write_bytes(msgspec.json.format(msgspec.json.encode(result)))
 
 
-def _wait_for_recovery(
-    client: Client, has_fault_ended: Callable[[], bool], deadline: float
-) -> float:
-    """Return the time at which the run ends, which is `deadline` at the latest."""
-    faulty_at = time.monotonic()
-    while (now := time.monotonic()) < deadline:
-        if not has_fault_ended():
-            faulty_at = now
-        elif is_steady(client.read(), faulty_at, STEADY_SECONDS):
-            return now
-        time.sleep(POLL_SECONDS)
-    return deadline
+def _play(host: Host, scenario: Scenario, incident: Incident, daemon: int | None) -> Result:
+    began, earlier_stall = time.monotonic(), host.read_cpu_stall_seconds()
+    scenario.play(incident)
+    incident.wait_for_recovery()
+    ended = time.monotonic()
+    if (stall := (host.read_cpu_stall_seconds() - earlier_stall) / (ended - began)) > CPU_STALL_MAX:
+        incident.warnings.append(f"waited for a core {stall:.0%} of the time; use fewer --jobs")
+    if daemon is not None and not is_running(daemon):
+        incident.warnings.append("the daemon exited")
+    probes = [item for item in incident.client.read_through(ended) if began <= item.time < ended]
+    return score(probes, incident.list_stops(), count_oom_kills(), incident.warnings)
+
+
+if __name__ == "__main__":
+    measure(msgspec.json.decode(sys.argv[1], type=Run))

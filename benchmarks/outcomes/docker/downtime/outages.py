@@ -1,7 +1,7 @@
 """Turn the client's probes into outages. All times are in seconds.
 
-An outage lasts from a failed request to the next successful one. A request fails after 1 s without
-an answer, so a shorter stall is not counted, nor is the last second of a longer one.
+An outage lasts from a failed request to the next successful one. A stall that is shorter than a
+request's timeout is not counted, nor is that much at the end of a longer one.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -14,6 +14,8 @@ class Probe:
 
     time: float
     failed: Collection[str]
+    misdirected: Collection[str] = ()
+    """The failed services for which another one answered."""
 
 
 @dataclass(frozen=True)

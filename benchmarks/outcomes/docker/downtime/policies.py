@@ -7,10 +7,17 @@ from pathlib import Path
 import yaml
 from tests.lab.conftest import DockerEngine
 
-from benchmarks.outcomes.docker.downtime.services import APP, DB, PROJECT, Service
+from benchmarks.outcomes.docker.downtime.services import DATA_STORES, Service
 from benchmarks.outcomes.docker.single_container import CONFIGURATION, run_single_container
 from benchmarks.outcomes.runs import earlyoom_command, run_logged
 from benchmarks.reaction.compose import IN_SINGLE
+
+EVICTD_SETTINGS = {
+    "mode": "act",
+    "lastResort": "evict",  # the sandbox has its own PID namespace
+    "reclaim": {"truncateLogs": {"enabled": True}},
+    "sources": {"memory": {"cgroup": "/"}},  # gives the stall information that a real host has
+}
 
 
 class Policy:
@@ -18,8 +25,13 @@ class Policy:
 
     daemon_mib = 0
     """About how much memory the daemon takes."""
+    idle_seconds = 3
+    """How long every request must succeed before the incident begins."""
 
-    def configure(self, _name: str, _service: Service, /) -> Mapping[str, object]:
+    def __init__(self, title: str) -> None:
+        self.title = title
+
+    def configure(self, _service: Service, /) -> Mapping[str, object]:
         """Return the keys to add to a Compose service."""
         return {}
 
@@ -29,54 +41,46 @@ class Policy:
         yield None
 
 
-class OomScoreAdj(Policy):
-    """Raises every score but the database's, because lowering one needs `CAP_SYS_RESOURCE`."""
-
-    def configure(self, name: str, _service: Service, /) -> Mapping[str, object]:
-        return {} if name == DB else {"oom_score_adj": 500}
-
-
 class MemLimit(Policy):
-    def configure(self, _name: str, service: Service, /) -> Mapping[str, object]:
-        return {} if service.limit_mib is None else {"mem_limit": f"{service.limit_mib}m"}
+    def configure(self, service: Service, /) -> Mapping[str, object]:
+        return {"mem_limit": f"{service.limit_mib}m"}
 
 
 class Earlyoom(Policy):
+    """Spares the proxy, the engine's programs, and the processes named `spared`."""
+
+    def __init__(self, title: str, *spared: str) -> None:
+        super().__init__(title)
+        self._command = earlyoom_command("nginx", "docker.*", "runc.*", "iptables.*", *spared)
+
     @contextmanager
     def run_daemon(self, _engine: DockerEngine, logs: Path, /) -> Iterator[int | None]:
-        with run_logged(earlyoom_command(DB), logs / "earlyoom.log") as earlyoom:
+        with run_logged(self._command, logs / "earlyoom.log") as earlyoom:
             yield earlyoom.pid
 
 
 class Evictd(Policy):
-    """The shipped single container with empty state, set up as in docs/first-host.md."""
+    """The shipped single container with empty state, and the settings of docs/first-host.md."""
 
     daemon_mib = 70
-
-    def __init__(self, **app_settings: str) -> None:
-        self._app_settings = app_settings
+    idle_seconds = 20
 
     @contextmanager
     def run_daemon(self, engine: DockerEngine, logs: Path, /) -> Iterator[int | None]:
+        (logs / CONFIGURATION).parent.mkdir()
+        (logs / CONFIGURATION).write_text(yaml.safe_dump(EVICTD_SETTINGS))
         with run_single_container(engine, logs) as stack:
-            self._enable_evictions(engine, logs / CONFIGURATION)
+            engine.docker(*IN_SINGLE, "init", "--update")
+            engine.docker(*IN_SINGLE, "reload")
             yield stack.inspect("evictd")["State"]["Pid"]
-
-    def _enable_evictions(self, engine: DockerEngine, configuration: Path) -> None:
-        engine.docker(*IN_SINGLE, "init", "--update")
-        settings = yaml.safe_load(configuration.read_text())
-        settings["workloads"][f"{PROJECT}/{APP}"] |= self._app_settings
-        configuration.write_text(yaml.safe_dump(settings | {"mode": "act", "lastResort": "evict"}))
-        engine.docker(*IN_SINGLE, "reload")
 
 
 POLICIES = {
-    "evictd": Evictd(),
-    "earlyoom": Earlyoom(),
-    "oom-score-adj": OomScoreAdj(),
-    "mem-limit": MemLimit(),
-    "evictd-restart": Evictd(action="restart"),
-    "none": Policy(),
+    "evictd": Evictd("evictd"),
+    "none": Policy("No daemon"),
+    "earlyoom": Earlyoom("earlyoom"),
+    "earlyoom-avoid": Earlyoom("earlyoom, sparing data stores", *DATA_STORES.values()),
+    "mem-limit": MemLimit("`mem_limit`"),
 }
-DEFAULT_POLICIES = ("evictd", "earlyoom", "oom-score-adj", "mem-limit")
-EVICTD_POLICIES = [name for name, policy in POLICIES.items() if isinstance(policy, Evictd)]
+DEFAULT_POLICIES = ("evictd", "none", "earlyoom", "mem-limit")
+"""Sparing the data stores matters only where one is the cause, and there fails more requests."""

@@ -1,4 +1,4 @@
-"""Run the Compose project, and count the stops of its containers."""
+"""Run the Compose project behind nginx, on the project's default bridge network."""
 
 import json
 from collections.abc import Iterator, Mapping
@@ -8,58 +8,71 @@ from pathlib import Path
 from tests.lab.compose_stack import ComposeStack
 from tests.lab.conftest import DockerEngine
 
+from benchmarks.outcomes.docker.container_events import CONTAINER_LOG, WATCH_CONTAINERS
 from benchmarks.outcomes.docker.downtime.policies import Policy
-from benchmarks.outcomes.docker.downtime.services import DB, FAULTS, PROJECT, Service
+from benchmarks.outcomes.docker.downtime.services import NGINX, PROXY, Service
+from benchmarks.outcomes.docker.downtime.template import IMAGE
+from benchmarks.outcomes.docker.engine import PROGRAMS
+from benchmarks.outcomes.docker.names import FAULTS, PROJECT
 from benchmarks.outcomes.runs import run_logged
 
-CONTAINER_LOG = "containers.log"
-WATCH_CONTAINERS = (
-    *("docker", "events", "--filter=type=container"),
-    *(f"--filter=event={event}" for event in ("start", "kill", "oom", "die")),
-    (
-        '--format={{.TimeNano}} {{index .Actor.Attributes "com.docker.compose.service"}}'
-        ' {{.Action}} {{index .Actor.Attributes "signal"}}{{index .Actor.Attributes "exitCode"}}'
-    ),
-)
+NGINX_CONFIGURATION = """
+error_log stderr;
+events {}
+http {
+  access_log off;
+  server {
+    listen 80;
+    %s
+  }
+}
+"""
 
 
-def count_stops(service: str, logs: Path) -> int:
-    return (logs / CONTAINER_LOG).read_text().count(f" {service} die ")
+def name_container(service: str) -> str:
+    return f"{PROJECT}-{service}-1"
 
 
-class Project:
-    """The project in `directory`, which all runs share."""
+@contextmanager
+def run_project(
+    engine: DockerEngine, services: Mapping[str, Service], policy: Policy, directory: Path
+) -> Iterator[None]:
+    """Start the containers, which end with the sandbox. Their logs go to `directory`."""
+    (directory / FAULTS).mkdir()
+    locations = (
+        f"location /{name}/ {{ {service.location.format(name=name)} }}"
+        for name, service in services.items()
+        if service.location
+    )
+    (directory / "nginx.conf").write_text(NGINX_CONFIGURATION % "\n".join(locations))
+    definitions = {
+        name: {**_define(name, service), **policy.configure(service)}
+        for name, service in {**services, PROXY: NGINX}.items()
+    }
+    file = directory / "compose.yml"
+    file.write_text(json.dumps({"services": definitions}))
+    stack = ComposeStack(engine=engine, variables={}, files=(str(file),), project=PROJECT)
+    stack.compose("create")
+    # One after another, so that every run has the same addresses, and nginx finds its upstreams.
+    engine.docker("start", *map(name_container, definitions), seconds=120)
+    try:
+        with run_logged(WATCH_CONTAINERS, directory / CONTAINER_LOG, engine.environment):
+            yield
+    finally:
+        (directory / "services.log").write_text(stack.compose("logs", "--no-color", "--timestamps"))
 
-    def __init__(self, engine: DockerEngine, directory: Path) -> None:
-        self.engine = engine
-        self.faults = directory / FAULTS
-        self.faults.mkdir(parents=True)
-        self._file = directory / "compose.yml"
-        self._stack = ComposeStack(
-            engine=engine,
-            variables={},
-            files=(self._file.name,),
-            project=PROJECT,
-            checkout=directory,
-        )
 
-    @contextmanager
-    def run(self, services: Mapping[str, Service], policy: Policy, logs: Path) -> Iterator[None]:
-        """Start new containers, which resets the engine's restart delay.
-
-        The database starts slowly, so it is kept for the next run unless it has stopped.
-        """
-        definitions = {
-            name: {**service.definition, **policy.configure(name, service)}
-            for name, service in services.items()
-        }
-        self._file.write_text(json.dumps({"services": definitions}))
-        self._stack.start()
-        try:
-            with run_logged(WATCH_CONTAINERS, logs / CONTAINER_LOG, self.engine.environment):
-                yield
-        finally:
-            text = self._stack.compose("logs", "--no-color", "--timestamps")
-            (logs / "services.log").write_text(text)
-            used = (name for name in services if name != DB or count_stops(DB, logs))
-            self.engine.docker("rm", "--force", *(f"{PROJECT}-{name}-1" for name in used))
+def _define(name: str, service: Service) -> dict[str, object]:
+    return {
+        "image": IMAGE,
+        "command": service.command,
+        "restart": "unless-stopped",
+        "environment": {"SERVICE": name},
+        "working_dir": "/programs",
+        "volumes": [
+            f"{PROGRAMS}:/programs:ro",
+            f"./{FAULTS}:/faults:ro",
+            "./nginx.conf:/etc/nginx/nginx.conf:ro",
+        ],
+        **service.keys,
+    }

@@ -1,69 +1,47 @@
-"""Format the results of single runs, and their ranges as a Markdown table."""
+"""Format the results of single runs, and their ranges as the table of docs/downtime.md."""
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
 
-from benchmarks.outcomes.docker.downtime.outages import Outage
+from benchmarks.outcomes.docker.downtime.policies import POLICIES
+from benchmarks.outcomes.docker.downtime.scenarios import SCENARIOS
+from benchmarks.outcomes.docker.downtime.scoring import Result
+from benchmarks.outcomes.docker.downtime.services import DATA_STORES
+from benchmarks.outcomes.docker.tables import format_range, format_rows
 
-
-@dataclass(frozen=True)
-class Result:
-    """What one run measured. `warnings` lists why it may not be comparable with others."""
-
-    outages: Mapping[str, Sequence[Outage]]
-    app_stops: int
-    oom_kills: int
-    seconds: float
-    warnings: tuple[str, ...] = ()
+LEGEND = "Failed requests. `+`: still failing at the end. †: a data store's container was lost."
 
 
 def format_run(result: Result) -> str:
-    cells = (f"{heading} {cell}" for heading, cell in _summarize([result]).items())
-    return "; ".join((", ".join(cells).lower(), *result.warnings))
+    details = (
+        _format_cell([result]),
+        f"failed: {_format_counts(result.failed)}",
+        f"stops: {_format_counts(result.stops)}",
+        f"kernel kills: {result.oom_kills}",
+        f"{result.seconds:.0f} s",
+    )
+    return "; ".join((*details, *result.warnings))
 
 
 def format_table(results: Mapping[tuple[str, str], Sequence[Result]]) -> str:
-    """Return a row for each scenario and policy, followed by the warnings of their runs."""
-    rows = [
-        {"Incident": f"`{scenario}`", "Policy": f"`{policy}`", "Runs": str(len(runs))}
-        | _summarize(runs)
-        for (scenario, policy), runs in results.items()
-    ]
-    lines = format_rows(rows)
+    """Return a row for each scenario and a column for each policy, followed by any warnings."""
+    rows = {scenario: {"Incident": SCENARIOS[scenario].title} for scenario, _ in results}
+    warnings: list[str] = []
     for (scenario, policy), runs in results.items():
-        lines += (f"\n`{scenario}`, `{policy}`: {text}" for run in runs for text in run.warnings)
-    return "\n".join(lines)
+        rows[scenario][POLICIES[policy].title] = _format_cell(runs) if runs else ""
+        warnings += (f"\n`{scenario}`, `{policy}`: {text}" for run in runs for text in run.warnings)
+    return "\n".join((*format_rows(list(rows.values())), *warnings))
 
 
-def format_rows(rows: Sequence[Mapping[str, str]]) -> list[str]:
-    """Return the lines of a Markdown table. Each row maps headings to cells."""
-    headings = list(dict.fromkeys(heading for row in rows for heading in row))
-    lines = [f"| {' | '.join(headings)} |", "|---" * len(headings) + "|"]
-    lines += (f"| {' | '.join(row.get(heading, '') for heading in headings)} |" for row in rows)
-    return lines
+def _format_cell(runs: Sequence[Result]) -> str:
+    cell = format_range(sum(run.failed.values()) for run in runs)
+    if not all(run.has_recovered for run in runs):
+        cell += "+"
+    if any(run.misdirected for run in runs):
+        cell += f" ({format_range(run.misdirected for run in runs)} misdirected)"
+    if any(service in run.stops for run in runs for service in DATA_STORES):
+        cell += " †"
+    return cell
 
 
-def _summarize(runs: Sequence[Result]) -> dict[str, str]:
-    cells = {name: format_totals([run.outages[name] for run in runs]) for name in runs[0].outages}
-    return cells | {
-        "Stops of app": format_range(run.app_stops for run in runs),
-        "Longest outage": format_totals([_select_longest(run) for run in runs]),
-        "Kernel kills": format_range(run.oom_kills for run in runs),
-    }
-
-
-def _select_longest(run: Result) -> list[Outage]:
-    """Return a list of the longest outage of any service, which is empty if there was none."""
-    outages = (outage for service in run.outages.values() for outage in service)
-    return sorted(outages, key=lambda outage: outage.seconds)[-1:]
-
-
-def format_totals(runs: Sequence[Sequence[Outage]]) -> str:
-    totals = format_range(sum(outage.seconds for outage in run) for run in runs)
-    return f"{totals}+" if any(outage.is_open for run in runs for outage in run) else totals
-
-
-def format_range(values: Iterable[float]) -> str:
-    rounded = [round(value, 1) for value in values]
-    low, high = min(rounded), max(rounded)
-    return f"{low:g}" if low == high else f"{low:g} to {high:g}"
+def _format_counts(counts: Mapping[str, int]) -> str:
+    return ", ".join(f"{service} {count}" for service, count in counts.items()) or "none"

@@ -1,40 +1,64 @@
-"""The incidents. In each, `app` is the cause.
+"""The incidents, in the order of the table. The longest are last, and are started first."""
 
-A fault that is not recurring is gone after a restart. In `child-balloons`, `app` keeps answering if
-its child is killed. In `larger-neighbor`, the healthy `worker` holds more than `app` can reach. In
-`crash-loop`, `app` fills the host within 3 s of every start.
-"""
-
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 
-from benchmarks.outcomes.docker.downtime.faults import Leak
-from benchmarks.outcomes.docker.downtime.services import LARGE_MIB, Service, define_services
-
-LEAK_SECONDS, LOOP_SECONDS = 120, 60
+from benchmarks.outcomes.docker.downtime import faults
+from benchmarks.outcomes.docker.downtime.incident import Incident
+from benchmarks.outcomes.docker.downtime.services import (
+    API,
+    API_YIELDS_FIRST,
+    LARGE_NEIGHBOR,
+    SERVICES,
+    WEB,
+    Service,
+)
 
 
 @dataclass(frozen=True)
 class Scenario:
-    """A fault that begins with `available_mib`.
+    """A fault that begins with `available_mib` left on the host."""
 
-    The run lasts `seconds`, unless the fault ends and the services recover before that.
-    """
-
-    fault: Leak
-    seconds: float = 90
-    services: Mapping[str, Service] = field(default_factory=define_services)
+    title: str
+    play: Callable[[Incident], None]
+    services: Mapping[str, Service] = field(default_factory=SERVICES.copy)
     available_mib: int = 450
 
 
-def define_scenarios(
-    leak_seconds: float = LEAK_SECONDS, loop_seconds: float = LOOP_SECONDS
-) -> dict[str, Scenario]:
-    return {
-        "one-leak": Scenario(Leak(20)),
-        "recurring-leak": Scenario(Leak(20, is_recurring=True), leak_seconds),
-        "child-balloons": Scenario(Leak(80, is_in_child=True)),
-        "fast-allocation": Scenario(Leak(500)),
-        "larger-neighbor": Scenario(Leak(20), services=define_services(worker_mib=LARGE_MIB)),
-        "crash-loop": Scenario(Leak(250, is_recurring=True), loop_seconds),
-    }
+SCENARIOS = {
+    "worker-grows": Scenario(
+        "One gunicorn worker grows", partial(faults.send_request, path=f"/{WEB}/grow?50")
+    ),
+    "helper-grows": Scenario(
+        "Its helper program grows", partial(faults.send_request, path=f"/{WEB}/convert?50")
+    ),
+    "workers-leak": Scenario(
+        "All gunicorn workers leak",
+        partial(faults.keep_leaking, service=WEB, mib_per_second=4, seconds=50),
+        available_mib=700,  # lets each worker outgrow `api`, so that size identifies the cause
+    ),
+    "node-leaks": Scenario("Node leaks", partial(faults.leak_once, service=API, mib_per_second=20)),
+    "larger-neighbor": Scenario(
+        "Node leaks beside a larger, healthy service",
+        partial(faults.leak_once, service=API, mib_per_second=20),
+        SERVICES | LARGE_NEIGHBOR,
+    ),
+    "recurring-leak": Scenario(
+        "Node leaks after every start, for 60 s",
+        partial(faults.keep_leaking, service=API, mib_per_second=20, seconds=60),
+    ),
+    "crash-loop": Scenario(
+        "Node fills the host right after every start, for 30 s",
+        partial(faults.keep_leaking, service=API, mib_per_second=100, seconds=30),
+    ),
+    # This fits only while both applications are stopped.
+    "protected-grows": Scenario(
+        "Redis grows, then frees its memory",
+        partial(faults.fill_redis, mib=720, mib_per_second=25),
+        SERVICES | API_YIELDS_FIRST,
+    ),
+    "runaway-query": Scenario(
+        "A runaway query, twice", faults.run_query_twice, SERVICES | API_YIELDS_FIRST
+    ),
+}

@@ -1,56 +1,52 @@
 """The services of the Compose project, before a policy changes them.
 
-They exit at once on SIGTERM. `evictd init` protects `db`, and gives `worker` a low priority.
+To add one, install its package in `image/Dockerfile`, and list it here or in a scenario. Behind the
+proxy, it must answer with its name, which it finds in the variable `SERVICE`.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
-from tests.lab.conftest import DockerEngine
+from benchmarks.outcomes.docker.names import DB
 
-from benchmarks.outcomes.docker.engine import PROGRAMS
-
-PROJECT = "shop"
-DB, APP, FRONT, WORKER = "db", "app", "front", "worker"
-FAULTS = "faults"
-"""The project's subdirectory in which a file orders a service to misbehave."""
-LARGE_MIB = 540
-"""More than `app` can reach before the host is full."""
+PROXY, WEB, API, SEARCH, REDIS = "proxy", "web", "api", "search", "redis"
+PROXY_PORT, REDIS_PORT = 8080, 6379
+DATA_STORES = {DB: "postgres", REDIS: "redis-server"}
+"""With their process names. `evictd init` protects these and the proxy."""
+PLAIN_PROXY = "proxy_pass http://{name}:8000/;"
+"""nginx resolves such a name only when it loads its configuration."""
 
 
 @dataclass(frozen=True)
 class Service:
-    """A Compose service that listens on `port`. Only the policy `mem-limit` applies `limit_mib`."""
-
-    definition: Mapping[str, object]
-    port: int
-    limit_mib: int | None
-
-
-def define_services(worker_mib: int = 100) -> dict[str, Service]:
-    """Return the project. The limit of `app` is about the largest that fits on the host."""
-    return {
-        DB: _define_server(DB, 8001, LARGE_MIB, startup_seconds=5),
-        APP: _define_server(APP, 8002, 50, limit_mib=448),
-        FRONT: _define_server(FRONT, 8003, 10, limit_mib=64, depends_on=[APP]),
-        WORKER: _define_server(WORKER, 8004, worker_mib, limit_mib=worker_mib + 64),
-    }
+    command: str
+    limit_mib: int
+    """For the policy `mem-limit`. The host has room for any one service to reach its limit."""
+    location: str | None = None
+    """nginx's directives for `/NAME/`. None means that the service receives no requests."""
+    keys: Mapping[str, object] = field(default_factory=dict)
+    """Further keys for the Compose file."""
 
 
-def _define_server(
-    name: str,
-    port: int,
-    mib: int,
-    *,
-    startup_seconds: float = 1,
-    limit_mib: int | None = None,
-    **keys: object,
-) -> Service:
-    definition = {
-        "image": DockerEngine.image,
-        "command": f"python3 -I -S /server.py {name} {port} {mib} {startup_seconds}",
-        "restart": "unless-stopped",
-        "ports": [f"127.0.0.1:{port}:{port}"],
-        "volumes": [f"{PROGRAMS}/server.py:/server.py:ro", f"./{FAULTS}:/faults"],
-    }
-    return Service({**definition, **keys}, port, limit_mib)
+SERVICES = {
+    DB: Service(
+        "postgres -D /data -h 0.0.0.0", 400, keys={"user": "postgres", "stop_signal": "SIGINT"}
+    ),
+    REDIS: Service(
+        "redis-server --save '' --protected-mode no",
+        400,
+        keys={"ports": [f"127.0.0.1:{REDIS_PORT}:6379"]},
+    ),
+    API: Service("node api.js 120", 450, PLAIN_PROXY),
+    WEB: Service(
+        "gunicorn --workers 4 --bind :8000 --preload -c python:web 'web:create_application()'",
+        650,
+        PLAIN_PROXY,
+    ),
+}
+"""In start order, which is also the order of their addresses."""
+LARGE_NEIGHBOR = {SEARCH: Service("node api.js 600", 750, PLAIN_PROXY)}
+"""Holds more than `api` can reach before the host is full."""
+API_YIELDS_FIRST = {API: replace(SERVICES[API], keys={"labels": {"evictd.priority": "low"}})}
+"""Among equals, chance decides. In this order, restoring in reverse would swap the addresses."""
+NGINX = Service("nginx -g 'daemon off;'", 64, keys={"ports": [f"127.0.0.1:{PROXY_PORT}:80"]})

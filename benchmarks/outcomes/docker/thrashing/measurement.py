@@ -15,14 +15,14 @@ from typing import Any
 import msgspec
 import yaml
 
+from benchmarks.outcomes.docker.container_events import CONTAINER_LOG, WATCH_CONTAINERS
 from benchmarks.outcomes.docker.disk.host import raise_cpu_priority, run_engine
 from benchmarks.outcomes.docker.disk.measurement import EVICTD, RESULT
 from benchmarks.outcomes.docker.disk.scoring import OperatorAction, find_stops
 from benchmarks.outcomes.docker.disk.template import DISK_IMAGE
 from benchmarks.outcomes.docker.downtime.client import Client, run_client
 from benchmarks.outcomes.docker.downtime.outages import Outage, find_outages
-from benchmarks.outcomes.docker.downtime.project import CONTAINER_LOG, WATCH_CONTAINERS
-from benchmarks.outcomes.docker.downtime.services import APP, DB, WORKER
+from benchmarks.outcomes.docker.names import APP, DB, WORKER
 from benchmarks.outcomes.docker.single_container import CONFIGURATION, run_single_container
 from benchmarks.outcomes.docker.thrashing import database
 from benchmarks.outcomes.docker.thrashing.project import DATABASE_FILES, Project

@@ -9,8 +9,8 @@ from pathlib import Path
 from tests.lab.compose_stack import ComposeStack
 from tests.lab.conftest import DockerEngine
 
-from benchmarks.outcomes.docker.downtime.services import APP, DB, FAULTS, PROJECT, WORKER
 from benchmarks.outcomes.docker.engine import HOST_PATHS, PROGRAMS
+from benchmarks.outcomes.docker.names import APP, DB, FAULTS, PROJECT, WORKER
 from benchmarks.outcomes.docker.thrashing import database
 from benchmarks.outcomes.host import MIB
 from benchmarks.sandbox import CGROUPS

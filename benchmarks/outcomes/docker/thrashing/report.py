@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
-from benchmarks.outcomes.docker.downtime.report import format_range, format_rows, format_totals
+from benchmarks.outcomes.docker.tables import format_range, format_rows, format_totals
 from benchmarks.outcomes.docker.thrashing.scoring import Result
 
 
