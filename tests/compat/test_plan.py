@@ -8,7 +8,7 @@ from tests.evictor.harness import EvictorHarness, StepResult, rules_of
 
 from evictd._deprecated.plan import PATHS
 from evictd.evictor.state import EvictorState
-from evictd_schemas import OperatorCommand
+from evictd_schemas import OperatorCommand, Stopped
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
@@ -38,3 +38,20 @@ def test_released_decide_reads_and_writes_the_flat_fields():
     wishes = {"wishes/one": OperatorCommand(verb="Hold", include_hard=True)}
     assert decide(released.Plan(wishes=wishes))[1] == []
     assert decide(structs.replace(released.Plan(), wishes=wishes))[1] == []
+
+
+def test_released_plan_counts_stops_in_its_own_map():
+    released = import_module("evictd.core.decision")
+    node = EvictorHarness(rules_of("memory.available<1Gi"))
+
+    def stop(plan, uid):
+        given = released.Fallen(
+            namespace="shop", name="web", stopped=Stopped(uid=uid, time=node.now.utc)
+        )
+        return released.decide(node.rules, plan, given, node.now)[0]
+
+    first = stop(released.Plan(), "one").returns
+    returns = import_module("evictd.core.decision.returns").Returns()
+    returns = returns.with_fall("shop/web", first.absent["shop/web"], first.falls["shop/web"])
+    second = stop(released.Plan(returns=returns), "two").returns
+    assert (second.falls["shop/web"].published.count, second.is_forgotten("shop/web")) == (2, False)

@@ -285,7 +285,8 @@ class EvictorHarness:
             elif isinstance(effect, Retract):
                 self.retained.pop(effect.topic, None)
             elif isinstance(effect, Publish) and isinstance(effect.message, Decision):
-                assert len(effect.message.falls) == min(len(self.state.restores.falls), ROWS_MAX)
+                stops = [item for item in self.state.restores.records.values() if item.stops]
+                assert len(effect.message.falls) == min(len(stops), ROWS_MAX)
         return StepResult(effects)
 
     def tick(self, *, after: float) -> StepResult:

@@ -14,9 +14,13 @@ from evictd.core.effects import Emit
 from evictd.core.time import Now
 from evictd.evictor.inputs import CommandUpdate, EvictionUpdate
 from evictd.evictor.requests.grace import pressure_grace_seconds
-from evictd.evictor.requests.loops import NAMES_MAX, record_eviction
-from evictd.evictor.state.history import EVICTION_WINDOW_SECONDS, EvictionTime, WorkloadEvictions
-from evictd.evictor.state.restores import PAST_NAMES_MAX
+from evictd.evictor.state.records import (
+    EVICTION_WINDOW_SECONDS,
+    EvictionTime,
+    ReplicaRecord,
+    WorkloadEvictions,
+)
+from evictd.evictor.state.restores import PAST_NAMES_MAX, RestoreState
 from evictd_schemas import (
     Condition,
     Container,
@@ -72,26 +76,21 @@ def test_grace_is_cut_only_below_half_the_threshold(memory: str, *, hastened: bo
 # Eviction history
 
 
+def evicted_at(*times: float) -> ReplicaRecord:
+    ends = tuple(EvictionTime(boot_seconds=time, time=START) for time in times)
+    return ReplicaRecord(evictions=WorkloadEvictions(pod=WEB, ends=ends))
+
+
 def test_eviction_expires_exactly_at_end_of_window() -> None:
-    def past(name: str, *times: float) -> dict[str, WorkloadEvictions]:
-        pod = PodReference(namespace="shop", name=name, uid=uid_of(f"{name} before"))
-        ends = tuple(EvictionTime(boot_seconds=time, time=START) for time in times)
-        return {f"shop/{name}": WorkloadEvictions(pod=pod, ends=ends)}
-
-    history = past("web", 0.0, 1.0) | past("old", 0.0) | past("db", 1.0)
-    kept, _ = record_eviction(rules_of(HARD), history, WEB, START, at(EVICTION_WINDOW_SECONDS))
-    assert {name: [end.boot_seconds for end in found.ends] for name, found in kept.items()} == {
-        "shop/db": [1.0],
-        "shop/web": [1.0, EVICTION_WINDOW_SECONDS],
-    }
+    kept = evicted_at(0, 1).list_evictions(at(EVICTION_WINDOW_SECONDS))
+    assert [end.boot_seconds for end in kept] == [1]
 
 
-def test_history_keeps_the_most_recently_evicted_names() -> None:
-    rules, history = rules_of(HARD), {}
-    for number in range(NAMES_MAX + 1):
-        pod = structs.replace(WEB, name=f"job-{number}")
-        history, _ = record_eviction(rules, history, pod, START, at(0))
-    assert list(history) == [f"shop/job-{number}" for number in range(1, NAMES_MAX + 1)]
+def test_records_of_the_most_recently_evicted_names_are_kept() -> None:
+    restores, names = RestoreState(), [f"shop/job-{number}" for number in range(PAST_NAMES_MAX)]
+    for seconds, name in enumerate((*names, names[0], "shop/web")):
+        restores = restores.with_record(name, evicted_at(seconds))
+    assert list(restores.records) == [names[0], *names[2:], "shop/web"]
 
 
 def test_stop_counts_are_limited_only_for_workloads_that_are_no_longer_stopped() -> None:
@@ -100,11 +99,11 @@ def test_stop_counts_are_limited_only_for_workloads_that_are_no_longer_stopped()
     harness.observe_healthy()
     harness.record_stop("web")
     restores = harness.state.restores
-    workload, stops = restores.absent["shop/web"], restores.falls["shop/web"]
+    workload, record = restores.absent["shop/web"], restores.records["shop/web"]
     names = [f"shop/job-{number}" for number in range(2 * PAST_NAMES_MAX)]
     for name in names:
-        restores = restores.with_stop(name, workload, stops).without(name)
-    assert list(restores.falls) == ["shop/web", *names[-PAST_NAMES_MAX - 1 :]]
+        restores = restores.with_stopped(name, workload).with_record(name, record).without(name)
+    assert list(restores.records) == ["shop/web", *names[-PAST_NAMES_MAX - 1 :]]
 
 
 def test_restore_loop_event_reports_duration() -> None:

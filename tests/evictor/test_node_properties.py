@@ -24,7 +24,7 @@ from evictd.evictor.inputs import (
 )
 from evictd.evictor.requests.progress import HARD_WAIT_SECONDS
 from evictd.evictor.state import EvictorState
-from evictd.evictor.state.history import EVICTION_WINDOW_SECONDS
+from evictd.evictor.state.records import EVICTION_WINDOW_SECONDS
 from evictd_schemas import Condition, EvictionRequest, Order, Pod, RequestStatus, Stopped
 
 NAMES = [f"pod-{number}" for number in range(5)]

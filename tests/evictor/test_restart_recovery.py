@@ -18,17 +18,16 @@ from evictd.evictor.state.failures import (
     record_failure,
     recover_failures,
 )
-from evictd.evictor.state.history import (
+from evictd.evictor.state.records import (
     EVICTION_WINDOW_SECONDS,
     PUBLISHED_EVICTIONS_MAX,
-    EvictionHistory,
     EvictionTime,
+    ReplicaRecord,
     WorkloadEvictions,
-    export_evictions,
-    recent_evictions,
-    recover_evictions,
+    export_records,
+    import_records,
 )
-from evictd_schemas import PodReference
+from evictd_schemas import Decision, PodReference
 
 WEB = PodReference(namespace="shop", name="web", uid=uid_of("web"))
 
@@ -127,7 +126,7 @@ def test_status_redelivered_after_restart_counts_once() -> None:
     harness = single_pod()
     harness.observe("900Mi")
     harness.crash_before_clearing("web")
-    assert len(harness.state.evictions.history["shop/web"].ends) == 1
+    assert len(harness.state.restores.records["shop/web"].evictions.ends) == 1
 
 
 def test_eviction_time_comes_from_request_status() -> None:
@@ -173,30 +172,33 @@ BOOTED = Now(boot_seconds=7.0, utc=START)
 """The clock of a host that has just booted."""
 
 
-def history_of(*ages: float, pod: PodReference = WEB, now: Now = BOOTED) -> EvictionHistory:
+def history_of(*ages: float, pod: PodReference = WEB, now: Now = BOOTED) -> ReplicaRecord:
     """Build a history of evictions that happened the given numbers of seconds ago."""
     ends = tuple(
         EvictionTime(boot_seconds=now.boot_seconds - age, time=now.utc - timedelta(seconds=age))
         for age in ages
     )
-    return {"shop/web": WorkloadEvictions(pod=pod, ends=ends)}
+    return ReplicaRecord(evictions=WorkloadEvictions(pod=pod, ends=ends))
 
 
-def ages(history: EvictionHistory, now: Now = BOOTED) -> list[float]:
+def recover(record: ReplicaRecord, before: Now, after: Now) -> ReplicaRecord:
+    """Pass the record of `web` through a Decision."""
+    empty = Decision(node="edge", time=START, sequence=1, mode="act", action="None", reason="")
+    decision = round_trip(export_records(empty, {"shop/web": record}, 1, before))
+    return dict(import_records(decision, after)).get("shop/web", ReplicaRecord())
+
+
+def ages(history: ReplicaRecord, now: Now = BOOTED) -> list[float]:
     """Return the age in seconds of each recent eviction of `web`."""
-    return [
-        now.boot_seconds - end.boot_seconds for end in recent_evictions(history, "shop/web", now)
-    ]
+    return [now.boot_seconds - end.boot_seconds for end in history.list_evictions(now)]
 
 
 @given(st.lists(st.integers(1, 7200), unique=True, max_size=2 * PUBLISHED_EVICTIONS_MAX))
 @example(list(range(1, 2 * PUBLISHED_EVICTIONS_MAX)))
 def test_newest_20_evictions_of_last_hour_survive_reboot(reported: list[int]) -> None:
     before = Now(boot_seconds=90_000.0, utc=START)
-    history = history_of(*sorted(reported, reverse=True), now=before) if reported else {}
-    found = recover_evictions(
-        {}, [round_trip(one) for one in export_evictions(history, before)], BOOTED
-    )
+    history = history_of(*sorted(reported, reverse=True), now=before)
+    found = recover(history, before, BOOTED)
     kept = [
         age for age in sorted(reported)[:PUBLISHED_EVICTIONS_MAX] if age < EVICTION_WINDOW_SECONDS
     ]
@@ -204,11 +206,11 @@ def test_newest_20_evictions_of_last_hour_survive_reboot(reported: list[int]) ->
 
 
 def test_recovered_evictions_precede_new_ones() -> None:
-    reported = export_evictions(history_of(6, 5), BOOTED)
+    reported = recover(history_of(6, 5), BOOTED, BOOTED)
     again = PodReference(namespace="shop", name="web", uid=uid_of("web again"))
-    assert ages(recover_evictions(history_of(1), reported, BOOTED)) == [6, 5]
-    found = recover_evictions(history_of(1, pod=again), reported, BOOTED)
-    assert (ages(found), found["shop/web"].pod) == ([6, 5, 1], again)
+    assert ages(reported.merge(history_of(1), BOOTED)) == [6, 5]
+    found = reported.merge(history_of(1, pod=again), BOOTED)
+    assert (ages(found), found.evictions.pod) == ([6, 5, 1], again)
 
 
 @given(st.floats(-90_000, 90_000))
@@ -219,10 +221,9 @@ def test_clock_jump_during_downtime_keeps_delays_bounded(jump: float) -> None:
     (found,) = recover_failures(map(round_trip, export_failures(failed, before)), after).values()
     assert found.until_boot_seconds <= after.boot_seconds + SKIP_SECONDS
     assert found.open_boot_seconds <= after.boot_seconds + 3_600
-    reported = export_evictions(history_of(100, now=before), before)
-    remembered = recover_evictions({}, reported, after)
+    remembered = recover(history_of(100, now=before), before, after)
     assert all(age >= 0 for age in ages(remembered, after))
-    assert all(end.time <= after.utc for one in remembered.values() for end in one.ends)
+    assert all(end.time <= after.utc for end in remembered.list_evictions(after))
 
 
 def test_recovered_decision_entries_are_identical() -> None:

@@ -17,8 +17,8 @@ from tests.evictor.restore_harness import (
 
 from evictd.core.compiled_config import Mode
 from evictd.evictor.inputs import EvictionUpdate, NodeRemoved
-from evictd.evictor.requests.loops import STOP_COUNT_RESET_SECONDS
 from evictd.evictor.restore import orders as restore_orders
+from evictd.evictor.state.records import EXPIRY_SECONDS
 from evictd_schemas import Eviction, EvictionSpec, Metadata, Order, PodTarget, Target
 
 
@@ -246,7 +246,7 @@ def test_repeated_stops_double_backoff_and_emit_loop_event() -> None:
         assert not harness.observe_healthy(after=pause - 1).orders
         harness.status(only_order(harness.observe_healthy(after=1)), "Finished")
     harness.pod("web", uid=uid_of("web 5"))
-    harness.observe_healthy(after=STOP_COUNT_RESET_SECONDS + 1)
+    harness.observe_healthy(after=EXPIRY_SECONDS + 1)
     assert harness.record_stop("web", instance=5).events == []
     assert restored_names(harness.observe_healthy(after=1)) == ["web"]
 

@@ -163,8 +163,8 @@ ALIASES: dict[str, dict[str, str]] = {
     },
     "core.decision.growth": {"Writing": "evictd.evictor.attribution.disk.growth:GrowthTracker"},
     "core.decision.past": {
-        "History": "evictd.evictor.state.history:EvictionHistory",
-        "Past": "evictd.evictor.state.history:WorkloadEvictions",
+        "History": "evictd._deprecated.plan:History",
+        "Past": "evictd.evictor.state.records:WorkloadEvictions",
     },
     "core.decision.plan": {
         "Following": "evictd.evictor.state.evictions:FollowerQueue",
@@ -173,7 +173,7 @@ ALIASES: dict[str, dict[str, str]] = {
         "Reclaiming": "evictd.evictor.state.disk:PendingReclaim",
         "Step": "evictd.evictor.state:Step",
     },
-    "core.decision.returns": {"Returns": "evictd.evictor.state.restores:RestoreState"},
+    "core.decision.returns": {"Returns": "evictd._deprecated.plan:Returns"},
     "core.duty": {
         "Assigned": "evictd.core.effects:Assigned",
         "Duty": "evictd.responder.builtin.policy.state:StopState",

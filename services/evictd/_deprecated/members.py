@@ -42,9 +42,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "evaluate(state, update)": "evaluate(watch, given)",
         "is_node_expired(state)": "is_node_expired(watch)",
     },
-    "evictor.state.restores": {
-        "RestoreState.with_stop(workload, stops)": "RestoreState.with_fall(absent, falls)"
-    },
     "evictor.service": {
         "Evictor.__init__(context)": "Evictor.__init__(outside)",
         "Evictor.statistics()": "Evictor.figures()",

@@ -3,14 +3,17 @@
 It is a struct of its own, so that `Plan(own=...)` and `structs.replace(plan, own=...)` work.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from operator import attrgetter
-from typing import Any
+from typing import Any, TypeAlias
 
 from msgspec import Struct, defstruct, field, structs
 
 from evictd.evictor import step
 from evictd.evictor.state import EvictorState
+from evictd.evictor.state.records import RecentStops, WorkloadEvictions
+from evictd.evictor.state.restores import RestoreState, StoppedWorkload
+from evictd_schemas import StopHistory
 
 PATHS = {
     "judged": "last_pass.statistics_times",
@@ -47,8 +50,6 @@ PATHS = {
     "evicted": "evictions.evicted_uids",
     "gone": "evictions.last_victim_exit",
     "reliefs": "evictions.reliefs",
-    "history": "evictions.history",
-    "reported_loops": "evictions.reported_loops",
     "wishes": "commands.received",
     "answers": "commands.statuses",
     "returns": "restores",
@@ -63,7 +64,26 @@ PATHS = {
 """Each field with its path in `EvictorState`. A test checks that none is missing."""
 
 
+History: TypeAlias = Mapping[str, WorkloadEvictions]
+
+
+class Returns(RestoreState, frozen=True, kw_only=True):
+    """The state of restores, with the stop counts of its records as a separate map."""
+
+    falls: dict[str, RecentStops] = field(default_factory=dict)
+
+    def with_fall(self, name: str, absent: StoppedWorkload, falls: RecentStops) -> Any:
+        record = structs.replace(self.record_of(name), stops=falls)
+        restores = self.with_stopped(name, absent).with_record(name, record)
+        return structs.replace(restores, falls={**self.falls, name: falls})
+
+    def history_of(self, name: str) -> StopHistory:
+        return self.falls[name].published
+
+
 class _Methods(Struct, frozen=True, kw_only=True):
+    history: History = {}
+
     def request(self, topic: str) -> Any:
         return _to_state(self).request(topic)
 
@@ -86,7 +106,7 @@ class _Methods(Struct, frozen=True, kw_only=True):
 
 
 def _default_of(path: str) -> Callable[[], Any]:
-    return lambda: attrgetter(path)(EvictorState())
+    return Returns if path == "restores" else lambda: attrgetter(path)(EvictorState())
 
 
 Plan = defstruct(
@@ -105,7 +125,23 @@ def decide(rules: Any, plan: Any, given: Any, now: Any) -> tuple[Any, Any]:
 
 
 def _to_plan(state: EvictorState) -> Any:
-    return Plan(**{name: attrgetter(path)(state) for name, path in PATHS.items()})
+    records = state.restores.records.items()
+    falls = {key: record.stops for key, record in records if record.stops}
+    history = {key: record.evictions for key, record in records if record.evictions}
+    state = structs.replace(state, restores=Returns(**structs.asdict(state.restores), falls=falls))
+    return Plan(history=history, **{name: attrgetter(path)(state) for name, path in PATHS.items()})
+
+
+def _to_restores(plan: Any) -> RestoreState:
+    fields = structs.asdict(plan.returns)
+    falls = fields.pop("falls")
+    fields["records"] = {
+        key: structs.replace(
+            plan.returns.record_of(key), stops=falls.get(key), evictions=plan.history.get(key)
+        )
+        for key in (*fields["records"], *falls, *plan.history)
+    }
+    return RestoreState(**fields)
 
 
 def _to_state(plan: Any) -> EvictorState:
@@ -116,4 +152,4 @@ def _to_state(plan: Any) -> EvictorState:
         if member:
             value = structs.replace(getattr(state, group), **{member: value})
         state = structs.replace(state, **{group: value})
-    return state
+    return structs.replace(state, restores=_to_restores(plan))

@@ -1,5 +1,7 @@
 """React to one evaluated sample. `run_phases` shows the whole pass, so start reading there."""
 
+from msgspec import structs
+
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, observation_moment
@@ -11,7 +13,6 @@ from evictd.evictor.forecast.disks import update_disk_trends
 from evictd.evictor.forecast.update import update_forecasts
 from evictd.evictor.inputs import PassContext, PressureUpdate, build_context, observation_times
 from evictd.evictor.mode import effective_rules
-from evictd.evictor.renames import follow_renames
 from evictd.evictor.requests import evicted_instances
 from evictd.evictor.requests.followers import evict_followers
 from evictd.evictor.requests.progress import reconcile_requests
@@ -62,7 +63,8 @@ def _observe(
         is_configured_to_act=configured.mode is Mode.ACT,
     )
     if (pods := update.observation.pods) is not None:
-        state = follow_renames(state, pods)
+        if state.restores.records:
+            state = structs.replace(state, restores=state.restores.follow_renames(pods, now))
         if update.observation.pods_complete:
             state = state.with_last_pass(workloads=pods)
     context = build_context(rules, update, layout, state.last_pass.statistics_times, now)

@@ -12,8 +12,7 @@ from evictd.core.backoff import back_off_seconds
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, WakeAt
-from evictd.core.formatting import qualified_name
-from evictd.core.time import Now, add_seconds, past_boot_seconds
+from evictd.core.time import Now, add_seconds
 from evictd.evictor import operator_commands
 from evictd.evictor.attribution.causes import build_cause
 from evictd.evictor.decision import ROWS_MAX
@@ -28,11 +27,11 @@ from evictd.evictor.sampling import next_observation_seconds
 from evictd.evictor.state import EvictorState, Step
 from evictd.evictor.state.disk import PendingReclaim
 from evictd.evictor.state.failures import export_failures, recover_failures, recover_victims
-from evictd.evictor.state.history import export_evictions, recover_evictions
-from evictd.evictor.state.restores import RecentStops, RestoreState, instance_reference
+from evictd.evictor.state.records import export_records, import_records
+from evictd.evictor.state.restores import RestoreState, instance_reference
 from evictd.evictor.usage.leaks import LEAKS_MAX
 from evictd.evictor.usage.verification import RELIEFS_MAX
-from evictd_schemas import Decision, PendingRestore, PodReference, StopHistory
+from evictd_schemas import Decision, PendingRestore, PodReference
 
 
 def attach_state(
@@ -53,45 +52,19 @@ def attach_state(
     ), completed
 
 
-def _recover_stops_and_commands(
-    rules: Rules, state: EvictorState, decision: Decision, now: Now
-) -> Step:
-    """After a restart, recover each workload's stop count and the status of operator commands.
-
-    They come from the retained Decision message. Stops that happened since then are added.
-    """
-    stops = {qualified_name(stop.pod): _import_stops(stop, now) for stop in decision.falls}
-    stopped = {entry.pod for entry in decision.absent}
-    recent = {
-        name: stop
-        for name, stop in stops.items()
-        if now.boot_seconds - stop.boot_seconds <= loops.STOP_COUNT_RESET_SECONDS
-        or stop.published.pod in stopped
-    }
-    merged = {**recent, **state.restores.falls}
+def _recover_records(rules: Rules, state: EvictorState, decision: Decision, now: Now) -> Step:
+    """Rebuild the replicas' records, and add what has happened since startup."""
+    before = structs.replace(state.restores, records={})
+    for key, part in import_records(decision, now):
+        before = before.with_record(key, before.record_of(key).merge(part, now))
+    restores = before
     effects: list[BusEffect] = []
-    for name, stop in state.restores.falls.items():
-        if name in recent:
-            merged[name] = loops.count_stop(
-                recent[name], stop.published.pod, stop.published.time, now
-            )
-            if (workload := state.restores.absent.get(name)) is not None:
-                loop = loops.detect_stop_loop(
-                    rules, workload.stopped, recent[name], merged[name], now
-                )
-                effects.extend(loop)
-    plans = {qualified_name(plan.pod): plan for plan in decision.restore_plans}
-    restores = structs.replace(state.restores, falls=merged, plans=plans | state.restores.plans)
-    state = structs.replace(state, restores=restores)
-    return operator_commands.recover_answers(state, decision.wishes, decision.node), tuple(effects)
-
-
-def _import_stops(stop: StopHistory, now: Now) -> RecentStops:
-    return RecentStops(
-        published=stop,
-        first_boot_seconds=past_boot_seconds(stop.first_time, now),
-        boot_seconds=past_boot_seconds(stop.time, now),
-    )
+    for key, record in state.restores.records.items():
+        restores = restores.with_record(key, before.record_of(key).merge(record, now))
+        if key in restores.absent:
+            restores, events = loops.detect_loop(rules, before, restores, key, now)
+            effects += events
+    return structs.replace(state, restores=restores), tuple(effects)
 
 
 def _is_decision(effect: BusEffect) -> bool:
@@ -107,13 +80,10 @@ def _with_persistent_state(
     """
     restores = state.restores
     return structs.replace(
-        decision,
+        export_records(decision, restores.records, ROWS_MAX, now),
         absent=tuple(
             _export_stopped(rules, restores, name) for name in list(restores.absent)[-ROWS_MAX:]
         ),
-        falls=tuple(stops.published for stops in list(restores.falls.values())[-ROWS_MAX:]),
-        restore_plans=tuple(restores.plans.values())[-ROWS_MAX:],
-        evictions=export_evictions(state.evictions.history, now)[-ROWS_MAX:],
         passed_over=export_failures(state.evictions.failures, now)[-ROWS_MAX:],
         relieved=state.disk.stopped_writers,
         next_observation_seconds=next_observation_seconds(state, now),
@@ -137,7 +107,7 @@ def _with_persistent_state(
 
 def _export_stopped(rules: Rules, restores: RestoreState, name: str) -> PendingRestore:
     """Summarize a stopped workload for operators: what blocks its restore and the next attempt."""
-    workload, stops = restores.absent[name], restores.falls.get(name)
+    workload = restores.absent[name]
     stopped = workload.stopped
     times = [] if stopped.next_try_time is None else [stopped.next_try_time]
     pause = max(back_off_of(rules, restores, name), back_off_seconds(stopped.attempts))
@@ -147,7 +117,7 @@ def _export_stopped(rules: Rules, restores: RestoreState, name: str) -> PendingR
         pod=instance_reference(name, stopped.uid),
         why=workload.why,
         next_try_time=max(times, default=None),
-        falls=1 if stops is None else stops.published.count,
+        falls=restores.history_of(name).count,
     )
 
 
@@ -169,9 +139,8 @@ def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, n
         return state, unwanted
     if state.decision is None:
         state = _resume_pass(state, decision, now)
-    state, effects = _recover_stops_and_commands(
-        rules, _merge_histories(state, decision, now), decision, now
-    )
+    state = operator_commands.recover_answers(state, decision.wishes, decision.node)
+    state, effects = _recover_records(rules, _merge_histories(state, decision, now), decision, now)
     if rules.profile.failed_victim_moves_on:
         victims = {**recover_victims(state.restores, now), **state.evictions.recent_victims}
         state = state.with_evictions(recent_victims=victims)
@@ -201,7 +170,7 @@ def _disk_victims_from_requests(rules: Rules, state: EvictorState) -> dict[str, 
 
 
 def _merge_histories(state: EvictorState, decision: Decision, now: Now) -> EvictorState:
-    """Add the earlier evictions, failures, reliefs and leaks to those recorded since startup."""
+    """Add the earlier failures, reliefs and leaks to those recorded since startup."""
     reliefs = {relief.pod.uid: relief for relief in (*decision.reliefs, *state.evictions.reliefs)}
     leaks = {
         (leak.pod.uid, leak.signal): leak for leak in (*decision.leaks, *state.leaks.suspected)
@@ -209,7 +178,6 @@ def _merge_histories(state: EvictorState, decision: Decision, now: Now) -> Evict
     return state.with_leaks(suspected=tuple(leaks.values())[:LEAKS_MAX]).with_evictions(
         reliefs=tuple(reliefs.values())[-RELIEFS_MAX:],
         failures={**recover_failures(decision.passed_over, now), **state.evictions.failures},
-        history=recover_evictions(state.evictions.history, decision.evictions, now),
     )
 
 

@@ -33,7 +33,7 @@ from evictd.evictor.inputs import (
     StoppedUpdate,
     is_superseded,
 )
-from evictd.evictor.requests import evicted_instances, followers, loops, progress
+from evictd.evictor.requests import evicted_instances, followers, progress
 from evictd.evictor.restore import orders as restore_orders
 from evictd.evictor.state import (
     ENTRIES_MAX,
@@ -90,7 +90,6 @@ def decide(rules: Rules, state: EvictorState, update: EvictorInput | Tick, now: 
     if not isinstance(update, Tick | EvictionUpdate | RequestStatusUpdate | NodeRemoved):
         state, more = _apply_commands(rules, state, update, now)
         effects = (*effects, *more)
-    state, effects = loops.report_once(rules, state, effects, now)
     return recovery.attach_state(rules, state, effects, now)
 
 

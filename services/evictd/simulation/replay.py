@@ -33,6 +33,7 @@ from evictd.evaluator.step import evaluate
 from evictd.evictor.inputs import EvictorInput, OrderStatusUpdate, PressureUpdate
 from evictd.evictor.service import Recovery, is_status_update, to_input
 from evictd.evictor.state import EvictorState
+from evictd.evictor.state.records import ReplicaRecord
 from evictd.evictor.step import decide
 from evictd.infra.bus.presence import read_status
 from evictd.infra.concurrency import DECODE_ERRORS
@@ -245,16 +246,16 @@ class _NodeReplay:
         began.
         """
         restores = self._evictor_state.restores
-        usage = {entry.pod: entry.normal_usage for entry in recorded.falls}
-        falls = {
-            name: stops.changed(
-                normal_usage=usage.get(stops.published.pod, stops.published.normal_usage)
-            )
-            for name, stops in restores.falls.items()
-        }
-        plans = {qualified_name(plan.pod): plan for plan in recorded.restore_plans}
+        for entry in recorded.falls:
+            stops = restores.record_of(name := qualified_name(entry.pod)).stops
+            if stops is not None and stops.published.pod == entry.pod:
+                restores = restores.with_history(name, normal_usage=entry.normal_usage)
+        records = {key: structs.replace(item, plan=None) for key, item in restores.records.items()}
+        for plan in recorded.restore_plans:
+            record = records.pop(name := qualified_name(plan.pod), ReplicaRecord())
+            records[name] = structs.replace(record, plan=plan)
         self._evictor_state = structs.replace(
-            self._evictor_state, restores=structs.replace(restores, falls=falls, plans=plans)
+            self._evictor_state, restores=structs.replace(restores, records=records)
         )
 
     def _recompute_decision(self, recorded: RecordedMessage, now: Now) -> Decision | None:

@@ -19,7 +19,6 @@ from evictd.core.workload_policy import (
 from evictd.evictor.attribution.disk.locations import measure_locations
 from evictd.evictor.requests.loops import LOOP_EVICTIONS
 from evictd.evictor.state import EvictorState
-from evictd.evictor.state.history import recent_evictions
 from evictd_schemas import Layout, Pod, Reason
 from evictd_schemas.decision import RestorePlan
 
@@ -32,9 +31,8 @@ def restore_annotations(
     A restart gets one chance to help if the workload is not the cause. Where the restore rule does
     not apply, a stop lasts long, so only the third eviction within an hour becomes one.
     """
-    name, annotations = qualified_name(pod), {}
-    plan = state.restores.plans.get(name)
-    must_wait = len(recent_evictions(state.evictions.history, name, now)) >= LOOP_EVICTIONS - 1
+    record, annotations = state.restores.record_of(qualified_name(pod)), {}
+    plan, must_wait = record.plan, len(record.list_evictions(now)) >= LOOP_EVICTIONS - 1
     if plan is not None and plan.pod.uid != pod.uid:
         plan = None
     if not is_freed_by_stop(signal):

@@ -10,6 +10,7 @@ from typing import TypeVar
 
 from msgspec import structs
 
+from evictd.core.backoff import back_off_seconds
 from evictd.core.bounded import keep_newest
 from evictd.core.causes import CAUSE_ANNOTATION, cause_annotations
 from evictd.core.compiled_config import Mode, Rules
@@ -46,7 +47,7 @@ from evictd.evictor.requests.builder import (
 )
 from evictd.evictor.requests.grace_cutoff import cut_grace_periods
 from evictd.evictor.requests.storage_limits import find_violations
-from evictd.evictor.state import ENTRIES_MAX, EvictorState, Step
+from evictd.evictor.state import ENTRIES_MAX, EvictorState, Step, apply_restore_step
 from evictd.evictor.state.evictions import Instant, Orphan, TrackedRequest
 from evictd.evictor.state.failures import (
     SKIP_SECONDS,
@@ -58,6 +59,7 @@ from evictd.evictor.state.failures import (
     prune_failures,
     record_failure,
 )
+from evictd.evictor.state.records import EvictionTime, WorkloadEvictions, record_key
 from evictd_schemas import Eviction, Layout, Moment, PodTarget, Pressure, ThresholdStatus
 
 V = TypeVar("V")
@@ -158,13 +160,14 @@ def _watch_for_restart(
 
 
 def _skip_restarted_victims(state: EvictorState, update: PressureUpdate, now: Now) -> EvictorState:
+    """Spare them for twice as long after each eviction, to avoid fighting their supervisor."""
     pods = update.observation.pods or ()
     victims, restarted = detect_external_restarts(
         state.evictions.recent_victims, state.restores, pods, now
     )
     restarted = {
         name: delay_retry(
-            failure, now, loops.last_resort_delay_seconds(state.evictions.history, name, now)
+            failure, now, back_off_seconds(len(state.restores.record_of(name).list_evictions(now)))
         )
         for name, failure in restarted.items()
     }
@@ -405,13 +408,8 @@ def _record_outcome(
 ) -> Step:
     if outcome is RequestOutcome.EVICTED:
         gone = Instant(moment=state.last_pass.observed, boot_seconds=now.boot_seconds)
-        evictions, events = loops.record_eviction(
-            rules, state.evictions.history, request.pod, now.utc, now, owner=request.owner
-        )
-        state = state.with_evictions(
-            history=evictions,
-            last_victim_exit=state.evictions.last_victim_exit if request.gone else gone,
-        )
+        state, events = _count_eviction(rules, state, request, now)
+        state = state if request.gone else state.with_evictions(last_victim_exit=gone)
         state = followers.queue_followers(state, request)
         if request.gone:  # already recorded when it left the pod list
             return state, events
@@ -429,6 +427,14 @@ def _record_outcome(
     if outcome is RequestOutcome.FAILED and moves_on:
         return _skip_failed_victim(state, request, _build_failure_entry(request, now))
     return state, ()
+
+
+def _count_eviction(rules: Rules, state: EvictorState, request: TrackedRequest, now: Now) -> Step:
+    before, key = state.restores, record_key(request.pod, request.owner)
+    end = EvictionTime(boot_seconds=now.boot_seconds, time=now.utc)
+    added = WorkloadEvictions(pod=request.pod, ends=(end,), owner=request.owner)
+    restores = before.with_record(key, before.record_of(key).with_evictions(added, now))
+    return apply_restore_step(state, loops.detect_loop(rules, before, restores, key, now))
 
 
 def _skip_failed_victim(

@@ -44,7 +44,7 @@ from evictd.evictor.state import EvictorState, Step
 from evictd.evictor.state.evictions import OWNER_ANNOTATION, TrackedRequest
 from evictd.evictor.state.excess import SUSTAINED_SECONDS, Excess
 from evictd.evictor.state.failures import find_failure
-from evictd.evictor.state.history import history_key, recent_evictions
+from evictd.evictor.state.records import record_key
 from evictd_schemas import Pod, Reason
 
 PREVIEW_SECONDS_MAX = 30 * 86_400.0
@@ -133,8 +133,8 @@ def preview_restart(
 def _was_just_restarted(context: PassContext, state: EvictorState, pod: Pod) -> bool:
     age = None if pod.start_time is None else context.update.observation.time - pod.start_time
     is_young = age is not None and age.total_seconds() < HEALTHY_SECONDS
-    key = history_key(pod, pod.owner)
-    return is_young and bool(recent_evictions(state.evictions.history, key, context.now))
+    record = state.restores.record_of(record_key(pod, pod.owner))
+    return is_young and bool(record.list_evictions(context.now))
 
 
 def _restart(

@@ -16,7 +16,7 @@ from evictd.core.causes import format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.holds import find_hold, format_hold_expiry
-from evictd.core.identity import identify_stopped
+from evictd.core.identity import find_former_name, identify_stopped
 from evictd.core.pods import is_active, usage_of
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.names import (
@@ -101,9 +101,10 @@ class RestoreContext(Struct, frozen=True, kw_only=True, dict=True):
 
     @cached_property
     def pods(self) -> dict[str, Pod]:
-        """The active pods by `namespace/name`."""
-        pods = self.update.observation.pods or ()
-        return {qualified_name(pod): pod for pod in pods if is_active(pod)}
+        """The active pods by `namespace/name`. A first replica is listed under both its names."""
+        pods = list(filter(is_active, self.update.observation.pods or ()))
+        renamed = {former: pod for pod in pods if (former := find_former_name(pod))}
+        return renamed | {qualified_name(pod): pod for pod in pods}
 
 
 def restore_queue(context: RestoreContext) -> Iterator[tuple[str, str]]:
@@ -252,7 +253,7 @@ def back_off_of(rules: Rules, restores: RestoreState, name: str) -> float:
     Where restores wait for the transition period, every repeated stop doubles it.
     """
     if not rules.restores_early(restores.absent[name].stopped.signal):
-        return back_off_seconds(restores.falls[name].published.count - 1)
+        return back_off_seconds(restores.history_of(name).count - 1)
     plan, is_disk = restores.plan_of(name), is_disk_stop(restores.absent[name].stopped)
     return plan.wait_seconds if plan and plan.is_cause and not is_disk else 0.0
 
@@ -316,7 +317,7 @@ def expected_usage(restores: RestoreState, name: str, now: Now) -> Number:
     """Return the memory or PIDs that a stopped workload is expected to use once it runs again."""
     workload = restores.absent[name]
     seconds = now.boot_seconds - workload.since_boot_seconds
-    normal = restores.falls[name].published.normal_usage
+    normal = restores.history_of(name).normal_usage
     return estimate_usage(workload.stopped, restores.plan_of(name), normal, seconds)
 
 

@@ -29,7 +29,7 @@ def has_left_files(restores: RestoreState, name: str) -> bool:
     """Return whether the stop of a workload, or of the writer that it follows, freed too little."""
     if (plan := restores.plan_of(name)) is None:
         return True
-    return restores.plans.get(qualified_name(plan.leader), plan).left_files
+    return (restores.record_of(qualified_name(plan.leader)).plan or plan).left_files
 
 
 def find_space_blockers(restores: RestoreState, name: str, pressure: Pressure) -> Iterator[str]:
@@ -55,8 +55,7 @@ def track_space(restores: RestoreState, name: str, pressure: Pressure, now: Now)
     sampled = pressure.observed.time if pressure.observed else now.utc
     is_releasing = (sampled - workload.stopped.time).total_seconds() <= RELEASE_SECONDS
     if (plan := restores.plan_of(name)) is not None and (is_short or is_releasing):
-        plans = {**restores.plans, name: structs.replace(plan, left_files=is_short)}
-        restores = structs.replace(restores, plans=plans)
+        restores = restores.with_plan(name, structs.replace(plan, left_files=is_short))
     if workload.fits_boot_seconds is None:
         return restores.changed(name, free_range=None)
     low, high = workload.free_range or (available, available)

@@ -132,15 +132,17 @@ def handle_stopped_record(
     if existing is not None and existing.stopped.uid == stopped.uid:
         changes = {"stopped": stopped, "record_cleared": False, "not_before_boot_seconds": earliest}
         return restores.changed(name, **changes), ()
-    earlier, since = restores.falls.get(name), past_boot_seconds(stopped.time, now)
-    stops = loops.count_stop(earlier, instance_reference(name, stopped.uid), stopped.time, now)
-    if stops.published.normal_usage is None:
-        stops = stops.changed(normal_usage=derive_normal_usage(restores.baselines, stopped))
+    before, since = restores, past_boot_seconds(stopped.time, now)
     workload = StoppedWorkload(
         stopped=stopped, since_boot_seconds=since, not_before_boot_seconds=earliest
     )
-    restores = restores.with_stop(name, workload, stops)
-    return restores, loops.detect_stop_loop(rules, stopped, earlier, stops, now)
+    instance = instance_reference(name, stopped.uid)
+    record = restores.record_of(name).with_stop(instance, stopped.time, now)
+    restores = restores.with_stopped(name, workload).with_record(name, record)
+    if restores.history_of(name).normal_usage is None:
+        usage = derive_normal_usage(restores.baselines, stopped)
+        restores = restores.with_history(name, normal_usage=usage)
+    return loops.detect_loop(rules, before, restores, name, now)
 
 
 def handle_order_status(
@@ -268,7 +270,7 @@ def _report_still_stopped(rules: Rules, restores: RestoreState, now: Now) -> Res
     """Emit `StillStopped` once for each workload that evictd chose to stop an hour ago."""
     effects = []
     for name, workload in restores.absent.items():
-        history = restores.falls[name].published
+        history = restores.history_of(name)
         is_late = now.boot_seconds - workload.since_boot_seconds >= STILL_STOPPED_SECONDS
         is_known = history.reported or history.forgotten or workload.stopped.signal is None
         if is_late and workload.why and not is_known and restores.returning is None:

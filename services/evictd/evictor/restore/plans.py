@@ -8,7 +8,6 @@ from collections.abc import Iterator
 
 from msgspec import structs
 
-from evictd.core.bounded import keep_newest
 from evictd.core.causes import Rule
 from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name
@@ -18,7 +17,6 @@ from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_STARVED, STALL_SIGNA
 from evictd.core.time import Now, observation_moment
 from evictd.core.workload_policy import EvictionAction, is_auto_restorable
 from evictd.evictor.attribution.samples import gauge_of
-from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.restore import waits
 from evictd.evictor.restore.headroom import WARM_UP_SECONDS
@@ -41,23 +39,22 @@ def plan_restores(
     is_planned = rules.profile.checks_relief or signal == RESTART_SIGNAL
     if not (is_planned and is_auto_restorable(signal)) or rules.mode is not Mode.ACT:
         return state
-    plans, requested = dict(state.restores.plans), _list_requested(state)
+    restores, requested = state.restores, _list_requested(state)
     for plan in _plan_unit(context, state, choice, signal):
         if plan.pod.uid not in requested:
-            plans.pop(qualified_name(plan.pod), None)
-            plans[qualified_name(plan.pod)] = plan
-    return _with_plans(state, keep_newest(plans, ROWS_MAX))
+            restores = restores.with_plan(qualified_name(plan.pod), plan)
+    return structs.replace(state, restores=restores)
 
 
 def age_plans(state: EvictorState, now: Now) -> EvictorState:
     """Note which workloads are still down, and forget the plans of those that stayed healthy."""
-    plans, requested = {}, _list_requested(state)
-    for name, plan in state.restores.plans.items():
-        if plan.pod.uid in requested or state.restores.plan_of(name) or plan.last_down_time is None:
-            plans[name] = structs.replace(plan, last_down_time=now.utc)
-        elif abs((now.utc - plan.last_down_time).total_seconds()) < waits.HEALTHY_SECONDS:
-            plans[name] = plan
-    return _with_plans(state, plans)
+    restores, requested = state.restores, _list_requested(state)
+    for name, plan in restores.plans.items():
+        if plan.pod.uid in requested or restores.plan_of(name) or plan.last_down_time is None:
+            restores = restores.with_plan(name, structs.replace(plan, last_down_time=now.utc))
+        elif abs((now.utc - plan.last_down_time).total_seconds()) >= waits.HEALTHY_SECONDS:
+            restores = restores.with_plan(name, None)
+    return structs.replace(state, restores=restores)
 
 
 def _plan_unit(
@@ -107,11 +104,8 @@ def _find_last_run(
     context: PassContext, state: EvictorState, pod: Pod
 ) -> tuple[float, float | None]:
     """Return how long the instance has run, and the plan's `previous_wait_seconds`."""
-    earlier, starts, previous = (
-        state.restores.plans.get(qualified_name(pod)),
-        [pod.start_time],
-        None,
-    )
+    earlier = state.restores.record_of(qualified_name(pod)).plan
+    starts, previous = [pod.start_time], None
     if earlier is not None:
         previous = earlier.previous_wait_seconds
         if earlier.pod.uid != pod.uid:  # otherwise that eviction was withdrawn or failed
@@ -161,7 +155,3 @@ def _list_requested(state: EvictorState) -> set[str]:
         for unit in (*units, *(item.pods for item in state.evictions.follower_queues))
         for pod in unit
     }
-
-
-def _with_plans(state: EvictorState, plans: dict[str, RestorePlan]) -> EvictorState:
-    return structs.replace(state, restores=structs.replace(state.restores, plans=plans))

@@ -7,7 +7,6 @@ from msgspec import Struct
 from evictd.core.protocol.constants import Intent, RequestType
 from evictd.core.signals.names import Resource, resource_of
 from evictd.evictor.state.failures import Failure, Victim
-from evictd.evictor.state.history import EvictionHistory
 from evictd_schemas import (
     EvictionRequest,
     Moment,
@@ -135,6 +134,3 @@ class EvictionRecords(Struct, frozen=True, kw_only=True):
     last_victim_exit: Instant | None = None
     reliefs: tuple[Relief, ...] = ()
     """What the latest memory and PID evictions freed."""
-    history: EvictionHistory = {}
-    reported_loops: dict[str, str] = {}
-    """By workload name, the UID of the last instance that had an `EvictionLoop` event."""

@@ -136,8 +136,9 @@ def recover_victims(restores: RestoreState, now: Now) -> dict[str, Victim]:
     """
     return {
         name: Victim(pod=stops.published.pod, boot_seconds=stops.boot_seconds, for_good=True)
-        for name, stops in restores.falls.items()
-        if not stops.published.returned
+        for name, record in restores.records.items()
+        if (stops := record.stops)
+        and not stops.published.returned
         and now.boot_seconds - stops.boot_seconds <= EXTERNAL_RESTART_SECONDS
     }
 
@@ -210,7 +211,7 @@ def _was_restored(restores: RestoreState, name: str, victim: Victim) -> bool:
     """Return whether evictd itself started, or is starting, this evicted workload again."""
     if restores.returning is not None and restores.returning.name == name:
         return True
-    stops = restores.falls.get(name)
+    stops = restores.record_of(name).stops
     return (
         stops is not None and stops.published.returned and stops.published.pod.uid == victim.pod.uid
     )

@@ -5,26 +5,20 @@ wall-clock times, which are published in the Decision and survive a restart, and
 (`*boot_seconds`), which drive the timers.
 """
 
-from collections.abc import Mapping
-from typing import Any, TypeAlias, TypeVar
+from collections.abc import Mapping, Sequence
+from typing import Any, TypeAlias
 
 from msgspec import Struct, structs
 
 from evictd.core.bounded import keep_newest
-from evictd.core.signals.names import (
-    Resource,
-)
+from evictd.core.formatting import qualified_name
+from evictd.core.identity import find_former_name
+from evictd.core.signals.names import Resource
+from evictd.core.time import Now
 from evictd.evictor.inputs import PressureUpdate
-from evictd_schemas import (
-    Number,
-    Order,
-    PodReference,
-    StopHistory,
-    Stopped,
-)
+from evictd.evictor.state.records import ReplicaRecord
+from evictd_schemas import Number, Order, Pod, PodReference, StopHistory, Stopped
 from evictd_schemas.decision import RestorePlan
-
-V = TypeVar("V")
 
 NAMES_MAX = 1_000
 """Maximum number of workload names tracked.
@@ -32,7 +26,7 @@ NAMES_MAX = 1_000
 Beyond it the oldest are dropped, and have to be started manually if they are stopped.
 """
 PAST_NAMES_MAX = 200
-"""How many workloads keep their stop count after they have been restored or removed."""
+"""How many workloads keep their record after they have been restored or removed."""
 
 
 class StoppedWorkload(Struct, frozen=True, kw_only=True):
@@ -62,22 +56,6 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     record_cleared: bool = False
     why: str = ""
     refusal: str = ""
-
-
-class RecentStops(Struct, frozen=True, kw_only=True):
-    """How often evictd recently stopped one workload.
-
-    `published` is the entry published in the Decision, with times from the `Stopped` records.
-    `first_boot_seconds` and `boot_seconds` are when the evictor saw the first and the last stop.
-    """
-
-    published: StopHistory
-    first_boot_seconds: float
-    boot_seconds: float
-
-    def changed(self, **changes: Any) -> "RecentStops":
-        """Return a copy of the history with these fields of `published` replaced."""
-        return structs.replace(self, published=structs.replace(self.published, **changes))
 
 
 class RestoreInFlight(Struct, frozen=True, kw_only=True):
@@ -118,8 +96,8 @@ Baselines: TypeAlias = Mapping[Resource, Mapping[str, Baseline]]
 class RestoreState(Struct, frozen=True, kw_only=True):
     """A node's stopped workloads and the progress of restoring them.
 
-    - `absent`, `falls`: stopped workloads and stop counts, by `namespace/name`.
-    - `plans`: the restore plans of recently evicted workloads, by `namespace/name`.
+    - `absent`: the stopped workloads, by `namespace/name`.
+    - `records`: the past evictions of each replica, by `record_key`.
     - `returning`: the restore order in progress.
     - `last`: the last workload restored; the next restore waits for it to be ready.
     - `next_boot_seconds`: the end of the pause after that restore.
@@ -131,8 +109,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
     """
 
     absent: dict[str, StoppedWorkload] = {}
-    falls: dict[str, RecentStops] = {}
-    plans: dict[str, RestorePlan] = {}
+    records: dict[str, ReplicaRecord] = {}
     returning: RestoreInFlight | None = None
     last: LastRestore | None = None
     next_boot_seconds: float = 0.0
@@ -142,13 +119,35 @@ class RestoreState(Struct, frozen=True, kw_only=True):
     latest: PressureUpdate | None = None
     latest_boot_seconds: float = 0.0
 
-    def with_stop(self, name: str, workload: StoppedWorkload, stops: RecentStops) -> "RestoreState":
-        """Return a copy with a newly stopped workload, dropping the oldest beyond the limits."""
-        absent = keep_newest({**_without(self.absent, name), name: workload}, NAMES_MAX)
-        falls = {**_without(self.falls, name), name: stops}
-        for past in [key for key in falls if key not in absent][:-PAST_NAMES_MAX]:
-            del falls[past]
-        return structs.replace(self, absent=absent, falls=falls)
+    def record_of(self, key: str) -> ReplicaRecord:
+        return self.records.get(key) or ReplicaRecord()
+
+    def with_record(self, key: str, record: ReplicaRecord) -> "RestoreState":
+        """Return a copy with this record, dropping the oldest of running workloads if necessary."""
+        records = {**self.records, key: record}
+        if len(records) > max(len(self.records), PAST_NAMES_MAX):
+            past = [name for name in records if name not in self.absent]
+            past.sort(key=lambda name: records[name].last_boot_seconds)
+            for name in past[:-PAST_NAMES_MAX]:
+                del records[name]
+        return structs.replace(self, records=records)
+
+    def with_plan(self, name: str, plan: RestorePlan | None) -> "RestoreState":
+        return self.with_record(name, structs.replace(self.record_of(name), plan=plan))
+
+    def follow_renames(self, pods: Sequence[Pod], now: Now) -> "RestoreState":
+        """Move the record of each replica that scaling has renamed to its present name."""
+        records, taken = dict(self.records), {*map(qualified_name, pods), *self.absent}
+        for pod in pods:
+            if (former := find_former_name(pod)) in records and former not in taken:
+                name = qualified_name(pod)
+                records[name] = records.pop(former).merge(self.record_of(name), now)
+        return structs.replace(self, records=records)
+
+    def with_stopped(self, name: str, workload: StoppedWorkload) -> "RestoreState":
+        """Return a copy with a newly stopped workload, dropping the oldest beyond the limit."""
+        absent = keep_newest({**self.without(name).absent, name: workload}, NAMES_MAX)
+        return structs.replace(self, absent=absent)
 
     def changed(self, name: str, **changes: Any) -> "RestoreState":
         """Return a copy with the given fields of one stopped workload replaced."""
@@ -157,15 +156,29 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     def without(self, name: str) -> "RestoreState":
         """Return a copy in which the workload is no longer listed as stopped."""
-        return structs.replace(self, absent=_without(self.absent, name))
+        absent = {key: item for key, item in self.absent.items() if key != name}
+        return structs.replace(self, absent=absent)
+
+    def history_of(self, name: str) -> StopHistory:
+        """Return the stop history of a stopped workload."""
+        stops = self.records[name].stops
+        assert stops is not None  # noqa: S101 - every stop is counted
+        return stops.published
 
     def with_history(self, name: str, **changes: Any) -> "RestoreState":
         """Return a copy with the given fields of one workload's stop history replaced."""
-        return structs.replace(self, falls=self.falls | {name: self.falls[name].changed(**changes)})
+        record, published = self.records[name], structs.replace(self.history_of(name), **changes)
+        stops = record.stops and structs.replace(record.stops, published=published)
+        return self.with_record(name, structs.replace(record, stops=stops))
+
+    @property
+    def plans(self) -> dict[str, RestorePlan]:
+        """The restore plans of the recently evicted workloads."""
+        return {name: record.plan for name, record in self.records.items() if record.plan}
 
     def plan_of(self, name: str) -> RestorePlan | None:
         """Return the plan of a stopped workload's instance, if it has one."""
-        plan, workload = self.plans.get(name), self.absent.get(name)
+        plan, workload = self.record_of(name).plan, self.absent.get(name)
         return plan if plan and workload and plan.pod.uid == workload.stopped.uid else None
 
     def incident_of(self, name: str) -> PodReference | None:
@@ -176,20 +189,10 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     def is_forgotten(self, name: str) -> bool:
         """Return whether an operator asked evictd never to restore this stopped workload."""
-        workload, stops = self.absent.get(name), self.falls.get(name)
-        return (
-            workload is not None
-            and stops is not None
-            and stops.published.forgotten
-            and stops.published.pod.uid == workload.stopped.uid
-        )
+        return name in self.absent and self.history_of(name).forgotten
 
 
 def instance_reference(name: str, uid: str) -> PodReference:
     """Build a pod reference from `namespace/name` and a UID."""
     namespace, _, pod_name = name.partition("/")
     return PodReference(namespace=namespace, name=pod_name, uid=uid)
-
-
-def _without(entries: dict[str, V], name: str) -> dict[str, V]:
-    return {key: entry for key, entry in entries.items() if key != name}

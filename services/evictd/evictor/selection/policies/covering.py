@@ -86,9 +86,7 @@ def _cover(
             restriction = f"the pods that can be evicted would not free {goal}"
             if sum(sizes.values()) >= needed:
                 restriction += f" without those that {' or '.join(omitted)}"
-        elif restriction := describe_back_off(
-            state.evictions.history, candidates[victim].pod, context.now
-        ):
+        elif restriction := describe_back_off(state.restores, candidates[victim].pod, context.now):
             victim = None  # a more important pod must not be evicted in its place
     skipped.pop(victim or "", None)
     for uid in useful:
