@@ -1969,7 +1969,13 @@ components:
         `nextTryTime` is
 
         the earliest restore attempt. `falls` counts recent stops of workloads with
-        this name.'
+        this name.
+
+
+        `obstacle` is `why` without the time that is left. Its `code` is `Operator`,
+        `Runtime`,
+
+        `Stopping`, `Pressure`, `Headroom`, `Wait`, `Dependency` or `Pacing`.'
       type: object
       properties:
         pod:
@@ -1986,6 +1992,12 @@ components:
         falls:
           type: integer
           default: 1
+        code:
+          type: string
+          default: ''
+        obstacle:
+          type: string
+          default: ''
       required:
       - pod
     Fall:

@@ -32,12 +32,17 @@ class AbsentPod(Struct, frozen=True, kw_only=True, rename="camel"):
 
     `why` explains what blocks the restore, and is empty if the workload is next. `next_try_time` is
     the earliest restore attempt. `falls` counts recent stops of workloads with this name.
+
+    `obstacle` is `why` without the time that is left. Its `code` is `Operator`, `Runtime`,
+    `Stopping`, `Pressure`, `Headroom`, `Wait`, `Dependency` or `Pacing`.
     """
 
     pod: PodReference
     why: str = ""
     next_try_time: Timestamp | None = None
     falls: int = 1
+    code: str = ""
+    obstacle: str = ""
 
 
 class YieldedTo(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -116,6 +116,8 @@ def _export_stopped(rules: Rules, restores: RestoreState, name: str) -> PendingR
     return PendingRestore(
         pod=instance_reference(name, stopped.uid),
         why=workload.why,
+        code=workload.blocker.kind if workload.blocker else "",
+        obstacle=workload.blocker.reason if workload.blocker else "",
         next_try_time=max(times, default=None),
         falls=restores.history_of(name).count,
     )

@@ -52,7 +52,7 @@ IGNORED_FIELDS = frozenset(
 )
 """Top-level fields that replay ignores. A Decision's `reason` is a sentence. The others may depend
 on samples from before the recording; the decisions based on them are still compared."""
-PROSE_FIELDS = frozenset({"message", "why", "error", "unhelpful"})
+PROSE_FIELDS = frozenset({"message", "why", "error", "unhelpful", "obstacle"})
 """Human-readable fields at any depth. Their wording may change between releases."""
 DELAY_SECONDS_MAX = 60.0
 """A larger gap between a message's timestamp and its receipt indicates a different clock."""

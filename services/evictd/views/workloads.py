@@ -67,7 +67,7 @@ def describe_restore(stopped: Stopped, state: PendingRestore | None, now: dateti
     )
     suffix = f", after {state.falls} evictions" if state is not None and state.falls > 1 else ""
     if retry_time is not None and retry_time > now:
-        why = f" ({state.why.partition(';')[0]})" if state is not None and state.why else ""
+        why = f" ({state.obstacle or state.why})" if state is not None and state.why else ""
         return f"{format_deadline(retry_time, now)} at the earliest{suffix}{why}"
     if state is None:
         return RESTORE_AUTOMATIC

@@ -1,8 +1,8 @@
-"""Decide which stopped workloads may be restored, and in which order.
+"""The restore check: find everything that keeps a stopped workload from starting.
 
 An automatic restore needs headroom and no pressure on the resource that the workload was stopped
 for, ready dependencies and the end of its wait (see `waits`). Of these, a restore requested by an
-operator needs only that resource to be above its hard thresholds. `orders` publishes the result.
+operator needs only that resource to be above its hard thresholds. `orders` acts on the result.
 """
 
 from collections.abc import Iterator
@@ -41,7 +41,7 @@ from evictd.evictor.restore.headroom import (
     relevant_resource,
 )
 from evictd.evictor.restore.waits import DISK_WRITER, FULL_HOST
-from evictd.evictor.state.restores import RestoreState
+from evictd.evictor.state.restores import Blocker, BlockerKind, RestoreState
 from evictd_schemas import NodeCondition, Number, OperatorCommand, Pod, Stopped
 
 PAUSE_SECONDS = 30.0
@@ -107,46 +107,77 @@ class RestoreContext(Struct, frozen=True, kw_only=True, dict=True):
         return renamed | {qualified_name(pod): pod for pod in pods}
 
 
-def restore_queue(context: RestoreContext) -> Iterator[tuple[str, str]]:
-    """Yield each stopped workload in restore order, with what blocks it (empty if nothing does).
+def check_restores(context: RestoreContext) -> dict[str, list[Blocker]]:
+    """Return the blockers of each stopped workload, most important workload first.
 
     Workloads requested by an operator come first. The rest follow in reverse eviction order,
     because the least important were evicted first.
     """
-    stopped = context.restores.absent
+    stopped, now = context.restores.absent, context.now.boot_seconds
 
     def sort_key(name: str) -> tuple[bool, datetime, str]:
         return context.overrides.is_requested(name), stopped[name].stopped.time, name
 
-    for name in sorted(stopped, key=sort_key, reverse=True):
-        if context.update.observation.pods is None:
-            yield name, "the list of running workloads is unavailable"
-        else:
-            yield name, next(_find_blockers(context, name), "")
+    return {
+        name: [item for item in _find_blockers(context, name) if item.until_boot_seconds > now]
+        for name in sorted(stopped, key=sort_key, reverse=True)
+    }
 
 
-def find_node_blockers(context: RestoreContext, name: str) -> Iterator[str]:
+def _find_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
+    """Yield what blocks a restore, longest-lasting first. Some deadlines may have passed."""
+    workload = context.restores.absent[name]
+    stopped, is_automatic = workload.stopped, not context.overrides.is_requested(name)
+    if context.update.observation.pods is None:
+        yield Blocker(BlockerKind.RUNTIME, "the list of running workloads is unavailable")
+    yield from _find_commands(context, name)
+    if name in context.pods or stopped.uid in context.terminating:
+        yield Blocker(BlockerKind.STOPPING, "its eviction has not finished")
+    if workload.refusal:
+        yield Blocker(BlockerKind.RUNTIME, workload.refusal)
+    if is_automatic and (reason := _explain_manual_restore(context.rules, stopped)):
+        yield Blocker(BlockerKind.OPERATOR, reason)
+    if is_automatic and is_disk_stop(stopped):  # more helpful than the node's condition
+        yield from _find_headroom_blockers(context, name)
+    yield from find_node_blockers(context, name)
+    if is_automatic:
+        until, reason = max(_list_waits(context, name))
+        yield Blocker(BlockerKind.WAIT, reason, until)
+    yield from _find_dependency_blockers(context, name)
+    if is_automatic and not is_disk_stop(stopped):
+        yield from _find_headroom_blockers(context, name)
+    yield from _find_pacing_blockers(context, name)
+
+
+def _find_commands(context: RestoreContext, name: str) -> Iterator[Blocker]:
+    if context.restores.is_forgotten(name):
+        yield Blocker(BlockerKind.OPERATOR, "an operator asked evictd to forget it")
+    if hold := context.overrides.hold_for(context.restores, name, context.now.utc):
+        yield Blocker(BlockerKind.OPERATOR, f"held {format_hold_expiry(hold)}")
+
+
+def find_node_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     """Yield the node states that prevent a workload's restore from starting or continuing."""
     if context.rules.mode is not Mode.ACT:
-        yield f"mode is {context.rules.mode}"
+        yield Blocker(BlockerKind.OPERATOR, f"mode is {context.rules.mode}")
     stopped, pressure = context.restores.absent[name].stopped, context.update.pressure
     met = [item for item in pressure.thresholds if item.met and _is_relevant(item.signal, stopped)]
     # Starvation may never end, and its cause backs off instead.
     met = [item for item in met if item.signal != PSI_STARVED]
     if context.overrides.is_requested(name):
-        if not context.overrides.is_forced(name):
-            for item in filter(is_hard_threshold, met):
-                yield f"{item.signal} is below its hard threshold (override with --force)"
+        for item in () if context.overrides.is_forced(name) else filter(is_hard_threshold, met):
+            reason = f"{item.signal} is below its hard threshold (override with --force)"
+            yield Blocker(BlockerKind.PRESSURE, reason)
         return
     condition = _find_condition(context, name)
     if condition is None or condition.status == ConditionStatus.UNKNOWN:
-        yield f"{_condition_type(stopped)} status is unknown"
+        yield Blocker(BlockerKind.PRESSURE, f"{_condition_type(stopped)} status is unknown")
     elif condition.status == ConditionStatus.TRUE and met:
-        yield f"{condition.type} is active"
+        yield Blocker(BlockerKind.PRESSURE, f"{condition.type} is active")
     for item in met:
-        yield f"{item.signal} is below its threshold"
+        yield Blocker(BlockerKind.PRESSURE, f"{item.signal} is below its threshold")
     if any(_is_relevant(signal, stopped) for signal in context.evicting):
-        yield "an eviction is in progress"
+        yield Blocker(BlockerKind.PRESSURE, "an eviction is in progress")
 
 
 def _find_condition(context: RestoreContext, name: str) -> NodeCondition | None:
@@ -161,9 +192,7 @@ def _condition_type(stopped: Stopped) -> ConditionType:
 
 def has_room(context: RestoreContext, name: str) -> bool:
     """Return whether the workload fits, and its resource is not under pressure."""
-    return not any(find_node_blockers(context, name)) and not any(
-        _find_headroom_blockers(context, name)
-    )
+    return not any((*find_node_blockers(context, name), *_find_headroom_blockers(context, name)))
 
 
 def _is_relevant(signal: str, stopped: Stopped) -> bool:
@@ -177,74 +206,42 @@ def _is_relevant(signal: str, stopped: Stopped) -> bool:
     )
 
 
-def _find_blockers(context: RestoreContext, name: str) -> Iterator[str]:
-    """Yield the reasons why a workload cannot be restored now, longest-lasting first."""
-    workload = context.restores.absent[name]
-    stopped, requested = workload.stopped, context.overrides.is_requested(name)
-    if context.restores.is_forgotten(name):
-        yield "an operator asked evictd to forget it"
-    if (hold := context.overrides.hold_for(context.restores, name, context.now.utc)) is not None:
-        yield f"held {format_hold_expiry(hold)}"
-    if name in context.pods or stopped.uid in context.terminating:
-        yield "its eviction has not finished"
-    if workload.refusal:
-        yield workload.refusal
-    if not requested:
-        yield from _find_policy_blockers(context.rules, stopped)
-    if not requested and is_disk_stop(stopped):  # more helpful than the node's condition
-        yield from _find_headroom_blockers(context, name)
-    yield from find_node_blockers(context, name)
-    seconds, reason = find_wait(context, name)
-    if not requested and seconds > 0:
-        yield f"{reason}; {format_period(seconds)} left"
-    if (dependency := _find_unready_dependency(context, name)) is not None:
-        yield f"its dependency {dependency} is not ready"
-    if not requested:
-        yield from _find_headroom_blockers(context, name)
-    yield from _find_pacing_blockers(context, name)
-
-
-def _find_policy_blockers(rules: Rules, stopped: Stopped) -> Iterator[str]:
+def _explain_manual_restore(rules: Rules, stopped: Stopped) -> str | None:
     if not is_auto_restorable(stopped.signal):
-        yield "manual restore required: it was not stopped for resource pressure"
+        return "manual restore required: it was not stopped for resource pressure"
     if is_disk_stop(stopped) and not rules.profile.stop_one_growing_writer:
-        yield "manual restore required: it was not stopped for memory or PID pressure"
-    if stopped.restore != RestorePolicy.AUTO:
-        yield f"manual restore required (restore: {stopped.restore})"
+        return "manual restore required: it was not stopped for memory or PID pressure"
+    is_automatic = stopped.restore == RestorePolicy.AUTO
+    return None if is_automatic else f"manual restore required (restore: {stopped.restore})"
 
 
-def find_wait(context: RestoreContext, name: str) -> tuple[float, str]:
-    """Return the seconds until an automatic restore is due, negative once it is, and the reason."""
-    restores, now = context.restores, context.now.boot_seconds
+def _list_waits(context: RestoreContext, name: str) -> Iterator[tuple[float, str]]:
+    """Yield when each wait of an automatic restore ends, and its reason."""
+    rules, restores = context.rules, context.restores
     workload, plan = restores.absent[name], restores.plan_of(name)
-    since = workload.failed_boot_seconds or workload.since_boot_seconds
+    since, fits = workload.since_boot_seconds, workload.fits_boot_seconds
     delay = back_off_seconds(max(workload.failures, workload.stopped.attempts))
-    retry = max(workload.not_before_boot_seconds, since + delay)
-    waits = [(retry - now, "backing off after a failed start")]
+    retry = max(workload.not_before_boot_seconds, (workload.failed_boot_seconds or since) + delay)
+    yield retry, "backing off after a failed start"
     leader = plan and context.pods.get(qualified_name(plan.leader))
     if plan and leader and leader.uid != plan.leader.uid:  # It follows a leader that runs again.
-        return waits[0]
+        return
     why = plan.why if plan and plan.why else "it was evicted again"
-    end = workload.since_boot_seconds + back_off_of(context.rules, restores, name)
-    waits.append((end - now, f"backing off because {why}"))
-    is_disk = is_disk_stop(workload.stopped)
-    if is_disk and workload.fits_boot_seconds is not None and has_left_files(restores, name):
+    yield since + back_off_of(rules, restores, name), f"backing off because {why}"
+    if is_disk_stop(workload.stopped) and fits is not None and has_left_files(restores, name):
         seconds = plan.wait_seconds if plan else DISK_WRITER.first_seconds
-        reason = f"free space must be steady for {format_period(seconds)}"
-        waits.append((workload.fits_boot_seconds + seconds - now, reason))
-    if not context.rules.restores_early(workload.stopped.signal):
+        yield fits + seconds, f"free space must be steady for {format_period(seconds)}"
+    if not rules.restores_early(workload.stopped.signal):
         condition = _find_condition(context, name)
         if condition is not None and condition.status == ConditionStatus.TRUE:
             observed = context.update.pressure.observed
             observed = observed or observation_moment(context.update.observation)
             elapsed = elapsed_seconds(condition.last_observed or observed, observed)
-            reason = f"{condition.type} is active until its transition period ends"
-            waits.append((max(0.1, context.rules.transition_seconds - elapsed), reason))
-    elif workload.fits_boot_seconds is not None and not is_cause(context.rules, restores, name):
+            until = context.now.boot_seconds + max(0.1, rules.transition_seconds - elapsed)
+            yield until, f"{condition.type} is active until its transition period ends"
+    elif fits is not None and not is_cause(rules, restores, name):
         seconds = (plan and plan.wait_seconds) or FULL_HOST.first_seconds
-        reason = f"there must be room for it for {format_period(seconds)}"
-        waits.append((workload.fits_boot_seconds + seconds - now, reason))
-    return max(waits)
+        yield fits + seconds, f"there must be room for it for {format_period(seconds)}"
 
 
 def back_off_of(rules: Rules, restores: RestoreState, name: str) -> float:
@@ -264,25 +261,30 @@ def is_cause(rules: Rules, restores: RestoreState, name: str) -> bool:
     return plan is not None and plan.is_cause and rules.restores_early(signal)
 
 
-def _find_pacing_blockers(context: RestoreContext, name: str) -> Iterator[str]:
+def _find_pacing_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     """Yield the reasons why a restore must wait for the previous one."""
-    restores, last, seconds = context.restores, context.restores.last, context.now.boot_seconds
-    if (pending := context.restores.returning) is not None:
-        yield f"{pending.name} is being started"
-    if seconds < context.restores.absent[name].retry_boot_seconds:
-        yield f"pausing for {PAUSE_SECONDS:g} s after an unsuccessful attempt to restore it"
+    restores, last, pause = (
+        context.restores,
+        context.restores.last,
+        f"pausing for {PAUSE_SECONDS:g} s",
+    )
+    if (pending := restores.returning) is not None:
+        yield Blocker(BlockerKind.PACING, f"{pending.name} is being started")
+    retry = restores.absent[name].retry_boot_seconds
+    yield Blocker(BlockerKind.PACING, f"{pause} after an unsuccessful attempt to restore it", retry)
     is_urgent = context.overrides.is_requested(name) or is_cause(context.rules, restores, name)
     if last is None or is_urgent:
         return
-    pod = context.pods.get(last.name)
-    if pod is not None and not pod.ready and seconds - last.boot_seconds < READY_SECONDS:
-        yield f"the previously restored {last.name} is not ready yet"
-    is_same_incident = last.incident is not None and last.incident == restores.incident_of(name)
-    if seconds < restores.next_boot_seconds and not is_same_incident:
-        yield f"pausing for {PAUSE_SECONDS:g} s after the previous restore"
+    if (pod := context.pods.get(last.name)) is not None and not pod.ready:
+        reason = f"the previously restored {last.name} is not ready yet"
+        yield Blocker(BlockerKind.PACING, reason, last.boot_seconds + READY_SECONDS)
+    if last.incident is None or last.incident != restores.incident_of(name):
+        yield Blocker(
+            BlockerKind.PACING, f"{pause} after the previous restore", restores.next_boot_seconds
+        )
 
 
-def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[str]:
+def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     """Yield the reasons why the node may lack the room to restore a workload's group."""
     pressure = context.update.pressure
     if is_disk_stop(context.restores.absent[name].stopped):
@@ -291,7 +293,7 @@ def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[str]
     resource = relevant_resource(context.restores.absent[name].stopped)
     signal = PID_AVAILABLE if resource is Resource.PIDS else MEMORY_AVAILABLE
     if any(item.signal == signal and item.available is None for item in pressure.thresholds):
-        yield f"{signal} is unknown"
+        yield Blocker(BlockerKind.HEADROOM, f"{signal} is unknown")
     members = _restorable_group(context, name)
     needed = sum(expected_usage(context.restores, member, context.now) for member in members)
     headroom = measure_headroom(pressure, resource)
@@ -299,7 +301,8 @@ def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[str]
         subject = "it" if len(members) == 1 else f"its group of {len(members)}"
         unit = " processes" if resource is Resource.PIDS else ""
         amount = f"{format_rounded(signal, needed)}{unit}"
-        yield f"not enough headroom for the {amount} that {subject} is expected to use"
+        reason = f"not enough headroom for the {amount} that {subject} is expected to use"
+        yield Blocker(BlockerKind.HEADROOM, reason)
 
 
 def _unseen_usage(context: RestoreContext, name: str, signal: str) -> Number:
@@ -335,10 +338,7 @@ def _restorable_group(context: RestoreContext, name: str) -> tuple[str, ...]:
             same
             and record.restore == RestorePolicy.AUTO
             and _is_relevant(record.signal or "", stopped)
-            and not (
-                context.restores.is_forgotten(other)
-                or context.overrides.hold_for(context.restores, other, context.now.utc)
-            )
+            and not any(_find_commands(context, other))
         )
 
     if not stopped.group:
@@ -350,8 +350,8 @@ def _restorable_group(context: RestoreContext, name: str) -> tuple[str, ...]:
     )
 
 
-def _find_unready_dependency(context: RestoreContext, name: str) -> str | None:
-    """Return a dependency that evictd has stopped, or that is running but not ready.
+def _find_dependency_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
+    """Yield each dependency that evictd has stopped, or that is running but not ready.
 
     Workloads in a dependency cycle are restored in any order. A requested restore waits only for
     dependencies whose restore is also requested.
@@ -363,15 +363,9 @@ def _find_unready_dependency(context: RestoreContext, name: str) -> str | None:
         if context.overrides.is_requested(name) and not context.overrides.is_requested(dependency):
             continue
         pod = context.pods.get(dependency)
-        if pod is not None and not is_ready(pod, context.update.observation.time):
-            return dependency
-        if (
-            pod is None
-            and dependency in stopped
-            and not depends_on(context.restores, dependency, name)
-        ):
-            return dependency
-    return None
+        is_stopped = dependency in stopped and not depends_on(context.restores, dependency, name)
+        if is_stopped if pod is None else not is_ready(pod, context.update.observation.time):
+            yield Blocker(BlockerKind.DEPENDENCY, f"its dependency {dependency} is not ready")
 
 
 def is_ready(pod: Pod, observed: datetime) -> bool:

@@ -13,7 +13,7 @@ from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.time import Now
 from evictd.evictor.restore.headroom import HEADROOM_MARGIN
-from evictd.evictor.state.restores import RestoreState
+from evictd.evictor.state.restores import Blocker, BlockerKind, RestoreState
 from evictd_schemas import Number, Pressure
 
 RELEASE_SECONDS = 5.0
@@ -32,17 +32,17 @@ def has_left_files(restores: RestoreState, name: str) -> bool:
     return (restores.record_of(qualified_name(plan.leader)).plan or plan).left_files
 
 
-def find_space_blockers(restores: RestoreState, name: str, pressure: Pressure) -> Iterator[str]:
+def find_space_blockers(restores: RestoreState, name: str, pressure: Pressure) -> Iterator[Blocker]:
     """Yield how much must be freed. A writer that left its files needs a margin to write into."""
     signal = restores.absent[name].stopped.signal or ""
     available, level = _read_level(pressure, signal)
     needed = level * (1 + HEADROOM_MARGIN * has_left_files(restores, name))
     if available is None and any(item.signal == signal for item in pressure.thresholds):
-        yield f"{signal} is unknown"
+        yield Blocker(BlockerKind.HEADROOM, f"{signal} is unknown")
     elif available is not None and available < needed:
         least, left = (format_rounded(signal, amount) for amount in (needed, available))
         what = "free inodes" if resource_of(signal) is Resource.INODES else "of free disk space"
-        yield f"it needs {least} {what}, but the disk has {left}"
+        yield Blocker(BlockerKind.HEADROOM, f"it needs {least} {what}, but the disk has {left}")
 
 
 def track_space(restores: RestoreState, name: str, pressure: Pressure, now: Now) -> RestoreState:

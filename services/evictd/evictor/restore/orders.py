@@ -26,17 +26,18 @@ from evictd.evictor.restore.conditions import (
     PAUSE_SECONDS,
     RestoreContext,
     RestoreOverrides,
+    check_restores,
     expected_usage,
     find_node_blockers,
-    find_wait,
     has_room,
     is_cause,
     next_try_boot_seconds,
-    restore_queue,
 )
 from evictd.evictor.restore.disks import track_space
 from evictd.evictor.restore.headroom import derive_normal_usage, is_disk_stop, update_baselines
 from evictd.evictor.state.restores import (
+    Blocker,
+    BlockerKind,
     LastRestore,
     RestoreInFlight,
     RestoreState,
@@ -184,13 +185,9 @@ def reconcile_restores(rules: Rules, context: RestoreContext) -> RestoreStep:
     restores, swept = _clear_stale_order(rules, restores)
     restores, seen = _detect_started_or_removed(rules, structs.replace(context, restores=restores))
     context = _track_room(structs.replace(context, restores=restores))
-    blockers = dict(restore_queue(context))
+    blockers = check_restores(context)
     absent = {
-        name: structs.replace(
-            workload,
-            why=blockers[name],
-            due_boot_seconds=now.boot_seconds + find_wait(context, name)[0],
-        )
+        name: _note_blockers(workload, blockers[name], now)
         for name, workload in context.restores.absent.items()
     }
     restores = structs.replace(context.restores, absent=absent)
@@ -203,7 +200,7 @@ def reconcile_restores(rules: Rules, context: RestoreContext) -> RestoreStep:
         allowed = not blocked and not _is_overridden(restores, pending, context.overrides, now)
         restores, more = _check_pending_order(rules, restores, pending, now, allowed=allowed)
         return restores, (*effects, *more)
-    name = next((name for name, why in blockers.items() if not why), None)
+    name = next((name for name in blockers if not blockers[name]), None)
     if name is None:
         return restores, effects
     restores, published = _publish_order(rules, restores, name, update, now)
@@ -218,13 +215,15 @@ def start_requested(rules: Rules, context: RestoreContext) -> RestoreStep:
     restores, now = context.restores, context.now
     if now.boot_seconds - restores.latest_boot_seconds > SAMPLE_AGE_SECONDS_MAX:
         return restores, ()
-    for name, why in restore_queue(context):
+    for name, blockers in check_restores(context).items():
         if (
-            not why
+            not blockers
             and context.overrides.is_requested(name)
             and not restores.absent[name].record_cleared
         ):
-            return _publish_order(rules, restores.changed(name, why=""), name, context.update, now)
+            return _publish_order(
+                rules, restores.changed(name, blocker=None, why=""), name, context.update, now
+            )
     return restores, ()
 
 
@@ -254,6 +253,15 @@ def _clear_stale_order(rules: Rules, restores: RestoreState) -> RestoreStep:
     return structs.replace(restores, swept=True), stale
 
 
+def _note_blockers(workload: StoppedWorkload, blockers: list[Blocker], now: Now) -> StoppedWorkload:
+    """Keep the main blocker for the Decision, and the end of the wait for `sampling`."""
+    ends = (item.until_boot_seconds for item in blockers if item.kind is BlockerKind.WAIT)
+    ended = min(workload.due_boot_seconds or workload.since_boot_seconds, now.boot_seconds)
+    main = next(iter(blockers), None)
+    why = main.describe(now) if main else ""
+    return structs.replace(workload, blocker=main, why=why, due_boot_seconds=next(ends, ended))
+
+
 def _track_room(context: RestoreContext) -> RestoreContext:
     """Record since when the node has had room for each stopped workload."""
     restores = context.restores
@@ -273,7 +281,7 @@ def _report_still_stopped(rules: Rules, restores: RestoreState, now: Now) -> Res
         history = restores.history_of(name)
         is_late = now.boot_seconds - workload.since_boot_seconds >= STILL_STOPPED_SECONDS
         is_known = history.reported or history.forgotten or workload.stopped.signal is None
-        if is_late and workload.why and not is_known and restores.returning is None:
+        if is_late and workload.blocker and not is_known and restores.returning is None:
             restores = restores.with_history(name, reported=True)
             effects.append(events.still_stopped(rules, name, workload, now))
     return restores, tuple(effects)

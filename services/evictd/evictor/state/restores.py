@@ -5,12 +5,15 @@ wall-clock times, which are published in the Decision and survive a restart, and
 (`*boot_seconds`), which drive the timers.
 """
 
+import math
 from collections.abc import Mapping, Sequence
+from enum import StrEnum
 from typing import Any, TypeAlias
 
 from msgspec import Struct, structs
 
 from evictd.core.bounded import keep_newest
+from evictd.core.causes import format_period
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import find_former_name
 from evictd.core.signals.names import Resource
@@ -29,6 +32,33 @@ PAST_NAMES_MAX = 200
 """How many workloads keep their record after they have been restored or removed."""
 
 
+class BlockerKind(StrEnum):
+    """What a restore waits for, as published in the Decision."""
+
+    OPERATOR = "Operator"
+    """A command or setting, such as a hold or `restore: manual`."""
+    RUNTIME = "Runtime"
+    STOPPING = "Stopping"
+    PRESSURE = "Pressure"
+    HEADROOM = "Headroom"
+    WAIT = "Wait"
+    DEPENDENCY = "Dependency"
+    PACING = "Pacing"
+
+
+class Blocker(Struct, frozen=True):
+    """One reason why a workload cannot start, and when it ends at the latest."""
+
+    kind: BlockerKind
+    reason: str
+    until_boot_seconds: float = math.inf
+
+    def describe(self, now: Now) -> str:
+        if self.kind is not BlockerKind.WAIT:
+            return self.reason
+        return f"{self.reason}; {format_period(self.until_boot_seconds - now.boot_seconds)} left"
+
+
 class StoppedWorkload(Struct, frozen=True, kw_only=True):
     """A workload that evictd stopped and has not restored yet.
 
@@ -40,7 +70,7 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     - `fits_boot_seconds`: since when the node has had room for it; None if it has none.
     - `free_range`: the least and most free disk space since then, if it was stopped for a disk.
     - `record_cleared`: its `Stopped` record is gone; the next observation shows whether it runs.
-    - `why`: what blocked its restore in the last pass; empty if nothing did.
+    - `blocker`: what blocked its restore in the last pass, if anything; `why` puts it into words.
     - `refusal`: why its runtime cannot start it, if known. A new Restore command tries again.
     """
 
@@ -54,6 +84,7 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     fits_boot_seconds: float | None = None
     free_range: tuple[Number, Number] | None = None
     record_cleared: bool = False
+    blocker: Blocker | None = None
     why: str = ""
     refusal: str = ""
 
