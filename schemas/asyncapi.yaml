@@ -1911,7 +1911,13 @@ components:
         that evicting it would
 
         free, including its group. `unhelpful` says why this candidate is skipped,
-        if it is.'
+        if it is.
+
+
+        `obstacle` is the clause of `why` that explains a verdict other than `Candidate`.
+        `code` refines
+
+        such a verdict: `NotOptedIn`, `OnlyAsCause` or empty.'
       type: object
       properties:
         pod:
@@ -1956,6 +1962,12 @@ components:
           - type: string
           - type: 'null'
           default: null
+        code:
+          type: string
+          default: ''
+        obstacle:
+          type: string
+          default: ''
       required:
       - pod
       - verdict
@@ -2381,8 +2393,9 @@ components:
         `growing`: the UIDs of the candidates whose growth causes the pressure, in
         eviction order. If\n  there are none, up to 20 that are above their median
         usage, which lead their priority.\n- `restriction`: why the rule spares other
-        candidates that free less than `minimumRelief`.\n- `priorityLimit`: if set,
-        it also spares candidates of this priority or higher.\n- `skipsUnmeasured`:
+        candidates that free less than `minimumRelief`.\n- `isDelayed`: the restriction
+        lasts only until the cause is known, or has stopped.\n- `priorityLimit`: if
+        set, it also spares candidates of this priority or higher.\n- `skipsUnmeasured`:
         candidates without statistics are not worth trying.\n- `consumer`: the main
         consumer that cannot be evicted, and what the operator can do about it.\n-
         `starved`: for `psi.workload.starved`, the workload that suffers, in words."
@@ -2431,6 +2444,9 @@ components:
           - $ref: '#/components/schemas/Cause'
           - type: 'null'
           default: null
+        isDelayed:
+          type: boolean
+          default: false
       required:
       - deficit
       - evictable

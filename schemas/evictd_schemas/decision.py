@@ -13,6 +13,9 @@ class RankedPod(Struct, frozen=True, kw_only=True, rename="camel"):
 
     Amounts are in the signal's unit. `expected_relief` is the memory or PIDs that evicting it would
     free, including its group. `unhelpful` says why this candidate is skipped, if it is.
+
+    `obstacle` is the clause of `why` that explains a verdict other than `Candidate`. `code` refines
+    such a verdict: `NotOptedIn`, `OnlyAsCause` or empty.
     """
 
     pod: PodReference
@@ -25,6 +28,8 @@ class RankedPod(Struct, frozen=True, kw_only=True, rename="camel"):
     over_request: Number | None = None
     expected_relief: int | None = None
     unhelpful: str | None = None
+    code: str = ""
+    obstacle: str = ""
 
 
 class AbsentPod(Struct, frozen=True, kw_only=True, rename="camel"):

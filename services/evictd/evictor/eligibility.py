@@ -22,6 +22,14 @@ class Verdict(StrEnum):
     PROTECTED = "Protected"
 
 
+class VerdictCode(StrEnum):
+    """Distinguishes the reasons for a verdict that are not the pod's own protection."""
+
+    NOT_OPTED_IN = "NotOptedIn"
+    ONLY_AS_CAUSE = "OnlyAsCause"
+    """Only dependencies that are inferred from Compose shield it."""
+
+
 ELIGIBLE_VERDICTS = frozenset({Verdict.CANDIDATE, Verdict.LEAVING})
 
 
@@ -54,7 +62,6 @@ def find_exemption(rules: Rules, pod: Pod) -> tuple[Verdict, str] | None:
     if pod.protected:
         return Verdict.PROTECTED, pod.protected_reason or "protected by a label or setting"
     if rules.candidates is Candidates.LABELLED and not pod.labelled:
-        # `evictd.views.workloads` recognizes this reason by its first two words.
         if pod.label_problems:
             return Verdict.PROTECTED, "no candidate: none of its labels opts it in"
         if pod.restart_above:

@@ -8,8 +8,7 @@ from evictd.core.pods import is_active
 from evictd.core.restart_level import describe_ignored_level, has_restart_level
 from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded
-from evictd.evictor.eligibility import Verdict, find_last_resort, is_evictable
-from evictd.evictor.selection.groups import ONLY_AS_CAUSE
+from evictd.evictor.eligibility import Verdict, VerdictCode, find_last_resort, is_evictable
 from evictd.views.ranking import OWN_COMPONENTS
 from evictd_schemas import Decision, Observation, Pod, RankedPod
 
@@ -18,13 +17,13 @@ YES, NO, AS_CAUSE = "Yes", "No", "Only as the cause"
 
 def describe_eligibility(rules: Rules, pod: Pod, row: RankedPod, signal: str) -> tuple[str, str]:
     """Return whether pressure on `signal` may evict a workload, and any reason."""
-    reason = row.why.partition("; ")[0].removesuffix(f" ({row.verdict})")
+    reason = row.obstacle.removesuffix(f" ({row.verdict})")
     if row.verdict in (Verdict.VICTIM, Verdict.CANDIDATE):
         return YES, f"skipped now: {row.unhelpful}" if row.unhelpful else ""
     if row.verdict == Verdict.LEAVING:
         return YES, reason
-    if row.why.startswith(ONLY_AS_CAUSE):
-        return AS_CAUSE, reason.removeprefix(f"{ONLY_AS_CAUSE}: ")
+    if row.code == VerdictCode.ONLY_AS_CAUSE:
+        return AS_CAUSE, reason
     if row.verdict == Verdict.PROTECTED and not (pod.protected or is_evictable(rules, pod)):
         is_disk = resource_of(signal) in DISK_RESOURCES
         is_reached = not is_disk and find_last_resort(rules, pod) is LastResort.EVICT

@@ -14,7 +14,7 @@ from evictd.core.restart_level import describe_ignored_level
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.workload_kinds import BUILD_ENTRY, is_build
-from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, find_last_resort
+from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode, find_last_resort
 from evictd.evictor.operator_commands import describe_hold
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
 from evictd.evictor.selection.groups import ONLY_AS_CAUSE, SMALL_UNIT_MAX
@@ -22,7 +22,7 @@ from evictd.evictor.selection.ranking import explain_order as ranking_explain_or
 from evictd.views import disk_usage
 from evictd.views.formatting import EMPTY_CELL, format_table
 from evictd.views.freed_resources import format_relief
-from evictd.views.workloads import NOT_OPTED_IN, format_verdict
+from evictd.views.workloads import format_verdict
 from evictd_schemas import Number, Pod, RankedPod
 
 CANDIDATE_COLUMNS = ("", "WORKLOAD", "STATUS", "PRIORITY", "USAGE", "REQUEST")
@@ -167,7 +167,7 @@ def format_ranking(
 
 def _is_shielded(row: RankedPod) -> bool:
     """Return whether only dependencies inferred from Compose keep it from being a candidate."""
-    return row.why.startswith(ONLY_AS_CAUSE)
+    return row.code == VerdictCode.ONLY_AS_CAUSE
 
 
 def _format_shielded(signal: str, rows: Sequence[RankedPod]) -> Iterator[str]:
@@ -177,7 +177,7 @@ def _format_shielded(signal: str, rows: Sequence[RankedPod]) -> Iterator[str]:
         (
             qualified_name(row.pod),
             _format_usage(signal, row.usage, UNKNOWN),
-            row.why.removeprefix(f"{ONLY_AS_CAUSE}: ").partition("; ")[0],
+            row.obstacle,
         )
         for row in rows
     ]
@@ -246,13 +246,13 @@ def _describe_exemption(pod: Pod, row: RankedPod) -> str:
         return "part of evictd"
     if pod.protected and (pod.protected_reason or pod.managed_by):
         return pod.protected_reason or f"managed by {pod.managed_by}"
-    if row.why.startswith(NOT_OPTED_IN) and is_build(pod):
+    if row.code == VerdictCode.NOT_OPTED_IN and is_build(pod):
         return f"add {BUILD_ENTRY}"
-    if row.why.startswith(NOT_OPTED_IN) and pod.label_problems:
+    if row.code == VerdictCode.NOT_OPTED_IN and pod.label_problems:
         return pod.label_problems[0]
-    if row.why.startswith(NOT_OPTED_IN):
+    if row.code == VerdictCode.NOT_OPTED_IN:
         return "add the label evictd.enable=true or an entry under `workloads:`"
-    return row.why.partition("; ")[0]
+    return row.obstacle
 
 
 def _index_pods(explanation: Explanation) -> dict[str, Pod]:
@@ -387,7 +387,7 @@ def format_explanation(
     yield ""
     yield summarize_position(explanation, index)
     yield "  " + row.why.removeprefix(f"{ONLY_AS_CAUSE}: ")
-    if row.why.startswith(NOT_OPTED_IN):
+    if row.code == VerdictCode.NOT_OPTED_IN:
         setting = find_last_resort(snapshot.rules, _index_pods(explanation)[row.pod.uid])
         if setting is not LastResort.NONE:
             yield f"  lastResort: if it causes memory pressure in act mode, {LAST_RESORTS[setting]}"

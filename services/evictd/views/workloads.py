@@ -14,8 +14,8 @@ from evictd.core.pods import MEMORY, is_active
 from evictd.core.restart_level import describe_stop_signal
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
+from evictd.evictor.eligibility import VerdictCode
 from evictd.evictor.operator_commands import describe_hold
-from evictd.evictor.selection.groups import ONLY_AS_CAUSE
 from evictd.views.disk_usage import WRITES_COLUMN, format_disk_usage, format_write_rates
 from evictd.views.evictions import build_message_document, end_time
 from evictd.views.formatting import (
@@ -40,9 +40,6 @@ from evictd_schemas import (
 
 RESTORE_AUTOMATIC, RESTORE_MANUAL = "when there is enough headroom", "only manually"
 """Descriptions of when a stopped workload restarts, with and without automatic restore."""
-
-NOT_OPTED_IN = "no candidate"
-"""Start of `RankedPod.why` for a workload that is exempt only for lack of a label or entry."""
 
 
 def get_restore_states(cache: Cache, node: str) -> dict[str, PendingRestore]:
@@ -159,10 +156,10 @@ def format_verdict(pod: Pod, row: RankedPod | None) -> str:
 
     Uses the latest eviction ranking, or the workload's own flags if it was not ranked.
     """
-    if row is not None and row.why.startswith(ONLY_AS_CAUSE):
+    if row is not None and row.code == VerdictCode.ONLY_AS_CAUSE:
         return "Only as cause"
     if row is not None:
-        return "Not opted in" if row.why.startswith(NOT_OPTED_IN) else row.verdict
+        return "Not opted in" if row.code == VerdictCode.NOT_OPTED_IN else row.verdict
     if pod.critical:
         return "Critical"
     return "Protected" if pod.protected else EMPTY_CELL

@@ -93,7 +93,7 @@ def _describe_obstacle(context: PassContext, pod: Pod, row: RankedPod) -> str:
         return f"it is {'critical' if row.verdict == Verdict.CRITICAL else 'protected'}"
     if not is_evictable(context.rules, pod):
         return f"it is not opted in; to let evictd stop it, {suggest_entry(pod)}"
-    return f"it cannot be evicted: {row.why.partition('; ')[0]}"
+    return f"it cannot be evicted: {row.obstacle}"
 
 
 def suggest_entry(pod: Pod) -> str:

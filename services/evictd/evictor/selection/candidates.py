@@ -10,11 +10,7 @@ from evictd.core.pods import pod_reference
 from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.time import Now
-from evictd.evictor.eligibility import (
-    ELIGIBLE_VERDICTS,
-    Verdict,
-    find_exemption,
-)
+from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode, find_exemption
 from evictd.evictor.selection.ranking import RankingEntry
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.failures import Failure, describe_failure, find_failure
@@ -82,6 +78,7 @@ def _build_row(
     is_described: bool,
 ) -> RankedPod:
     verdict, why = assessment
+    obstacle, is_unlisted = why, verdict is Verdict.PROTECTED and not entry.pod.protected
     if is_described:
         usage, rank = _describe_usage(rules, signal, entry), f"priority {entry.priority}"
         caveat = _describe_inaccuracy(signal, entry.pod)
@@ -92,6 +89,8 @@ def _build_row(
         pod=pod_reference(entry.pod),
         verdict=verdict,
         why=why,
+        obstacle=obstacle,
+        code=VerdictCode.NOT_OPTED_IN if is_unlisted else "",
         exceeds_request=entry.exceeds,
         priority=entry.priority,
         usage=entry.usage,

@@ -16,7 +16,7 @@ from typing import TypeAlias
 from msgspec import structs
 
 from evictd.core.formatting import qualified_name
-from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, eligible_uids
+from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode, eligible_uids
 from evictd_schemas import Pod, RankedPod
 
 SMALL_UNIT_MAX = 20
@@ -151,8 +151,10 @@ def apply_relations(
         tied = relations.members.get(pod.uid, 0) & blocking
         blocker = next(shields.select(tied or members & blocking))
         verdict = rows[blocker.uid].verdict
-        why = f"{_describe_relation(pod, blocker)} and cannot be evicted ({verdict}); {row.why}"
-        return structs.replace(row, verdict=verdict, why=why if tied else f"{ONLY_AS_CAUSE}: {why}")
+        obstacle = f"{_describe_relation(pod, blocker)} and cannot be evicted ({verdict})"
+        prefix, code = ("", "") if tied else (f"{ONLY_AS_CAUSE}: ", VerdictCode.ONLY_AS_CAUSE)
+        why = f"{prefix}{obstacle}; {row.why}"
+        return structs.replace(row, verdict=verdict, why=why, obstacle=obstacle, code=code)
 
     return tuple(map(apply, order))
 

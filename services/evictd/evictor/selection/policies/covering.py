@@ -162,7 +162,7 @@ def _describe_blocked(signal: str, order: Sequence[RankedPod]) -> str:
     def describe() -> Iterator[str]:
         blocked = [row for row in order if row.verdict not in ELIGIBLE_VERDICTS and row.usage]
         for row in sorted(blocked, key=lambda row: -(row.usage or 0))[:NAMES_MAX]:
-            reason = row.why.partition("; ")[0]
-            yield f"{qualified_name(row.pod)} uses {format_amount(signal, row.usage)} ({reason})"
+            usage = format_amount(signal, row.usage)
+            yield f"{qualified_name(row.pod)} uses {usage} ({row.obstacle})"
 
     return "; ".join(describe()) or "no measured pod is exempt or blocked"

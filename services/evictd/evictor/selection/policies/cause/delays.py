@@ -10,7 +10,6 @@ DELAY_SECONDS_MAX = 90.0
 """Outlasts a call on a thrashing host. After that, the runtime or the stop counts as broken."""
 INCOMPLETE_LIST = "waiting for the list of workloads, one of which may be the cause"
 SLOW_STOP = "waiting for the cause to stop"
-DELAYS = (INCOMPLETE_LIST, SLOW_STOP)
 
 
 def find_delay(breach: Breach, exempt: Sequence[Consumer], *, has_outside_step: bool) -> str | None:

@@ -24,7 +24,6 @@ from evictd.evictor.selection import groups
 from evictd.evictor.selection.candidates import mark_victim
 from evictd.evictor.selection.groups import EvictionUnit
 from evictd.evictor.selection.policies.cause.breach import Breach, find_breach
-from evictd.evictor.selection.policies.cause.delays import DELAYS
 from evictd.evictor.selection.policies.cause.last_resort import admit_causes
 from evictd.evictor.selection.policies.cause.rules import Units, choose_victim
 from evictd.evictor.selection.policies.cause.shortfall import assess, describe_excess
@@ -61,7 +60,7 @@ def select(subject: Subject) -> Selection:
 
 def explain(subject: Subject, selection: Selection) -> NoVictim:
     shortfall = selection.shortfall
-    if shortfall is not None and shortfall.restriction in DELAYS:
+    if shortfall is not None and shortfall.is_delayed:
         return NoVictim(why=shortfall.restriction, is_waiting=True)
     if shortfall is not None and shortfall.starved:
         why = "; ".join(filter(None, (shortfall.starved, shortfall.restriction)))

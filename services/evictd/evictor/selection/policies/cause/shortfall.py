@@ -73,7 +73,7 @@ def assess(breach: Breach, verdicts: Mapping[str, str]) -> Shortfall:
     if held and not is_hard_threshold(breach.threshold):
         return _wait_for_hold(breach, shortfall, held[0])
     if delay := find_delay(breach, exempt, has_outside_step=step is not None):
-        return _spare_all(shortfall, Rule.EXEMPT, delay)
+        return _spare_all(structs.replace(shortfall, is_delayed=True), Rule.EXEMPT, delay)
     shortfall = structs.replace(shortfall, growing=_list_unusual(breach, eligible))
     if exempt:
         return _yield_to_exempt_cause(breach, shortfall, exempt[0], eligible)
