@@ -1691,6 +1691,9 @@ components:
           - type: number
           - type: 'null'
           default: null
+        subsided:
+          type: boolean
+          default: false
       required:
       - signal
       - operator
@@ -1725,6 +1728,9 @@ components:
           - type: integer
           - type: 'null'
           default: null
+        subsided:
+          type: boolean
+          default: false
       required:
       - signal
       - value
@@ -1987,7 +1993,8 @@ components:
         `obstacle` is `why` without the time that is left. Its `code` is `Operator`,
         `Runtime`,
 
-        `Stopping`, `Pressure`, `Headroom`, `Wait`, `Dependency` or `Pacing`.'
+        `Stopping`, `Pressure`, `Headroom`, `Memory`, `Wait`, `Dependency`, `Readiness`
+        or `Pacing`.'
       type: object
       properties:
         pod:
@@ -2590,14 +2597,16 @@ components:
         its `restartAbove`.\n- `yieldedTo`: the cause in whose place the leader is
         evicted, if any.\n- `usageBefore`, `medianUsage`: a cause's level before its
         growth, and the median of any other\n  victim, in bytes or PIDs. None if unknown.\n-
+        `medianMemory`: its median memory usage, if it is evicted for another resource.\n-
         `waitSeconds`: a cause's back-off (see `why`), or how long another victim
         must fit.\n- `previousWaitSeconds`: the leader's last wait. None if this is
         its first eviction since it\n  last ran for ten minutes.\n- `lastDownTime`:
         when the workload was last seen stopping or stopped.\n- `optionalDependencies`:
         Compose dependencies that were not stopped with it. A cause does not\n  wait
-        for them.\n- `wasStarting`: the instance had run for less than ten minutes.\n-
-        `leftFiles`: it was stopped for a disk, and that did not free enough. Free
-        space must then be\n  steady for `waitSeconds`."
+        for them.\n- `unreadyDependencies`: those that failed their health check while
+        it was still running.\n- `wasStarting`: the instance had run for less than
+        ten minutes.\n- `leftFiles`: it was stopped for a disk, and that did not free
+        enough. Free space must then be\n  steady for `waitSeconds`."
       type: object
       properties:
         pod:
@@ -2650,6 +2659,16 @@ components:
         leftFiles:
           type: boolean
           default: false
+        medianMemory:
+          anyOf:
+          - type: integer
+          - type: 'null'
+          default: null
+        unreadyDependencies:
+          type: array
+          items:
+            type: string
+          default: []
       required:
       - pod
       - leader
@@ -2659,8 +2678,10 @@ components:
         stopped.
 
 
-        `changed` is when the workload was selected. `hasEnded` is set only by release
-        0.3.0.'
+        `changed` is when the workload was selected. `hasEnded` means that the cause
+        has exited, or
+
+        has released what it had gained.'
       type: object
       properties:
         cause:
@@ -3539,10 +3560,10 @@ components:
         Its `group` is restored only when there is headroom for all members. `labels`
         lets disruption
 
-        budgets keep counting it. `service`, `replicaName`, `aliases` and `addresses`
-        are as in its
+        budgets keep counting it. `service`, `replicaName`, `aliases`, `addresses`
+        and `attachedTo`
 
-        pod.'
+        are as in its pod.'
       type: object
       properties:
         uid:
@@ -3620,6 +3641,11 @@ components:
           additionalProperties:
             type: string
           default: {}
+        attachedTo:
+          type: array
+          items:
+            type: string
+          default: []
         epoch:
           type: integer
           default: 0

@@ -39,7 +39,7 @@ class AbsentPod(Struct, frozen=True, kw_only=True, rename="camel"):
     the earliest restore attempt. `falls` counts recent stops of workloads with this name.
 
     `obstacle` is `why` without the time that is left. Its `code` is `Operator`, `Runtime`,
-    `Stopping`, `Pressure`, `Headroom`, `Wait`, `Dependency` or `Pacing`.
+    `Stopping`, `Pressure`, `Headroom`, `Memory`, `Wait`, `Dependency`, `Readiness` or `Pacing`.
     """
 
     pod: PodReference
@@ -53,7 +53,8 @@ class AbsentPod(Struct, frozen=True, kw_only=True, rename="camel"):
 class YieldedTo(Struct, frozen=True, kw_only=True, rename="camel"):
     """The cause of pressure for which a workload of lower priority was stopped.
 
-    `changed` is when the workload was selected. `has_ended` is set only by release 0.3.0.
+    `changed` is when the workload was selected. `has_ended` means that the cause has exited, or
+    has released what it had gained.
     """
 
     cause: Cause
@@ -69,12 +70,14 @@ class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
     - `yielded_to`: the cause in whose place the leader is evicted, if any.
     - `usage_before`, `median_usage`: a cause's level before its growth, and the median of any other
       victim, in bytes or PIDs. None if unknown.
+    - `median_memory`: its median memory usage, if it is evicted for another resource.
     - `wait_seconds`: a cause's back-off (see `why`), or how long another victim must fit.
     - `previous_wait_seconds`: the leader's last wait. None if this is its first eviction since it
       last ran for ten minutes.
     - `last_down_time`: when the workload was last seen stopping or stopped.
     - `optional_dependencies`: Compose dependencies that were not stopped with it. A cause does not
       wait for them.
+    - `unready_dependencies`: those that failed their health check while it was still running.
     - `was_starting`: the instance had run for less than ten minutes.
     - `left_files`: it was stopped for a disk, and that did not free enough. Free space must then be
       steady for `wait_seconds`.
@@ -93,6 +96,8 @@ class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
     optional_dependencies: tuple[str, ...] = ()
     was_starting: bool = False
     left_files: bool = False
+    median_memory: int | None = None
+    unready_dependencies: tuple[str, ...] = ()
 
 
 class Fall(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -93,8 +93,8 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
 
     `last_usage` (working set plus swap, in bytes) and `last_processes` are its usage when stopped.
     Its `group` is restored only when there is headroom for all members. `labels` lets disruption
-    budgets keep counting it. `service`, `replica_name`, `aliases` and `addresses` are as in its
-    pod.
+    budgets keep counting it. `service`, `replica_name`, `aliases`, `addresses` and `attached_to`
+    are as in its pod.
     """
 
     uid: str
@@ -115,6 +115,7 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     replica_name: str = ""
     aliases: tuple[str, ...] = ()
     addresses: dict[str, str] = {}
+    attached_to: tuple[str, ...] = ()
     epoch: int = 0
     rev: int = 0
 

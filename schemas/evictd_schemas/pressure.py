@@ -30,6 +30,8 @@ class Term(Struct, frozen=True, kw_only=True, rename="camel"):
     """If set, the signal must be declining fast enough to be below `value` within this time."""
     quantity: int | None = None
     """The absolute amount of `value`, if the signal was measured."""
+    subsided: bool = False
+    """Only the average of stalls meets the term. The stalls themselves have ended."""
 
 
 class ThresholdStatus(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -62,6 +64,8 @@ class ThresholdStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     """Set while a default forecast threshold is due: the time left to stop a victim before the
     level that it forecasts. Only a victim that needs this much time is evicted.
     """
+    subsided: bool = False
+    """Only the average of stalls meets the threshold, so it stops nothing and delays no restore."""
 
 
 class Pressure(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -12,7 +12,7 @@ from tests.evictor.restore_harness import (
 )
 
 from evictd.evictor.inputs import StoppedUpdate
-from evictd.evictor.restore.conditions import READY_SECONDS
+from evictd.evictor.restore.dependencies import READY_SECONDS
 
 
 def started(*, ready: bool) -> RestoreHarness:

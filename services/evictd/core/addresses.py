@@ -1,6 +1,7 @@
 """Compare a workload's IP addresses before and after a stop, and describe the difference."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from ipaddress import ip_address
 from typing import TypeAlias
 
 from evictd.core.formatting import qualified_name
@@ -77,3 +78,11 @@ def describe_reload_failure(name: str, problem: str, *, is_retried: bool) -> str
 
 def _join_names(names: Iterable[str]) -> str:
     return " and ".join(dict.fromkeys(filter(None, names)))
+
+
+def address_sort_key(address: str) -> tuple[int, int]:
+    """Return a key that sorts IP addresses numerically, and any other text after them."""
+    try:
+        return 0, int(ip_address(address))
+    except ValueError:
+        return 1, 0

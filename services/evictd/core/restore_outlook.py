@@ -35,6 +35,8 @@ class Outlook(StrEnum):
 def annotate_plan(plan: RestorePlan) -> dict[str, str]:
     """Return the annotations that put a plan into words."""
     period = format_period(plan.wait_seconds)
+    if plan.yielded_to is not None:
+        return {RESTORE_ANNOTATION: "once there is room for it"}
     if not plan.is_cause:
         return {RESTORE_ANNOTATION: f"once there has been room for it for {period}"}
     if plan.pod != plan.leader:

@@ -298,6 +298,7 @@ def _build_threshold_status(
         all_of=_build_terms(comparator, threshold.all_of, evaluation),
         any_of=_build_terms(comparator, threshold.any_of, evaluation),
         lead_seconds=round(evaluation.leads[key], 1) if due and key in evaluation.leads else None,
+        subsided=key in evaluation.subsided,
     )
 
 
@@ -314,6 +315,7 @@ def _build_terms(
 ) -> tuple[ThresholdTerm, ...] | None:
     if not parts:
         return None
+    current = evaluation.current_readings or evaluation.readings
     return tuple(
         ThresholdTerm(
             signal=part.signal,
@@ -321,7 +323,8 @@ def _build_terms(
             available=None
             if (reading := evaluation.readings.get(part.signal)) is None
             else reading.available,
-            met=comparator.part_met(part, evaluation.readings),
+            met=(met := comparator.part_met(part, evaluation.readings)),
+            subsided=met and not comparator.part_met(part, current),
             within_seconds=part.within_seconds,
             quantity=_resolve_quantity(comparator, part, evaluation.readings.get(part.signal)),
         )

@@ -42,6 +42,7 @@ class Evaluation(Struct, frozen=True, kw_only=True):
     - `forecasts`: by key, the trend that made a soft threshold due early.
     - `subsided`: keys of thresholds that a PSI average meets although the stalls have ended. Their
       timers keep running, because thrashing comes in bursts, but they are not due.
+    - `current_readings`: the readings, with the present stalls in place of their averages.
     - `leads`: by key, the time left by each met forecast threshold whose decline is still under
       way. The other forecast thresholds are not due.
     - `observe_only`: nothing is due because this pass follows a sampling gap. A met threshold with
@@ -62,6 +63,7 @@ class Evaluation(Struct, frozen=True, kw_only=True):
     observe_only: bool = False
     evidence: Evidence = Evidence()
     subsided: frozenset[str] = frozenset()
+    current_readings: Readings = {}
     leads: dict[str, float] = {}
 
 
@@ -101,8 +103,8 @@ def evaluate_thresholds(
         threshold_key(item) for item in find_due_thresholds(met, threshold_key, observed, now)
     } | forecasts.keys()
     subsided: frozenset[str] = frozenset()
+    current = with_current_stalls(readings, evidence.stalls, now)
     if met and evidence.stalls:
-        current = with_current_stalls(readings, evidence.stalls, now)
         subsided = _keys(met) - _keys(comparator.met(met, current, reclaim=True))
         due_keys -= subsided
     leads = {
@@ -132,6 +134,7 @@ def evaluate_thresholds(
         observe_only=observe_only,
         evidence=evidence,
         subsided=subsided,
+        current_readings=current,
         leads={key: seconds for key, seconds in leads.items() if seconds is not None},
     )
 

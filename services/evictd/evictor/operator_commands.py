@@ -18,7 +18,8 @@ from evictd.core.identity import identify_stopped
 from evictd.core.time import Now, in_utc
 from evictd.evictor import events
 from evictd.evictor.decision import ROWS_MAX
-from evictd.evictor.restore.conditions import RestoreOverrides, depends_on
+from evictd.evictor.restore.context import RestoreOverrides
+from evictd.evictor.restore.dependencies import depends_on
 from evictd.evictor.state import ENTRIES_MAX, EvictorState, Step
 from evictd.evictor.state.restores import StoppedWorkload
 from evictd_schemas import OperatorCommand, OperatorCommandStatus, topics

@@ -17,7 +17,7 @@ from evictd.evictor.requests import evicted_instances
 from evictd.evictor.requests.followers import evict_followers
 from evictd.evictor.requests.progress import reconcile_requests
 from evictd.evictor.restarts.requests import check_restart_levels
-from evictd.evictor.restore.conditions import RestoreContext
+from evictd.evictor.restore.context import RestoreContext
 from evictd.evictor.restore.orders import reconcile_restores
 from evictd.evictor.restore.plans import age_plans
 from evictd.evictor.state import EvictorState, Step, apply_restore_step, pressure_sort_key

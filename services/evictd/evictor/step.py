@@ -67,7 +67,7 @@ def _handle_command(rules: Rules, state: EvictorState, update: CommandUpdate, no
     if state.restores.latest is None:
         return state, ()
     context = phases.build_restore_context(rules, state, state.restores.latest, now)
-    return apply_restore_step(state, restore_orders.start_requested(rules, context))
+    return apply_restore_step(state, restore_orders.start_requested(context))
 
 
 def _resolve_layout(state: EvictorState, update: PressureUpdate) -> Layout | None:

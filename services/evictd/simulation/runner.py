@@ -288,6 +288,10 @@ class SimulatedExecutor:
             last_processes=restore_process_count(pod.stats),
             depends_on=pod.depends_on,
             group=pod.group,
+            service=pod.service,
+            replica_name=pod.replica_name,
+            addresses=pod.addresses,
+            attached_to=pod.attached_to,
         )
 
     def _publish_stopped(self, pod: PodReference, stopped: Stopped | None) -> None:

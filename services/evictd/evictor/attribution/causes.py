@@ -132,6 +132,11 @@ def is_single_step(growth: Growth, unreleased: float = 0) -> bool:
     return rest < max(1, (growth.unsettled - unreleased) * NOTABLE_FRACTION)
 
 
+def is_released(before: float, peak: float, usage: float | None) -> bool:
+    """Return whether nothing notable is left of a rise. `usage` is None if it is unknown."""
+    return usage is not None and usage - before <= (peak - before) * NOTABLE_FRACTION
+
+
 def _combine(members: Sequence[Consumer]) -> Consumer:
     return structs.replace(
         max(members, key=attrgetter("weight")),

@@ -6,7 +6,7 @@ from msgspec import structs
 
 from evictd.core.identity import service_key
 from evictd.evictor.inputs import PassContext
-from evictd.evictor.restore.conditions import READY_SECONDS, is_ready
+from evictd.evictor.restore.dependencies import READY_SECONDS, is_ready
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.evictions import RestartTurn
 from evictd_schemas import Pod

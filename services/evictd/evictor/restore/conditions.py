@@ -1,28 +1,22 @@
 """The restore check: find everything that keeps a stopped workload from starting.
 
-An automatic restore needs headroom and no pressure on the resource that the workload was stopped
-for, ready dependencies and the end of its wait (see `waits`). Of these, a restore requested by an
-operator needs only that resource to be above its hard thresholds. `orders` acts on the result.
+An automatic restore needs headroom and no pressure, both in memory and in the resource that the
+workload was stopped for. It also needs its `dependencies` and the end of its wait (see `waits`). A
+requested restore needs only that resource above its hard thresholds. `orders` acts on the result.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import datetime
-from functools import cached_property
-
-from msgspec import Struct
 
 from evictd.core.backoff import BACK_OFF_SECONDS_MAX, back_off_seconds
 from evictd.core.causes import format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.formatting import qualified_name
-from evictd.core.holds import find_hold, format_hold_expiry
-from evictd.core.identity import find_former_name, identify_stopped
-from evictd.core.pods import is_active, usage_of
+from evictd.core.holds import format_hold_expiry
+from evictd.core.pods import usage_of
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.names import (
     DISK_RESOURCES,
-    MEMORY_AVAILABLE,
-    PID_AVAILABLE,
     PSI_STARVED,
     ConditionType,
     Resource,
@@ -32,9 +26,13 @@ from evictd.core.signals.names import (
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.time import Now, elapsed_seconds, observation_moment
 from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
-from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
+from evictd.evictor.inputs import is_hard_threshold
+from evictd.evictor.restore.context import RestoreContext
+from evictd.evictor.restore.dependencies import READY_SECONDS, find_dependency_blockers
 from evictd.evictor.restore.disks import find_space_blockers, has_left_files
 from evictd.evictor.restore.headroom import (
+    HEADROOM_SIGNALS,
+    estimate_memory,
     estimate_usage,
     is_disk_stop,
     measure_headroom,
@@ -42,69 +40,11 @@ from evictd.evictor.restore.headroom import (
 )
 from evictd.evictor.restore.waits import DISK_WRITER, FULL_HOST
 from evictd.evictor.state.restores import Blocker, BlockerKind, RestoreState
-from evictd_schemas import NodeCondition, Number, OperatorCommand, Pod, Stopped
+from evictd_schemas import NodeCondition, Number, Stopped, ThresholdStatus
+from evictd_schemas.decision import RestorePlan
 
 PAUSE_SECONDS = 30.0
 """How long a restored workload takes to show its usage: three default sampling intervals."""
-
-READY_SECONDS = 300.0
-"""How long the next restore waits for the previously restored workload to become ready.
-
-A starting workload has not reached its full usage. The limit keeps an unhealthy one from blocking
-restores forever.
-"""
-MIN_UPTIME_SECONDS = 5.0
-"""How long a dependency must have run before its dependents are restored.
-
-This catches a dependency without a health check that exits right after starting.
-"""
-
-
-class RestoreOverrides(Struct, frozen=True, kw_only=True):
-    """The operator commands that affect restores.
-
-    `restores` has the pending Restore commands. `holds` includes expired Hold commands.
-    """
-
-    holds: tuple[OperatorCommand, ...] = ()
-    restores: tuple[OperatorCommand, ...] = ()
-
-    def is_requested(self, name: str) -> bool:
-        """Return whether an operator has requested this workload's restore."""
-        return any(command.target in (None, name) for command in self.restores)
-
-    def is_forced(self, name: str) -> bool:
-        """Return whether an operator forced this workload's restore despite a hard threshold."""
-        return any(command.force and command.target in (None, name) for command in self.restores)
-
-    def hold_for(self, restores: RestoreState, name: str, utc: datetime) -> OperatorCommand | None:
-        """Find the operator's pause command (Hold) that blocks this workload's restore, if any."""
-        record = restores.absent.get(name)
-        workload = name if record is None else identify_stopped(name, record.stopped)
-        return find_hold(self.holds, workload, hard=False, utc=utc)
-
-
-class RestoreContext(Struct, frozen=True, kw_only=True, dict=True):
-    """The inputs for deciding which stopped workload to restore.
-
-    `terminating` holds the UIDs of pods being evicted, and `evicting` the signals for which the
-    evictor has an eviction in progress.
-    """
-
-    rules: Rules
-    restores: RestoreState
-    update: PressureUpdate
-    now: Now
-    terminating: frozenset[str] = frozenset()
-    overrides: RestoreOverrides = RestoreOverrides()
-    evicting: frozenset[str] = frozenset()
-
-    @cached_property
-    def pods(self) -> dict[str, Pod]:
-        """The active pods by `namespace/name`. A first replica is listed under both its names."""
-        pods = list(filter(is_active, self.update.observation.pods or ()))
-        renamed = {former: pod for pod in pods if (former := find_former_name(pod))}
-        return renamed | {qualified_name(pod): pod for pod in pods}
 
 
 def check_restores(context: RestoreContext) -> dict[str, list[Blocker]]:
@@ -143,9 +83,11 @@ def _find_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     if is_automatic:
         until, reason = max(_list_waits(context, name))
         yield Blocker(BlockerKind.WAIT, reason, until)
-    yield from _find_dependency_blockers(context, name)
+    yield from find_dependency_blockers(context, name)
     if is_automatic and not is_disk_stop(stopped):
         yield from _find_headroom_blockers(context, name)
+    if is_automatic and relevant_resource(stopped) is not Resource.MEMORY:
+        yield from _find_memory_blockers(context, name)
     yield from _find_pacing_blockers(context, name)
 
 
@@ -160,10 +102,8 @@ def find_node_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     """Yield the node states that prevent a workload's restore from starting or continuing."""
     if context.rules.mode is not Mode.ACT:
         yield Blocker(BlockerKind.OPERATOR, f"mode is {context.rules.mode}")
-    stopped, pressure = context.restores.absent[name].stopped, context.update.pressure
-    met = [item for item in pressure.thresholds if item.met and _is_relevant(item.signal, stopped)]
-    # Starvation may never end, and its cause backs off instead.
-    met = [item for item in met if item.signal != PSI_STARVED]
+    stopped = context.restores.absent[name].stopped
+    met = [item for item in _list_met(context) if _is_relevant(item.signal, stopped)]
     if context.overrides.is_requested(name):
         for item in () if context.overrides.is_forced(name) else filter(is_hard_threshold, met):
             reason = f"{item.signal} is below its hard threshold (override with --force)"
@@ -178,6 +118,13 @@ def find_node_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
         yield Blocker(BlockerKind.PRESSURE, f"{item.signal} is below its threshold")
     if any(_is_relevant(signal, stopped) for signal in context.evicting):
         yield Blocker(BlockerKind.PRESSURE, "an eviction is in progress")
+
+
+def _list_met(context: RestoreContext) -> Iterator[ThresholdStatus]:
+    """Yield the thresholds that delay restores. Starvation does not, since it may never end."""
+    for item in context.update.pressure.thresholds:
+        if item.met and not item.subsided and item.signal != PSI_STARVED:
+            yield item
 
 
 def _find_condition(context: RestoreContext, name: str) -> NodeCondition | None:
@@ -239,9 +186,14 @@ def _list_waits(context: RestoreContext, name: str) -> Iterator[tuple[float, str
             elapsed = elapsed_seconds(condition.last_observed or observed, observed)
             until = context.now.boot_seconds + max(0.1, rules.transition_seconds - elapsed)
             yield until, f"{condition.type} is active until its transition period ends"
-    elif fits is not None and not is_cause(rules, restores, name):
+    elif fits is not None and not (is_cause(rules, restores, name) or _is_released(plan)):
         seconds = (plan and plan.wait_seconds) or FULL_HOST.first_seconds
         yield fits + seconds, f"there must be room for it for {format_period(seconds)}"
+
+
+def _is_released(plan: RestorePlan | None) -> bool:
+    """Return whether the workload yielded to a cause that no longer needs the room."""
+    return bool(plan and plan.yielded_to and plan.yielded_to.has_ended)
 
 
 def back_off_of(rules: Rules, restores: RestoreState, name: str) -> float:
@@ -273,55 +225,77 @@ def _find_pacing_blockers(context: RestoreContext, name: str) -> Iterator[Blocke
     retry = restores.absent[name].retry_boot_seconds
     yield Blocker(BlockerKind.PACING, f"{pause} after an unsuccessful attempt to restore it", retry)
     is_urgent = context.overrides.is_requested(name) or is_cause(context.rules, restores, name)
-    if last is None or is_urgent:
+    if last is None or is_urgent or _follows_directly(context, name):
         return
     if (pod := context.pods.get(last.name)) is not None and not pod.ready:
         reason = f"the previously restored {last.name} is not ready yet"
         yield Blocker(BlockerKind.PACING, reason, last.boot_seconds + READY_SECONDS)
-    if last.incident is None or last.incident != restores.incident_of(name):
-        yield Blocker(
-            BlockerKind.PACING, f"{pause} after the previous restore", restores.next_boot_seconds
-        )
+    yield Blocker(
+        BlockerKind.PACING, f"{pause} after the previous restore", restores.next_boot_seconds
+    )
+
+
+def _follows_directly(context: RestoreContext, name: str) -> bool:
+    """Return whether a restore needs room for the previous ones, instead of a pause after them."""
+    restores, last = context.restores, context.restores.last
+    seconds = context.now.boot_seconds - restores.absent[name].overtaken_boot_seconds
+    is_same_incident = bool(last and last.incident and last.incident == restores.incident_of(name))
+    return is_same_incident or seconds < PAUSE_SECONDS or _is_released(restores.plan_of(name))
 
 
 def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
-    """Yield the reasons why the node may lack the room to restore a workload's group."""
-    pressure = context.update.pressure
-    if is_disk_stop(context.restores.absent[name].stopped):
+    """Yield the reasons why the resource that a workload was stopped for may not suffice."""
+    pressure, stopped = context.update.pressure, context.restores.absent[name].stopped
+    if is_disk_stop(stopped):
         yield from find_space_blockers(context.restores, name, pressure)
         return
-    resource = relevant_resource(context.restores.absent[name].stopped)
-    signal = PID_AVAILABLE if resource is Resource.PIDS else MEMORY_AVAILABLE
+    signal = HEADROOM_SIGNALS[relevant_resource(stopped)][0]
     if any(item.signal == signal and item.available is None for item in pressure.thresholds):
         yield Blocker(BlockerKind.HEADROOM, f"{signal} is unknown")
-    members = _restorable_group(context, name)
-    needed = sum(expected_usage(context.restores, member, context.now) for member in members)
-    headroom = measure_headroom(pressure, resource)
-    if headroom is not None and headroom - _unseen_usage(context, name, signal) <= needed:
-        subject = "it" if len(members) == 1 else f"its group of {len(members)}"
-        unit = " processes" if resource is Resource.PIDS else ""
-        amount = f"{format_rounded(signal, needed)}{unit}"
-        reason = f"not enough headroom for the {amount} that {subject} is expected to use"
+    if reason := explain_lack_of_room(context, [name], relevant_resource(stopped)):
         yield Blocker(BlockerKind.HEADROOM, reason)
 
 
-def _unseen_usage(context: RestoreContext, name: str, signal: str) -> Number:
-    """Return what the previous restore has yet to use, if this one follows it without a pause."""
-    last = context.restores.last
-    if last is None or context.now.boot_seconds - last.boot_seconds >= PAUSE_SECONDS:
-        return 0
-    if last.name == name or last.incident != context.restores.incident_of(name):
-        return 0
-    pod = context.pods.get(last.name)
-    return max(0, last.usage - ((pod and usage_of(pod, signal)) or 0))
+def _find_memory_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
+    for item in _list_met(context):
+        if resource_of(item.signal) is Resource.MEMORY:
+            yield Blocker(BlockerKind.MEMORY, f"{item.signal} is below its threshold")
+    if reason := explain_lack_of_room(context, [name], Resource.MEMORY):
+        yield Blocker(BlockerKind.MEMORY, reason)
 
 
-def expected_usage(restores: RestoreState, name: str, now: Now) -> Number:
+def explain_lack_of_room(context: RestoreContext, names: Sequence[str], resource: Resource) -> str:
+    """Say why these workloads and their groups do not fit together; empty if they do."""
+    if (headroom := measure_headroom(context.update.pressure, resource)) is None:
+        return ""
+    restores, signal = context.restores, HEADROOM_SIGNALS[resource][0]
+    members = {member for name in names for member in _restorable_group(context, name)}
+    needed = sum(expected_usage(restores, member, resource, context.now) for member in members)
+    starting = list_starting(restores, context.now) if _follows_directly(context, names[0]) else {}
+    for (name, kind), usage in starting.items():
+        if kind is resource and name not in members:
+            pod = context.pods.get(name)
+            headroom -= max(0, usage - ((pod and usage_of(pod, signal)) or 0))
+    if headroom > needed:
+        return ""
+    subject = "it" if len(members) == 1 else f"its group of {len(members)}"
+    amount = format_rounded(signal, needed) + (" processes" if resource is Resource.PIDS else "")
+    return f"not enough headroom for the {amount} that {subject} is expected to use"
+
+
+def list_starting(restores: RestoreState, now: Now) -> dict[tuple[str, Resource], Number]:
+    """Return the expected usage of the restored workloads that may not have reached it yet."""
+    is_recent = now.boot_seconds < restores.next_boot_seconds
+    return restores.last.usage if restores.last and is_recent else {}
+
+
+def expected_usage(restores: RestoreState, name: str, resource: Resource, now: Now) -> Number:
     """Return the memory or PIDs that a stopped workload is expected to use once it runs again."""
-    workload = restores.absent[name]
-    seconds = now.boot_seconds - workload.since_boot_seconds
-    normal = restores.history_of(name).normal_usage
-    return estimate_usage(workload.stopped, restores.plan_of(name), normal, seconds)
+    stopped, plan = restores.absent[name].stopped, restores.plan_of(name)
+    seconds = now.boot_seconds - restores.absent[name].since_boot_seconds
+    if resource is relevant_resource(stopped):
+        return estimate_usage(stopped, plan, restores.history_of(name).normal_usage, seconds)
+    return estimate_memory(stopped, plan, seconds) if resource is Resource.MEMORY else 0
 
 
 def _restorable_group(context: RestoreContext, name: str) -> tuple[str, ...]:
@@ -348,49 +322,6 @@ def _restorable_group(context: RestoreContext, name: str) -> tuple[str, ...]:
         for other, member in context.restores.absent.items()
         if other == name or is_restored_too(other, member.stopped)
     )
-
-
-def _find_dependency_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
-    """Yield each dependency that evictd has stopped, or that is running but not ready.
-
-    Workloads in a dependency cycle are restored in any order. A requested restore waits only for
-    dependencies whose restore is also requested.
-    """
-    stopped, plan = context.restores.absent, context.restores.plan_of(name)
-    for dependency in stopped[name].stopped.depends_on:
-        if plan is not None and plan.is_cause and dependency in plan.optional_dependencies:
-            continue
-        if context.overrides.is_requested(name) and not context.overrides.is_requested(dependency):
-            continue
-        pod = context.pods.get(dependency)
-        is_stopped = dependency in stopped and not depends_on(context.restores, dependency, name)
-        if is_stopped if pod is None else not is_ready(pod, context.update.observation.time):
-            yield Blocker(BlockerKind.DEPENDENCY, f"its dependency {dependency} is not ready")
-
-
-def is_ready(pod: Pod, observed: datetime) -> bool:
-    """Return whether the pod is healthy and has run for `MIN_UPTIME_SECONDS`.
-
-    A start time in the future means that the clock was changed, and is ignored.
-    """
-    if not pod.ready or pod.start_time is None:
-        return pod.ready
-    age_seconds = (observed - pod.start_time).total_seconds()
-    return not 0 <= age_seconds < MIN_UPTIME_SECONDS
-
-
-def depends_on(restores: RestoreState, name: str, other: str) -> bool:
-    """Return whether `name` depends on `other`, directly or through stopped workloads."""
-    remaining, visited = [name], {name}
-    while remaining:
-        workload = restores.absent.get(remaining.pop())
-        for dependency in () if workload is None else workload.stopped.depends_on:
-            if dependency == other:
-                return True
-            if dependency not in visited:
-                visited.add(dependency)
-                remaining.append(dependency)
-    return name == other
 
 
 def next_try_boot_seconds(stopped: Stopped, now: Now) -> float:

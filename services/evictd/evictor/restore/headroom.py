@@ -76,8 +76,8 @@ def measure_headroom(pressure: Pressure, resource: Resource) -> float | None:
 
 
 def _are_other_terms_met(threshold: ThresholdStatus) -> bool:
-    return all(term.met for term in threshold.all_of or ()) and (
-        not threshold.any_of or any(term.met for term in threshold.any_of)
+    return all(term.met and not term.subsided for term in threshold.all_of or ()) and (
+        not threshold.any_of or any(term.met and not term.subsided for term in threshold.any_of)
     )
 
 
@@ -163,6 +163,12 @@ def estimate_usage(
         is_lasting = plan.yielded_to is not None or plan.was_starting
         return median if median and not is_lasting else max(median, last >> halvings)
     return last >> (1 + halvings) if normal is None else normal
+
+
+def estimate_memory(stopped: Stopped, plan: RestorePlan | None, stopped_seconds: float) -> Number:
+    """Return the memory needed to restore a workload that was stopped for another resource."""
+    halvings, last = int(max(0, stopped_seconds) // HALVING_SECONDS), int(stopped.last_usage or 0)
+    return min(last, (plan and plan.median_memory) or last >> halvings)
 
 
 def _last_usage(stopped: Stopped) -> Number:

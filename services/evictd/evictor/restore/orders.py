@@ -7,6 +7,7 @@ The responder owns the records, so forgetting one also takes an order. That orde
 until the record is gone, across restarts of either worker.
 """
 
+import math
 from collections.abc import Collection
 from typing import TypeAlias
 from uuid import NAMESPACE_URL, uuid5
@@ -20,21 +21,26 @@ from evictd.core.orders import OrderKind, OrderState
 from evictd.core.time import Now, past_boot_seconds
 from evictd.evictor import events
 from evictd.evictor.disk.reclaim import is_order_done
-from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.requests import loops
 from evictd.evictor.restore.conditions import (
     PAUSE_SECONDS,
-    RestoreContext,
-    RestoreOverrides,
     check_restores,
     expected_usage,
     find_node_blockers,
     has_room,
     is_cause,
+    list_starting,
     next_try_boot_seconds,
 )
+from evictd.evictor.restore.context import RestoreContext, RestoreOverrides
 from evictd.evictor.restore.disks import track_space
-from evictd.evictor.restore.headroom import derive_normal_usage, is_disk_stop, update_baselines
+from evictd.evictor.restore.headroom import (
+    HEADROOM_SIGNALS,
+    derive_normal_usage,
+    is_disk_stop,
+    update_baselines,
+)
+from evictd.evictor.restore.start_order import choose_starts
 from evictd.evictor.state.restores import (
     Blocker,
     BlockerKind,
@@ -200,14 +206,11 @@ def reconcile_restores(rules: Rules, context: RestoreContext) -> RestoreStep:
         allowed = not blocked and not _is_overridden(restores, pending, context.overrides, now)
         restores, more = _check_pending_order(rules, restores, pending, now, allowed=allowed)
         return restores, (*effects, *more)
-    name = next((name for name in blockers if not blockers[name]), None)
-    if name is None:
-        return restores, effects
-    restores, published = _publish_order(rules, restores, name, update, now)
+    restores, published = _start_next(structs.replace(context, restores=restores), blockers)
     return restores, (*effects, *published)
 
 
-def start_requested(rules: Rules, context: RestoreContext) -> RestoreStep:
+def start_requested(context: RestoreContext) -> RestoreStep:
     """Start a stopped workload at an operator's request, without waiting for new statistics.
 
     Does nothing if the restore is blocked or the latest statistics are too old.
@@ -215,16 +218,12 @@ def start_requested(rules: Rules, context: RestoreContext) -> RestoreStep:
     restores, now = context.restores, context.now
     if now.boot_seconds - restores.latest_boot_seconds > SAMPLE_AGE_SECONDS_MAX:
         return restores, ()
-    for name, blockers in check_restores(context).items():
-        if (
-            not blockers
-            and context.overrides.is_requested(name)
-            and not restores.absent[name].record_cleared
-        ):
-            return _publish_order(
-                rules, restores.changed(name, blocker=None, why=""), name, context.update, now
-            )
-    return restores, ()
+    requested = {
+        name: blockers
+        for name, blockers in check_restores(context).items()
+        if context.overrides.is_requested(name) and not restores.absent[name].record_cleared
+    }
+    return _start_next(context, requested)
 
 
 def cancel_if_overridden(
@@ -254,12 +253,20 @@ def _clear_stale_order(rules: Rules, restores: RestoreState) -> RestoreStep:
 
 
 def _note_blockers(workload: StoppedWorkload, blockers: list[Blocker], now: Now) -> StoppedWorkload:
-    """Keep the main blocker for the Decision, and the end of the wait for `sampling`."""
+    """Keep the main blocker for the Decision, and the times that later passes need."""
+    since, fits = workload.since_boot_seconds, workload.fits_boot_seconds
     ends = (item.until_boot_seconds for item in blockers if item.kind is BlockerKind.WAIT)
-    ended = min(workload.due_boot_seconds or workload.since_boot_seconds, now.boot_seconds)
-    main = next(iter(blockers), None)
-    why = main.describe(now) if main else ""
-    return structs.replace(workload, blocker=main, why=why, due_boot_seconds=next(ends, ended))
+    ended = min(max(workload.due_boot_seconds or since, fits or since), now.boot_seconds)
+    awaiting, kinds = workload.awaiting_boot_seconds, {item.kind for item in blockers}
+    if kinds - {BlockerKind.PACING} == {BlockerKind.READINESS}:
+        awaiting = min(awaiting, now.boot_seconds)
+    return structs.replace(
+        workload,
+        blocker=blockers[0] if blockers else None,
+        why=blockers[0].describe(now) if blockers else "",
+        due_boot_seconds=next(ends, ended),
+        awaiting_boot_seconds=math.inf if BlockerKind.DEPENDENCY in kinds else awaiting,
+    )
 
 
 def _track_room(context: RestoreContext) -> RestoreContext:
@@ -339,7 +346,8 @@ def _mark_restored(rules: Rules, restores: RestoreState, name: str, now: Now) ->
     if ordered:
         restores = restores.with_history(name, returned=True)
     if ordered and not is_cause(rules, restores, name):
-        incident, usage = restores.incident_of(name), expected_usage(restores, name, now)
+        own = {(name, kind): expected_usage(restores, name, kind, now) for kind in HEADROOM_SIGNALS}
+        incident, usage = restores.incident_of(name), list_starting(restores, now) | own
         last = LastRestore(name=name, boot_seconds=now.boot_seconds, incident=incident, usage=usage)
         resume = now.boot_seconds + PAUSE_SECONDS
         restores = structs.replace(restores, last=last, next_boot_seconds=resume)
@@ -348,11 +356,16 @@ def _mark_restored(rules: Rules, restores: RestoreState, name: str, now: Now) ->
     return restores.without(name), (event,)
 
 
-def _publish_order(
-    rules: Rules, restores: RestoreState, name: str, update: PressureUpdate, now: Now
-) -> RestoreStep:
+def _start_next(context: RestoreContext, blockers: dict[str, list[Blocker]]) -> RestoreStep:
     """Ask the responder to start a stopped workload. The same inputs give the same request UID."""
-    stopped, pressure = restores.absent[name].stopped, update.pressure
+    rules, restores, now = context.rules, context.restores, context.now
+    if not (starts := choose_starts(context, blockers)):
+        return restores, ()
+    name, *overtaken = starts
+    for other in overtaken:
+        restores = restores.changed(other, overtaken_boot_seconds=now.boot_seconds)
+    restores = restores.changed(name, blocker=None, why="")
+    stopped, pressure = restores.absent[name].stopped, context.update.pressure
     identity = f"{rules.node}|{name}|{stopped.uid}|{pressure.epoch}|{pressure.sequence}"
     order = Order(
         uid=str(uuid5(NAMESPACE_URL, identity)),

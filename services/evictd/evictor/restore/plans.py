@@ -13,7 +13,13 @@ from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import pod_reference
 from evictd.core.restart_level import RESTART_SIGNAL
-from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_STARVED, STALL_SIGNALS
+from evictd.core.signals.names import (
+    MEMORY_AVAILABLE,
+    PSI_STARVED,
+    STALL_SIGNALS,
+    Resource,
+    resource_of,
+)
 from evictd.core.time import Now, observation_moment
 from evictd.core.workload_policy import EvictionAction, is_auto_restorable
 from evictd.evictor.attribution.samples import gauge_of
@@ -23,7 +29,7 @@ from evictd.evictor.restore.headroom import WARM_UP_SECONDS
 from evictd.evictor.selection.groups import list_leaders
 from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.state import EvictorState
-from evictd.evictor.usage.lookup import find_measurement
+from evictd.evictor.usage.lookup import find_measurement, has_cause_ended
 from evictd_schemas import Pod
 from evictd_schemas.decision import RestorePlan, YieldedTo
 
@@ -51,10 +57,25 @@ def age_plans(state: EvictorState, now: Now) -> EvictorState:
     restores, requested = state.restores, _list_requested(state)
     for name, plan in restores.plans.items():
         if plan.pod.uid in requested or restores.plan_of(name) or plan.last_down_time is None:
-            restores = restores.with_plan(name, structs.replace(plan, last_down_time=now.utc))
+            yielded_to = plan.yielded_to and _follow_cause(state, name, plan.yielded_to)
+            updated = structs.replace(plan, last_down_time=now.utc, yielded_to=yielded_to)
+            restores = restores.with_plan(name, updated)
         elif abs((now.utc - plan.last_down_time).total_seconds()) >= waits.HEALTHY_SECONDS:
             restores = restores.with_plan(name, None)
     return structs.replace(state, restores=restores)
+
+
+def _follow_cause(state: EvictorState, name: str, yielded_to: YieldedTo) -> YieldedTo:
+    """Note whether the cause has ended.
+
+    One that was evicted too counts once its stop is recorded, so that both start in order.
+    """
+    workload, cause = state.restores.absent.get(name), yielded_to.cause
+    record = state.restores.record_of(qualified_name(cause.pod) if cause.pod else "")
+    is_evicted = record.plan is not None and record.plan.pod == cause.pod
+    is_recorded = record.stops is not None and record.stops.published.pod == cause.pod
+    has_ended = bool(workload and has_cause_ended(state, workload.stopped.signal or "", cause))
+    return structs.replace(yielded_to, has_ended=has_ended and (is_recorded or not is_evicted))
 
 
 def _plan_unit(
@@ -76,12 +97,14 @@ def _plan_unit(
         wait = waits.NO_WAIT
     elif is_cause:
         is_repeat = previous is not None
-        harm = next(_list_harm(context, state, leader, signal, is_repeat=is_repeat), "")
+        harm = next(_list_harm(context, leader, signal, is_repeat=is_repeat), "")
         wait, why = waits.choose_back_off(leader, uptime_seconds, harm, is_repeat=is_repeat)
     elif cause is not None:
         observed = observation_moment(context.update.observation)
         wait, yielded_to = waits.YIELDED, YieldedTo(cause=cause, changed=observed)
     names = set(map(qualified_name, choice.unit))
+    unready = {qualified_name(pod) for pod in context.active_pods if not pod.ready} - names
+    is_memory = resource_of(signal) in (None, Resource.MEMORY)
     for pod in choice.unit:
         has_grown = is_cause and pod is leader
         yield RestorePlan(
@@ -96,6 +119,8 @@ def _plan_unit(
             why=why,
             last_down_time=context.now.utc,
             optional_dependencies=tuple(sorted({*pod.inferred_dependencies} - names)),
+            unready_dependencies=tuple(sorted(unready.intersection(pod.depends_on))),
+            median_memory=None if is_memory else _find_median_usage(state, pod, MEMORY_AVAILABLE),
             was_starting=uptime_seconds < waits.HEALTHY_SECONDS,
         )
 
@@ -116,17 +141,13 @@ def _find_last_run(
     return seconds, previous if seconds < waits.HEALTHY_SECONDS else None
 
 
-def _list_harm(
-    context: PassContext, state: EvictorState, cause: Pod, signal: str, *, is_repeat: bool
-) -> Iterator[str]:
-    """Yield what other workloads have suffered because of this instance."""
+def _list_harm(context: PassContext, cause: Pod, signal: str, *, is_repeat: bool) -> Iterator[str]:
+    """Yield what other workloads have suffered because of this instance.
+
+    A yield is no harm, because the operator's priorities have asked for it.
+    """
     if cause.protected:  # The operator has asked for others to yield to it.
         return
-    running = {pod.uid for pod in context.active_pods}
-    for name, plan in state.restores.plans.items():
-        source = plan.yielded_to and plan.yielded_to.cause.pod
-        if source and source.uid == cause.uid and plan.pod.uid not in running:
-            yield f"{name} was stopped in its place"
     observation = context.update.observation
     for kill in observation.oom_kills if gauge_of(signal) == MEMORY_AVAILABLE else ():
         is_recent = 0 <= (observation.time - kill.time).total_seconds() < KILL_SECONDS

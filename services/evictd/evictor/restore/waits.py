@@ -33,7 +33,7 @@ FULL_HOST = Wait(30, 1_800)
 DISK_WRITER = Wait(300, 1_800)
 """How long free space must be steady, since an operator may be moving the workload's files."""
 YIELDED = Wait(10, 10)
-"""Does not grow, because repeated growth of another workload says nothing about this one."""
+"""Applies while the cause keeps its memory. Repeats are the cause's fault, so it does not grow."""
 
 
 def choose_back_off(

@@ -41,8 +41,11 @@ class BlockerKind(StrEnum):
     STOPPING = "Stopping"
     PRESSURE = "Pressure"
     HEADROOM = "Headroom"
+    MEMORY = "Memory"
+    """It was stopped for another resource, but memory is short too."""
     WAIT = "Wait"
     DEPENDENCY = "Dependency"
+    READINESS = "Readiness"
     PACING = "Pacing"
 
 
@@ -69,6 +72,8 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     - `due_boot_seconds`: when its wait ends, as of the last pass.
     - `fits_boot_seconds`: since when the node has had room for it; None if it has none.
     - `free_range`: the least and most free disk space since then, if it was stopped for a disk.
+    - `awaiting_boot_seconds`: when it first waited for nothing but its dependencies' readiness.
+    - `overtaken_boot_seconds`: when another workload was last started first to keep its address.
     - `record_cleared`: its `Stopped` record is gone; the next observation shows whether it runs.
     - `blocker`: what blocked its restore in the last pass, if anything; `why` puts it into words.
     - `refusal`: why its runtime cannot start it, if known. A new Restore command tries again.
@@ -83,6 +88,8 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     due_boot_seconds: float = 0.0
     fits_boot_seconds: float | None = None
     free_range: tuple[Number, Number] | None = None
+    awaiting_boot_seconds: float = math.inf
+    overtaken_boot_seconds: float = -math.inf
     record_cleared: bool = False
     blocker: Blocker | None = None
     why: str = ""
@@ -99,12 +106,15 @@ class RestoreInFlight(Struct, frozen=True, kw_only=True):
 
 
 class LastRestore(Struct, frozen=True, kw_only=True):
-    """The latest restore that others wait for, with its expected `usage` and its `incident`."""
+    """The latest restore that others wait for.
+
+    `usage` has the expected usage of this workload, and of those that it followed without a pause.
+    """
 
     name: str
     boot_seconds: float
     incident: PodReference | None = None
-    usage: Number = 0
+    usage: dict[tuple[str, Resource], Number] = {}
 
 
 class Baseline(Struct, frozen=True, kw_only=True):

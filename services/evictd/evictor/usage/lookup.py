@@ -15,6 +15,7 @@ from evictd.evictor.attribution.causes import (
     Consumer,
     Exemption,
     find_causes,
+    is_released,
     is_single_step,
 )
 from evictd.evictor.attribution.growth import Growth, Measurement
@@ -22,7 +23,7 @@ from evictd.evictor.attribution.samples import gauge_of
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.state import EvictorState
-from evictd_schemas import Pod
+from evictd_schemas import Cause, Pod
 
 
 def attribute(
@@ -65,6 +66,16 @@ def find_measurement(state: EvictorState, gauge: str, pod: Pod) -> Measurement |
     """Return the measurement that has this instance of a workload or host process, if any."""
     measurement = state.usage.growth.get(HOST_PROCESSES if is_host_process(pod) else gauge)
     return measurement if measurement and measurement.has(qualified_name(pod), pod.uid) else None
+
+
+def has_cause_ended(state: EvictorState, signal: str, cause: Cause) -> bool:
+    """Return whether a cause has exited, or has released what it had gained."""
+    if (sample := state.usage.samples.get(gauge_of(signal))) is None:
+        return False
+    if cause.pod is not None and not sample.has(cause.pod.uid):
+        return True
+    usage = sample.usage_by(cause.pod.uid) if cause.pod else sample.outside
+    return is_released(cause.before, cause.usage, usage)
 
 
 def list_consumers(rules: Rules, measurement: Measurement, pods: Iterable[Pod]) -> list[Consumer]:

@@ -229,6 +229,7 @@ def record_stopped(
         replica_name=pod.replica_name,
         aliases=pod.aliases,
         addresses=pod.addresses,
+        attached_to=pod.attached_to,
     )
     topic = topics.STOPPED.at(rules.node, namespace=pod.namespace, name=pod.name)
     return (Publish(topic=topic, message=stopped),)
