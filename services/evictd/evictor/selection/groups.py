@@ -6,16 +6,20 @@ members after the first.
 
 A dependency that is inferred from Compose's `depends_on` only orders a start, so it adds nothing to
 a unit. If the dependent cannot be evicted, it still shields a dependency that is not a cause.
+
+A declared dependency on several replicas of a service holds until the last ready one stops.
 """
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from heapq import heappop, heappush
+from itertools import chain
 from typing import TypeAlias
 
 from msgspec import structs
 
 from evictd.core.formatting import qualified_name
+from evictd.core.identity import service_key
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode, eligible_uids
 from evictd_schemas import Pod, RankedPod
 
@@ -220,6 +224,18 @@ def _group_key(pod: Pod) -> tuple[str, str]:
     return pod.namespace, pod.group or ""
 
 
+def list_alternatives(pod: Pod, pods: Mapping[str, Pod]) -> list[list[str]]:
+    """Group a pod's running dependencies, so that it needs any one of each group.
+
+    `pods` is keyed by name. No replica can replace one whose namespaces the pod shares.
+    """
+    services: dict[tuple[str, str], list[str]] = {}
+    for name in filter(pods.__contains__, pod.depends_on):
+        is_single = name in pod.attached_to or name in pod.inferred_dependencies
+        services.setdefault((service_key(pods[name]), name if is_single else ""), []).append(name)
+    return [[name for name in names if pods[name].ready] or names for names in services.values()]
+
+
 def _find_members(pods: Sequence[Pod]) -> dict[str, int]:
     """Return, by UID, the bit set of a pod and, transitively, its dependents and group members."""
     # Each group is one vertex of the dependency graph, numbered like its first pod.
@@ -228,14 +244,19 @@ def _find_members(pods: Sequence[Pod]) -> dict[str, int]:
         groups.setdefault(_group_key(pod), index) if pod.group else index
         for index, pod in enumerate(pods)
     ]
-    by_name = dict(zip(map(qualified_name, pods), vertices, strict=True))
+    by_name = {qualified_name(pod): pod for pod in pods}
+    indexes = {qualified_name(pod): index for index, pod in enumerate(pods)}
     members = [0] * len(pods)
     dependents: list[list[int]] = [[] for _ in pods]
+    # By the bit set of several replicas, the vertices that stop once all of them do.
+    joint: dict[int, list[int]] = {}
     for index, (pod, vertex) in enumerate(zip(pods, vertices, strict=True)):
         members[vertex] |= 1 << index
-        for name in pod.depends_on:
-            if name in by_name:
-                dependents[by_name[name]].append(vertex)
+        for names in list_alternatives(pod, by_name):
+            if len(needed := {vertices[indexes[name]] for name in names}) == 1:
+                dependents[needed.pop()].append(vertex)
+            else:
+                joint.setdefault(sum(1 << other for other in needed), []).append(vertex)
 
     # One sweep is enough without cycles. Alternating its direction resolves those quickly.
     order = list(_walk_postorder(dependents))
@@ -243,7 +264,8 @@ def _find_members(pods: Sequence[Pod]) -> dict[str, int]:
     while members != previous:
         previous = members.copy()
         for vertex in order:
-            for dependent in dependents[vertex]:
+            lost = (others for bits, others in joint.items() if members[vertex] & bits == bits)
+            for dependent in chain(dependents[vertex], *lost):
                 members[vertex] |= members[dependent]
         order.reverse()
     return {

@@ -11,7 +11,7 @@ from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active
 from evictd.evictor.eligibility import is_evictable
-from evictd.evictor.selection.groups import Relations, detach_inferred
+from evictd.evictor.selection.groups import Relations, detach_inferred, list_alternatives
 from evictd_schemas import Pod
 
 
@@ -36,15 +36,19 @@ def find_ties(rules: Rules, pods: Sequence[Pod]) -> Iterator[Tie]:
     relations = Relations(candidates)
     units = [relations.members.get(pod.uid, 1 << index) for index, pod in enumerate(candidates)]
     bits = {qualified_name(pod): 1 << index for index, pod in enumerate(candidates)}
+    by_name = {qualified_name(pod): pod for pod in active}
     for holder in (pod for pod in active if not is_evictable(rules, pod)):
-        for names, relation, remedy in _list_relations(holder, candidates):
+        needed = {names[0] for names in list_alternatives(holder, by_name) if len(names) == 1}
+        for names, relation, remedy in _list_relations(holder, needed, candidates):
             if targets := sum(bits.get(name, 0) for name in names):
                 pairs = zip(candidates, units, strict=True)
                 exempted = tuple(pod for pod, unit in pairs if unit & targets)
                 yield Tie(holder=holder, relation=relation, remedy=remedy, exempted=exempted)
 
 
-def _list_relations(holder: Pod, candidates: Sequence[Pod]) -> Iterator[tuple[set[str], str, str]]:
+def _list_relations(
+    holder: Pod, needed: set[str], candidates: Sequence[Pod]
+) -> Iterator[tuple[set[str], str, str]]:
     """Yield the names to which a workload is tied, how it is tied, and how to undo that."""
     name, attached = qualified_name(holder), set(holder.attached_to)
     yield (
@@ -53,7 +57,7 @@ def _list_relations(holder: Pod, candidates: Sequence[Pod]) -> Iterator[tuple[se
         f"remove `network_mode`, `pid` or `ipc` from the container of {name}",
     )
     yield (
-        set(holder.depends_on) - attached - set(holder.inferred_dependencies),
+        needed - attached - set(holder.inferred_dependencies),
         "has an explicit dependency",
         f"set `dependsOn: []` for {name}",
     )
