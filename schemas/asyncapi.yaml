@@ -692,6 +692,9 @@ components:
           items:
             $ref: '#/components/schemas/OomKill'
           default: []
+        countsOomKills:
+          type: boolean
+          default: false
       required:
       - node
       - time
@@ -1748,13 +1751,14 @@ components:
         by UID, the level that replaces a `restartAbove` which is too low.\n- `steered`:
         the causes whose OOM score is raised. Empty unless `mode` is set to `act`.\n-
         `restorePlans`: when evicted workloads start again; kept for ten minutes after
-        that.\n- `nextObservationSeconds`: how soon a restore needs another sample;
-        None if none does.\n- `reclaims`: what was or would be reclaimed for each
-        signal under pressure.\n- `relieved`: for each disk signal, the latest workload
-        stopped during the current threshold\n  breach.\n- `candidates`: the node's
-        setting of that name, for clients without its configuration.\n- `configuredMode`:
-        the node's `mode` setting. `mode` is `observe` instead of `act` while no\n
-        \ workload has opted in. None from releases before 0.4.0."
+        that.\n- `beneficiaries`: the workloads that others were just stopped for,
+        or were stopped for in vain.\n- `nextObservationSeconds`: how soon a restore
+        needs another sample; None if none does.\n- `reclaims`: what was or would
+        be reclaimed for each signal under pressure.\n- `relieved`: for each disk
+        signal, the latest workload stopped during the current threshold\n  breach.\n-
+        `candidates`: the node's setting of that name, for clients without its configuration.\n-
+        `configuredMode`: the node's `mode` setting. `mode` is `observe` instead of
+        `act` while no\n  workload has opted in. None from releases before 0.4.0."
       type: object
       properties:
         node:
@@ -1894,6 +1898,11 @@ components:
           - type: string
           - type: 'null'
           default: null
+        beneficiaries:
+          type: object
+          additionalProperties:
+            $ref: '#/components/schemas/Beneficiary'
+          default: {}
         epoch:
           type: integer
           default: 0
@@ -1993,8 +2002,10 @@ components:
         `obstacle` is `why` without the time that is left. Its `code` is `Operator`,
         `Runtime`,
 
-        `Stopping`, `Pressure`, `Headroom`, `Memory`, `Wait`, `Dependency`, `Readiness`
-        or `Pacing`.'
+        `Stopping`, `Pressure`, `Headroom`, `Memory`, `Wait`, `Recovery`, `Dependency`,
+        `Readiness` or
+
+        `Pacing`.'
       type: object
       properties:
         pod:
@@ -2405,7 +2416,8 @@ components:
         set, it also spares candidates of this priority or higher.\n- `skipsUnmeasured`:
         candidates without statistics are not worth trying.\n- `consumer`: the main
         consumer that cannot be evicted, and what the operator can do about it.\n-
-        `starved`: for `psi.workload.starved`, the workload that suffers, in words."
+        `starved`: for `psi.workload.starved`, the workload that suffers (`starvedPod`),
+        in words."
       type: object
       properties:
         deficit:
@@ -2454,6 +2466,11 @@ components:
         isDelayed:
           type: boolean
           default: false
+        starvedPod:
+          anyOf:
+          - $ref: '#/components/schemas/PodReference'
+          - type: 'null'
+          default: null
       required:
       - deficit
       - evictable
@@ -2595,18 +2612,19 @@ components:
         survives a restart.\n\n- `leader`: the workload for whose sake `pod` is evicted,
         usually itself. With `isCause`, the\n  leader caused the pressure or exceeded
         its `restartAbove`.\n- `yieldedTo`: the cause in whose place the leader is
-        evicted, if any.\n- `usageBefore`, `medianUsage`: a cause's level before its
-        growth, and the median of any other\n  victim, in bytes or PIDs. None if unknown.\n-
-        `medianMemory`: its median memory usage, if it is evicted for another resource.\n-
-        `waitSeconds`: a cause's back-off (see `why`), or how long another victim
-        must fit.\n- `previousWaitSeconds`: the leader's last wait. None if this is
-        its first eviction since it\n  last ran for ten minutes.\n- `lastDownTime`:
-        when the workload was last seen stopping or stopped.\n- `optionalDependencies`:
-        Compose dependencies that were not stopped with it. A cause does not\n  wait
-        for them.\n- `unreadyDependencies`: those that failed their health check while
-        it was still running.\n- `wasStarting`: the instance had run for less than
-        ten minutes.\n- `leftFiles`: it was stopped for a disk, and that did not free
-        enough. Free space must then be\n  steady for `waitSeconds`."
+        evicted, if any.\n- `starved`: the workload that the leader has starved. The
+        restore waits for it to recover.\n- `usageBefore`, `medianUsage`: a cause's
+        level before its growth, and the median of any other\n  victim, in bytes or
+        PIDs. None if unknown.\n- `medianMemory`: its median memory usage, if it is
+        evicted for another resource.\n- `waitSeconds`: a cause's back-off (see `why`),
+        or how long another victim must fit.\n- `previousWaitSeconds`: the leader's
+        last wait. None if this is its first eviction since it\n  last ran for ten
+        minutes.\n- `lastDownTime`: when the workload was last seen stopping or stopped.\n-
+        `optionalDependencies`: Compose dependencies that were not stopped with it.
+        A cause does not\n  wait for them.\n- `unreadyDependencies`: those that failed
+        their health check while it was still running.\n- `wasStarting`: the instance
+        had run for less than ten minutes.\n- `leftFiles`: it was stopped for a disk,
+        and that did not free enough. Free space must then be\n  steady for `waitSeconds`."
       type: object
       properties:
         pod:
@@ -2669,6 +2687,11 @@ components:
           items:
             type: string
           default: []
+        starved:
+          anyOf:
+          - $ref: '#/components/schemas/PodReference'
+          - type: 'null'
+          default: null
       required:
       - pod
       - leader
@@ -2766,6 +2789,65 @@ components:
       - level
       - expectedTime
       - outcome
+    Beneficiary:
+      title: Beneficiary
+      description: 'A workload for whose sake the `victims` were stopped at `time`,
+        and whether that has helped.
+
+
+        - `outcome`: `Pending`, or why the stop did not help: `Killed`, `Ended` or
+        `Starved`.
+
+        - `until`: when this entry expires. Unless it is pending, nothing is stopped
+        for it until then.
+
+        - `cause`: its growth, if the victims yielded to it. None if it was starved.
+
+        - `starvedPercent`, `usage`: its starvation, and its memory with file cache,
+        at `time`.
+
+        - `isShort`: a hard threshold was met in the latest sample since.'
+      type: object
+      properties:
+        pod:
+          $ref: '#/components/schemas/PodReference'
+        signal:
+          type: string
+        victims:
+          type: array
+          items:
+            $ref: '#/components/schemas/PodReference'
+        time:
+          type: string
+          format: date-time
+        until:
+          type: string
+          format: date-time
+        outcome:
+          type: string
+          default: Pending
+        cause:
+          anyOf:
+          - $ref: '#/components/schemas/Cause'
+          - type: 'null'
+          default: null
+        starvedPercent:
+          type: number
+          default: 0
+        usage:
+          anyOf:
+          - type: integer
+          - type: number
+          default: 0
+        isShort:
+          type: boolean
+          default: false
+      required:
+      - pod
+      - signal
+      - victims
+      - time
+      - until
     EvictionRequest:
       title: EvictionRequest
       description: A request to evict one workload. `apiVersion`, `kind` and `metadata`

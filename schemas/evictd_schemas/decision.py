@@ -5,7 +5,7 @@ from msgspec import Struct
 from evictd_schemas.common import Moment, Number, PodReference, Timestamp
 from evictd_schemas.disk import Loss, ReclaimOutcome
 from evictd_schemas.forecast import GrowthForecast
-from evictd_schemas.relief import Cause, Relief, Shortfall, SuspectedLeak
+from evictd_schemas.relief import Beneficiary, Cause, Relief, Shortfall, SuspectedLeak
 
 
 class RankedPod(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -39,7 +39,8 @@ class AbsentPod(Struct, frozen=True, kw_only=True, rename="camel"):
     the earliest restore attempt. `falls` counts recent stops of workloads with this name.
 
     `obstacle` is `why` without the time that is left. Its `code` is `Operator`, `Runtime`,
-    `Stopping`, `Pressure`, `Headroom`, `Memory`, `Wait`, `Dependency`, `Readiness` or `Pacing`.
+    `Stopping`, `Pressure`, `Headroom`, `Memory`, `Wait`, `Recovery`, `Dependency`, `Readiness` or
+    `Pacing`.
     """
 
     pod: PodReference
@@ -68,6 +69,7 @@ class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
     - `leader`: the workload for whose sake `pod` is evicted, usually itself. With `is_cause`, the
       leader caused the pressure or exceeded its `restartAbove`.
     - `yielded_to`: the cause in whose place the leader is evicted, if any.
+    - `starved`: the workload that the leader has starved. The restore waits for it to recover.
     - `usage_before`, `median_usage`: a cause's level before its growth, and the median of any other
       victim, in bytes or PIDs. None if unknown.
     - `median_memory`: its median memory usage, if it is evicted for another resource.
@@ -98,6 +100,7 @@ class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
     left_files: bool = False
     median_memory: int | None = None
     unready_dependencies: tuple[str, ...] = ()
+    starved: PodReference | None = None
 
 
 class Fall(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -176,6 +179,7 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     - `raised_restart_levels`: by UID, the level that replaces a `restartAbove` which is too low.
     - `steered`: the causes whose OOM score is raised. Empty unless `mode` is set to `act`.
     - `restore_plans`: when evicted workloads start again; kept for ten minutes after that.
+    - `beneficiaries`: the workloads that others were just stopped for, or were stopped for in vain.
     - `next_observation_seconds`: how soon a restore needs another sample; None if none does.
     - `reclaims`: what was or would be reclaimed for each signal under pressure.
     - `relieved`: for each disk signal, the latest workload stopped during the current threshold
@@ -216,5 +220,6 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     raised_restart_levels: dict[str, int] = {}
     next_observation_seconds: float | None = None
     configured_mode: str | None = None
+    beneficiaries: dict[str, Beneficiary] = {}
     epoch: int = 0
     rev: int = 0

@@ -318,3 +318,5 @@ class Observation(Struct, frozen=True, kw_only=True, rename="camel", omit_defaul
     """The host processes that have grown most lately. If omitted, the last list still applies."""
     oom_kills: tuple[OomKill, ...] = ()
     """The last day's latest kernel kill of up to ten workloads, oldest first."""
+    counts_oom_kills: bool = False
+    """The kernel's kill counter is readable, so `oom_kills` will list a new kill."""

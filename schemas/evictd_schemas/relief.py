@@ -2,7 +2,7 @@
 
 from msgspec import Struct
 
-from evictd_schemas.common import Moment, PodReference, Timestamp
+from evictd_schemas.common import Moment, Number, PodReference, Timestamp
 
 
 class Cause(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -55,7 +55,7 @@ class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults
     - `priority_limit`: if set, it also spares candidates of this priority or higher.
     - `skips_unmeasured`: candidates without statistics are not worth trying.
     - `consumer`: the main consumer that cannot be evicted, and what the operator can do about it.
-    - `starved`: for `psi.workload.starved`, the workload that suffers, in words.
+    - `starved`: for `psi.workload.starved`, the workload that suffers (`starved_pod`), in words.
     """
 
     deficit: int
@@ -72,6 +72,7 @@ class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults
     rule: str = ""
     cause: Cause | None = None
     is_delayed: bool = False
+    starved_pod: PodReference | None = None
 
 
 class Relief(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -95,3 +96,25 @@ class Relief(Struct, frozen=True, kw_only=True, rename="camel"):
     outside_before: int = 0
     outside_growth_per_second: float = 0
     rule: str = ""
+
+
+class Beneficiary(Struct, frozen=True, kw_only=True, rename="camel"):
+    """A workload for whose sake the `victims` were stopped at `time`, and whether that has helped.
+
+    - `outcome`: `Pending`, or why the stop did not help: `Killed`, `Ended` or `Starved`.
+    - `until`: when this entry expires. Unless it is pending, nothing is stopped for it until then.
+    - `cause`: its growth, if the victims yielded to it. None if it was starved.
+    - `starved_percent`, `usage`: its starvation, and its memory with file cache, at `time`.
+    - `is_short`: a hard threshold was met in the latest sample since.
+    """
+
+    pod: PodReference
+    signal: str
+    victims: tuple[PodReference, ...]
+    time: Timestamp
+    until: Timestamp
+    outcome: str = "Pending"
+    cause: Cause | None = None
+    starved_percent: float = 0
+    usage: Number = 0
+    is_short: bool = False

@@ -49,6 +49,7 @@ async def running_outbox(failures=0):
     [
         ("Evicted", {}, "evicted"),
         ("EvictionLoop", {}, "evicted"),
+        ("EvictionDidNotHelp", {}, "unrelieved"),
         ("StillStopped", {}, "evicted"),
         ("Restored", {}, "restored"),
         ("AddressChanged", {}, "address"),

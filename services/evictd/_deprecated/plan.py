@@ -28,6 +28,7 @@ PATHS = {
     "usage": "usage.samples",
     "usage_history": "usage.histories",
     "growth": "usage.growth",
+    "starvation": "usage.starvation",
     "leaks": "leaks.suspected",
     "leak_check_boot_seconds": "leaks.next_check_boot_seconds",
     "leak_reports": "leaks.reported_boot_seconds",

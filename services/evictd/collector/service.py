@@ -318,6 +318,7 @@ class Collector:
             processes=self._processes.largest,
             tracked_processes=self._processes.tracked,
             oom_kills=self._oom_kills.reporter.list_recent(full.time),
+            counts_oom_kills=sample.kill_count is not None,
         )
         valid, warnings = observation.drop_invalid_pods(full)
         truncated = observation.truncate(valid)

@@ -37,6 +37,7 @@ EVENT_TITLES = {
     "DryRunFinished": "Dry run finished",
     "Evicted": "Evicted",
     "EvictionCanceled": "Eviction canceled",
+    "EvictionDidNotHelp": "Stop did not help",
     "EvictionFailed": "Eviction failed",
     "EvictionLoop": "Repeated evictions",
     "EvictionRequested": "Eviction requested",

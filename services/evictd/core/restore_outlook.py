@@ -43,6 +43,8 @@ def annotate_plan(plan: RestorePlan) -> dict[str, str]:
         return {RESTORE_ANNOTATION: f"together with {qualified_name(plan.leader)}"}
     if plan.wait_seconds:
         return {RESTORE_ANNOTATION: f"in {period}", BACK_OFF_ANNOTATION: plan.why}
+    if plan.starved is not None:
+        return {RESTORE_ANNOTATION: f"as soon as {qualified_name(plan.starved)} has recovered"}
     return {RESTORE_ANNOTATION: "right away, if it fits"}
 
 

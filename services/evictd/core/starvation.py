@@ -8,8 +8,9 @@ that. docs/thrashing-benchmark.md has the measurements behind these constants.
 from collections.abc import Iterable
 
 from evictd.core.pods import MEMORY, is_active
+from evictd.core.signals.names import PSI_STARVED
 from evictd.core.signals.quantities import MEBIBYTE
-from evictd_schemas import Pod, SignalReading
+from evictd_schemas import Pod, SignalReading, ThresholdStatus
 
 REFAULT_BYTES_PER_SECOND_MIN = 8 * MEBIBYTE
 """With fewer rereads, a workload waits because the disk is busy, as during a backup."""
@@ -42,6 +43,12 @@ def measure_starvation(pod: Pod) -> float:
     if memory is None or not memory.starved_percent or not is_active(pod):
         return 0.0
     return 0.0 if is_at_own_limit(pod) else min(100.0, max(0.0, memory.starved_percent))
+
+
+def starvation_limit(thresholds: Iterable[ThresholdStatus]) -> float:
+    """Return the percentage of time above which a workload meets one of these thresholds."""
+    levels = (item.quantity or 0 for item in thresholds if item.signal == PSI_STARVED)
+    return 100 - max(levels, default=0)
 
 
 def build_reading(pods: Iterable[Pod]) -> SignalReading:

@@ -14,10 +14,11 @@ from evictd.core.pods import pod_reference
 from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed
 from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.restore_outlook import suggest_restore
-from evictd.core.signals.names import DISK_RESOURCES, PSI_STARVED, resource_of
+from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, PSI_STARVED, resource_of
 from evictd.core.time import Now
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.state import EvictorState
+from evictd.evictor.state.records import EXPIRY_SECONDS, Fate
 from evictd.evictor.state.restores import StoppedWorkload
 from evictd_schemas import (
     GrowthForecast,
@@ -32,6 +33,7 @@ from evictd_schemas import (
     ThresholdStatus,
     topics,
 )
+from evictd_schemas.relief import Beneficiary
 
 CONSUMERS_MAX = 5
 """Number of workloads listed in a `NothingLeftToEvict` or `WouldEvict` event."""
@@ -45,6 +47,7 @@ class EventReason(StrEnum):
     NOTHING_LEFT = "NothingLeftToEvict"
     WOULD_EVICT = "WouldEvict"
     LOOP = "EvictionLoop"
+    DID_NOT_HELP = "EvictionDidNotHelp"
     LEAK_SUSPECTED = "LeakSuspected"
     DISK_FILLING = "DiskFilling"
     DISK_FULL = "DiskFull"
@@ -240,6 +243,27 @@ def eviction_loop(
         subject=name,
         details={"pod": to_builtins(pod), "evictions": evictions, "seconds": seconds}
         | ({"owner": owner} if owner else {}),
+    )
+
+
+def did_not_help(rules: Rules, entry: Beneficiary, now: Now) -> Emit:
+    """Build the `EvictionDidNotHelp` event. Its subject is the workload that was not helped."""
+    name, victims = qualified_name(entry.pod), dict.fromkeys(map(qualified_name, entry.victims))
+    limit = "PID" if entry.signal == PID_AVAILABLE else "memory"
+    fate = "lost a process anyway" if entry.outcome == Fate.KILLED else "ended anyway"
+    remedy = f"find what makes it grow, or give it a {limit} limit"
+    if entry.outcome == Fate.STARVED:
+        fate, remedy = "is still starved", "it probably needs more memory than the host has"
+    return _build_event(
+        rules,
+        now,
+        reason=EventReason.DID_NOT_HELP,
+        message=f"Stopping {' and '.join(victims)} did not help {name}, which {fate}. Nothing is "
+        f"stopped for it in the next {format_period(EXPIRY_SECONDS)}; {remedy}",
+        about=entry.pod.uid,
+        transition=entry.time.isoformat(),
+        subject=name,
+        details=to_builtins(entry),
     )
 
 

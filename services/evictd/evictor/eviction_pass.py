@@ -27,6 +27,7 @@ from evictd.evictor.decision import Action
 from evictd.evictor.disk import reclaim
 from evictd.evictor.disk import selection as disk_selection
 from evictd.evictor.eligibility import Verdict, is_evictable
+from evictd.evictor.futility import record_beneficiary
 from evictd.evictor.inputs import (
     PassContext,
     acting_threshold,
@@ -289,6 +290,7 @@ def evict(
     failed = clear_failures(state.evictions.failures, choice.unit)
     state = state.with_request(request).with_evictions(failures=failed)
     state = verification.track_requests(state, choice.shortfall.rule if choice.shortfall else "")
+    state = record_beneficiary(context, state, choice, threshold.signal)
     if choice.is_writer:
         state = state.with_disk(
             stopped_writers={**state.disk.stopped_writers, threshold.signal: request.pod}

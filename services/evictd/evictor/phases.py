@@ -11,6 +11,7 @@ from evictd.evictor.disk.losses import update_losses
 from evictd.evictor.forecast.disk_warnings import warn_of_disks
 from evictd.evictor.forecast.disks import update_disk_trends
 from evictd.evictor.forecast.update import update_forecasts
+from evictd.evictor.futility import check_beneficiaries
 from evictd.evictor.inputs import PassContext, PressureUpdate, build_context, observation_times
 from evictd.evictor.mode import effective_rules
 from evictd.evictor.requests import evicted_instances
@@ -38,11 +39,13 @@ def run_phases(
     context, state = _observe(rules, before, update, layout, now)
     state, withdrawals = reconcile_requests(context, state)
     state, leak_warnings = _measure(context, state)
+    state, futile_stops = check_beneficiaries(context, state)
     state, evictions = _select(context, state)
     state = _steer(context, state, before)
     state, disk_warnings = warn_of_disks(context, state)
     state, restores = _restore(context, state)
-    return state, (*withdrawals, *evictions, *restores, *leak_warnings, *disk_warnings)
+    warnings = (*futile_stops, *leak_warnings, *disk_warnings)
+    return state, (*withdrawals, *evictions, *restores, *warnings)
 
 
 def _observe(

@@ -33,7 +33,6 @@ from evictd.evaluator.step import evaluate
 from evictd.evictor.inputs import EvictorInput, OrderStatusUpdate, PressureUpdate
 from evictd.evictor.service import Recovery, is_status_update, to_input
 from evictd.evictor.state import EvictorState
-from evictd.evictor.state.records import ReplicaRecord
 from evictd.evictor.step import decide
 from evictd.infra.bus.presence import read_status
 from evictd.infra.concurrency import DECODE_ERRORS
@@ -48,7 +47,7 @@ from evictd_schemas.topics import ParsedTopic
 OBSERVATIONS_MAX = 100
 """Observations kept per node. A healthy worker never lags further behind than this."""
 IGNORED_FIELDS = frozenset(
-    {"epoch", "rev", "losses", "reason", "restorePlans", "nextObservationSeconds"}
+    {"epoch", "rev", "losses", "reason", "restorePlans", "beneficiaries", "nextObservationSeconds"}
 )
 """Top-level fields that replay ignores. A Decision's `reason` is a sentence. The others may depend
 on samples from before the recording; the decisions based on them are still compared."""
@@ -240,7 +239,7 @@ class _NodeReplay:
         self._compare(number, line, message, self._recompute_decision(line, now))
 
     def _adopt_normal_usage(self, recorded: Decision) -> None:
-        """Copy each evicted workload's normal usage and restore plan from a recorded Decision.
+        """Copy the normal usages, restore plans and beneficiaries from a recorded Decision.
 
         Replay cannot recompute them, because they may have been measured before the recording
         began.
@@ -250,13 +249,16 @@ class _NodeReplay:
             stops = restores.record_of(name := qualified_name(entry.pod)).stops
             if stops is not None and stops.published.pod == entry.pod:
                 restores = restores.with_history(name, normal_usage=entry.normal_usage)
-        records = {key: structs.replace(item, plan=None) for key, item in restores.records.items()}
+        records = {
+            key: structs.replace(item, plan=None, beneficiary=None)
+            for key, item in restores.records.items()
+        }
+        restores = structs.replace(restores, records=records)
         for plan in recorded.restore_plans:
-            record = records.pop(name := qualified_name(plan.pod), ReplicaRecord())
-            records[name] = structs.replace(record, plan=plan)
-        self._evictor_state = structs.replace(
-            self._evictor_state, restores=structs.replace(restores, records=records)
-        )
+            restores = restores.with_parts(qualified_name(plan.pod), plan=plan)
+        for key, beneficiary in recorded.beneficiaries.items():
+            restores = restores.with_parts(key, beneficiary=beneficiary)
+        self._evictor_state = structs.replace(self._evictor_state, restores=restores)
 
     def _recompute_decision(self, recorded: RecordedMessage, now: Now) -> Decision | None:
         """Return the replayed eviction decision to compare with the next recorded one, or None.

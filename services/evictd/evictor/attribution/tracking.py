@@ -22,6 +22,7 @@ from evictd.core.usage_history import (
     find_next_time,
     merge,
 )
+from evictd.evictor.attribution.causes import NOTABLE_FRACTION, RESERVE_FRACTION_MAX, is_released
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import UsageSample
 from evictd_schemas import Observation, Pod
@@ -159,19 +160,23 @@ def _start_series(history: UsageHistory, pod: Pod, sample: UsageSample, seconds:
 
 
 def forget_growth(
-    history: UsageHistory, before: Measurement, uids: Collection[str]
+    history: UsageHistory, before: Measurement, uids: Collection[str], capacity: int
 ) -> UsageHistory:
-    """Keep the growth of those instances in `uids` that have just ended out of later baselines.
+    """Keep the growth of `uids` out of later baselines, if they have just ended or released it.
 
-    The next instance inherits the baseline and none of the peaks, so that a leak is found again.
+    The workload keeps its baseline and none of the peaks, so that the same growth is found again.
     """
-    reset = {}
+    reset, notable = {}, capacity * RESERVE_FRACTION_MAX * NOTABLE_FRACTION
     for name, earlier in before.history.series.items():
-        series = history.series.get(name)
-        if earlier.uid not in uids or series is None or series.uid == earlier.uid:
+        if earlier.uid not in uids or (series := history.series.get(name)) is None:
+            continue
+        has_ended, usage = series.uid != earlier.uid, series.usage[-1]
+        if not has_ended and usage >= earlier.usage[-1]:
             continue
         timeline = before.timeline_of(name)
-        if (baseline := timeline.baseline) < timeline.final_peak:
+        baseline, peak = timeline.baseline, timeline.final_peak
+        has_released = peak - baseline >= notable and is_released(baseline, peak, usage)
+        if baseline < peak and (has_ended or has_released):
             since = before.history.times[-1] + SPACING_SECONDS_MIN / 2
             reset[name] = structs.replace(series, since_seconds=since, initial=baseline)
     return structs.replace(history, series=history.series | reset) if reset else history

@@ -43,7 +43,7 @@ def restore_annotations(
         is_repeat = plan.previous_wait_seconds is not None
         if pod.restore == RestorePolicy.AUTO:
             annotations = annotate_plan(plan)
-            must_wait = plan.wait_seconds > 0 if plan.is_cause else is_repeat
+            must_wait = bool(plan.wait_seconds or plan.starved) if plan.is_cause else is_repeat
         elif signal == RESTART_SIGNAL:
             must_wait &= is_repeat
     if (hold := state.hold(pod, hard=False, now=now)) is not None:

@@ -1,7 +1,5 @@
 """Detect workloads that are evicted and restarted repeatedly."""
 
-from msgspec import structs
-
 from evictd.core.backoff import back_off_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit
@@ -43,7 +41,7 @@ def detect_loop(
         return restores, ()  # Simulated nodes repeat on purpose.
     owner = evictions.owner if evictions else ""
     event = eviction_loop(rules, pod, count, now.boot_seconds - first, now, owner=owner)
-    return restores.with_record(key, structs.replace(record, loop_uid=pod.uid)), (event,)
+    return restores.with_parts(key, loop_uid=pod.uid), (event,)
 
 
 def describe_back_off(restores: RestoreState, pod: Pod, now: Now) -> str:

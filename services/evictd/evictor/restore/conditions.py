@@ -39,6 +39,7 @@ from evictd.evictor.restore.headroom import (
     relevant_resource,
 )
 from evictd.evictor.restore.waits import DISK_WRITER, FULL_HOST
+from evictd.evictor.state.records import Fate
 from evictd.evictor.state.restores import Blocker, BlockerKind, RestoreState
 from evictd_schemas import NodeCondition, Number, Stopped, ThresholdStatus
 from evictd_schemas.decision import RestorePlan
@@ -83,6 +84,7 @@ def _find_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     if is_automatic:
         until, reason = max(_list_waits(context, name))
         yield Blocker(BlockerKind.WAIT, reason, until)
+        yield from _find_recovery_blockers(context.restores, name)
     yield from find_dependency_blockers(context, name)
     if is_automatic and not is_disk_stop(stopped):
         yield from _find_headroom_blockers(context, name)
@@ -189,6 +191,16 @@ def _list_waits(context: RestoreContext, name: str) -> Iterator[tuple[float, str
     elif fits is not None and not (is_cause(rules, restores, name) or _is_released(plan)):
         seconds = (plan and plan.wait_seconds) or FULL_HOST.first_seconds
         yield fits + seconds, f"there must be room for it for {format_period(seconds)}"
+
+
+def _find_recovery_blockers(restores: RestoreState, name: str) -> Iterator[Blocker]:
+    """Keep the cause of starvation stopped until `futility` knows whether that helps."""
+    if (plan := restores.plan_of(name)) and plan.starved:
+        entry = restores.record_of(starved := qualified_name(plan.starved)).beneficiary
+        if entry and entry.outcome == Fate.PENDING and entry.signal == PSI_STARVED:
+            yield Blocker(
+                BlockerKind.RECOVERY, f"{starved}, which it starved, has not recovered yet"
+            )
 
 
 def _is_released(plan: RestorePlan | None) -> bool:

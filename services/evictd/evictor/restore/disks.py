@@ -55,7 +55,7 @@ def track_space(restores: RestoreState, name: str, pressure: Pressure, now: Now)
     sampled = pressure.observed.time if pressure.observed else now.utc
     is_releasing = (sampled - workload.stopped.time).total_seconds() <= RELEASE_SECONDS
     if (plan := restores.plan_of(name)) is not None and (is_short or is_releasing):
-        restores = restores.with_plan(name, structs.replace(plan, left_files=is_short))
+        restores = restores.with_parts(name, plan=structs.replace(plan, left_files=is_short))
     if workload.fits_boot_seconds is None:
         return restores.changed(name, free_range=None)
     low, high = workload.free_range or (available, available)

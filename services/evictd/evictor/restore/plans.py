@@ -48,7 +48,7 @@ def plan_restores(
     restores, requested = state.restores, _list_requested(state)
     for plan in _plan_unit(context, state, choice, signal):
         if plan.pod.uid not in requested:
-            restores = restores.with_plan(qualified_name(plan.pod), plan)
+            restores = restores.with_parts(qualified_name(plan.pod), plan=plan)
     return structs.replace(state, restores=restores)
 
 
@@ -59,9 +59,9 @@ def age_plans(state: EvictorState, now: Now) -> EvictorState:
         if plan.pod.uid in requested or restores.plan_of(name) or plan.last_down_time is None:
             yielded_to = plan.yielded_to and _follow_cause(state, name, plan.yielded_to)
             updated = structs.replace(plan, last_down_time=now.utc, yielded_to=yielded_to)
-            restores = restores.with_plan(name, updated)
+            restores = restores.with_parts(name, plan=updated)
         elif abs((now.utc - plan.last_down_time).total_seconds()) >= waits.HEALTHY_SECONDS:
-            restores = restores.with_plan(name, None)
+            restores = restores.with_parts(name, plan=None)
     return structs.replace(state, restores=restores)
 
 
@@ -114,12 +114,15 @@ def _plan_unit(
             usage_before=cause.before if cause and has_grown else None,
             median_usage=None if is_cause else _find_median_usage(state, pod, signal),
             yielded_to=yielded_to,
+            starved=shortfall.starved_pod if shortfall else None,
             wait_seconds=wait.after(previous),
             previous_wait_seconds=previous,
             why=why,
             last_down_time=context.now.utc,
             optional_dependencies=tuple(sorted({*pod.inferred_dependencies} - names)),
-            unready_dependencies=tuple(sorted(unready.intersection(pod.depends_on))),
+            unready_dependencies=tuple(
+                sorted(unready & {*pod.depends_on, *pod.inferred_dependencies})
+            ),
             median_memory=None if is_memory else _find_median_usage(state, pod, MEMORY_AVAILABLE),
             was_starting=uptime_seconds < waits.HEALTHY_SECONDS,
         )
@@ -154,10 +157,9 @@ def _list_harm(context: PassContext, cause: Pod, signal: str, *, is_repeat: bool
         is_other = kill.pod is not None and qualified_name(kill.pod) != qualified_name(cause)
         if kill.pod and is_other and is_recent and kill.limit == "host" and not kill.likely:
             yield f"the kernel killed a process in {qualified_name(kill.pod)}"
-    if signal == PSI_STARVED:
-        yield "it starved another workload"
-    elif is_repeat and signal in STALL_SIGNALS:
-        yield "it stalled the host again"
+    if is_repeat and signal in STALL_SIGNALS:
+        harm = "starved another workload" if signal == PSI_STARVED else "stalled the host"
+        yield f"it {harm} again"
 
 
 def _find_median_usage(state: EvictorState, pod: Pod, signal: str) -> int | None:

@@ -8,13 +8,17 @@ the parts of all records as separate lists, from which a restarted evictor rebui
 import math
 from collections.abc import Iterator
 from datetime import datetime
+from enum import StrEnum
 
 from msgspec import Struct, structs
 
+from evictd.core.bounded import keep_newest
 from evictd.core.formatting import qualified_name
-from evictd.core.time import Now, past_boot_seconds
+from evictd.core.host_processes import is_host_process
+from evictd.core.time import Now, format_time, past_boot_seconds
 from evictd_schemas import Decision, PastEvictions, Pod, PodReference, StopHistory
 from evictd_schemas.decision import RestorePlan
+from evictd_schemas.relief import Beneficiary
 
 EVICTION_WINDOW_SECONDS = 3_600.0
 """Evictions of one workload within this window count towards an eviction loop.
@@ -25,6 +29,15 @@ EXPIRY_SECONDS = 21_600.0
 """How long a stop affects later ones; well above the longest back-off, but less than a day."""
 PUBLISHED_EVICTIONS_MAX = 20
 """Eviction times per workload in a Decision; enough for the back-off to reach its maximum."""
+
+
+class Fate(StrEnum):
+    """What became of a workload that others were stopped for, unless it was helped."""
+
+    PENDING = "Pending"
+    KILLED = "Killed"
+    ENDED = "Ended"
+    STARVED = "Starved"
 
 
 class EvictionTime(Struct, frozen=True, kw_only=True):
@@ -59,15 +72,25 @@ class ReplicaRecord(Struct, frozen=True, kw_only=True):
     """The evictor's own evictions, including the restarts that leave no `Stopped` record."""
     stops: RecentStops | None = None
     """Its `Stopped` records, whichever requester caused them."""
+    beneficiary: Beneficiary | None = None
+    """The latest stops of other workloads for its sake; see `futility`."""
     loop_uid: str = ""
     """The last instance that had an `EvictionLoop` event."""
 
     @property
     def last_boot_seconds(self) -> float:
-        """When the replica was last evicted; infinite while it has a plan."""
+        """When the replica was last evicted; infinite while the record is in use."""
         times = (self.stops, *(self.evictions.ends if self.evictions else ()))
         latest = max((item.boot_seconds for item in times if item), default=-math.inf)
-        return math.inf if self.plan else latest
+        return math.inf if self.plan or self.beneficiary else latest
+
+    def explain_futility(self, now: Now) -> str:
+        """Say why nothing may be stopped for this replica; empty if something may."""
+        entry = self.beneficiary
+        if entry is None or entry.outcome == Fate.PENDING or entry.until <= now.utc:
+            return ""
+        until = format_time(entry.until)
+        return f"nothing is stopped for it until {until}, because the last stop did not help"
 
     def list_evictions(self, now: Now) -> tuple[EvictionTime, ...]:
         """Return the evictions within the last hour."""
@@ -98,7 +121,8 @@ class ReplicaRecord(Struct, frozen=True, kw_only=True):
 
     def merge(self, newer: "ReplicaRecord", now: Now) -> "ReplicaRecord":
         """Add a newer record of the same replica."""
-        parts = {name: getattr(newer, name) or getattr(self, name) for name in ("plan", "loop_uid")}
+        replaced = ("plan", "beneficiary", "loop_uid")
+        parts = {name: getattr(newer, name) or getattr(self, name) for name in replaced}
         record = structs.replace(self, stops=self.stops or newer.stops, **parts)
         if newer.stops:
             record = record.with_stop(newer.stops.published.pod, newer.stops.published.time, now)
@@ -110,6 +134,12 @@ def record_key(pod: Pod | PodReference, owner: str) -> str:
     return f"{pod.namespace}/{owner}" if owner else qualified_name(pod)
 
 
+def beneficiary_key(pod: Pod) -> str:
+    """Return `namespace/name`, but without a host process's PID, which its restart changes."""
+    name = qualified_name(pod)
+    return name.removesuffix(f"-{pod.runtime_id}") if is_host_process(pod) else name
+
+
 def export_records(
     decision: Decision, records: dict[str, ReplicaRecord], limit: int, now: Now
 ) -> Decision:
@@ -118,8 +148,10 @@ def export_records(
     stops.sort(key=lambda item: item.boot_seconds)
     recent = (item.evictions for item in records.values() if item.list_evictions(now))
     evictions = sorted(filter(None, recent), key=lambda item: item.ends[-1].boot_seconds)
+    helped = {key: item.beneficiary for key, item in records.items() if item.beneficiary}
     return structs.replace(
         decision,
+        beneficiaries=keep_newest(helped, limit),
         restore_plans=tuple(item.plan for item in records.values() if item.plan)[-limit:],
         falls=tuple(item.published for item in stops[-limit:]),
         evictions=tuple(
@@ -137,6 +169,8 @@ def import_records(decision: Decision, now: Now) -> Iterator[tuple[str, ReplicaR
     """Yield each unexpired part of a record in a Decision, with the record's key."""
     for plan in decision.restore_plans:
         yield qualified_name(plan.pod), ReplicaRecord(plan=plan)
+    for key, beneficiary in decision.beneficiaries.items():
+        yield key, ReplicaRecord(beneficiary=beneficiary)
     stopped = {entry.pod for entry in decision.absent}
     for entry in decision.falls:
         first, last = (past_boot_seconds(time, now) for time in (entry.first_time, entry.time))

@@ -44,6 +44,7 @@ class BlockerKind(StrEnum):
     MEMORY = "Memory"
     """It was stopped for another resource, but memory is short too."""
     WAIT = "Wait"
+    RECOVERY = "Recovery"
     DEPENDENCY = "Dependency"
     READINESS = "Readiness"
     PACING = "Pacing"
@@ -173,8 +174,9 @@ class RestoreState(Struct, frozen=True, kw_only=True):
                 del records[name]
         return structs.replace(self, records=records)
 
-    def with_plan(self, name: str, plan: RestorePlan | None) -> "RestoreState":
-        return self.with_record(name, structs.replace(self.record_of(name), plan=plan))
+    def with_parts(self, key: str, **parts: Any) -> "RestoreState":
+        """Return a copy with the given fields of one record replaced."""
+        return self.with_record(key, structs.replace(self.record_of(key), **parts))
 
     def follow_renames(self, pods: Sequence[Pod], now: Now) -> "RestoreState":
         """Move the record of each replica that scaling has renamed to its present name."""
@@ -210,7 +212,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
         """Return a copy with the given fields of one workload's stop history replaced."""
         record, published = self.records[name], structs.replace(self.history_of(name), **changes)
         stops = record.stops and structs.replace(record.stops, published=published)
-        return self.with_record(name, structs.replace(record, stops=stops))
+        return self.with_parts(name, stops=stops)
 
     @property
     def plans(self) -> dict[str, RestorePlan]:

@@ -8,9 +8,7 @@ from evictd.core.usage_history import UsageHistories
 from evictd.evictor.attribution.causes import Consumer
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import UsageSample
-from evictd_schemas import (
-    SuspectedLeak,
-)
+from evictd_schemas import Moment, SuspectedLeak
 
 
 class SteeringState(Struct, frozen=True, kw_only=True):
@@ -35,6 +33,8 @@ class UsageRecords(Struct, frozen=True, kw_only=True):
     samples: dict[str, UsageSample] = {}
     histories: UsageHistories = {}
     growth: dict[str, Measurement] = {}
+    starvation: dict[str, tuple[float, Moment]] = {}
+    """By UID, each starved workload's level, and when that began or last clearly worsened."""
 
 
 class LeakRecords(Struct, frozen=True, kw_only=True):

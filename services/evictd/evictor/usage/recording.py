@@ -1,11 +1,12 @@
 """Record each observation in the evictor's usage samples, history and growth."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from msgspec import structs
 
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE, PSI_STARVED
+from evictd.core.starvation import measure_starvation, starvation_limit
 from evictd.core.time import elapsed_seconds
 from evictd.core.usage_history import HOST_PROCESSES, UsageHistory
 from evictd.evictor.attribution.growth import Measurement
@@ -14,7 +15,7 @@ from evictd.evictor.attribution.shortage import measure_shortage
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS, forget_growth, record_samples
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.state import EvictorState
-from evictd_schemas import Moment
+from evictd_schemas import Moment, ThresholdStatus
 
 HISTORY_KEYS = {ALLOCATABLE_MEMORY_AVAILABLE: MEMORY_AVAILABLE}
 
@@ -35,10 +36,7 @@ def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> Evicto
     }
     for gauge in GAUGES:
         if (sample := take_sample(rules, update.observation, gauge, moment)) is not None:
-            is_breached = any(
-                item.met and is_hard_threshold(item) and item.signal != PSI_STARVED
-                for item in thresholds[gauge]
-            )
+            is_breached = is_exhausted(thresholds[gauge], gauge)
             endangered = sample.usage if is_breached else _list_endangered(state, gauge, sample)
             usage[gauge] = structs.replace(sample, endangered=frozenset(endangered))
     histories = {**record_samples(state.usage.histories, usage, update.observation)}
@@ -47,7 +45,8 @@ def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> Evicto
             before = state.usage.growth.get(gauge) or Measurement(
                 history=state.usage.histories[gauge]
             )
-            histories[gauge] = forget_growth(histories[gauge], before, uids)
+            capacity = usage[gauge].capacity if gauge in usage else 0
+            histories[gauge] = forget_growth(histories[gauge], before, uids, capacity)
     for gauge in usage:
         if (history := histories.get(HISTORY_KEYS.get(gauge, gauge))) is not None:
             seconds = measure_shortage(thresholds[gauge], moment, _continue(state, gauge, moment))
@@ -55,7 +54,30 @@ def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> Evicto
     if MEMORY_AVAILABLE in growth:
         processes = histories.get(HOST_PROCESSES, UsageHistory())
         growth[HOST_PROCESSES] = structs.replace(growth[MEMORY_AVAILABLE], history=processes)
-    return state.with_usage(samples=usage, histories=histories, growth=growth)
+    starvation = _track_starvation(state, update, moment)
+    return state.with_usage(
+        samples=usage, histories=histories, growth=growth, starvation=starvation
+    )
+
+
+def is_exhausted(thresholds: Iterable[ThresholdStatus], signal: str) -> bool:
+    """Return whether the host meets a hard threshold of the resource that a signal measures."""
+    met = (item.signal for item in thresholds if item.met and is_hard_threshold(item))
+    return any(gauge_of(other) == gauge_of(signal) and other != PSI_STARVED for other in met)
+
+
+def _track_starvation(
+    state: EvictorState, update: PressureUpdate, now: Moment
+) -> dict[str, tuple[float, Moment]]:
+    """Follow each starved workload. A change is clear if it would meet the threshold by itself."""
+    limit, starved = starvation_limit(update.pressure.thresholds), {}
+    for pod in update.observation.pods or ():
+        if (percent := measure_starvation(pod)) > limit:
+            level, since = state.usage.starvation.get(pod.uid, (0, now))
+            if abs(percent - level) > limit:
+                level, since = percent, now if percent > level else since
+            starved[pod.uid] = level, since
+    return starved
 
 
 def _continue(state: EvictorState, gauge: str, now: Moment) -> float:
@@ -76,7 +98,11 @@ def _list_endangered(state: EvictorState, gauge: str, sample: UsageSample) -> It
 
 
 def _list_cut_short(state: EvictorState, gauge: str) -> Iterator[str]:
-    """Yield the instances that, if they end now, have probably been evicted or killed."""
+    """Yield the instances whose growth, if it ends now, has not fitted."""
+    for record in state.restores.records.values():
+        for item in (record.beneficiary, record.plan and record.plan.yielded_to):
+            if item and item.cause and item.cause.pod:
+                yield item.cause.pod.uid
     if gauge in state.usage.samples:
         yield from state.usage.samples[gauge].endangered
     yield from (relief.pod.uid for relief in state.evictions.reliefs)

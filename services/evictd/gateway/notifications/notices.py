@@ -75,6 +75,9 @@ def _notice_for_fault(node: str, event: Event, subject: str, text: str) -> Notic
     reason = event.data.get("reason")
     if reason == "RestartAboveIgnored":
         return degraded_notice(node, f"restartAbove {subject}", text)
+    if reason == "EvictionDidNotHelp":
+        title = f"stopping other workloads did not help {subject}"
+        return Notice(node=node, kind="unrelieved", key=event.id, title=title, text=text)
     if reason in ADDRESS_REASONS:
         return _notice_for_address(node, event, subject, text)
     if reason in DEGRADED_REASONS:

@@ -54,6 +54,7 @@ EVENT_LOG_LEVELS = {
     "ResponderInterrupted": logging.WARNING,
     "ResponderStale": logging.WARNING,
     "RestartAboveIgnored": logging.WARNING,
+    "EvictionDidNotHelp": logging.WARNING,
     "StillStopped": logging.WARNING,
 }
 """The log level of each event reason that reports a problem."""

@@ -11,6 +11,7 @@ from evictd.evictor.attribution.samples import UsageSample, gauge_of, take_sampl
 from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.selection.policies.cause.starvation import find_sufferer, list_starved
 from evictd.evictor.state import EvictorState
+from evictd.evictor.state.records import beneficiary_key
 from evictd.evictor.usage import verification
 from evictd.evictor.usage.lookup import attribute
 from evictd_schemas import Pod, Relief, Shortfall, ThresholdStatus
@@ -77,7 +78,9 @@ class Breach:
         )
         if self.signal != PSI_STARVED:
             return causes
-        return [item for item in causes if find_sufferer(item, self.starved, self.sample.capacity)]
+        return [
+            item for item in causes if find_sufferer(self.context, self.state, item, self.starved)
+        ]
 
     @cached_property
     def cause_uids(self) -> frozenset[str]:
@@ -98,6 +101,11 @@ class Breach:
         running = {qualified_name(pod) for pod in self.context.active_pods}
         completed = verification.completed_stops(self.state, self.signal)
         return tuple(stop for stop in completed if qualified_name(stop.pod) not in running)
+
+    def explain_futility(self, pod: Pod | None) -> str:
+        """Say why nothing may be stopped for a workload; empty if something may."""
+        record = self.state.restores.record_of(beneficiary_key(pod) if pod else "")
+        return record.explain_futility(self.context.now)
 
     def is_unchanged_since(self, stop: Relief) -> bool:
         """Return whether this breach predates the stop, and half of what was free still is."""

@@ -14,7 +14,7 @@ from evictd.core.causes import Rule, describe_cause, format_amount
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
 from evictd.core.identity import group_by_service
-from evictd.core.pods import priority
+from evictd.core.pods import pod_reference, priority
 from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS
 from evictd.core.time import elapsed_seconds
 from evictd.evictor.attribution.causes import (
@@ -131,13 +131,15 @@ def _evict_cause(
     first = ordered[0]
     timelines = (_find_timeline(breach, item.pod) for item in first.replicas or [first] if item.pod)
     gained = max(first.amount, sum(item.usage[-1] - item.usual for item in timelines if item))
+    needed = int(gained + first.per_second * HORIZON_SECONDS)
+    is_alone = breach.signal == PSI_STARVED or breach.explain_futility(first.pod)
     replicas = [item.uid for item in breach.named_causes if item.uid in eligible][:GROWING_MAX]
     return structs.replace(
         shortfall,
         rule=Rule.CAUSE,
         cause=publish_cause(first),
         growing=tuple(dict.fromkeys((*(cause.uid for cause in ordered), *replicas))),
-        minimum_relief=int(gained + first.per_second * HORIZON_SECONDS),
+        minimum_relief=breach.sample.capacity if is_alone else needed,
         restriction="another candidate's growth causes the pressure",
     )
 
@@ -148,20 +150,22 @@ def _relieve_starvation(
     """Evict a cause and nothing else, unless the last eviction's memory is still free."""
     candidates = sorted((cause for cause in causes if cause.uid in eligible), key=_priority_of)
     cause = next(iter((*candidates, *causes)), None)
-    sufferer = cause and find_sufferer(cause, breach.starved, breach.sample.capacity)
+    sufferer = cause and find_sufferer(breach.context, breach.state, cause, breach.starved)
     sufferer = sufferer or next(iter(breach.starved), None)
     starved = describe_starved(sufferer) if sufferer else "a workload is starved"
-    shortfall = structs.replace(shortfall, starved=starved)
+    reference = pod_reference(sufferer) if sufferer else None
+    shortfall = structs.replace(shortfall, starved=starved, starved_pod=reference)
+    if reason := breach.explain_futility(sufferer):
+        return _spare_all(structs.replace(shortfall, consumer=""), Rule.STARVED, reason)
     for stop in reversed(breach.stops):
         is_still_free = breach.sample.free >= stop.free_before + (stop.expected or 0) / 2
         if is_still_free and elapsed_seconds(stop.observed, breach.began) < REFILL_SECONDS:
             reason = f"the memory of {qualified_name(stop.pod)} is still free, so it should recover"
             return _spare_all(shortfall, Rule.SETTLED, reason)
     if candidates:
-        shortfall = _evict_cause(breach, shortfall, candidates, eligible)
-        return structs.replace(shortfall, minimum_relief=breach.sample.capacity)
+        return _evict_cause(breach, shortfall, candidates, eligible)
     if cause is None:
-        reason = "no other workload of at most its priority has just taken a tenth of the memory"
+        reason = "this did not begin with the growth of a workload that may be stopped for it"
         return _spare_all(structs.replace(shortfall, consumer=""), Rule.STARVED, reason)
     published = publish_cause(cause)
     reason = describe_cause(breach.signal, published)
@@ -186,6 +190,8 @@ def _yield_to_exempt_cause(
     published = publish_cause(cause)
     shortfall = structs.replace(shortfall, cause=published)
     growth = describe_cause(breach.signal, published)
+    if reason := breach.explain_futility(cause.pod):
+        return _spare_all(shortfall, Rule.EXEMPT, f"{growth}, but {reason}")
     remaining = YIELDING_MAX - sum(stop.rule == Rule.EXEMPT for stop in breach.stops)
     if remaining <= 0:
         reason = f"{growth}, and {YIELDING_MAX} workloads have already been evicted for it"

@@ -1,7 +1,8 @@
 """Find the workloads that are starved of memory, and the growth that may be blamed for it.
 
 A database that is larger than memory is always starved, and no eviction helps it. So only large
-growth counts here, and nothing is ever evicted in place of a cause.
+growth counts here, and only if the starvation began or clearly worsened with it. Nothing is ever
+evicted in place of a cause.
 """
 
 from collections.abc import Iterable, Sequence
@@ -9,8 +10,13 @@ from collections.abc import Iterable, Sequence
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import service_key
 from evictd.core.pods import is_critical, priority
-from evictd.core.starvation import measure_starvation
+from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_STARVED
+from evictd.core.starvation import measure_starvation, starvation_limit
+from evictd.core.time import elapsed_seconds
 from evictd.evictor.attribution.causes import Consumer
+from evictd.evictor.inputs import PassContext
+from evictd.evictor.selection.groups import detach_inferred, find_relations
+from evictd.evictor.state import EvictorState
 from evictd_schemas import Pod, ThresholdStatus
 
 GROWTH_FRACTION_MIN = 0.1
@@ -19,20 +25,34 @@ GROWTH_FRACTION_MIN = 0.1
 
 def list_starved(pods: Iterable[Pod], threshold: ThresholdStatus) -> list[Pod]:
     """Return the workloads that meet the threshold, the most important first."""
-    limit = (threshold.capacity or 100) - (threshold.quantity or 0)
+    limit = starvation_limit([threshold])
     starved = (pod for pod in pods if measure_starvation(pod) > limit)
     return sorted(starved, key=lambda pod: (_rank(pod), measure_starvation(pod)), reverse=True)
 
 
-def find_sufferer(cause: Consumer, starved: Sequence[Pod], capacity: int) -> Pod | None:
-    """Return the starved workload for whose sake this consumer may be evicted, if any."""
-    if cause.pod is None or cause.unsettled < GROWTH_FRACTION_MIN * capacity:
+def find_sufferer(
+    context: PassContext, state: EvictorState, cause: Consumer, starved: Sequence[Pod]
+) -> Pod | None:
+    """Return the starved workload for whose sake this consumer may be evicted, if any.
+
+    Nothing that stops with the consumer may belong to that workload's service, or outrank it.
+    """
+    sample = state.usage.samples[MEMORY_AVAILABLE]
+    if cause.pod is None or cause.unsettled < GROWTH_FRACTION_MIN * sample.capacity:
         return None
-    source = cause.pod
-    suitable = (
-        pod for pod in starved if _rank(source) <= _rank(pod) and not _stops_with(pod, source)
-    )
-    return next(suitable, None)
+    relations = find_relations(detach_inferred(context.active_pods))
+    unit = [pod for item in cause.list_stand_ins() if item.pod for pod in relations.unit(item.pod)]
+    for pod in starved:
+        record = state.restores.record_of(qualified_name(pod))
+        _, since = state.usage.starvation.get(pod.uid, (0, sample.moment))
+        is_caused = elapsed_seconds(since, sample.moment) <= cause.growth.main_seconds
+        # Taking the memory that was just freed for a workload prolongs its starvation.
+        is_caused |= record.beneficiary is not None and record.beneficiary.signal == PSI_STARVED
+        is_spared = service_key(pod) not in map(service_key, unit)
+        is_worthwhile = max(map(_rank, unit)) <= _rank(pod) and is_spared
+        if is_caused and is_worthwhile and not record.explain_futility(context.now):
+            return pod
+    return None
 
 
 def describe_starved(pod: Pod) -> str:
@@ -44,10 +64,3 @@ def describe_starved(pod: Pod) -> str:
 
 def _rank(pod: Pod) -> tuple[bool, int]:
     return pod.protected or is_critical(pod), priority(pod)
-
-
-def _stops_with(pod: Pod, cause: Pod) -> bool:
-    """Return whether evicting the cause would also stop this workload, or its own service."""
-    is_peer = bool(pod.group) and (pod.namespace, pod.group) == (cause.namespace, cause.group)
-    is_dependent = qualified_name(cause) in {*pod.depends_on} - {*pod.inferred_dependencies}
-    return service_key(pod) == service_key(cause) or is_peer or is_dependent
