@@ -51,8 +51,9 @@ DERIVED_SIGNALS = (CONTAINERFS_AVAILABLE, CONTAINERFS_INODES_FREE)
 NEVER_CLEARED = "once met, the threshold would never clear"
 SHADOWED_MESSAGE = "never applies because the earlier pattern {!r} always matches first"
 HIDING_MESSAGE = (
-    "sets only restartAbove, but matches first, so the later entry {later!r} does not apply to "
-    "{name}; repeat its keys here, or set `enable: false` to exempt it from other evictions"
+    "sets only restartAbove or reloadCommand, but matches first, so the later entry {later!r} "
+    "does not apply to {name}; repeat its keys here, or set `enable: false` to exempt it from "
+    "other evictions"
 )
 
 ValueCheck = Callable[[str, str], str | None]
