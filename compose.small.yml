@@ -57,7 +57,8 @@ x-mounts:
   # Any directory on each monitored file system will do: only its free space is read.
   - &nodefs ${EVICTD_FOLDER:-/var/lib/misc}:/host/nodefs:ro
   - &imagefs ${EVICTD_IMAGEFS:-imagefs}:/host/imagefs:ro
-  # For measuring writable layers and logs, wherever the engine stores them.
+  # For measuring writable layers and logs, wherever the engine stores them, and for reaching the
+  # new socket of an engine that has restarted with live-restore.
   - &host-root /:/host/root:ro
 
 x-healthcheck: &healthcheck {interval: 60s, timeout: 10s, retries: 3, start_period: 30s}

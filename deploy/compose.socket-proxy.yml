@@ -4,6 +4,7 @@
 #
 # There are two proxies, so that only the responder can stop containers. Neither allows create or
 # exec, which are equivalent to root on the host. Workers log any request that a proxy refuses.
+# A proxy's watchdog ends it when the engine has replaced its socket; the restart mounts the new one.
 
 x-proxy: &proxy
   image: wollomatic/socket-proxy:1.10.0
@@ -46,6 +47,8 @@ services:
     <<: *proxy
     command:
       - -listenip=0.0.0.0
+      - -watchdoginterval=5
+      - -stoponwatchdog
       # Names are resolved in order for every request, and those of exited containers are forwarded
       # to upstream DNS, so the long-running client comes first.
       - -allowfrom=collector,node-name
@@ -55,6 +58,8 @@ services:
     <<: *proxy
     command:
       - -listenip=0.0.0.0
+      - -watchdoginterval=5
+      - -stoponwatchdog
       - -allowfrom=responder
       - -allowGET=(/v1\.[0-9]+)?/(_ping|version|info|events|system/df|containers/json|containers/[^/]+/json|images/json|images/.+/json|exec/[^/]+/json|tasks/[^/]+|services/[^/]+)
       - -allowPOST=(/v1\.[0-9]+)?/(containers/[^/]+/(stop|start)|images/prune|build/prune)
@@ -72,13 +77,14 @@ services:
   collector:
     <<: *no-socket
     # The host's root directory contains the socket too, so an empty volume replaces it.
-    volumes: ["/dev/null:/var/run/docker.sock", "imagefs:/host/root:ro"]
+    volumes: &no-host-root ["/dev/null:/var/run/docker.sock", "imagefs:/host/root:ro"]
     environment: {DOCKER_HOST: "tcp://engine-to-read:2375"}
     depends_on:
       engine-to-read: {condition: service_started}
 
   responder:
     <<: *no-socket
+    volumes: *no-host-root
     pid: "" # its own PID namespace, so that it can stop containers only through the proxy
     environment: {<<: *no-last-resort, DOCKER_HOST: "tcp://engine-to-stop:2375"}
     depends_on:

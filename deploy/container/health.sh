@@ -1,5 +1,6 @@
 #!/bin/sh
-# The containers' health check: health.sh [WORKER]. Fails unless each worker has a recent heartbeat.
+# The containers' health check: health.sh [WORKER]. Fails unless each worker has a recent heartbeat
+# and has not lost its connection to the engine.
 #
 # It starts no other program, because heartbeats are most likely to be late on a host that is short
 # of memory. Unlike `evictd health`, it need not look for killed workers, whose container would end.
@@ -21,4 +22,7 @@ for file in "$RUNTIME_DIRECTORY"/${1:-*}.alive; do
   if [ "$age" -lt 0 ] || [ "$age" -ge "$HEARTBEAT_TIMEOUT_SECONDS" ]; then
     fail "${worker%.alive} has written no heartbeat for $age s"
   fi
+  reason=
+  { read -r reason <"${file%.alive}.unhealthy"; } 2>/dev/null
+  [ -z "$reason" ] || fail "${worker%.alive} $reason"
 done

@@ -70,10 +70,10 @@ class SingleContainer(ComposeStack):
 
 @contextmanager
 def run_single_container(
-    built: ComposeStack, directory: Path, services: dict[str, Any]
+    built: ComposeStack, directory: Path, services: dict[str, Any], definition: Path = SINGLE
 ) -> Iterator[SingleContainer]:
     """Start evictd and `services` as one project."""
-    document = yaml.safe_load(SINGLE.read_text())
+    document = yaml.safe_load(definition.read_text())
     document["services"] |= services
     (directory / "compose.yml").write_text(yaml.safe_dump(document))
     (directory / "evictd-config").mkdir(exist_ok=True)

@@ -91,6 +91,11 @@ class Application:
 
                 await stack.enter_async_context(serve_custom_resources(self.live, runtimes))
             process = self._build_process(broker, explain_unready)
+            if runtimes and (engine := engine_address(self.configuration)) is not None:
+                from evictd.runtimes.docker.connection_monitor import monitor_connection
+
+                explain = await stack.enter_async_context(monitor_connection(engine))
+                process = replace(process, explain_unhealthy=explain)
             if self.reloader is not None:
                 await self.reloader.save()
             await run_workers(process, (*self._build_worker_specs(runtimes), *self.extra_workers))

@@ -4,6 +4,7 @@ import fcntl
 import os
 from pathlib import Path
 
+from evictd.core.errors import HostError
 from evictd.infra.runtime_directory import runtime_directory
 
 
@@ -23,3 +24,14 @@ def has_exited(liveness_file: Path) -> bool:
             return os.fstat(lock.fileno()).st_nlink > 0  # A live worker replaces the file.
     except OSError:
         return False
+
+
+def read_reason(liveness_file: Path, state: str) -> str | None:
+    """Return why a worker is `unready` or `unhealthy`, or None if it is not."""
+    file = liveness_file.with_suffix(f".{state}")
+    try:
+        return file.read_text(encoding="utf-8", errors="replace")
+    except FileNotFoundError:
+        return None
+    except OSError as error:
+        raise HostError(f"{file}: cannot be read: {error}") from error

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from evictd.app.liveness_files import has_exited, liveness_files
+from evictd.app.liveness_files import has_exited, liveness_files, read_reason
 from evictd.core.errors import HostError
 from evictd.infra.runtime_directory import runtime_directory
 
@@ -35,19 +35,11 @@ def health_command(worker: str | None, *, ready: bool) -> None:
         age_seconds = time.clock_gettime(time.CLOCK_BOOTTIME) - read_heartbeat(file)
         if not is_alive(age_seconds):
             raise HostError(f"{file.stem} has written no heartbeat for {age_seconds:.0f} s")
-        if ready and (reason := _read_unready_reason(file)) is not None:
+        if (reason := read_reason(file, "unhealthy")) is not None:
+            raise HostError(f"{file.stem} {reason}")
+        if ready and (reason := read_reason(file, "unready")) is not None:
             raise HostError(f"{file.stem} is not ready: {reason}")
         click.echo(f"{file.stem}: alive {age_seconds:.1f} s ago")
-
-
-def _read_unready_reason(liveness_file: Path) -> str | None:
-    file = liveness_file.with_suffix(".unready")
-    try:
-        return file.read_text(encoding="utf-8", errors="replace")
-    except FileNotFoundError:
-        return None
-    except OSError as error:
-        raise HostError(f"{file}: cannot be read: {error}") from error
 
 
 def is_alive(age_seconds: float) -> bool:

@@ -12,6 +12,7 @@ from evictd.app.config_examination import RejectedConfig, examine_config
 from evictd.app.config_files import ConfigText
 from evictd.app.credentials import broker_address
 from evictd.app.host_discovery import local_node_name
+from evictd.app.liveness_files import has_exited, liveness_files, read_reason
 from evictd.cli.config_loading import find_active_file
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.output import print_notice
@@ -93,7 +94,9 @@ async def _describe_when_ready(bus: BusOptions, node: str, *, warns: bool) -> st
     deadline = anyio.current_time() + seconds
     await _wait_for_login(configuration, deadline)
     async with bus.connect(seconds) as cache:
-        while problem := _explain_delay(cache, node):
+        while problem := _explain_delay(cache, node) or await in_thread(
+            partial(_explain_unhealthy, bus)
+        ):
             if anyio.current_time() >= deadline:
                 raise TimedOutError(f"node {node} is not protected: {problem}; see the logs")
             await anyio.sleep(POLL_SECONDS)
@@ -153,6 +156,13 @@ def _explain_delay(cache: Cache, node: str) -> str:
     if decision is None or decision.epoch < evictor.epoch:
         return "the evictor has made no decision since it started"
     return explain_unreachable(cache, node, utc_now())
+
+
+def _explain_unhealthy(bus: BusOptions) -> str:
+    """Say why the local node's workers fail their health check; empty if they do not. Blocks."""
+    files = [file for file in liveness_files() if bus.node is None and not has_exited(file)]
+    reasons = (read_reason(file, "unhealthy") for file in files)
+    return sanitize_text(next(filter(None, reasons), ""))
 
 
 def _describe(gateway: Gateway) -> str:

@@ -24,7 +24,7 @@ from evictd.collector.sources.deleted_files import (
 )
 from evictd.collector.sources.disk import DiskUsage, FileSystem
 from evictd.collector.sources.host_paths import HostPaths
-from evictd.collector.sources.mounts import read_mounts
+from evictd.collector.sources.kernel_files import read_mounts
 from evictd.collector.tree_sizes import DENIED, ENTRIES_MAX, PENDING, UNREADABLE, TreeSizes
 from evictd.collector.volume_usage import VolumeScanner
 from evictd.core.errors import PeerError

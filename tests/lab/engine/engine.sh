@@ -5,6 +5,7 @@
 #   engine.sh base               build the root filesystem of the stand-in images
 #   engine.sh start host|netns   start dockerd on the host's network, or in an isolated namespace
 #   engine.sh reboot host|netns  restart dockerd but keep its containers, as a host reboot would
+#   engine.sh relaunch           restart dockerd in its namespaces, as its service manager would
 #   engine.sh images             import the stand-ins for the images that the Compose files name
 #   engine.sh reset              remove everything from a running engine except the stand-ins
 #   engine.sh inside COMMAND...  run a command where published ports are (dockerd's network namespace)
@@ -21,6 +22,7 @@
 # ENGINE_DATA_MIB  if set, the data root is a tmpfs of this size with ENGINE_DATA_INODES inodes,
 #                  mounted only in dockerd's mount namespace
 # ENGINE_REMAP     if set, the engine runs with userns-remap and has its own images
+# ENGINE_LIVE_RESTORE  if set, containers keep running while dockerd is relaunched
 # ENGINE_CONTAINERD_STORE  if set, a recent dockerd runs with the containerd image store
 #
 # Packages come from the host's apt and pip sources. Images are built from Debian packages, so no
@@ -153,6 +155,17 @@ reboot_engine() {
   launch "$1"
 }
 
+relaunch() {
+  local process command
+  process=$(engine_process)
+  mapfile -d '' command <"/proc/$process/cmdline"
+  exec 7<"/proc/$process/ns/mnt" 8<"/proc/$process/ns/net"
+  end "$process"
+  setsid nsenter --mount=/proc/self/fd/7 --net=/proc/self/fd/8 "${command[@]}" \
+    >>"$ENGINE_FOLDER/log" 2>&1 </dev/null &
+  retry 300 docker info || { cat "$ENGINE_FOLDER/log" >&2; exit 1; }
+}
+
 launch() {
   local arguments directory limit mounted=()
   read -r directory limit < <(memory_group)
@@ -161,6 +174,7 @@ launch() {
   echo '{}' >"$ENGINE_FOLDER/daemon.json"
   arguments=(--config-file "$ENGINE_FOLDER/daemon.json" --data-root "$DATA" --exec-root "$ENGINE_FOLDER/run"
     --pidfile "$PID_FILE" --host "$DOCKER_HOST" --cgroup-parent "/$ENGINE_CGROUP")
+  [ -z "${ENGINE_LIVE_RESTORE:-}" ] || arguments+=(--live-restore)
   if [ -n "$ENGINE_DATA_MIB" ]; then
     mkdir -p "$DATA"
     mounted=(sh -c 'mount -t tmpfs -o "$1" small "$2" && shift 2 && exec "$@"' mounted
@@ -249,12 +263,12 @@ sweep() {
 }
 
 usage() {
-  sed -n '4,15p' "$0" >&2
+  sed -n '4,16p' "$0" >&2
   exit 2
 }
 
 case ${1:-} in
-packages | base | images | reset | stop | environment | remove | sweep) "$1" ;;
+packages | base | images | reset | relaunch | stop | environment | remove | sweep) "$1" ;;
 start) start "${2:-netns}" ;;
 reboot) reboot_engine "${2:-netns}" ;;
 inside)

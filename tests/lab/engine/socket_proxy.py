@@ -4,11 +4,13 @@ Forwards a request if its whole path matches the pattern for its method, and ret
 Keep-alive is disabled, because only the first request of a connection is checked.
 """
 
+import os
 import re
 import signal
 import socket
 import sys
 import threading
+import time
 from contextlib import suppress
 from pathlib import Path
 
@@ -21,16 +23,27 @@ REFUSED = b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n
 def main() -> None:
     """Serve until SIGTERM, which PID 1 ignores unless it installs a handler."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-    flags = dict(word.lstrip("-").split("=", 1) for word in sys.argv[1:])
+    flags = dict(word.lstrip("-").partition("=")[::2] for word in sys.argv[1:])
     allowed = {
         name.removeprefix("allow"): re.compile(expression)
         for name, expression in flags.items()
         if name.removeprefix("allow").isupper()
     }
+    if "stoponwatchdog" in flags:
+        threading.Thread(target=watch, args=(int(flags["watchdoginterval"]),), daemon=True).start()
     with socket.create_server((flags["listenip"], PORT)) as server:
         while True:
             client, _ = server.accept()
             threading.Thread(target=serve, args=(client, allowed), daemon=True).start()
+
+
+def watch(interval_seconds: int) -> None:
+    """End the process once the engine's socket refuses a connection."""
+    while True:
+        time.sleep(interval_seconds)
+        with socket.socket(socket.AF_UNIX) as engine:
+            if engine.connect_ex(ENGINE):
+                os._exit(10)
 
 
 def serve(client: socket.socket, allowed: dict[str, re.Pattern[str]]) -> None:

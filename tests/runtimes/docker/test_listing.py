@@ -11,7 +11,7 @@ from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.docker import paths
 from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary
 from evictd.runtimes.docker.naming import assign_names
-from evictd.runtimes.docker.protection import parse_own_container_id
+from evictd.runtimes.own_container import parse_own_container_id
 
 FIXTURES = Path(__file__).parents[2] / "fixtures" / "docker"
 ID = "ab" * 32

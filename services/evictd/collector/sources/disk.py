@@ -13,12 +13,13 @@ from pathlib import Path
 from msgspec import Struct, structs
 
 from evictd.collector.sources import kernel_files
-from evictd.collector.sources.mounts import Mount, find_mount, parse_mounts, read_mounts
+from evictd.collector.sources.kernel_files import read_mounts
 from evictd.collector.sources.tree_walk import BLOCK_BYTES
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX
 from evictd.core.signals.filesystems import CONTAINERFS, IMAGEFS, NODEFS
+from evictd.infra.mounts import Mount, find_mount, parse_mounts
 from evictd_schemas import (
     ContainerStatistics,
     FileSystemStatistics,

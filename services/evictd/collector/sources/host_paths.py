@@ -6,7 +6,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from evictd.collector.sources.mounts import Mount, find_mount, find_mount_point
+from evictd.infra.mounts import Mount, find_mount, find_mount_point
 
 SYMLINKS_MAX = 40
 """The kernel's limit on symbolic links in one path."""

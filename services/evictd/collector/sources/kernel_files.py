@@ -7,11 +7,13 @@ import errno
 import os
 import re
 import stat
+from collections.abc import Mapping
 from pathlib import Path
 
 from evictd.core.errors import HostError
 from evictd.core.observations import AMOUNT_MAX
 from evictd.infra.files import COUNTER_MAX, parse_number, printable_path, split_lines
+from evictd.infra.mounts import Mount, parse_mounts
 from evictd.runtimes.cgroup.mounts import LIMIT_MAX
 
 ABSENT_ERRNOS = frozenset(
@@ -159,3 +161,8 @@ def is_nested_host(root: Path) -> bool:
     Unlike an application container, it has cgroups of its own for services and containers.
     """
     return not is_host_root(root) and any(root.glob("*/cgroup.procs"))
+
+
+def read_mounts(proc: Path) -> Mapping[str, Mount]:
+    """Return this process's mounts by mount point."""
+    return parse_mounts(read_optional(proc / "self/mountinfo") or "")

@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.doctor.probes.engine_api import Container, EndpointResult, EngineProbe, environment
+from evictd.runtimes import engine_socket
 from evictd.runtimes.docker import swarm
 from evictd.runtimes.docker.labels import KNOWN_LABELS
 from evictd.runtimes.docker.naming import PROJECT
@@ -392,6 +393,8 @@ class SocketFacts(Struct, frozen=True, kw_only=True):
     exists: bool = False
     usable: bool = False
     group: str = ""
+    loss: str = ""
+    """Why a mounted socket that the engine has removed cannot be replaced; otherwise empty."""
 
 
 class EngineFacts(Struct, frozen=True, kw_only=True):
@@ -462,6 +465,8 @@ def _check_missing_engine(facts: EngineFacts) -> Iterator[Finding]:
 def _diagnose_unreachable(facts: EngineFacts, result: EndpointResult) -> Finding:
     """Report an unreachable engine as a missing socket, denied access or no response."""
     socket, means = facts.socket, "containers cannot be monitored or stopped"
+    if socket is not None and socket.loss:
+        return problem("engine", socket.loss, means=means, remedy=engine_socket.REMEDY)
     if socket is not None and not socket.exists:
         return problem(
             "engine",

@@ -20,6 +20,7 @@ from evictd.infra.broker.acl import USERS
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Listing
 from evictd.runtimes.docker import DockerRuntime
+from evictd.runtimes.engine_socket import SocketLostError, find_successor
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ALL, Role
 
@@ -109,7 +110,12 @@ def probe_socket(path: Path) -> SocketFacts:
     except OSError:
         return SocketFacts(path=str(path))
     usable = os.access(path, os.R_OK | os.W_OK)
-    return SocketFacts(path=str(path), exists=True, usable=usable, group=group)
+    facts = SocketFacts(path=str(path), exists=True, usable=usable, group=group)
+    try:
+        find_successor(str(path))
+    except SocketLostError as error:
+        return structs.replace(facts, loss=error.reason)
+    return facts
 
 
 def _current_user() -> str:

@@ -12,7 +12,6 @@ from typing import Any
 from evictd.collector.schedule import STALL_MICROSECONDS, SYSTEM_PRESSURE, WINDOWS_MICROSECONDS
 from evictd.collector.sources import disk, memory, psi
 from evictd.collector.sources.kernel_files import is_host_root, is_nested_host
-from evictd.collector.sources.mounts import find_mount, parse_mounts
 from evictd.collector.sources.starvation import count_refaults
 from evictd.controller.state import TargetState
 from evictd.core.errors import HostError
@@ -31,6 +30,7 @@ from evictd.doctor.probes.processes import read_apparmor_profile
 from evictd.infra.broker.directory import BrokerDirectory
 from evictd.infra.files import find_quarantined, modification_time, split_lines, try_parse_number
 from evictd.infra.journal import store
+from evictd.infra.mounts import find_mount, parse_mounts
 from evictd.responder.builtin.policy.state import StopState
 from evictd.runtimes.cgroup.mounts import Hierarchies, exists, locate, read_text, try_read_text
 from evictd.views.config import ThresholdRow

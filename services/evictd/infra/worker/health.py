@@ -67,6 +67,8 @@ class Liveness:
         self._written_unready: Mapping[str, str] = {}
         self.find_unready: Callable[[], Mapping[str, str]] = dict
         """Returns why each worker that is not ready cannot do its job."""
+        self._written_unhealthy = ""
+        self.explain_unhealthy: Callable[[], str] = report_nothing
         self.problem = ""
         """The last write error, or empty. The text stays the same while the failure persists."""
 
@@ -93,10 +95,11 @@ class Liveness:
         self._lags = [*self._lags[1:], max(0.0, loop.time() - due_seconds)]
         alive, unready = self.alive(), self.find_unready()
         has_changed = unready.keys() != self._written_unready.keys()
+        has_changed |= (unhealthy := self.explain_unhealthy()) != self._written_unhealthy
         is_due = self.problem or has_changed or self._beats % HEARTBEATS_PER_WRITE == 0
         self._beats += 1
         if self._directory is not None and is_due:
-            self._written_unready = unready
+            self._written_unready, self._written_unhealthy = unready, unhealthy
             self.problem = await self._write_in_thread(self._directory, alive)
         return alive
 
@@ -111,7 +114,7 @@ class Liveness:
         """Delete the liveness files, so that a clean shutdown does not look like a hang."""
         if self._directory is not None:
             for name in self._inboxes:
-                for kind in ("alive", "fresh", "lock", "unready"):
+                for kind in ("alive", "fresh", "lock", "unready", "unhealthy"):
                     with suppress(OSError):  # A leftover file just becomes stale.
                         (self._directory / f"{name}.{kind}").unlink(missing_ok=True)
         for lock in tuple(self._locks.values()):
@@ -126,11 +129,15 @@ class Liveness:
             directory.mkdir(mode=0o711, parents=True, exist_ok=True)
             for name in alive:
                 temporary = directory / f"{name}.fresh"
-                if (reason := self._written_unready.get(name)) is None:
-                    (directory / f"{name}.unready").unlink(missing_ok=True)
-                else:
-                    temporary.write_text(reason, "utf-8", "replace")
-                    temporary.replace(directory / f"{name}.unready")
+                for kind, reason in (
+                    ("unready", self._written_unready.get(name)),
+                    ("unhealthy", self._written_unhealthy),
+                ):
+                    if reason:
+                        temporary.write_text(reason, "utf-8", "replace")
+                        temporary.replace(directory / f"{name}.{kind}")
+                    else:
+                        (directory / f"{name}.{kind}").unlink(missing_ok=True)
                 if not self._is_lock_in_place(directory, name):
                     self._renew_lock(directory, name)
                 temporary.write_text(f"{seconds:.3f}\n")
@@ -247,6 +254,7 @@ class Health:
     link: MqttLink | None
     reloader: Reloader | None = None
     explain_unready: Callable[[], str] = report_nothing
+    explain_unhealthy: Callable[[], str] = report_nothing
 
     # Each heartbeat asks all reporters, and checking for a protocol is slow on Python 3.11.
     @cached_property
@@ -281,8 +289,7 @@ class Health:
         ]
         if self.reloader is not None and (error := describe_file_error(self.reloader.status)):
             problems.append(error)
-        if self.liveness.problem:
-            problems.append(self.liveness.problem)
+        problems += filter(None, (self.explain_unhealthy(), self.liveness.problem))
         if broker_problem := self._describe_broker_problem():
             problems.append(broker_problem)
         for worker in self._problem_reporters:

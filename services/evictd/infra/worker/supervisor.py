@@ -172,6 +172,8 @@ class Process:
     extensions: Extensions = field(default_factory=Extensions)
     explain_unready: Callable[[], str] = report_nothing
     """Returns why a part of the process other than a worker is not ready; empty if all are."""
+    explain_unhealthy: Callable[[], str] = report_nothing
+    """Returns why health checks must fail although the workers respond; empty if they need not."""
 
     def scope(self, spec: WorkerSpec) -> str:
         """Return the node segment of a worker's topic filters: the local node's name or `+`."""
@@ -245,6 +247,7 @@ class _Supervisor:
             link=self._link,
             reloader=process.reloader,
             explain_unready=process.explain_unready,
+            explain_unhealthy=process.explain_unhealthy,
         )
         self._stop = asyncio.Event()
         self._epoch.on_raise(self._save_epoch)
@@ -333,6 +336,7 @@ class _Supervisor:
     async def _send_heartbeats(self) -> None:
         self._presence.read_statistics = self._health.statistics
         self._liveness.find_unready = self._health.find_unready
+        self._liveness.explain_unhealthy = self._health.explain_unhealthy
         self._notifier.notify(READY="1")
         while True:
             alive = await self._liveness.beat()

@@ -33,6 +33,7 @@ from evictd.runtimes.docker.models import (
     SwarmService,
     SwarmTask,
 )
+from evictd.runtimes.docker.socket_client import SCHEME, SocketClient
 from evictd.runtimes.settings import BUILD_CACHE_SECONDS
 
 CONNECT_SECONDS = 2.0
@@ -98,7 +99,7 @@ class Engine:
     @property
     def is_local(self) -> bool:
         """Whether the address is a Unix socket, whose connections cannot vanish unnoticed."""
-        return self.address.startswith("unix://")
+        return self.address.startswith(SCHEME)
 
     async def information(self) -> EngineInfo:
         """Return the engine's system information (`GET /info`)."""
@@ -430,6 +431,8 @@ def _invalid_response_error(operation: str, error: Exception) -> PeerError:
 def create_client(address: str, timeout: aiohttp.ClientTimeout) -> aiodocker.Docker:
     """Create an aiodocker client without connecting. An invalid address raises `PeerError`."""
     try:
+        if address.startswith(SCHEME):
+            return SocketClient(address, timeout)
         return aiodocker.Docker(url=address, timeout=timeout)
     except (aiodocker.DockerError, ValueError, OSError) as error:
         raise PeerError(f"cannot use container engine address {address!r}: {error}") from error

@@ -26,6 +26,7 @@ from evictd.runtimes.docker.protection import OwnComponents
 from evictd.runtimes.docker.swarm import UNREADABLE, UNREADABLE_REMEDY, SwarmSpec, SwarmSpecs
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits
 from evictd.runtimes.interface import Listing, Workload
+from evictd.runtimes.own_container import read_own_container_id
 from evictd.runtimes.settings import SettingsFor
 from evictd_schemas import Pod, PodReference
 from evictd_schemas.topics import segment_problem
@@ -104,7 +105,7 @@ class EngineCache:
         """Identify evictd's own container and image, its broker and its socket proxy."""
         if self._own_components is None:
             container_id = await self._run_blocking(
-                partial(_read_own_container_id, self._own_process)
+                partial(read_own_container_id, self._own_process)
             )
             own_container = (
                 None if container_id is None else await self._engine.inspect(container_id)
@@ -133,12 +134,6 @@ class EngineCache:
             labels = image.config.labels if image is not None and image.config is not None else None
             self._image_labels[container.image] = labels or {}
         return self._image_labels[container.image]
-
-
-def _read_own_container_id(own_process: Path) -> str | None:
-    names = ("mountinfo", "cgroup")
-    files = {name: mounts.try_read_text(own_process / name) or "" for name in names}
-    return protection.parse_own_container_id(files)
 
 
 class NamedContainer(Struct, frozen=True, kw_only=True):

@@ -4,7 +4,6 @@ A Compose container is named after its project and service, a Swarm task after i
 service, and a container that builds images after its builder. Others keep their own name.
 """
 
-import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from typing import TypeAlias
@@ -27,7 +26,6 @@ TASK_NAME = "com.docker.swarm.task.name"
 BUILDX_PREFIX = "buildx_buildkit_"
 NO_PROJECT = "_"
 SHORT_ID_LENGTH = 12
-FULL_ID = re.compile(r"[0-9a-f]{64}")
 
 
 Replicas: TypeAlias = Mapping[str, tuple[str, ...]]

@@ -7,15 +7,13 @@ which does not work for containers on the host network.
 
 import re
 import socket
-from collections.abc import Mapping
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
 from msgspec import Struct, structs
 
-from evictd.infra.files import split_lines
 from evictd.runtimes.docker.models import ContainerDetails, Networking
-from evictd.runtimes.docker.naming import FULL_ID, SERVICE, WorkloadName
+from evictd.runtimes.docker.naming import SERVICE, WorkloadName
 
 LOCAL_HOST_NAMES = (
     "localhost",
@@ -45,8 +43,6 @@ INFRA_IMAGES = re.compile(r"(^|/)podman-pause([:@]|$)")
 """Matches the image of a Podman infra container, which holds its pod's network namespace."""
 OWN_ROLES = {"broker": "evictd's broker", "proxy": "the socket proxy", "evictd": "evictd"}
 """Maps each value of the `evictd.role` label to the component's display name."""
-OWN_MOUNTS = ("/etc/hostname", "/etc/hosts", "/etc/resolv.conf")
-"""Files that engines bind-mount into a container from a directory named after its ID."""
 
 
 class Address(Struct, frozen=True, kw_only=True):
@@ -177,20 +173,4 @@ def _match_own_component(
         return OWN_ROLES["broker"]
     if components.engine is not None and serves_address(container, components.engine):
         return OWN_ROLES["proxy"]
-    return None
-
-
-def parse_own_container_id(files: Mapping[str, str]) -> str | None:
-    """Return the ID of the container this process runs in, or None outside a container.
-
-    `files` maps `mountinfo` and `cgroup` to their contents in `/proc/self`. Only the mounts in
-    `OWN_MOUNTS` are considered, because the host's mount table mentions every container.
-    """
-    for line in split_lines(files.get("mountinfo", "")):
-        fields = line.split()
-        if len(fields) > 4 and fields[4] in OWN_MOUNTS and (match := FULL_ID.search(fields[3])):
-            return match.group()
-    for line in split_lines(files.get("cgroup", "")):
-        if match := FULL_ID.search(line.rpartition("/")[2]):
-            return match.group()
     return None

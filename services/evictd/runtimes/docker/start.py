@@ -7,7 +7,8 @@ from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.models import (
     ContainerDetails,
 )
-from evictd.runtimes.docker.naming import FULL_ID, WorkloadName
+from evictd.runtimes.docker.naming import WorkloadName
+from evictd.runtimes.own_container import FULL_ID
 
 CONFIG_HASH_LABEL = "com.docker.compose.config-hash"
 """The label that Compose sets on every container it creates from a Compose file."""

@@ -6,7 +6,6 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from evictd.collector.sources import kernel_files
 from evictd.infra.files import split_lines
 
 
@@ -20,11 +19,6 @@ class Mount(Struct, frozen=True, kw_only=True):
     device: str
     read_only: bool
     root: str = "/"
-
-
-def read_mounts(proc: Path) -> Mapping[str, Mount]:
-    """Return this process's mounts by mount point."""
-    return parse_mounts(kernel_files.read_optional(proc / "self/mountinfo") or "")
 
 
 @lru_cache(maxsize=1)

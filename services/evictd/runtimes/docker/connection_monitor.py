@@ -1,0 +1,59 @@
+"""Notice that a process has lost its way to the engine, before an eviction needs it."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+from evictd.core.errors import HostError, PeerError
+from evictd.infra.concurrency import cancel_and_wait, in_thread, seconds_until_tick
+from evictd.runtimes.docker.client import Engine
+from evictd.runtimes.docker.socket_client import SCHEME
+from evictd.runtimes.engine_socket import find_successor, get_current_path
+
+CHECK_SECONDS = 10.0
+
+
+@asynccontextmanager
+async def monitor_connection(address: str) -> AsyncIterator[Callable[[], str]]:
+    """Yield a function that says why the engine is out of reach, or returns an empty string.
+
+    An engine that is merely slow, or down behind a socket that is not mounted, is left for the
+    collector to report: restarting evictd would not help.
+    """
+    engine, problem = Engine(address), ""
+
+    async def check_periodically() -> None:
+        nonlocal problem
+        await asyncio.sleep(CHECK_SECONDS)  # A proxy may still be starting.
+        while True:
+            with suppress(HostError):  # No thread is available.
+                problem = await _find_problem(engine)
+            await asyncio.sleep(seconds_until_tick(CHECK_SECONDS))
+
+    task = asyncio.create_task(check_periodically())
+    try:
+        yield lambda: problem
+    finally:
+        await cancel_and_wait(task)
+        await engine.close()
+
+
+async def _find_problem(engine: Engine) -> str:
+    try:
+        if engine.is_local:
+            await in_thread(partial(_follow_if_removed, engine.address.removeprefix(SCHEME)))
+        else:
+            await engine.containers(limit=1)
+    except PeerError as error:
+        if not isinstance(error.__cause__, TimeoutError):
+            remedy = "" if engine.is_local else "; if it is running, restart its socket proxy"
+            return f"cannot reach the engine: {error}{remedy}"
+    return ""
+
+
+def _follow_if_removed(path: str) -> None:
+    with suppress(OSError):
+        if Path(get_current_path(path)).stat().st_nlink == 0:
+            find_successor(path)

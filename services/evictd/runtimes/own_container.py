@@ -1,0 +1,34 @@
+"""Identify the container that this process runs in."""
+
+import re
+from collections.abc import Mapping
+from pathlib import Path
+
+from evictd.infra.files import split_lines
+from evictd.runtimes.cgroup.mounts import try_read_text
+
+FULL_ID = re.compile(r"[0-9a-f]{64}")
+OWN_MOUNTS = ("/etc/hostname", "/etc/hosts", "/etc/resolv.conf")
+"""Files that engines bind-mount into a container from a directory named after its ID."""
+
+
+def read_own_container_id(own_process: Path) -> str | None:
+    """Apply `parse_own_container_id` to this process's directory in `/proc`. Blocks."""
+    names = ("mountinfo", "cgroup")
+    return parse_own_container_id({name: try_read_text(own_process / name) or "" for name in names})
+
+
+def parse_own_container_id(files: Mapping[str, str]) -> str | None:
+    """Return the ID of the container this process runs in, or None outside a container.
+
+    `files` maps `mountinfo` and `cgroup` to their contents in `/proc/self`. Only the mounts in
+    `OWN_MOUNTS` are considered, because the host's mount table mentions every container.
+    """
+    for line in split_lines(files.get("mountinfo", "")):
+        fields = line.split()
+        if len(fields) > 4 and fields[4] in OWN_MOUNTS and (match := FULL_ID.search(fields[3])):
+            return match.group()
+    for line in split_lines(files.get("cgroup", "")):
+        if match := FULL_ID.search(line.rpartition("/")[2]):
+            return match.group()
+    return None
