@@ -268,7 +268,7 @@ def test_misspelt_workload_name_causes_warning() -> None:
     ("pattern", "remedy"),
     [
         ("shop/bd", "did you mean shop/db?"),
-        ("shop-db-1", "did you mean shop/db?"),
+        ("shop-db-*", "did you mean shop/db?"),
         ("nightly", "`evictd get workloads` lists the names"),
     ],
 )
@@ -277,10 +277,12 @@ def test_unmatched_kept_log_causes_warning(pattern: str, remedy: str) -> None:
         structs.replace(pod("db"), runtime_name="shop-db-1"),
         *(structs.replace(pod(name), service="web") for name in ("web-1", "web-2")),
     )
-    text = f"reclaim: {{truncateLogs: {{enabled: true, keep: [db, shop/web, {pattern}]}}}}"
+    text = (
+        f"reclaim: {{truncateLogs: {{enabled: true, keep: [db, shop-db-1, shop/web, {pattern}]}}}}"
+    )
     (warning,) = warnings(text, observation)
     assert warning.endswith(
-        f"keep[2]: {pattern!r} matches no running workload, so it keeps no log; {remedy}"
+        f"keep[3]: {pattern!r} matches no running workload, so it keeps no log; {remedy}"
     )
 
 

@@ -78,6 +78,7 @@ def test_reload_warns_about_a_protection_that_matches_nothing(node):
         await_observation(node)
         edit(node, workloads={"pods/bd": {"protect": True}})
         assert "protects nothing; did you mean pods/db?" in node.call("reload").stderr
+        assert "'pods/bd' matches no running workload" in node.call("status").stdout
         edit(node, workloads={"pods/db": {"protect": True}})
         assert "protects nothing" not in node.call("reload").stderr
 

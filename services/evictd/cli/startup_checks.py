@@ -14,7 +14,8 @@ def print_host_warnings(loaded: Loaded, node: str) -> None:
     if configuration.sources.runtimes.kubernetes.enabled:
         return  # a sample would list the pods twice, and an unreachable server would delay startup
     opt_in = requires_opt_in(rules_of(configuration, node))
-    needed = bool(configuration.workloads or configuration.reclaim.truncate_logs.keep) or opt_in
+    kept = configuration.reclaim.truncate_logs.keep
+    needed = bool(configuration.workloads or kept or configuration.last_resort_exclude) or opt_in
     observation = sample_host(configuration, node, with_workloads=needed).observation
     print_warnings(host_warnings(loaded, observation))
     if opt_in:

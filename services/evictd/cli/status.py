@@ -23,6 +23,7 @@ from evictd.core.causes import describe_cause, describe_leak
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError, PeerError
 from evictd.core.formatting import sanitize_text
+from evictd.core.identity import identify_stopped
 from evictd.core.plain_words import name_participant
 from evictd.core.protocol.constants import CENTRAL_NODE, ConditionStatus
 from evictd.core.restart_level import describe_stop_signal
@@ -258,7 +259,12 @@ async def _fetch_status(
                 lambda: tuple(describe_unapplied_changes(cache, node, examined))
             )
             gateway = await in_thread(lambda: _diagnose_gateway(cache, node, examined))
-            missed = describe_missed_workloads(configuration, cache.get(topics.OBSERVATION, node))
+            stopped = [
+                identify_stopped(entry.place.namespaced_name, entry.message)
+                for entry in cache.objects(topics.STOPPED, node)
+            ]
+            observation = cache.get(topics.OBSERVATION, node)
+            missed = describe_missed_workloads(configuration, observation, stopped)
             responders = responder_warnings(cache, configuration, node)
             warnings = (*unapplied, *gateway, *responders, *missed)
             status = _with_file_holds(structs.replace(status, warnings=warnings), configuration)

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from evictd.core.identity import matches_workload
+from evictd.core.identity import is_pattern, matches_workload
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration, Workload
 
@@ -15,6 +15,13 @@ def sets_only_restart(workload: Workload) -> bool:
 
 def is_protection(workload: Workload) -> bool:
     return workload.protect is True or workload.enable is False
+
+
+def protects_container(configuration: Configuration, name: str) -> bool:
+    """Whether an entry, at any position, protects the container with exactly this name."""
+    entry = configuration.workloads.get(name)
+    is_name = bool(name) and "/" not in name and not is_pattern(name)
+    return entry is not None and is_name and is_protection(entry)
 
 
 def list_entries(configuration: Configuration, pod: Pod) -> Iterator[str]:

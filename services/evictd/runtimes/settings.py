@@ -14,7 +14,7 @@ from msgspec import Struct, structs
 
 from evictd.config import bytes_of, seconds_of
 from evictd.config.profiles import profile_of
-from evictd.config.workload_entries import sets_only_restart
+from evictd.config.workload_entries import protects_container, sets_only_restart
 from evictd.core.identity import is_pattern, list_names, matches_name
 from evictd.core.protocol.responders import REGISTERED_PRIORITY
 from evictd.core.validation.messages import declared_responder_problems
@@ -119,12 +119,14 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     only `restartAbove`. `enable=False` protects the workload. `requests` overrides each resource
     separately. `webhooks` lists the webhook responders that serve the workload's namespace.
     `position` is the entry's index, or the number of entries if none matches. `is_pattern` means
-    that the entry's key has a wildcard.
+    that the entry's key has a wildcard. `protects_container` means that some entry, which need not
+    be this one, protects a container with the name that was looked up.
     """
 
     named: bool = True
     position: int = 0
     is_pattern: bool = False
+    protects_container: bool = False
     priority: int | None = None
     enable: bool | None = None
     protect: bool | None = None
@@ -149,11 +151,18 @@ def no_settings(namespace: str, name: str) -> None:
 
 
 def find_settings(settings_for: SettingsFor, pod: Pod) -> WorkloadSettings | None:
-    """Return the first entry that matches the workload, its service or an alias."""
+    """Return the first entry that matches the workload, its service or an alias.
+
+    An entry for the container's name adds its protection, and nothing else.
+    """
     found = [settings_for(*name.split("/", 1)) for name in list_names(pod)]
     if pod.replica_name and (entry := settings_for(pod.namespace, pod.replica_name)):
         found.append(None if entry.is_pattern else entry)
-    return min(filter(None, found), key=lambda item: item.position, default=None)
+    first = min(filter(None, found), key=lambda item: item.position, default=None)
+    by_container = settings_for(pod.namespace, pod.runtime_name) if pod.runtime_name else None
+    if by_container is not None and by_container.protects_container:
+        return structs.replace(first or WorkloadSettings(named=False), protect=True)
+    return first
 
 
 def apply_settings(pod: Pod, settings: WorkloadSettings | None) -> Pod:
@@ -222,7 +231,12 @@ def build_settings_lookup(configuration: Configuration) -> SettingsFor:
         for position, (pattern, workload) in enumerate(configuration.workloads.items()):
             if matches_name(pattern, f"{namespace}/{name}"):
                 settings = _build_settings(workload, namespace, webhooks)
-                return structs.replace(settings, position=position, is_pattern=is_pattern(pattern))
+                return structs.replace(
+                    settings,
+                    position=position,
+                    is_pattern=is_pattern(pattern),
+                    protects_container=protects_container(configuration, name),
+                )
         if not webhooks:
             return None
         return WorkloadSettings(

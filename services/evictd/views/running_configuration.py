@@ -1,6 +1,6 @@
 """Compare a node's configuration file with what its workers run with."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from msgspec import structs
@@ -9,12 +9,14 @@ from evictd.app.config_examination import AcceptedConfig, RejectedConfig
 from evictd.app.config_files import read_version, select_file
 from evictd.client import Cache
 from evictd.config import ConfigurationError
-from evictd.config.validation.patterns import coverage_warnings
+from evictd.config.errors import path_text
+from evictd.config.validation.container_names import container_name_warnings
+from evictd.config.validation.patterns import coverage_warnings, protection_warnings
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.redaction import redact
 from evictd.infra.reload_requests import describe_file_error
-from evictd_schemas import ConfigurationStatus, Observation, WorkerStatus, topics
+from evictd_schemas import ConfigurationStatus, Observation, Pod, WorkerStatus, topics
 from evictd_schemas.configuration import Configuration
 
 
@@ -51,11 +53,22 @@ def describe_file_state(examined: AcceptedConfig | RejectedConfig) -> tuple[str,
 
 
 def describe_missed_workloads(
-    configuration: Configuration, observation: Observation | None
+    configuration: Configuration, observation: Observation | None, stopped: Sequence[Pod] = ()
 ) -> Iterator[str]:
-    """Yield a warning for each entry that misses running workloads, such as a new replica."""
-    for path, text in coverage_warnings(configuration, (observation and observation.pods) or ()):
-        yield sanitize_text(f"the entry {path[-1]!r} {text}")
+    """Yield a warning for each entry that protects nothing, or misses a workload meant by it.
+
+    The workloads that evictd has `stopped` count as matches. On Kubernetes, the protected pods may
+    run on other nodes.
+    """
+    if observation is None or (pods := observation.pods) is None:
+        return
+    notes = [*coverage_warnings(configuration, pods)]
+    if observation.pods_complete and not configuration.sources.runtimes.kubernetes.enabled:
+        notes += protection_warnings(configuration, observation, stopped)
+        notes += container_name_warnings(configuration, (*pods, *stopped))
+    for path, text in notes:
+        place = f"the entry {path[-1]!r}" if path[:-1] == ("workloads",) else f"{path_text(path)}:"
+        yield sanitize_text(f"{place} {text}")
 
 
 def describe_unapplied_changes(

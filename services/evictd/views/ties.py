@@ -37,6 +37,7 @@ def tie_warnings(configuration: Configuration, rules: Rules, pods: Sequence[Pod]
 def _list_missing(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[Pod]:
     """Yield a stand-in for each workload that the file names exactly, but that is not running."""
     used = {find_entry(configuration, pod) for pod in pods}
+    used.update(pod.runtime_name for pod in pods)
     for pattern, workload in configuration.workloads.items():
         if pattern not in used and WILDCARDS.isdisjoint(pattern):
             prefix, _, name = pattern.rpartition("/")

@@ -21,7 +21,7 @@ from evictd.config.validation.thresholds import (
     describe_suspicious_reclaim,
     describe_suspicious_threshold,
 )
-from evictd.config.workload_entries import sets_only_restart
+from evictd.config.workload_entries import protects_container, sets_only_restart
 from evictd.core.compiled_config import LastResort
 from evictd.core.identity import is_pattern
 from evictd.core.signals.names import (
@@ -138,7 +138,10 @@ def warn_about_global_settings(configuration: Configuration) -> Iterator[Note]:
     """Warn about settings that have no effect, or not the one intended."""
     names = list(configuration.workloads)
     for index, wider in find_shadowed_patterns(names):
-        yield ("workloads", names[index]), SHADOWED_MESSAGE.format(wider)
+        text = SHADOWED_MESSAGE.format(wider)
+        if protects_container(configuration, names[index]):
+            text += ", except that it protects a container with exactly this name"
+        yield ("workloads", names[index]), text
     yield from _check_hiding_entries(configuration.workloads)
     for index, wider in find_shadowed_patterns([entry.match for entry in configuration.nodes]):
         yield ("nodes", index, "match"), SHADOWED_MESSAGE.format(wider)

@@ -7,21 +7,26 @@ looks like a typo, and always if it is meant to protect a workload or its log.
 import glob
 import re
 from collections.abc import Iterator, Sequence
+from fnmatch import fnmatchcase
 
 from evictd.config.errors import Note, did_you_mean
+from evictd.config.validation.container_names import container_name_warnings, find_meant_workload
 from evictd.config.validation.ineffective import HIDING_MESSAGE, covers
 from evictd.config.workload_entries import (
     find_entry,
     find_hidden_entry,
     is_protection,
+    protects_container,
     sets_only_restart,
 )
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import (
     group_by_service,
+    is_container_name,
     is_pattern,
     keeps_log,
     matches_workload,
+    name_entry,
     service_key,
 )
 from evictd.core.pods import is_active
@@ -41,24 +46,41 @@ def match_warnings(
     The workloads that evictd has `stopped` count as matches.
     """
     pods = observation.pods or ()
-    first_match: dict[str, str] = {}
+    known = (*pods, *stopped)
+    yield from protection_warnings(configuration, observation, stopped)
     for pattern, workload in configuration.workloads.items():
-        path = ("workloads", pattern)
-        matched = [pod for pod in pods if matches_workload(pattern, pod)]
-        for pod in matched:
-            name = qualified_name(pod)
-            first = first_match.setdefault(name, pattern)
-            is_protected = pod.protected or is_protection(configuration.workloads[first])
-            if is_protection(workload) and not is_protected:
-                yield path, f"does not protect {name}: {first!r} matches first; move this entry up"
-        if matched or any(matches_workload(pattern, pod) for pod in stopped):
+        if is_protection(workload) or any(matches_workload(pattern, pod) for pod in known):
             continue
-        if is_protection(workload):
-            yield path, _describe_unmatched_protection(pattern, observation)
-        elif suggestion := _suggest(pattern, pods):
-            yield path, f"matches no running workload{suggestion}"
+        if not find_meant_workload(pattern, known) and (suggestion := _suggest(pattern, pods)):
+            yield ("workloads", pattern), f"matches no running workload{suggestion}"
+    yield from container_name_warnings(configuration, known)
     yield from coverage_warnings(configuration, pods)
+
+
+def protection_warnings(
+    configuration: Configuration, observation: Observation, stopped: Sequence[Pod]
+) -> Iterator[Note]:
+    """Warn about each entry that is meant to protect a workload or its log, but does not."""
+    pods, entries = observation.pods or (), configuration.workloads
+    for pattern in (key for key, workload in entries.items() if is_protection(workload)):
+        path = ("workloads", pattern)
+        for pod in (pod for pod in pods if not pod.protected and matches_workload(pattern, pod)):
+            if _find_protecting_entry(configuration, pod) is None:
+                name, first = qualified_name(pod), find_entry(configuration, pod)
+                yield path, f"does not protect {name}: {first!r} matches first; move this entry up"
+        if not any(
+            matches_workload(pattern, pod) or is_container_name(pattern, pod)
+            for pod in (*pods, *stopped)
+        ):
+            yield path, _describe_unmatched_protection(pattern, observation)
     yield from _check_kept_logs(configuration, observation, stopped)
+
+
+def _find_protecting_entry(configuration: Configuration, pod: Pod) -> str | None:
+    entry = find_entry(configuration, pod)
+    if entry is not None and is_protection(configuration.workloads[entry]):
+        return entry
+    return pod.runtime_name if protects_container(configuration, pod.runtime_name) else None
 
 
 def _check_kept_logs(
@@ -69,9 +91,8 @@ def _check_kept_logs(
     for index, pattern in enumerate(settings.keep if settings.enabled else ()):
         if any(keeps_log(pattern, pod) for pod in pods):
             continue
-        meant = [pod for pod in pods if pattern == pod.runtime_name]
         remedy = (
-            (f"; did you mean {_list(meant)}?" if meant else "")
+            _suggest_by_container(pattern, pods)
             or did_you_mean(pattern, map(glob.escape, names))
             or LISTING_HINT
         )
@@ -112,8 +133,8 @@ def _check_replica_protection(
     protecting, missed = None, []
     for pod in replicas:
         entry = find_entry(configuration, pod)
-        if entry is not None and is_protection(entries[entry]):
-            protecting = entry
+        if (found := _find_protecting_entry(configuration, pod)) is not None:
+            protecting = found
         elif not pod.protected and (
             entry is None
             or sets_only_restart(entries[entry])
@@ -139,13 +160,23 @@ def _list(pods: Sequence[Pod]) -> str:
 def _describe_unmatched_protection(pattern: str, observation: Observation) -> str:
     pods = observation.pods or ()
     remedy = (
-        _suggest(pattern, pods)
+        _suggest_by_container(pattern, pods)
+        or _suggest(pattern, pods)
         or did_you_mean(pattern, (glob.escape(qualified_name(pod)) for pod in pods))
         or LISTING_HINT
     )
     if observation.pods is None or not observation.pods_complete:
         return f"may protect nothing: no match, but the workload list is incomplete{remedy}"
     return f"matches no running workload, so it protects nothing{remedy}"
+
+
+def _suggest_by_container(pattern: str, pods: Sequence[Pod]) -> str:
+    """Suggest the workload for a pattern such as `shop-db-*`, which fits only its container."""
+    name = pattern.rpartition("/")[2]
+    meant = {
+        name_entry(pod) for pod in pods if pod.runtime_name and fnmatchcase(pod.runtime_name, name)
+    }
+    return f"; did you mean {meant.pop()}?" if len(meant) == 1 and name != "*" else ""
 
 
 def _name(pod: Pod, pattern: str) -> str:

@@ -69,11 +69,12 @@ def parse_container_labels(
 
 
 def identify_container(container: ContainerDetails, name: WorkloadName, replicas: Replicas) -> Pod:
-    """Return a `Pod` that has only the container's UID and the names that patterns can match."""
+    """Return a `Pod` that has only the container's UID and the names that settings can match."""
     return Pod(
         namespace=name.namespace,
         name=name.name,
         uid=container_uid(container),
+        runtime_name=container.name.removeprefix("/"),
         service=naming.find_service(container, name),
         replica_name=naming.find_replica_name(name, replicas),
         aliases=naming.list_aliases(container, name),
@@ -107,7 +108,6 @@ def build_pod(
         named,
         runtime=product,
         runtime_id=container.id,
-        runtime_name=container.name.removeprefix("/"),
         image=container.config.image,
         priority=label_settings.priority,
         protected=label_settings.protect or enable is False,

@@ -82,6 +82,7 @@ class DeadContainersStep(ReclaimStep):
             for mount in container.volumes
         ):
             return None
-        if self._settings.kept.matches(f"{name.namespace}/{name.name}", name.name):
+        names = (f"{name.namespace}/{name.name}", name.name, container.name.removeprefix("/"))
+        if self._settings.kept.matches(*names):
             return None
         return exit_time if await self._check_protection(name, container) is None else None

@@ -145,7 +145,8 @@ def expand_replicas(dependencies: Iterable[str], by_service: Replicas) -> tuple[
 
 def container_name(summary: ContainerSummary) -> str:
     """Return the container's name without the leading slash, or its short ID if unnamed."""
-    name = (summary.names or ("",))[0].strip("/")
+    # A link adds a name such as `/web/db`.
+    name = min(summary.names or ("",), key=lambda item: item.count("/")).strip("/")
     return name or summary.id[:SHORT_ID_LENGTH]
 
 

@@ -1,0 +1,49 @@
+"""Warn about container names in the settings that expect the name of a workload."""
+
+from collections.abc import Iterator, Sequence
+
+import msgspec
+
+from evictd.config.errors import Note
+from evictd.config.workload_entries import is_protection
+from evictd.core.identity import is_container_name, matches_workload, name_entry
+from evictd_schemas import Pod
+from evictd_schemas.configuration import Configuration
+
+
+def find_meant_workload(text: str, pods: Sequence[Pod]) -> Pod | None:
+    """Return the workload whose container the text names, unless the text matches a workload.
+
+    A namespace or a slash before the container's name is ignored.
+    """
+    meant = next((pod for pod in pods if is_container_name(text.rpartition("/")[2], pod)), None)
+    return None if meant is None or any(matches_workload(text, pod) for pod in pods) else meant
+
+
+def container_name_warnings(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[Note]:
+    """Yield the right name for each setting that a container name leaves without effect.
+
+    A protection that matches nothing is left to `patterns.protection_warnings`.
+    """
+    for key, workload in configuration.workloads.items():
+        path = ("workloads", key)
+        if (pod := find_meant_workload(key, pods)) is not None:
+            others = sorted(msgspec.to_builtins(workload).keys() - {"protect", "enable"})
+            if not is_protection(workload):
+                yield path, _describe("it has no effect", pod)
+            elif others and is_container_name(key, pod):
+                yield path, _describe(f"it protects, but does not set {', '.join(others)}", pod)
+        for index, text in _check_list(workload.depends_on or (), pods):
+            yield (*path, "dependsOn", index), text
+    for index, text in _check_list(configuration.last_resort_exclude or (), pods):
+        yield ("lastResortExclude", index), text
+
+
+def _check_list(names: Sequence[str], pods: Sequence[Pod]) -> Iterator[tuple[int, str]]:
+    for index, name in enumerate(names):
+        if (pod := find_meant_workload(name, pods)) is not None:
+            yield index, f"{name!r} {_describe('it has no effect', pod)}"
+
+
+def _describe(effect: str, pod: Pod) -> str:
+    return f"names a container, not a workload, so {effect}; write {name_entry(pod)}"
