@@ -3918,7 +3918,10 @@ components:
         what the last
 
         reload applied, and `needsRestart` lists the keys whose new values are not
-        in effect.'
+        in effect.
+
+        `referenceError` says which referenced files are unusable, and what stands
+        in for them.'
       type: object
       properties:
         file:
@@ -3943,6 +3946,9 @@ components:
           items:
             type: string
           default: []
+        referenceError:
+          type: string
+          default: ''
       required: []
     GatewayStatus:
       title: GatewayStatus

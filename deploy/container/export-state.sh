@@ -25,7 +25,7 @@ fi
 # docker-compose.yml has a volume for each worker, and compose.small.yml has one for all. The saved
 # configuration stays behind, because it names files of the stack.
 for directory in /var/lib/evictd ${EVICTD_WORKER_STATE:+"$EVICTD_WORKER_STATE"/*}; do
-  tar --create --directory "$directory" --exclude '*.last-valid-configuration.json' \
+  tar --create --directory "$directory" --exclude '*.last-valid-*.json' \
     --exclude ./configuration-file --exclude ./.prepared --file /tmp/state.tar .
   tar --extract --directory "$TARGET" --no-same-owner --no-overwrite-dir --file /tmp/state.tar
 done

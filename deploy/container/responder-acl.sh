@@ -26,7 +26,13 @@ awk '
 
 mkdir -p /tmp/bridge
 if grep -q bridge "$CONFIG"; then # saves starting Python once more
-  evictd fleet bridge-config /tmp/bridge --mounted-at /mosquitto/auth --config "$CONFIG"
+  evictd fleet bridge-config /tmp/bridge --mounted-at /mosquitto/auth --config "$CONFIG" 2>/tmp/problems || {
+    # The previous bridge may not have used TLS, so the broker starts without one. Workers report why.
+    cat /tmp/problems >&2
+    rm -f /tmp/bridge/*
+    tail -n 1 /tmp/problems | sed 's/^evictd: //' >/tmp/bridge/.problem
+    chmod a+rX /tmp/bridge /tmp/bridge/.problem
+  }
 fi
 
 # Each is replaced only when complete, because `docker compose restart` runs bus-init at the same

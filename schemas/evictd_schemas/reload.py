@@ -20,6 +20,7 @@ class ConfigurationStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     `file` is empty if there is none. `file_version` is its size and modification time when it was
     read. `error` says why its current content was rejected. `changes` describes what the last
     reload applied, and `needs_restart` lists the keys whose new values are not in effect.
+    `reference_error` says which referenced files are unusable, and what stands in for them.
     """
 
     file: str = ""
@@ -28,3 +29,4 @@ class ConfigurationStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     error: str = ""
     changes: tuple[str, ...] = ()
     needs_restart: tuple[str, ...] = ()
+    reference_error: str = ""

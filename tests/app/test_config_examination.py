@@ -9,9 +9,10 @@ import pytest
 
 from evictd.app import config_files
 from evictd.app.config_examination import examine_config
+from evictd.app.config_files import KEEP_LAST_VALID
 from evictd.app.host_discovery import save_config_path
 from evictd.app.last_used_file import find_last_used_file
-from evictd.cli.config_loading import KEEP_LAST_VALID, load_running_config, load_startup_config
+from evictd.cli.config_loading import load_running_config, load_startup_config
 from evictd.core.errors import InputError
 from evictd.infra import files
 
@@ -74,7 +75,7 @@ def test_empty_copy_of_a_hidden_file_is_rejected(host, monkeypatch):
     (copy := host.state / "copy.yaml").touch()
     monkeypatch.setenv("EVICTD_CONFIG_COPY", str(copy))
     monkeypatch.setattr(os, "access", lambda path, _: path != host.local.parent)
-    assert examine_config(host.default, {}).last_valid.text == "mode: act\n"
+    assert examine_config(host.default, {}).fallback.text.text == "mode: act\n"
 
 
 def test_missing_file_of_the_last_start_is_still_the_active_one(host):

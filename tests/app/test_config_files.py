@@ -8,7 +8,6 @@ from types import SimpleNamespace
 import pytest
 
 from evictd.app import config_files
-from evictd.config import ConfigurationError
 from evictd.core.errors import InputError
 
 
@@ -90,10 +89,7 @@ def test_pipe_is_not_read_twice(tmp_path):
 
 
 def find_last_valid(file, text="mdoe: act"):
-    invalid = config_files.ConfigText(file=str(file), text=text, version="")
-    with pytest.raises(ConfigurationError) as caught:
-        invalid.parse({})
-    return config_files.find_last_valid(invalid, caught.value)
+    return config_files.find_saved(file, text)
 
 
 def test_last_valid_content_stands_in_for_its_own_file_only(files, tmp_path):

@@ -5,6 +5,7 @@ import json
 import shutil
 import sqlite3
 from contextlib import closing
+from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -12,9 +13,9 @@ import pytest
 from aiohttp.test_utils import make_mocked_request
 from tests.compat.conftest import for_releases_with, read_recording_time
 
-from evictd.app.config_files import ConfigText, find_last_valid
+from evictd.app.config_files import find_saved
 from evictd.app.stored_holds import read_stored_holds
-from evictd.config import ConfigurationError, load_text
+from evictd.config import load_text
 from evictd.core import usage_history
 from evictd.gateway import sessions
 from evictd.gateway.node_history import load_local_history, load_snapshots
@@ -118,8 +119,5 @@ def test_gateway_shows_what_an_eviction_freed(release, state):
 def test_last_valid_configuration_replaces_a_broken_file(state, monkeypatch):
     monkeypatch.setenv("EVICTD_STATEFOLDER", str(state))
     file = (state / "configuration-file").read_text().strip()
-    broken = ConfigText(file=file, text="mode: [", version="7-1")
-    with pytest.raises(ConfigurationError) as failure:
-        load_text(broken.text, broken.file)
-    saved = find_last_valid(broken, failure.value)
+    saved = find_saved(Path(file), "mode: [")
     assert load_text(saved.text, saved.file).configuration.mode == "act"

@@ -84,3 +84,17 @@ def test_private_checkout_keeps_the_settings_of_a_lost_file_until_a_reload(
     stack.compose("up", "-d", "--no-build")
     assert read_copy() == (ROOT / "deploy/evictd.yaml").read_text()
     assert "mode observe" in run_cli(stack, "status")
+
+
+def test_stack_starts_without_a_bridge_whose_certificate_is_missing(stack: ComposeStack) -> None:
+    bridge = "node: edge\nbridge: {broker: 'mqtts://127.0.0.1:8883', tls: {ca: missing.crt}}\n"
+    (stack.checkout / LOCAL).write_text(SETTINGS + bridge)
+    assert stack.attempt(*stack.command, "up", "-d", "--no-build").returncode != 0
+    log = stack.compose("logs", "config-check")
+    assert "keeps running without the bridge on node edge in mode dry-run" in log
+    assert "bridge.tls.ca cannot be read" in run_cli(stack, "status")
+
+    saved = stack.compose(
+        "exec", "-T", "gateway", "sh", "-c", "cat /state/*/*-references.json || :"
+    )
+    assert "/logins/" not in saved, "the gateway can read another worker's password"

@@ -6,14 +6,24 @@ ran with have been lost: using the defaults instead would end the protection. Al
 
 import os
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from evictd.app import config_files
 from evictd.app.config_files import ConfigText
-from evictd.config import ConfigProblem, ConfigurationError, Loaded, load
+from evictd.app.reference_fallback import (
+    UNUSABLE,
+    UsableConfig,
+    check_tls_files,
+    load_with_substitutes,
+)
+from evictd.app.saved_references import read_references
+from evictd.config import ConfigProblem, ConfigurationError
 from evictd.config.errors import SourceLocation
-from evictd.core.errors import InputError
+from evictd.config.overrides import list_value_files
+from evictd.core.errors import EvictdError
 
 BLANK_WARNING = "is empty, so the defaults apply; write {} in it if that is intended"
 BLANK_ERROR = (
@@ -23,11 +33,8 @@ BLANK_ERROR = (
 
 
 @dataclass(frozen=True, kw_only=True)
-class AcceptedConfig:
-    """A usable configuration. `text` is None if there is no file."""
-
-    text: ConfigText | None
-    loaded: Loaded
+class AcceptedConfig(UsableConfig):
+    """A configuration without errors. `text` is None if there is no file."""
 
     @property
     def file_warnings(self) -> tuple[str, ...]:
@@ -37,51 +44,68 @@ class AcceptedConfig:
 
 @dataclass(frozen=True, kw_only=True)
 class RejectedConfig:
-    """An unusable file, and its last valid content, if any. `text` is None if it is unreadable."""
+    """An unusable file, and the settings that stand in, if any. `text` is None if it is unreadable.
+
+    With `is_reference`, only a file that the configuration refers to is at fault.
+    """
 
     text: ConfigText | None
-    error: InputError
-    last_valid: ConfigText | None
+    error: EvictdError
+    fallback: UsableConfig | None
+    is_reference: bool = False
 
 
 def examine_config(
-    file: Path | None, flags: Mapping[str, str | None], *, kubelet: bool = False
+    file: Path | None,
+    flags: Mapping[str, str | None],
+    *,
+    kubelet: bool = False,
+    reads_tls: bool = True,
 ) -> AcceptedConfig | RejectedConfig:
     """Read and validate a file. Without one, an invalid variable or flag is raised."""
-    if file is None:
-        loaded = load(None, variables=os.environ, flags=flags, kubelet=kubelet)
-        return AcceptedConfig(text=None, loaded=loaded)
+    text, load = None, partial(_load, flags=flags, kubelet=kubelet, reads_tls=reads_tls)
     try:
-        text = config_files.read_config(file)
-    except InputError as error:
-        return RejectedConfig(text=None, error=error, last_valid=config_files.find_saved(file))
-    try:
-        loaded = text.parse(flags, kubelet=kubelet)
-    except ConfigurationError as error:
-        last_valid = config_files.find_last_valid(text, error)
-        return RejectedConfig(text=text, error=error, last_valid=last_valid)
-    if (rejected := _detect_loss(text)) is not None:
-        return rejected
-    if text.is_blank:
+        text = None if file is None else config_files.read_config(file)
+        usable = load(text)
+        if text is not None:
+            _refuse_loss(text)
+    except UNUSABLE as error:
+        if file is None:
+            raise
+        saved, fallback = config_files.find_saved(file, text.text if text else ""), None
+        with suppress(*UNUSABLE):
+            fallback = None if saved is None else load(saved)
+        return RejectedConfig(text=text, error=error, fallback=fallback)
+    if usable.errors:
+        return RejectedConfig(text=text, error=usable.errors[0], fallback=usable, is_reference=True)
+    loaded = usable.loaded
+    if file is not None and text is not None and text.is_blank:
         loaded = replace(loaded, warnings=(_locate(file, BLANK_WARNING), *loaded.warnings))
-    return AcceptedConfig(text=text, loaded=loaded)
+    return AcceptedConfig(text=text, loaded=loaded, contents=usable.contents)
 
 
-def _detect_loss(text: ConfigText) -> RejectedConfig | None:
-    """Reject a valid text if the file with the saved settings is now blank or gone."""
+def _load(
+    text: ConfigText | None, *, flags: Mapping[str, str | None], kubelet: bool, reads_tls: bool
+) -> UsableConfig:
+    may_have_copies = text or list_value_files(os.environ) or config_files.keeps_last_valid()
+    saved = read_references(text.text if text else "") if may_have_copies else {}
+    usable = load_with_substitutes(text, flags, saved, kubelet=kubelet)
+    # A command lacks the variable of a systemd unit, but must reach the workers as they do.
+    has_fallback = config_files.keeps_last_valid() or bool(saved)
+    return check_tls_files(usable, saved) if reads_tls and has_fallback else usable
+
+
+def _refuse_loss(text: ConfigText) -> None:
+    """Raise `ConfigurationError` if the file with the saved settings is now blank or gone."""
     file = Path(text.file)
     absent = config_files.find_absent_local_file(file)
     saved = config_files.find_saved(file) if text.is_blank or absent else None
-    if saved is None:
-        return None
-    if Path(saved.file) == absent:
+    if saved is not None and Path(saved.file) == absent:
         remedy = "restore it, or run `evictd reload` to return to the default file"
         problem = _locate(Path(saved.file), f"is missing, but evictd last used it; {remedy}")
-    elif text.is_blank:
-        problem = _locate(file, BLANK_ERROR)
-    else:
-        return None
-    return RejectedConfig(text=text, error=ConfigurationError([problem]), last_valid=saved)
+        raise ConfigurationError([problem])
+    if saved is not None and text.is_blank:
+        raise ConfigurationError([_locate(file, BLANK_ERROR)])
 
 
 def _locate(file: Path, text: str) -> ConfigProblem:

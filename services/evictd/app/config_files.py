@@ -22,14 +22,14 @@ from msgspec import Struct, structs
 
 from evictd.app.credentials import state_directory_of
 from evictd.config import ConfigurationError, Loaded, load
-from evictd.config.loader import load_valid_sections
+from evictd.config.loader import load_one_key
 from evictd.config.parser import is_blank, read_file
-from evictd.core.errors import HostError, InputError
+from evictd.core.errors import EvictdError, HostError, InputError
 from evictd.infra import storage
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.files import write_atomically
-from evictd_schemas.configuration import Configuration
 
+KEEP_LAST_VALID = "EVICTD_KEEP_LAST_VALID_CONFIG"
 LAST_VALID_SUFFIX = ".last-valid-configuration.json"
 """Follows the worker's name, because several processes may share a state directory."""
 LOCAL_MARKER_SUFFIX = ".is-local"
@@ -60,6 +60,11 @@ class ConfigText(Struct, frozen=True, kw_only=True):
         """Validate the text with this process's environment. Raises `ConfigurationError`."""
         file = Path(self.file)
         return load(file, text=self.text, variables=os.environ, flags=flags, kubelet=kubelet)
+
+
+def keeps_last_valid() -> bool:
+    """Return whether workers start despite an unusable file."""
+    return os.environ.get(KEEP_LAST_VALID) == "true"
 
 
 def _get_path(variable: str) -> Path | None:
@@ -204,23 +209,20 @@ def save_last_valid(directory: Path, worker: str, config: ConfigText) -> None:
             path.unlink()  # After a reboot, it could evict what this one protects.
 
 
-def find_last_valid(invalid: ConfigText, error: ConfigurationError) -> ConfigText | None:
-    """Return the content with which the workers last used a file that is now invalid, if any."""
-    try:
-        located = load_valid_sections(invalid.text, error, os.environ, {}).configuration
-    except InputError:
-        located = None
-    return find_saved(Path(invalid.file), located)
+def locate_state_directory(text: str = "") -> Path:
+    """Return the state directory of a configuration whose other settings may be invalid."""
+    with suppress(ConfigurationError):
+        return state_directory_of(load_one_key("stateFolder", text, os.environ))
+    return state_directory_of(load_one_key("stateFolder", "", os.environ))
 
 
-def find_saved(file: Path, configuration: Configuration | None = None) -> ConfigText | None:
+def find_saved(file: Path, text: str = "") -> ConfigText | None:
     """Return the content with which the workers last used a file or its alternative, if any.
 
-    Without `configuration`, only the environment can name the state directory.
+    Without the file's present `text`, only the environment can name the state directory.
     """
-    with suppress(InputError, OSError, ValueError):
-        located = configuration or load(None, variables=os.environ).configuration
-        paths = storage.locate_all(state_directory_of(located), f"*{LAST_VALID_SUFFIX}")
+    with suppress(EvictdError, OSError, ValueError):
+        paths = storage.locate_all(locate_state_directory(text), f"*{LAST_VALID_SUFFIX}")
         saved = _read_saved(max(paths, key=os.path.getmtime))
         if saved and Path(saved.file) in map(Path.absolute, list_alternatives(file)):
             return saved

@@ -23,11 +23,15 @@ CLIENTS = ("mosquitto_pub", "mosquitto_sub")
 TLS_FLAGS = {"ca": "--cafile", "certificate": "--cert", "key": "--key"}
 SIGNATURE = "# written by evictd client-config\n"
 """Marks option files written by evictd. The Mosquitto clients ignore it as a comment."""
+NO_LOGIN = "\0"
+"""The broker password while the login or TLS files are unusable. No file or variable can set it."""
 
 
 def worker_address(configuration: Configuration, worker: str) -> Address:
     """Return the configured broker's address, with a worker's credentials if a password is set."""
     address = parse_address(configuration.broker or "")
+    if configuration.broker_password == NO_LOGIN:
+        return replace(address, refusal="a file with the login or TLS settings is unusable")
     if configuration.broker_tls != Tls():
         create_context(configuration.broker_tls)  # Fails now instead of on every reconnect.
         address = replace(address, tls_settings=configuration.broker_tls)

@@ -1,12 +1,9 @@
 """Find the configuration file of the last start, for commands that are given none."""
 
-import os
 from pathlib import Path
 
 from evictd.app import config_files
-from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import CONFIG_PATH_FILE, last_config_path
-from evictd.config import load
 from evictd.infra import storage
 
 
@@ -15,7 +12,7 @@ def find_last_used_file() -> Path | None:
 
     A file that has become unreadable counts only if its last valid content can stand in for it.
     """
-    directory = state_directory_of(load(None, variables=os.environ).configuration)
+    directory = config_files.locate_state_directory()
     if (readable := last_config_path(directory)) is not None:
         return readable
     try:

@@ -1,7 +1,7 @@
 """Read the configuration file again and apply it to a running process."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
@@ -12,12 +12,13 @@ from evictd.app import config_files
 from evictd.app.config_files import ConfigText
 from evictd.app.credentials import state_directory_of
 from evictd.app.live_configuration import LiveConfiguration
+from evictd.app.reference_fallback import UsableConfig, check_tls_files, load_with_substitutes
+from evictd.app.saved_references import save_references
 from evictd.config.reloading import apply_reloadable, describe_changes, list_pending_keys
 from evictd.core.errors import EvictdError, InputError
 from evictd.core.redaction import redact
 from evictd.infra.concurrency import in_thread
 from evictd_schemas import ConfigurationStatus, ReloadRequest
-from evictd_schemas.configuration import Configuration
 
 CHANGES_MAX = 100
 ERROR_CHARACTERS_MAX = 2000
@@ -30,11 +31,14 @@ class StartupConfig:
     """What a process started with: its file, if any, and the flags that override it.
 
     `error` is set if the file was unusable, so that the process runs with other settings.
+    `contents` are those of the files that it refers to, and `reference_error` names unusable ones.
     """
 
     text: ConfigText | None = None
     flags: Mapping[str, str | None]
     error: str = ""
+    contents: Mapping[str, str] = field(default_factory=dict, repr=False)
+    reference_error: str = ""
 
 
 class ConfigReloader:
@@ -44,17 +48,23 @@ class ConfigReloader:
         self._worker = worker
         self._live = live
         self._flags = startup.flags
+        self._contents = startup.contents
         self._text = text = startup.text
         self.status = ConfigurationStatus(
             file="" if text is None else text.absolute_file,
             file_version="" if text is None else text.version,
             error=_format_error(startup.error),
+            reference_error=_format_error(startup.reference_error),
         )
 
     async def save(self) -> None:
-        """Keep the file that is in use as the last valid one."""
-        if self._text is not None and not self.status.error:
-            directory = state_directory_of(self._live.current)
+        """Keep the files that are in use as the last valid ones."""
+        if self.status.error:
+            return
+        directory = state_directory_of(self._live.current)
+        contents = self._contents if config_files.keeps_last_valid() else {}
+        await in_thread(partial(save_references, directory, self._worker, contents))
+        if self._text is not None:
             await in_thread(
                 partial(config_files.save_last_valid, directory, self._worker, self._text)
             )
@@ -63,7 +73,8 @@ class ConfigReloader:
         """Apply the file's reloadable settings, and record the result in `status`."""
         running = self._live.current
         try:
-            text, loaded = await in_thread(partial(self._load, request.file_version))
+            text, usable = await in_thread(partial(self._load, request.file_version))
+            loaded = usable.loaded.configuration
             updated = apply_reloadable(running, loaded, self._live.home)
         except EvictdError as error:
             problem = _format_error(str(error))
@@ -73,7 +84,7 @@ class ConfigReloader:
             )
             return
         self._live.replace(updated)
-        self._text = text
+        self._text, self._contents = text, usable.contents
         changes = [*describe_changes(running, updated)]
         if len(changes) > CHANGES_MAX:
             changes[CHANGES_MAX:] = [f"and {len(changes) - CHANGES_MAX} more"]
@@ -85,18 +96,23 @@ class ConfigReloader:
             reload_uid=request.uid,
             changes=tuple(changes),
             needs_restart=pending,
+            reference_error=_format_error(usable.describe_errors()),
         )
         await self.save()
 
-    def _load(self, validated_version: str) -> tuple[ConfigText, Configuration]:
+    def _load(self, validated_version: str) -> tuple[ConfigText, UsableConfig]:
         if not self.status.file:
             raise InputError("evictd was started without a file; restart it with --config FILE")
         text = config_files.read_config_again(Path(self.status.file), validated_version)
         config_files.refuse_blank(text)
-        loaded = text.parse(self._flags)
-        for warning in loaded.warnings:
+        usable = load_with_substitutes(text, self._flags, self._contents)
+        if usable.errors:
+            raise usable.errors[0]
+        if config_files.keeps_last_valid():
+            usable = check_tls_files(usable, self._contents)
+        for warning in usable.loaded.warnings:
             log.warning("check the configuration", problem=redact(str(warning)))
-        return text, loaded.configuration
+        return text, usable
 
 
 def _format_error(message: str) -> str:

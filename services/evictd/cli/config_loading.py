@@ -11,15 +11,14 @@ from evictd.app.last_used_file import find_last_used_file
 from evictd.app.reloader import StartupConfig
 from evictd.config import ConfigProblem, ConfigurationError, Loaded, load
 from evictd.config.loader import load_valid_sections
+from evictd.config.overrides import BROKER_KEYS
 from evictd.core.redaction import redact
 from evictd_schemas.configuration import Configuration
-
-KEEP_LAST_VALID = "EVICTD_KEEP_LAST_VALID_CONFIG"
 
 
 def load_config(file: Path | None, *, kubelet: bool = False, **flags: str | None) -> Loaded:
     """Load the configuration from the file, environment and flags; print warnings to stderr."""
-    examined = examine_config(file, flags, kubelet=kubelet)
+    examined = examine_config(file, flags, kubelet=kubelet, reads_tls=False)
     print_warnings(_list_warnings(examined))
     if isinstance(examined, RejectedConfig):
         raise examined.error
@@ -34,37 +33,46 @@ def load_config_quietly(file: Path | None, **flags: str | None) -> Configuration
 
 
 def load_startup_config(
-    file: Path | None, *, only_reports: bool = False, warns: bool = True, **flags: str | None
+    file: Path | None,
+    *,
+    only_reports: bool = False,
+    needs_broker: bool = False,
+    warns: bool = True,
+    **flags: str | None,
 ) -> tuple[Loaded, StartupConfig]:
     """Load the configuration of a worker process.
 
     With `EVICTD_KEEP_LAST_VALID_CONFIG`, an unusable file is replaced by its last valid content. If
     there is none, a gateway (`only_reports`) starts with the valid sections, to report the error.
     Without `warns`, problems that do not prevent the start are left to another process.
+    With `needs_broker`, the process does not start without a usable login.
     """
     examined = examine_config(file, flags)
     if warns:
         print_warnings(_list_warnings(examined))
     if isinstance(examined, AcceptedConfig):
-        return examined.loaded, StartupConfig(text=examined.text, flags=flags)
-    text, error = examined.text, examined.error
-    if os.environ.get(KEEP_LAST_VALID) != "true":
+        startup = StartupConfig(text=examined.text, flags=flags, contents=examined.contents)
+        return examined.loaded, startup
+    text, error, fallback = examined.text, examined.error, examined.fallback
+    if not config_files.keeps_last_valid():
         raise error
-    if examined.last_valid is not None:
-        text = examined.last_valid
-        loaded, substitute = text.parse(flags), "the last valid file"
-    elif (
-        only_reports
-        and text is not None
-        and isinstance(error, ConfigurationError)
-        and all(item.path[:1] != ("gateway",) for item in error.problems)
-    ):
-        loaded = load_valid_sections(text.text, error, os.environ, flags)
-        substitute = "its valid sections"
-    else:
+    if fallback is not None and (fallback.has_broker or not needs_broker):
+        if warns:
+            _warn_of_fallback(examined, "the last valid file")
+        return fallback.loaded, StartupConfig(
+            text=fallback.text,
+            flags=flags,
+            error="" if examined.is_reference else str(error),
+            contents=fallback.contents,
+            reference_error=fallback.describe_errors(),
+        )
+    if not (only_reports and text is not None and isinstance(error, ConfigurationError)):
         raise error
+    if any(item.path and item.path[0] in ("gateway", *BROKER_KEYS) for item in error.problems):
+        raise error
+    loaded = load_valid_sections(text.text, error, os.environ, flags)
     if warns:
-        _warn_once(f"{error}\nwarning: using {substitute} instead")
+        _warn_of_fallback(examined, "its valid sections")
     return loaded, StartupConfig(text=text, flags=flags, error=str(error))
 
 
@@ -81,26 +89,26 @@ def select_running_config(
     If there is none, the defaults are used, provided that the broker is named elsewhere: the
     command must not reach another one by mistake. A mistyped `--config` remains an error.
     """
-    if isinstance(examined, RejectedConfig) and examined.last_valid is None:
+    if isinstance(examined, RejectedConfig) and examined.fallback is None:
         is_known = examined.text is not None or (file is not None and config_files.is_default(file))
         if is_known and (broker or os.environ.get("EVICTD_BROKER")):
             configuration = load_config_quietly(None, broker=broker)
             _warn_once(f"{examined.error}\nwarning: using the default configuration instead")
             return configuration
-    return _select_current_or_last_valid(examined, broker)
+    return _select_current_or_last_valid(examined)
 
 
 def load_client_config(file: Path | None, broker: str | None) -> Configuration:
     """Load `file` and print its warnings, or use its last valid content if it is unusable."""
     examined = examine_config(file, {"broker": broker})
     print_warnings(_list_warnings(examined))
-    return _select_current_or_last_valid(examined, broker)
+    return _select_current_or_last_valid(examined)
 
 
 def load_active_config(file: Path | None, broker: str | None) -> Configuration:
     """Load the result of `find_active_file`, or its last valid content if it is unusable."""
     examined = examine_config(find_active_file(file), {"broker": broker})
-    return _select_current_or_last_valid(examined, broker)
+    return _select_current_or_last_valid(examined)
 
 
 def find_active_file(file: Path | None) -> Path | None:
@@ -108,16 +116,20 @@ def find_active_file(file: Path | None) -> Path | None:
     return file or find_last_used_file()
 
 
-def _select_current_or_last_valid(
-    examined: AcceptedConfig | RejectedConfig, broker: str | None
-) -> Configuration:
+def _select_current_or_last_valid(examined: AcceptedConfig | RejectedConfig) -> Configuration:
     if isinstance(examined, AcceptedConfig):
         return examined.loaded.configuration
-    if examined.last_valid is None:
+    if examined.fallback is None:
         raise examined.error
-    configuration = examined.last_valid.parse({"broker": broker}).configuration
-    _warn_once(f"{examined.error}\nwarning: using the last valid configuration instead")
-    return configuration
+    _warn_of_fallback(examined, "the last valid configuration")
+    return examined.fallback.loaded.configuration
+
+
+def _warn_of_fallback(examined: RejectedConfig, substitute: str) -> None:
+    if not examined.is_reference:
+        _warn_once(f"{examined.error}\nwarning: using {substitute} instead")
+    if examined.fallback is not None and examined.fallback.errors:
+        _warn_once(examined.fallback.describe_errors())
 
 
 def _list_warnings(examined: AcceptedConfig | RejectedConfig) -> tuple[ConfigProblem, ...]:

@@ -47,6 +47,7 @@ def run_command(worker: str, file: Path | None, broker: str | None, node: str | 
     config, startup = load_startup_config(
         file,
         only_reports=is_gateway,
+        needs_broker=True,
         warns=is_gateway or not is_startup_quiet(),
         broker=broker,
         node=node,

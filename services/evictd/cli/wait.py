@@ -7,9 +7,9 @@ from functools import partial
 
 import anyio
 import click
+from msgspec import structs
 
 from evictd.app.config_examination import RejectedConfig, examine_config
-from evictd.app.config_files import ConfigText
 from evictd.app.credentials import broker_address
 from evictd.app.host_discovery import local_node_name
 from evictd.app.liveness_files import has_exited, liveness_files, read_reason
@@ -20,7 +20,7 @@ from evictd.client import Cache
 from evictd.config import rules_of
 from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core.compiled_config import Mode
-from evictd.core.errors import EvictdError, PeerError
+from evictd.core.errors import EvictdError, InputError, PeerError
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.redaction import redact
@@ -60,8 +60,8 @@ def wait_command(bus: BusOptions, *, config_only: bool) -> None:
     examined = examine_config(find_active_file(bus.file), {"broker": bus.broker})
     if isinstance(examined, RejectedConfig):
         print_notice(redact(str(examined.error)))
-        print_notice(_describe_fallback(bus, examined.last_valid))
-        sys.exit(examined.error.exit_code)
+        print_notice(_describe_fallback(bus, examined))
+        sys.exit(InputError.exit_code if examined.fallback else examined.error.exit_code)
     if config_only:
         return
     for warning in examined.file_warnings:
@@ -69,14 +69,21 @@ def wait_command(bus: BusOptions, *, config_only: bool) -> None:
     click.echo(f"evictd is ready {_wait(bus, examined.loaded.configuration, warns=True)}")
 
 
-def _describe_fallback(bus: BusOptions, last_valid: ConfigText | None) -> str:
-    if last_valid is None:
+def _describe_fallback(bus: BusOptions, examined: RejectedConfig) -> str:
+    if (fallback := examined.fallback) is None:
         return "found no earlier valid configuration, so workers cannot start to protect this node"
+    main = "" if examined.is_reference else "with the last valid configuration"
+    substitutes = " and ".join(filter(None, (main, fallback.describe_substitutes())))
+    if not fallback.has_broker:
+        return f"only `evictd up` can run {substitutes}; see `evictd status`"
+    configuration = fallback.loaded.configuration
+    if "gateway" in fallback.omitted:
+        configuration = structs.replace(configuration, gateway=Gateway(enabled=False))
     try:
-        state = _wait(bus, last_valid.parse({"broker": bus.broker}).configuration, warns=False)
+        state = _wait(bus, configuration, warns=False)
     except EvictdError as failure:
         return redact(str(failure))
-    return f"evictd keeps running with the last valid configuration {state}"
+    return f"evictd keeps running {substitutes} {state}"
 
 
 def _wait(bus: BusOptions, configuration: Configuration, *, warns: bool) -> str:

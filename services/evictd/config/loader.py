@@ -2,6 +2,7 @@
 
 from collections import abc
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -9,6 +10,7 @@ import msgspec
 from msgspec import inspect
 
 from evictd.config.connections import resolve_tls_paths
+from evictd.config.entry_merging import without
 from evictd.config.errors import (
     ConfigProblem,
     ConfigurationError,
@@ -20,8 +22,9 @@ from evictd.config.errors import (
 from evictd.config.kubelet.flags import SEPARATORS, signal_map
 from evictd.config.kubelet.formats import NormalizedTree, normalize_text, normalize_tree
 from evictd.config.kubernetes import with_kubernetes_defaults
-from evictd.config.overrides import parse_environment, parse_flags
+from evictd.config.overrides import parse_environment, parse_flags, select_variables
 from evictd.config.parser import Mapping, Node, Scalar, TreeReader, parse_document, read_file
+from evictd.config.referenced_files import ReferencedFiles
 from evictd.config.validation import settings
 from evictd_schemas.configuration import Configuration
 
@@ -44,6 +47,7 @@ def load(
     variables: abc.Mapping[str, str] = NO_OVERRIDES,
     flags: abc.Mapping[str, str | None] = NO_OVERRIDES,
     kubelet: bool = False,
+    files: ReferencedFiles | None = None,
 ) -> Loaded:
     """Load a configuration file, if any, and override it with environment variables and flags.
 
@@ -54,7 +58,7 @@ def load(
     if text is None:
         text = "" if file is None else read_file(file)
     source = str(file or "defaults")
-    loaded = load_text(text, source, variables=variables, flags=flags, kubelet=kubelet)
+    loaded = load_text(text, source, variables=variables, flags=flags, kubelet=kubelet, files=files)
     directory = Path() if file is None else file.absolute().parent
     return replace(loaded, configuration=resolve_tls_paths(loaded.configuration, directory))
 
@@ -66,9 +70,12 @@ def load_text(
     variables: abc.Mapping[str, str] = NO_OVERRIDES,
     flags: abc.Mapping[str, str | None] = NO_OVERRIDES,
     kubelet: bool = False,
+    files: ReferencedFiles | None = None,
 ) -> Loaded:
     """Load a configuration from a string. `source` is the file name shown in errors."""
-    return _load_normalized(normalize_text(text, source, kubelet=kubelet), variables, flags)
+    files = files or ReferencedFiles()
+    normalized = normalize_text(text, source, kubelet=kubelet, files=files)
+    return _load_normalized(normalized, variables, flags, files)
 
 
 def load_valid_sections(
@@ -89,6 +96,17 @@ def load_valid_sections(
     return load_tree(Mapping(place=root.place, entries=entries), variables, flags)
 
 
+def load_one_key(key: str, text: str, variables: abc.Mapping[str, str]) -> Configuration:
+    """Load one top-level key despite errors in others. Text that is not YAML counts as empty."""
+    root = Mapping(place=SourceLocation(source="the configuration file"), entries=())
+    with suppress(ConfigurationError):
+        if key in text and isinstance(parsed := parse_document(text, root.place.source), Mapping):
+            root = replace(
+                root, entries=tuple(item for item in parsed.entries if item[0].text == key)
+            )
+    return load_tree(root, select_variables(variables, key)).configuration
+
+
 def load_kubelet_thresholds(text: str, source: str) -> Loaded:
     """Load a kubelet's configuration in order to predict when and what that kubelet evicts.
 
@@ -107,19 +125,24 @@ def load_tree(
     kubelet: bool = False,
 ) -> Loaded:
     """Load a configuration from a parsed YAML tree, such as a section of another file."""
-    return _load_normalized(normalize_tree(tree, kubelet=kubelet), variables, flags)
+    return _load_normalized(
+        normalize_tree(tree, kubelet=kubelet), variables, flags, ReferencedFiles()
+    )
 
 
 def _load_normalized(
     normalized: NormalizedTree,
     variables: abc.Mapping[str, str],
     flags: abc.Mapping[str, str | None],
+    files: ReferencedFiles,
 ) -> Loaded:
     base = _build_file_layer(normalized)
     if isinstance(base, Mapping) and isinstance(base.get("bridge"), Mapping):
         # Compose passes the host's name this way, but the bridge's login fits only the file's node.
         variables = {name: text for name, text in variables.items() if name != "EVICTD_NODE_FILE"}
-    from_environment, variable_warnings = parse_environment(variables)
+    if isinstance(base, Mapping):
+        base = replace(base, entries=tuple(without(base.entries, *files.omitted)))
+    from_environment, variable_warnings = parse_environment(variables, files)
     root = merge_layers(merge_layers(base, from_environment), parse_flags(flags))
     reader = TreeReader(problems=list(normalized.errors))
     values = reader.read(root, inspect.type_info(Configuration), ())

@@ -9,17 +9,20 @@ comma-separated. An empty variable is ignored.
 import re
 from collections import abc
 from dataclasses import replace
+from functools import cache, partial
 from pathlib import Path
 
 from msgspec import inspect
 
 from evictd.config.errors import (
     ConfigProblem,
+    ConfigurationError,
     SourceLocation,
     did_you_mean,
 )
 from evictd.config.kubelet.flags import SEPARATORS, signal_map
-from evictd.config.parser import Items, Mapping, Node, Scalar, parse_document
+from evictd.config.parser import Items, Mapping, Node, Scalar, is_blank, parse_document
+from evictd.config.referenced_files import ReferencedFiles
 from evictd.core.errors import HostError
 from evictd_schemas.configuration import Configuration
 
@@ -48,6 +51,9 @@ SECRET_BYTES_MAX = 65_536
 """Limits how much is read from the file named by a `_FILE` variable."""
 VERBATIM = ("brokerUser", "brokerPassword")
 """Keys whose value is never interpreted: `null` and `~` are valid passwords."""
+BROKER_KEYS = frozenset(("broker", "brokerTls", *VERBATIM))
+CONNECTION_KEYS = BROKER_KEYS | {"bridge", "gateway", "homeAssistant"}
+"""Keys that can hold a login or TLS settings, so that an emptied file would weaken a connection."""
 WORD_START = re.compile(r"(?<=[a-z])(?=[A-Z])|(?=[A-Z][a-z])")
 """Matches between the words of a key such as `imageGCHighThresholdPercent`."""
 FLOW_LIST = re.compile(r"""\[([^\[\]]*|\s*["'].*)\]""")
@@ -55,13 +61,10 @@ FLOW_LIST = re.compile(r"""\[([^\[\]]*|\s*["'].*)\]""")
 
 
 def parse_environment(
-    variables: abc.Mapping[str, str],
+    variables: abc.Mapping[str, str], files: ReferencedFiles | None = None
 ) -> tuple[Mapping, tuple[ConfigProblem, ...]]:
     """Return the settings from `EVICTD_*` variables, and a warning for each one that is ignored."""
-    joined = {f"{PREFIX}{name.upper()}": name for name in _top_level_syntax()}
-    keys = joined | {
-        PREFIX + WORD_START.sub("_", name).upper(): name for name in _top_level_syntax()
-    }
+    keys, files = _map_variables(), files or ReferencedFiles()
     entries: dict[str, tuple[Scalar, Node]] = {}
     warnings = []
     for variable, text in sorted(variables.items()):
@@ -79,12 +82,39 @@ def parse_environment(
         elif name in entries:
             ignored = f"is ignored because {entries[name][0].place} also sets {name}; unset one"
             warnings.append(ConfigProblem(place=location, path=(), text=ignored))
-        else:
-            entries[name] = _parse_entry(
-                name, _read_value_file(text, variable) if is_file else text, location
-            )
+        elif name not in files.omitted:
+            read = partial(_read_value_file, key=name, location=location)
+            value = files.read(Path(text), read) if is_file else text
+            entries[name] = _parse_entry(name, value, location)
     settings = Mapping(place=SourceLocation(source="environment"), entries=tuple(entries.values()))
     return settings, tuple(warnings)
+
+
+def list_value_files(variables: abc.Mapping[str, str]) -> dict[str, str]:
+    """Map each top-level key that a `_FILE` variable sets to that file's absolute path."""
+    return {
+        key: str(Path(path).absolute())
+        for variable, key in _map_variables().items()
+        if (path := variables.get(variable + FILE_SUFFIX))
+    }
+
+
+def select_variables(variables: abc.Mapping[str, str], key: str) -> dict[str, str]:
+    """Return the variables that set one top-level key."""
+    keys = _map_variables()
+    return {
+        name: text
+        for name, text in variables.items()
+        if keys.get(name.removesuffix(FILE_SUFFIX)) == key
+    }
+
+
+def _map_variables() -> dict[str, str]:
+    """Map both spellings of each variable to its top-level key."""
+    joined = {f"{PREFIX}{name.upper()}": name for name in _top_level_syntax()}
+    return joined | {
+        PREFIX + WORD_START.sub("_", name).upper(): name for name in _top_level_syntax()
+    }
 
 
 def parse_flags(flags: abc.Mapping[str, str | None]) -> Mapping:
@@ -135,14 +165,21 @@ def _relocate(node: Node, location: SourceLocation) -> Node:
             return Mapping(place=location, entries=relocated)
 
 
-def _read_value_file(name: str, variable: str) -> str:
+def _read_value_file(path: Path, key: str, location: SourceLocation) -> str:
     try:
-        with Path(name).open(encoding="utf-8-sig") as file:
-            return file.read(SECRET_BYTES_MAX).strip()
+        with path.open(encoding="utf-8-sig") as file:
+            text = file.read(SECRET_BYTES_MAX).strip()
     except (OSError, UnicodeDecodeError) as error:
-        raise HostError(f"environment {variable}: cannot read {name}: {error}") from error
+        raise HostError(f"{location}: cannot read {path}: {error}") from error
+    is_empty = not text if key in VERBATIM else is_blank(text)
+    if "\0" in text or (is_empty and key in CONNECTION_KEYS):
+        fault = "is empty" if is_empty else "contains NUL bytes"
+        problem = f"{path} {fault}; restore it, or unset the variable"
+        raise ConfigurationError([ConfigProblem(place=location, path=(), text=problem)])
+    return text
 
 
+@cache
 def _top_level_syntax() -> dict[str, str]:
     """Map each top-level key to its syntax in a variable or flag: value, list or document."""
     information = inspect.type_info(Configuration)

@@ -73,7 +73,9 @@ class ReloadRequests:
 
 
 def describe_file_error(status: ConfigurationStatus | None) -> str:
-    """Say why a worker does not use its configuration file; empty if it does."""
-    if status is None or not (status.file and status.error):
+    """Say why a worker does not use its file, or one that it refers to; empty if it does."""
+    if status is None:
         return ""
+    if not (status.file and status.error):
+        return status.reference_error
     return "the configuration file is not in effect: " + status.error.partition("\n")[0]

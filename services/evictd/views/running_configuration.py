@@ -25,7 +25,7 @@ def _list_configurations(cache: Cache, node: str) -> list[ConfigurationStatus]:
     return [
         worker.configuration
         for worker in workers
-        if worker.status in ONLINE_STATUSES and worker.configuration and worker.configuration.file
+        if worker.status in ONLINE_STATUSES and worker.configuration
     ]
 
 
@@ -43,13 +43,19 @@ def omit_file_error(worker: WorkerStatus) -> WorkerStatus:
 
 
 def describe_file_state(examined: AcceptedConfig | RejectedConfig) -> tuple[str, ...]:
-    """Return a warning if the local file is unusable or blank."""
+    """Return a warning if the local file is blank, or if it or a referenced file is unusable."""
     if isinstance(examined, AcceptedConfig):
         return examined.file_warnings
+    references = redact(examined.fallback.describe_errors()) if examined.fallback else ""
+    own = "" if examined.is_reference else _describe_rejection(examined)
+    return tuple(filter(None, (own, references)))
+
+
+def _describe_rejection(examined: RejectedConfig) -> str:
     error, text = examined.error, examined.text
     if text and isinstance(error, ConfigurationError) and any(item.path for item in error.problems):
-        return (f"{text.file} is invalid and not in effect; correct the errors first, then reload",)
-    return (f"the configuration file is not in effect: {redact(str(error)).splitlines()[0]}",)
+        return f"{text.file} is invalid and not in effect; correct the errors first, then reload"
+    return f"the configuration file is not in effect: {redact(str(error)).splitlines()[0]}"
 
 
 def describe_missed_workloads(
@@ -76,10 +82,13 @@ def describe_unapplied_changes(
 ) -> Iterator[str]:
     """Yield a warning for edits to the local node's file that are not in effect. Blocks."""
     statuses = _list_configurations(cache, node)
-    versions = {(select_file(Path(status.file)), status.file_version) for status in statuses}
+    versions = {
+        (select_file(Path(status.file)), status.file_version) for status in statuses if status.file
+    }
     yield from describe_file_state(examined)
     if isinstance(examined, AcceptedConfig):
         yield from list_file_errors(cache, node)
+    if isinstance(examined, AcceptedConfig) or examined.is_reference:
         for file in sorted({file for file, old in versions if read_version(file) not in ("", old)}):
             yield f"{file} has changed since the workers read it; run `evictd reload`"
     if keys := sorted({key for status in statuses for key in status.needs_restart}):

@@ -28,6 +28,7 @@ from evictd.config.parser import (
     parse_documents,
     read_file,
 )
+from evictd.config.referenced_files import ReferencedFiles
 from evictd.core.errors import InputError
 
 FILES_MAX = 64
@@ -57,27 +58,30 @@ class NormalizedTree:
     warnings: tuple[ConfigProblem, ...] = ()
 
 
-def normalize_text(text: str, source: str, *, kubelet: bool = False) -> NormalizedTree:
+def normalize_text(
+    text: str, source: str, *, kubelet: bool = False, files: ReferencedFiles | None = None
+) -> NormalizedTree:
     """Parse a file in any supported format. `kubelet` forces it to be read as a kubelet's."""
     check_size(text, source)
+    resolver = _Resolver(files=files or ReferencedFiles())
     if kubelet or is_user_data(text) or _is_flag_file(text):
-        resolver = _Resolver()
         return resolver.normalize(resolver.parse(text, source), source)
     documents = parse_documents("" if is_blank(text) else text, source)
-    return _normalize_documents(documents, kubelet=False) or NormalizedTree(
+    return _normalize_documents(documents, resolver, kubelet=False) or NormalizedTree(
         root=documents[0] if len(documents) == 1 else parse_document(text, source)
     )
 
 
 def normalize_tree(root: Node, *, kubelet: bool = False) -> NormalizedTree:
     """Convert a parsed kubelet document to evictd's format, and leave other trees unchanged."""
-    return _normalize_documents([root], kubelet=kubelet) or NormalizedTree(root=root)
+    return _normalize_documents([root], _Resolver(), kubelet=kubelet) or NormalizedTree(root=root)
 
 
-def _normalize_documents(documents: Sequence[Node], *, kubelet: bool) -> NormalizedTree | None:
+def _normalize_documents(
+    documents: Sequence[Node], resolver: "_Resolver", *, kubelet: bool
+) -> NormalizedTree | None:
     if not (kubelet or any(_is_installer_document(root) for root in documents)):
         return None
-    resolver = _Resolver()
     sections = resolver.search(documents, bare=kubelet)
     if not (sections.fields or sections.flags):
         return None
@@ -107,6 +111,7 @@ class _Resolver:
     errors: list[ConfigProblem] = field(default_factory=list)
     warnings: list[ConfigProblem] = field(default_factory=list)
     unreadable: list[ConfigProblem] = field(default_factory=list)
+    files: ReferencedFiles = field(default_factory=ReferencedFiles)
     file_count: int = 0
 
     def parse(self, text: str, source: str) -> Sections:
@@ -186,6 +191,9 @@ class _Resolver:
         directory = _resolve_path(reference)
         if os.path.isdir(directory) and os.access(directory, os.R_OK | os.X_OK):  # noqa: PTH112 - never raises
             return sorted(islice(directory.rglob("*.conf"), FILES_MAX + 1))
+        saved = sorted(Path(name) for name in self.files.substitutes if name.endswith(".conf"))
+        if inside := [path for path in saved if path.is_relative_to(directory.absolute())]:
+            return inside
         self.unreadable.append(_describe_unreadable(reference, f"{directory}: cannot be listed"))
         return []
 
@@ -201,8 +209,8 @@ class _Resolver:
             text = f"more than {FILES_MAX} files are referenced; does a file refer to itself?"
             raise ConfigurationError([ConfigProblem(place=reference.place, path=(), text=text)])
         try:
-            if path.is_file():
-                return read_file(path)
+            if self.files.has_substitute(path) or path.is_file():
+                return self.files.read(path, read_file)
         except (InputError, OSError) as error:
             self.unreadable.append(_describe_unreadable(reference, str(error)))
         else:

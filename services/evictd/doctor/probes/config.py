@@ -8,10 +8,10 @@ from pathlib import Path
 from evictd.app.config_examination import AcceptedConfig, examine_config
 from evictd.app.host_sample import HostSample, sample_host
 from evictd.app.last_used_file import find_last_used_file
+from evictd.app.reference_fallback import UNUSABLE
 from evictd.app.startup_requirements import find_startup_problems
-from evictd.config import ConfigurationError, Loaded, load, rules_of
+from evictd.config import Loaded, load, rules_of
 from evictd.core.compiled_config import Rules
-from evictd.core.errors import InputError
 from evictd.core.signals.names import MEMORY_AVAILABLE, SWAP_AVAILABLE
 from evictd.core.signals.thresholds import Threshold
 from evictd.doctor.checks.config import ConfigFacts
@@ -54,11 +54,11 @@ def resolve_config(
         source = str(file or "")
         if isinstance(examined, AcceptedConfig):
             return ResolvedConfig(loaded=examined.loaded, source=source)
-        if examined.last_valid is None:
+        if examined.fallback is None:
             raise examined.error
-        loaded, errors = examined.last_valid.parse(flags), tuple(str(examined.error).splitlines())
+        loaded, errors = examined.fallback.loaded, tuple(str(examined.error).splitlines())
         return ResolvedConfig(loaded=loaded, source=source, errors=errors, is_last_valid=True)
-    except InputError as error:
+    except UNUSABLE as error:
         errors = tuple(str(error).splitlines())
     return ResolvedConfig(loaded=_load_fallback(broker), source=str(file or ""), errors=errors)
 
@@ -66,7 +66,7 @@ def resolve_config(
 def _load_fallback(broker: str | None) -> Loaded:
     """Load the defaults with the environment and `--broker`, as far as those are valid."""
     for variables in (dict(os.environ), {}):
-        with suppress(ConfigurationError, InputError):
+        with suppress(*UNUSABLE):
             return load(None, variables=variables, flags={"broker": broker})
     return load(None)
 

@@ -22,6 +22,8 @@ from evictd.gateway.notifications.outbox import Outbox
 from evictd.gateway.state import GatewayState
 from evictd.infra import apprise_installation
 from evictd.infra.concurrency import in_thread
+from evictd.views.gateway_health import explain_gateway_failure
+from evictd.views.running_configuration import list_file_errors
 from evictd_schemas import topics
 
 HEALTH_CHECK_SECONDS = 20.0
@@ -81,8 +83,17 @@ class Notifier:
     def _find_problems(self) -> list[tuple[str, str]]:
         if not self._state.is_ready:
             return [(self._state.local_node, "the gateway is not connected to the broker")]
-        nodes = self._state.list_nodes().items
-        return [(item.node, item.message) for item in nodes if item.message and not item.demo]
+        nodes, local = self._state.list_nodes().items, self._state.local_node
+        problems = [(item.node, item.message) for item in nodes if item.message and not item.demo]
+        workers = [entry.message for entry in self._state.cache.objects(topics.WORKER, local)]
+        # A node's health leaves out its gateway, which alone reads some of the files.
+        for problem in (
+            explain_gateway_failure(workers),
+            *list_file_errors(self._state.cache, local),
+        ):
+            if problem and not any(problem in known for _, known in problems):
+                problems.append((local, problem))
+        return problems
 
     def _add(self, notice: Notice) -> None:
         if notice.kind not in self._settings.events:

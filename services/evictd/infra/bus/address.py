@@ -22,6 +22,8 @@ class Address:
     password: str | None = field(default=None, repr=False)
     tls: bool = False
     tls_settings: Tls = field(default_factory=Tls, repr=False)
+    refusal: str = ""
+    """If set, why no connection may be attempted."""
 
     @property
     def url(self) -> str:

@@ -147,6 +147,8 @@ async def connect(
 
     Clients are never reused, because a reconnected one resends publishes it had reported as failed.
     """
+    if address.refusal:
+        raise MqttError(address.refusal)
     try:
         context = (
             await in_thread(lambda: tls.create_context(address.tls_settings))
