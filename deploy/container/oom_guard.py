@@ -21,6 +21,7 @@ import re
 import signal
 import socket
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
@@ -29,6 +30,8 @@ from urllib.parse import urlencode
 
 PROJECT_LABEL = "com.docker.compose.project"
 REQUEST_TIMEOUT_SECONDS = 30.0
+ENGINE_SOCKET = Path("/var/run/docker.sock")
+ENGINE_RESTART_SECONDS = 30.0
 OWN_MOUNT = re.compile(r"\b([0-9a-f]{64})\S*/(?:hostname|hosts) /etc/host")
 """Matches a file that the engine mounts from a directory named after the container's ID."""
 SCRIPT = 'prlimit --memlock=unlimited --pid "$3"; echo "$1" > "$2"'
@@ -157,18 +160,27 @@ def find_own_container(mountinfo: str) -> str:
     return match[1] if match else socket.gethostname()
 
 
+def outlast_engine_restart() -> None:
+    """Wait if the engine has removed its socket: it may not restart what exits at that moment."""
+    with suppress(OSError):
+        if ENGINE_SOCKET.stat().st_nlink == 0:
+            time.sleep(ENGINE_RESTART_SECONDS)
+
+
 def main() -> None:
     """Run until the engine connection is lost; the restart policy then reconnects."""
     logging.basicConfig(level=logging.INFO, format="%(message)s")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     own_container = find_own_container(Path("/proc/self/mountinfo").read_text(errors="replace"))
-    guard = OomGuard(Path("/var/run/docker.sock"), Path("/proc"), own_container, int(sys.argv[1]))
+    guard = OomGuard(ENGINE_SOCKET, Path("/proc"), own_container, int(sys.argv[1]))
     try:
         if sys.argv[2:] == ["--own-container"]:
             guard.protect_own_container()
         else:
             guard.run()
+            outlast_engine_restart()
     except (OSError, http.client.HTTPException, EngineError) as error:
+        outlast_engine_restart()
         sys.exit(f"cannot use the container engine: {error}; check DOCKER_SOCKET")
 
 

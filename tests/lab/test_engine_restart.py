@@ -102,7 +102,11 @@ def test_stack_reconnects(built: ComposeStack, tmp_path: Path, files: tuple[str,
     configure(built, tmp_path / "deploy/evictd.yaml")
     with replace(built, checkout=tmp_path, files=files).up() as stack:
         check_protection_survives(stack, partial(run_cli, stack))
-        assert stack.inspect("oom-guard")["State"]["Status"] == "running"
+        links = ("exec", "-T", "oom-guard", "stat", "--format=%h", "/var/run/docker.sock")
+        stack.until(
+            "the guard runs with the new socket",
+            lambda: stack.attempt(*stack.command, *links).stdout == "1\n",
+        )
 
 
 def test_another_engine_at_the_same_path_is_refused_and_reported(
