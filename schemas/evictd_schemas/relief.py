@@ -51,7 +51,7 @@ class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults
     - `growing`: the UIDs of the candidates whose growth causes the pressure, in eviction order. If
       there are none, up to 20 that are above their median usage, which lead their priority.
     - `restriction`: why the rule spares other candidates that free less than `minimum_relief`.
-    - `is_delayed`: the restriction lasts only until the cause is known, or has stopped.
+    - `is_delayed`: the restriction ends by itself, and causes no `NothingLeftToEvict` event.
     - `priority_limit`: if set, it also spares candidates of this priority or higher.
     - `skips_unmeasured`: candidates without statistics are not worth trying.
     - `consumer`: the main consumer that cannot be evicted, and what the operator can do about it.

@@ -3,7 +3,7 @@
 from typing import Any
 
 import pytest
-from tests.evictor.harness import uid_of
+from tests.evictor.harness import NODE, uid_of
 from tests.evictor.restore_harness import (
     RestoreHarness,
     only_order,
@@ -11,8 +11,10 @@ from tests.evictor.restore_harness import (
     restored_names,
 )
 
+from evictd.config import load_text, rules_of
 from evictd.evictor.inputs import StoppedUpdate
 from evictd.evictor.restore.dependencies import READY_SECONDS
+from evictd_schemas import SignalReading
 
 
 def started(*, ready: bool) -> RestoreHarness:
@@ -135,3 +137,53 @@ def test_failed_start_does_not_block_other_members() -> None:
     harness = stopped_group()
     harness.status(only_order(harness.observe_healthy()), "Failed")
     assert restored_names(harness.observe_healthy(after=30)) == ["db"]
+
+
+@pytest.mark.parametrize("signal", ["nodefs.available", "pid.available"])
+@pytest.mark.parametrize("memory", ["900Mi", "3Gi"])
+def test_workload_stopped_for_another_resource_must_fit_in_memory(signal, memory) -> None:
+    harness = restore_harness()
+    signals = {"nodefs.available": "90Gi", "pid.available": "9000"}
+    harness.record_stop("recorder", signal=signal, last_usage=2 << 30, last_processes=4)
+    assert not any(harness.observe(memory, after=100, signals=signals).orders for _ in range(6))
+    assert harness.state.decision.absent[0].code == "Memory"
+    assert restored_names(harness.observe("3300Mi", signals=signals)) == ["recorder"]
+
+
+@pytest.mark.parametrize(("attached", "restored"), [((), ["web"]), (("shop/api-2",), [])])
+def test_one_ready_replica_satisfies_a_dependency_unless_a_namespace_is_shared(attached, restored):
+    harness = restore_harness()
+    harness.pod("api-1", service="api")
+    harness.record_stop("api-2", service="api", restore="manual")
+    harness.record_stop("web", depends_on=("shop/api-1", "shop/api-2"), attached_to=attached)
+    assert restored_names(harness.observe_healthy()) == restored
+
+
+def test_restoring_everything_starts_the_lowest_address_first() -> None:
+    harness = restore_harness()
+    for name, number in (("a", 10), ("b", 9), ("c", 11)):
+        harness.record_stop(name, signal=None, addresses={"shop": f"172.18.0.{number}"})
+    harness.observe_healthy()
+    result, names = harness.command("Restore"), []
+    while result.orders:
+        names += restored_names(result)
+        harness.status(only_order(result), "Finished")
+        result = harness.observe_healthy(after=1)
+    assert names == ["b", "a", "c"]
+
+
+@pytest.mark.parametrize("memory", ["1500Mi", "1700Mi"])
+@pytest.mark.parametrize(("stalled", "restored"), [(0, ["web"]), (0.15, [])])
+def test_only_present_stalls_delay_a_restore(memory, stalled, restored) -> None:
+    """The first amount meets `memory-stalling`. With the second, `web` would not fit above it."""
+    text = "{mode: act, candidates: all}"
+    harness = RestoreHarness(rules_of(load_text(text, "test").configuration, NODE))
+    harness.record_stop("web", used="200Mi")
+    names = []
+    for number in range(20):
+        reading = SignalReading(
+            available=82 + number / 10, capacity=100, stall_seconds=2 * number * stalled
+        )
+        result = harness.observe(memory, after=2, readings={"psi.memory.full.avg10": reading})
+        names += restored_names(result)
+    assert names == restored

@@ -49,14 +49,14 @@ def test_cause_is_evicted_within_seconds_and_both_workloads_are_named():
         "shop/job grew from 10Mi to 3.9Gi in 20 s; shop/db is starved: it waits 80% of the time "
         "for pages that were pushed out of memory; shop/job was evicted"
     )
-    assert reason.annotations["restore"] == "in 2 min"
-    assert reason.annotations["back_off"] == "it starved another workload"
+    assert reason.annotations["restore"] == "as soon as shop/db has recovered"
 
 
 def test_nothing_more_is_evicted_while_the_freed_memory_is_free():
     host = StarvingHost({"job": JOB, "other": ramp(10, 2_500, 590, 20)})
     assert host.run_past_onset() == ["job"]
     assert (host.run(900, 2), host.reports()) == (["job"], [])
+    assert [data["reason"] for _, data in host.events].count("EvictionDidNotHelp") == 1
 
 
 def test_second_cause_is_evicted_once_it_has_taken_the_freed_memory():
@@ -74,6 +74,25 @@ def test_second_cause_is_evicted_once_it_has_taken_the_freed_memory():
         pytest.param({"job": JOB}, {"job": PROTECTED}, {}, id="protected cause"),
         pytest.param({"job": JOB}, {}, {"sufferer": "job"}, id="its own growth"),
         pytest.param({"job": JOB}, {"db": {"depends_on": ("shop/job",)}}, {}, id="its dependency"),
+        pytest.param({"job": JOB}, {}, {"period": (0, HOUR)}, id="starved before the growth"),
+        pytest.param(
+            {"job": JOB},
+            {"db": {"depends_on": ("shop/idle",)}, "idle": {"depends_on": ("shop/job",)}},
+            {},
+            id="its indirect dependency",
+        ),
+        pytest.param(
+            {"job": JOB},
+            {"db": {}, "idle": {"priority": 1, "depends_on": ("shop/job",)}},
+            {},
+            id="dependent of higher priority",
+        ),
+        pytest.param(
+            {"job": JOB},
+            {"db": {}, "job": {"group": "a"}, "idle": {"priority": 1, "group": "a"}},
+            {},
+            id="group member of higher priority",
+        ),
     ],
 )
 def test_without_a_cause_nothing_stops_and_the_workload_is_reported(curves, fields, options):

@@ -91,8 +91,10 @@ def _find_fate(
     if any(kill.pod and kill.pod.uid == entry.pod.uid for kill in kills):
         return Fate.KILLED
     pod = running.get(entry.pod.uid)
-    if entry.cause is None:
-        return Fate.STARVED if pod and _has_stayed_starved(context, entry, pod) else None
+    if entry.cause is None:  # If the stop has clearly reduced the starvation, it has helped.
+        limit = starvation_limit(context.update.pressure.thresholds)
+        is_starved = pod and measure_starvation(pod) > max(limit, entry.starved_percent - limit)
+        return Fate.STARVED if is_starved and not _may_recover(context, entry) else None
     if context.now.utc > entry.until or not has_cause_ended(state, entry.signal, entry.cause):
         return None
     if entry.is_short and not observation.counts_oom_kills:  # Without a counter, a kill looks so.
@@ -105,22 +107,21 @@ def _find_fate(
     return Fate.ENDED if pod is None and (is_evicted or has_crashed) else None
 
 
-def _has_stayed_starved(context: PassContext, entry: Beneficiary, pod: Pod) -> bool:
-    """Return whether its time to recover is over. It gets longer while it refills its cache."""
+def _may_recover(context: PassContext, entry: Beneficiary) -> bool:
+    """Return whether it is starved, but has time left. It gets more while it refills its cache."""
+    if (pod := _list_running(context).get(entry.pod.uid)) is None:
+        return False
     is_refilling = _measure_with_cache(pod) > entry.usage * (1 + CACHE_LOST_FRACTION)
     due = entry.until if is_refilling else add_seconds(entry.time, HARMFUL_RUN.first_seconds)
     limit = starvation_limit(context.update.pressure.thresholds)
-    is_starved = measure_starvation(pod) > max(limit, entry.starved_percent - limit)
-    return is_starved and context.now.utc >= due
+    return measure_starvation(pod) > limit and context.now.utc < due
 
 
 def _keep_watching(context: PassContext, state: EvictorState, entry: Beneficiary) -> Beneficiary:
     """Let the entry expire early once the beneficiary has recovered."""
     thresholds, until = context.update.pressure.thresholds, entry.until
     if entry.cause is None:
-        pod = _list_running(context).get(entry.pod.uid)
-        if pod is None or measure_starvation(pod) <= starvation_limit(thresholds):
-            until = context.now.utc
+        until = until if _may_recover(context, entry) else context.now.utc
     elif has_cause_ended(state, entry.signal, entry.cause):  # A kill is reported with a delay.
         until = min(until, add_seconds(context.now.utc, KILL_SECONDS))
     return structs.replace(entry, until=until, is_short=is_exhausted(thresholds, entry.signal))

@@ -155,8 +155,10 @@ def _relieve_starvation(
     starved = describe_starved(sufferer) if sufferer else "a workload is starved"
     reference = pod_reference(sufferer) if sufferer else None
     shortfall = structs.replace(shortfall, starved=starved, starved_pod=reference)
-    if reason := breach.explain_futility(sufferer):
-        return _spare_all(structs.replace(shortfall, consumer=""), Rule.STARVED, reason)
+    if reason := breach.explain_futility(sufferer):  # `EvictionDidNotHelp` has reported this.
+        return _spare_all(
+            structs.replace(shortfall, is_delayed=True), Rule.STARVED, f"{starved}; {reason}"
+        )
     for stop in reversed(breach.stops):
         is_still_free = breach.sample.free >= stop.free_before + (stop.expected or 0) / 2
         if is_still_free and elapsed_seconds(stop.observed, breach.began) < REFILL_SECONDS:
