@@ -2412,8 +2412,8 @@ components:
         eviction order. If\n  there are none, up to 20 that are above their median
         usage, which lead their priority.\n- `restriction`: why the rule spares other
         candidates that free less than `minimumRelief`.\n- `isDelayed`: the restriction
-        lasts only until the cause is known, or has stopped.\n- `priorityLimit`: if
-        set, it also spares candidates of this priority or higher.\n- `skipsUnmeasured`:
+        ends by itself, and causes no `NothingLeftToEvict` event.\n- `priorityLimit`:
+        if set, it also spares candidates of this priority or higher.\n- `skipsUnmeasured`:
         candidates without statistics are not worth trying.\n- `consumer`: the main
         consumer that cannot be evicted, and what the operator can do about it.\n-
         `starved`: for `psi.workload.starved`, the workload that suffers (`starvedPod`),

@@ -76,10 +76,9 @@ def test_known_usage_is_required_indefinitely() -> None:
         ("memory.available", "nodefs.available"),
         ("memory.available", "pid.available"),
         ("pid.available", "nodefs.available"),
-        ("pid.available", "memory.available"),
     ],
 )
-def test_other_resource_neither_blocks_nor_cancels_restore(stopped_for: str, low: str) -> None:
+def test_other_resource_than_memory_does_not_block_restore(stopped_for: str, low: str) -> None:
     harness = restore_harness(HARD, "nodefs.available<1Gi", "pid.available<1000")
     harness.record_stop("web", signal=stopped_for, last_processes=50)
     signals = {"memory.available": "8Gi", "pid.available": "9000", low: "500"}

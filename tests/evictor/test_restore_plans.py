@@ -212,8 +212,9 @@ def test_cause_backs_off_for_minutes_after_the_kernel_killed_another(victim, lim
 @pytest.mark.parametrize(("inferred", "is_restored"), [(("shop/db",), True), ((), False)])
 def test_cause_waits_for_an_unready_dependency_only_if_that_is_explicit(inferred, is_restored):
     needs = {"depends_on": ("shop/db",), "inferred_dependencies": inferred}
-    host = Host(app=needs, db={"ready": False})
+    host = Host(app=needs, db={})
     host.leak()
+    host.fields["db"] = {"ready": False}
     host.run(5)
     assert ("app" in host.usage) == is_restored
 
@@ -337,7 +338,7 @@ def restart_cause(host):
 
 @pytest.mark.parametrize("end", [free_growth, exit_cause, restart_cause])
 @pytest.mark.parametrize("restart", [False, True])
-def test_workload_that_yielded_is_restored_soon_after_the_cause_ends(end, restart):
+def test_workload_that_yielded_is_restored_as_soon_as_the_cause_ends(end, restart):
     host = yielding_host()
     host.run(20)
     assert host.why() == "not enough headroom for the 1.5Gi that it is expected to use"
@@ -345,19 +346,19 @@ def test_workload_that_yielded_is_restored_soon_after_the_cause_ends(end, restar
         host.harness.restart_with_records()
     end(host)
     host.run(60)
-    assert host.downtime("app") == 35
+    assert host.downtime("app") == 25
 
 
 def test_workload_that_yields_repeatedly_does_not_back_off():
     host = yielding_host()
-    restart_cause(host)
+    free_growth(host)
     host.run(30)
     host.usage["app"] = 1_500
     host.run(600)
     host.leak("db")
-    restart_cause(host)
+    free_growth(host)
     host.run(30)
-    assert (len(host.stops), host.downtime("app")) == (2, 15)
+    assert (len(host.stops), host.downtime("app")) == (2, 5)
 
 
 def test_workload_that_yielded_to_a_candidate_is_restored_when_that_is_evicted():
@@ -370,8 +371,8 @@ def test_workload_that_yielded_to_a_candidate_is_restored_when_that_is_evicted()
     host.run(60)
     assert [name for name, _ in host.stops] == ["batch", "app"]
     assert dict(host.starts)["batch"] - dict(host.stops)["app"] <= 20
-    assert host.wait_for("app") == 120
-    assert host.annotations["back_off"] == "shop/batch was stopped in its place"
+    assert host.wait_for("app") == 5
+    assert "back_off" not in host.annotations
 
 
 @pytest.mark.parametrize(("total", "restored"), [(3_600, 2), (3_000, 1)])
@@ -400,13 +401,13 @@ def test_workload_that_yielded_to_the_host_is_restored_when_that_growth_ends(is_
     assert host.why().startswith("not enough headroom")
     host.total, host.processes = total, ()
     host.run(60)
-    assert host.downtime("app") == 35
+    assert host.downtime("app") == 25
 
 
-def test_dip_of_the_cause_is_not_its_end():
+def test_partial_dip_of_the_cause_is_not_its_end():
     host = yielding_host()
     peak = host.usage["db"]
-    free_growth(host)
+    host.usage["db"] = peak // 2
     host.run(5)
     host.usage["db"] = peak
     host.run(100)

@@ -88,6 +88,7 @@ async def test_service_that_soon_crashes_without_a_kill_was_not_helped(is_job, a
 async def test_causes_and_victims_of_a_full_host_are_still_stopped():
     async with shop().running() as host:
         await run_fatal_query(host)
+        await host.run(90, 30)
         host.stops.clear()
         for _ in range(3):
             host.grow("wiki", 100)

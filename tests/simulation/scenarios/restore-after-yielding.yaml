@@ -1,4 +1,4 @@
-title: A workload that yielded is restored 10 s after the cause has exited
+title: A workload that yielded is restored as soon as the cause has exited
 configuration:
   mode: act
   evictionHard: {memory.available: 400Mi}

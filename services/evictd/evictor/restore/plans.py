@@ -57,25 +57,14 @@ def age_plans(state: EvictorState, now: Now) -> EvictorState:
     restores, requested = state.restores, _list_requested(state)
     for name, plan in restores.plans.items():
         if plan.pod.uid in requested or restores.plan_of(name) or plan.last_down_time is None:
-            yielded_to = plan.yielded_to and _follow_cause(state, name, plan.yielded_to)
+            if (yielded_to := plan.yielded_to) and (workload := restores.absent.get(name)):
+                has_ended = has_cause_ended(state, workload.stopped.signal or "", yielded_to.cause)
+                yielded_to = structs.replace(yielded_to, has_ended=has_ended)
             updated = structs.replace(plan, last_down_time=now.utc, yielded_to=yielded_to)
             restores = restores.with_parts(name, plan=updated)
         elif abs((now.utc - plan.last_down_time).total_seconds()) >= waits.HEALTHY_SECONDS:
             restores = restores.with_parts(name, plan=None)
     return structs.replace(state, restores=restores)
-
-
-def _follow_cause(state: EvictorState, name: str, yielded_to: YieldedTo) -> YieldedTo:
-    """Note whether the cause has ended.
-
-    One that was evicted too counts once its stop is recorded, so that both start in order.
-    """
-    workload, cause = state.restores.absent.get(name), yielded_to.cause
-    record = state.restores.record_of(qualified_name(cause.pod) if cause.pod else "")
-    is_evicted = record.plan is not None and record.plan.pod == cause.pod
-    is_recorded = record.stops is not None and record.stops.published.pod == cause.pod
-    has_ended = bool(workload and has_cause_ended(state, workload.stopped.signal or "", cause))
-    return structs.replace(yielded_to, has_ended=has_ended and (is_recorded or not is_evicted))
 
 
 def _plan_unit(
