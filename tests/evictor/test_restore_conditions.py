@@ -144,7 +144,7 @@ def test_failed_start_does_not_block_other_members() -> None:
 @pytest.mark.parametrize("memory", ["900Mi", "3Gi"])
 def test_workload_stopped_for_another_resource_must_fit_in_memory(signal, memory) -> None:
     harness = restore_harness(HARD, "nodefs.available<1Gi", "pid.available<1000")
-    signals = {"nodefs.available": "90Gi", "pid.available": "9000"}
+    signals = {"nodefs.available": "9Gi", "pid.available": "9000"}
     harness.record_stop("recorder", signal=signal, last_usage=2 << 30, last_processes=4)
     assert not any(harness.observe(memory, after=100, signals=signals).orders for _ in range(6))
     assert harness.state.decision.absent[0].code == "Memory"
@@ -191,7 +191,7 @@ def test_only_present_stalls_delay_a_restore(memory, stalled, restored) -> None:
 
 
 def test_restore_waits_for_the_address_of_a_victim_that_has_just_exited() -> None:
-    harness = restore_harness()
+    harness = restore_harness(transition_seconds=0.5)
     harness.pod("web", uses="2Gi", uid=uid_of("web 1"))
     harness.record_stop("api", addresses={"shop": "172.18.0.3"})
     assert harness.observe("900Mi").victims == ["web"]
