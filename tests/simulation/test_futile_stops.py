@@ -159,3 +159,16 @@ async def test_stop_after_which_the_workload_stays_starved_is_not_repeated(cache
         ["job"],
         ["Starved"],
     )
+
+
+async def test_brief_recovery_does_not_hide_that_a_workload_stays_starved():
+    async with starving_host(lambda gained: 80 * (gained > 1_000)).running() as host:
+        host.grow("job", 100, 2_000)
+        await host.run_until(lambda: host.stops)
+        host.starvation["db"] = lambda: 80 * (host.seconds - host.stops[-1][1] > 3)
+        for _ in range(3):
+            await host.run(10)
+            await host.run_until(host.is_running, step=20)
+            host.grow("job", 200, 2_000)
+            await host.run(20)
+    assert (host.victims, len(host.events(FUTILE))) == (["job", "job"], 1)

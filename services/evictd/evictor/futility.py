@@ -10,6 +10,7 @@ from msgspec import structs
 
 from evictd.core.causes import Rule
 from evictd.core.compiled_config import Mode
+from evictd.core.formatting import qualified_name
 from evictd.core.pods import pod_reference
 from evictd.core.starvation import CACHE_LOST_FRACTION, measure_starvation, starvation_limit
 from evictd.core.time import add_seconds
@@ -53,10 +54,11 @@ def record_beneficiary(
         usage=_measure_with_cache(pod),
     )
     if (earlier := record.beneficiary) and (earlier.pod, earlier.signal) == (entry.pod, signal):
-        # Starvation keeps its deadline, since a Swarm task is replaced at once and grows again.
+        # A Swarm task is replaced at once and grows again, which must not defer the deadline.
+        is_repeat = not cause and entry.victims[0].name in (item.name for item in earlier.victims)
         both = (*earlier.victims, *entry.victims)[-events.CONSUMERS_MAX :]
         entry = structs.replace(
-            entry if cause else earlier, victims=both, is_short=earlier.is_short
+            earlier if is_repeat else entry, victims=both, is_short=earlier.is_short
         )
     restores = state.restores.with_parts(beneficiary_key(pod), beneficiary=entry)
     return structs.replace(state, restores=restores)
@@ -94,7 +96,7 @@ def _find_fate(
     if entry.cause is None:  # If the stop has clearly reduced the starvation, it has helped.
         limit = starvation_limit(context.update.pressure.thresholds)
         is_starved = pod and measure_starvation(pod) > max(limit, entry.starved_percent - limit)
-        return Fate.STARVED if is_starved and not _may_recover(context, entry) else None
+        return Fate.STARVED if is_starved and not _has_time(context, entry) else None
     if context.now.utc > entry.until or not has_cause_ended(state, entry.signal, entry.cause):
         return None
     if entry.is_short and not observation.counts_oom_kills:  # Without a counter, a kill looks so.
@@ -107,21 +109,21 @@ def _find_fate(
     return Fate.ENDED if pod is None and (is_evicted or has_crashed) else None
 
 
-def _may_recover(context: PassContext, entry: Beneficiary) -> bool:
-    """Return whether it is starved, but has time left. It gets more while it refills its cache."""
-    if (pod := _list_running(context).get(entry.pod.uid)) is None:
-        return False
-    is_refilling = _measure_with_cache(pod) > entry.usage * (1 + CACHE_LOST_FRACTION)
+def _has_time(context: PassContext, entry: Beneficiary) -> bool:
+    """Return whether a starved workload may yet recover. Refilling its cache takes longer."""
+    pod = _list_running(context).get(entry.pod.uid)
+    is_refilling = pod and _measure_with_cache(pod) > entry.usage * (1 + CACHE_LOST_FRACTION)
     due = entry.until if is_refilling else add_seconds(entry.time, HARMFUL_RUN.first_seconds)
-    limit = starvation_limit(context.update.pressure.thresholds)
-    return measure_starvation(pod) > limit and context.now.utc < due
+    return pod is not None and context.now.utc < due
 
 
 def _keep_watching(context: PassContext, state: EvictorState, entry: Beneficiary) -> Beneficiary:
-    """Let the entry expire early once the beneficiary has recovered."""
+    """Let the entry expire early once the stop can no longer turn out to be futile."""
     thresholds, until = context.update.pressure.thresholds, entry.until
     if entry.cause is None:
-        until = until if _may_recover(context, entry) else context.now.utc
+        stops = state.restores.record_of(qualified_name(entry.victims[-1])).stops
+        is_back = stops and stops.published.returned and stops.published.pod == entry.victims[-1]
+        until = until if _has_time(context, entry) and not is_back else context.now.utc
     elif has_cause_ended(state, entry.signal, entry.cause):  # A kill is reported with a delay.
         until = min(until, add_seconds(context.now.utc, KILL_SECONDS))
     return structs.replace(entry, until=until, is_short=is_exhausted(thresholds, entry.signal))

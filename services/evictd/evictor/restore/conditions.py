@@ -24,6 +24,7 @@ from evictd.core.signals.names import (
     resource_of,
 )
 from evictd.core.signals.quantities import format_rounded
+from evictd.core.starvation import measure_starvation, starvation_limit
 from evictd.core.time import Now, elapsed_seconds, observation_moment
 from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
 from evictd.evictor.inputs import is_hard_threshold
@@ -84,7 +85,7 @@ def _find_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     if is_automatic:
         until, reason = max(_list_waits(context, name))
         yield Blocker(BlockerKind.WAIT, reason, until)
-        yield from _find_recovery_blockers(context.restores, name)
+        yield from _find_recovery_blockers(context, name)
     yield from find_dependency_blockers(context, name)
     if is_automatic and not is_disk_stop(stopped):
         yield from _find_headroom_blockers(context, name)
@@ -193,14 +194,14 @@ def _list_waits(context: RestoreContext, name: str) -> Iterator[tuple[float, str
         yield fits + seconds, f"there must be room for it for {format_period(seconds)}"
 
 
-def _find_recovery_blockers(restores: RestoreState, name: str) -> Iterator[Blocker]:
-    """Keep the cause of starvation stopped until `futility` knows whether that helps."""
-    if (plan := restores.plan_of(name)) and plan.starved:
-        entry = restores.record_of(starved := qualified_name(plan.starved)).beneficiary
-        if entry and entry.outcome == Fate.PENDING and entry.signal == PSI_STARVED:
-            yield Blocker(
-                BlockerKind.RECOVERY, f"{starved}, which it starved, has not recovered yet"
-            )
+def _find_recovery_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
+    """Keep the cause of starvation stopped while that lasts, until `futility` gives up on it."""
+    plan = context.restores.plan_of(name)
+    if plan and plan.starved and (pod := context.pods.get(starved := qualified_name(plan.starved))):
+        entry = context.restores.record_of(starved).beneficiary
+        is_starved = measure_starvation(pod) > starvation_limit(context.update.pressure.thresholds)
+        if is_starved and entry and entry.outcome == Fate.PENDING:
+            yield Blocker(BlockerKind.RECOVERY, f"the starved {starved} has not recovered yet")
 
 
 def _is_released(plan: RestorePlan | None) -> bool:

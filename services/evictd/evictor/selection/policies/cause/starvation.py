@@ -42,12 +42,14 @@ def find_sufferer(
         return None
     relations = find_relations(detach_inferred(context.active_pods))
     unit = [pod for item in cause.list_stand_ins() if item.pod for pod in relations.unit(item.pod)]
+    plan = state.restores.record_of(qualified_name(cause.pod)).plan
     for pod in starved:
         record = state.restores.record_of(qualified_name(pod))
         _, since = state.usage.starvation.get(pod.uid, (0, sample.moment))
         is_caused = elapsed_seconds(since, sample.moment) <= cause.growth.main_seconds
         # Taking the memory that was just freed for a workload prolongs its starvation.
         is_caused |= record.beneficiary is not None and record.beneficiary.signal == PSI_STARVED
+        is_caused |= bool(plan and plan.starved and plan.starved.uid == pod.uid)
         is_spared = service_key(pod) not in map(service_key, unit)
         is_worthwhile = max(map(_rank, unit)) <= _rank(pod) and is_spared
         if is_caused and is_worthwhile and not record.explain_futility(context.now):
