@@ -7,7 +7,7 @@ from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration, Workload
 
 
-def sets_only_restart(workload: Workload) -> bool:
+def is_auxiliary(workload: Workload) -> bool:
     """Whether the entry sets only `restartAbove` or `reloadCommand`, which opt no workload in."""
     kept = Workload(restart_above=workload.restart_above, reload_command=workload.reload_command)
     return workload == kept != Workload()
@@ -35,8 +35,8 @@ def find_entry(configuration: Configuration, pod: Pod) -> str | None:
 
 
 def find_hidden_entry(configuration: Configuration, pod: Pod) -> str | None:
-    """Return the pattern that would apply, if earlier ones did not set only `restartAbove`."""
+    """Return the pattern that would apply, if earlier ones were not auxiliary."""
     patterns, entries = list_entries(configuration, pod), configuration.workloads
-    if (first := next(patterns, None)) is None or not sets_only_restart(entries[first]):
+    if (first := next(patterns, None)) is None or not is_auxiliary(entries[first]):
         return None
-    return next((item for item in patterns if not sets_only_restart(entries[item])), None)
+    return next((item for item in patterns if not is_auxiliary(entries[item])), None)

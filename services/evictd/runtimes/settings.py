@@ -14,7 +14,7 @@ from msgspec import Struct, structs
 
 from evictd.config import bytes_of, seconds_of
 from evictd.config.profiles import profile_of
-from evictd.config.workload_entries import protects_container, sets_only_restart
+from evictd.config.workload_entries import is_auxiliary, protects_container
 from evictd.core.identity import is_pattern, list_names, matches_name
 from evictd.core.protocol.responders import REGISTERED_PRIORITY
 from evictd.core.validation.messages import declared_responder_problems
@@ -115,8 +115,8 @@ def _compile_unused_images(section: UnusedImagesSection) -> UnusedImages:
 class WorkloadSettings(Struct, frozen=True, kw_only=True):
     """Configured overrides for one workload. None keeps the runtime's value.
 
-    `named` means that a `workloads:` entry matches, which marks the pod `labelled`, unless it sets
-    only `restartAbove`. `enable=False` protects the workload. `requests` overrides each resource
+    `named` means that a `workloads:` entry matches, which marks the pod `labelled`, unless it is
+    auxiliary. `enable=False` protects the workload. `requests` overrides each resource
     separately. `webhooks` lists the webhook responders that serve the workload's namespace.
     `position` is the entry's index, or the number of entries if none matches. `is_pattern` means
     that the entry's key has a wildcard. `protects_container` means that some entry, which need not
@@ -251,7 +251,7 @@ def _build_settings(
 ) -> WorkloadSettings:
     dependencies = workload.depends_on
     return WorkloadSettings(
-        named=not sets_only_restart(workload),
+        named=not is_auxiliary(workload),
         restart_above=workload.restart_above,
         priority=None if workload.priority is None else parse_priority(workload.priority),
         enable=workload.enable,

@@ -65,7 +65,7 @@ def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
     suggested = list(suggest_entries(base.configuration, pods))
     entries = [
         *(f"{_format_key(pattern)}: {_format_keys(keys)}" for pattern, keys in existing.items()),
-        *(_format_entry(item) for item in suggested if not (item.keys and item.restart_entry)),
+        *(_format_entry(item) for item in suggested if not (item.keys and item.auxiliary_entry)),
     ]
     if all(line.startswith("#") for line in entries):
         lines = [
@@ -83,7 +83,7 @@ def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
             "# Other settings that were in effect when this file was written.",
             *(line for key, value in kept.items() for line in _format_setting(key, value)),
         ]
-    return _add("\n".join(lines) + "\n", [item for item in suggested if item.restart_entry])
+    return _add("\n".join(lines) + "\n", [item for item in suggested if item.auxiliary_entry])
 
 
 def _format_setting(key: str, value: Any) -> list[str]:
@@ -101,11 +101,11 @@ def _add(text: str, entries: Sequence[SuggestedEntry]) -> str:
     """Add entries as late as they can go, so that they hide none that the operator wrote."""
     lines: dict[str | None, list[str]] = {}
     for entry in entries:
-        if entry.keys and entry.restart_entry == glob.escape(entry.name):
-            path = ("workloads", entry.restart_entry)
+        if entry.keys and entry.auxiliary_entry == glob.escape(entry.name):
+            path = ("workloads", entry.auxiliary_entry)
             text = replace_settings(text, {(*path, key): item for key, item in entry.keys.items()})
         elif entry.keys:
-            lines.setdefault(entry.restart_entry, []).append(_format_entry(entry))
+            lines.setdefault(entry.auxiliary_entry, []).append(_format_entry(entry))
     for before, added in lines.items():
         text = add_entries(text, "workloads", added, WORKLOADS_COMMENT, before=before)
     return text

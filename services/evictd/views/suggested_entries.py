@@ -11,8 +11,8 @@ from msgspec import Struct
 from evictd.config.workload_entries import (
     find_entry,
     find_hidden_entry,
+    is_auxiliary,
     is_protection,
-    sets_only_restart,
 )
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import group_by_service, matches_name, name_entry, service_key
@@ -59,14 +59,14 @@ CLIENT_WORDS = frozenset({"backup", "backups", "cron", "exporter"})
 class SuggestedEntry(Struct, frozen=True, kw_only=True):
     """An entry for `name`. Without `keys`, there is only a comment on why none is needed.
 
-    `restart_entry` is the existing pattern that matches these workloads without opting them in.
+    `auxiliary_entry` is the existing pattern that matches these workloads without opting them in.
     The new entry repeats its settings and must precede it, because only the first match applies.
     """
 
     name: str
     comment: str
     keys: Keys | None = None
-    restart_entry: str | None = None
+    auxiliary_entry: str | None = None
 
 
 def suggest_entries(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[SuggestedEntry]:
@@ -81,7 +81,7 @@ def suggest_entries(configuration: Configuration, pods: Sequence[Pod]) -> Iterat
         unlisted: dict[tuple[str, str | None], list[Pod]] = {}
         for pod in replicas:
             entry = find_entry(configuration, pod)
-            is_listed = entry is not None and not sets_only_restart(configuration.workloads[entry])
+            is_listed = entry is not None and not is_auxiliary(configuration.workloads[entry])
             is_other_service = any(name in services for name in pod.aliases if name != service)
             # A build is running by chance, and the entry for an alias covers this workload too.
             if not (is_listed or is_other_service or is_build(pod) or _is_own(pod)):
@@ -101,7 +101,7 @@ def suggest_entries(configuration: Configuration, pods: Sequence[Pod]) -> Iterat
             keys = json.loads(json.dumps(keys | written))  # with lists for tuples, as in the file
             comment = "; ".join(filter(None, (_describe_usage(members), reason)))
             comment += _suggest_reload(members[0], keys)
-            yield SuggestedEntry(name=name, comment=comment, keys=keys, restart_entry=entry)
+            yield SuggestedEntry(name=name, comment=comment, keys=keys, auxiliary_entry=entry)
 
 
 def list_partly_protected(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[str]:
@@ -154,7 +154,7 @@ def _copy_keys(
     sources = list(filter(None, (find_hidden_entry(configuration, pod) for pod in pods)))
     if not sources:
         found = filter(None, (find_entry(configuration, pod) for pod in replicas))
-        sources = [pattern for pattern in found if not sets_only_restart(entries[pattern])]
+        sources = [pattern for pattern in found if not is_auxiliary(entries[pattern])]
     if any(entries[pattern] != entries[sources[0]] for pattern in sources):
         sources = [pattern for pattern in sources if is_protection(entries[pattern])]
     if not sources:

@@ -21,7 +21,7 @@ from evictd.config.validation.thresholds import (
     describe_suspicious_reclaim,
     describe_suspicious_threshold,
 )
-from evictd.config.workload_entries import protects_container, sets_only_restart
+from evictd.config.workload_entries import is_auxiliary, protects_container
 from evictd.core.compiled_config import LastResort
 from evictd.core.identity import is_pattern
 from evictd.core.signals.names import (
@@ -166,11 +166,11 @@ def warn_about_global_settings(configuration: Configuration) -> Iterator[Note]:
 
 
 def _check_hiding_entries(entries: Mapping[str, Workload]) -> Iterator[Note]:
-    """Warn about an entry with only `restartAbove` that hides a later, wider one."""
+    """Warn about an auxiliary entry that hides a later, wider one."""
     wider: list[str] = []  # the later entries that can match more than one name, last first
     notes: list[Note] = []
     for pattern, workload in reversed(list(entries.items())):
-        if not sets_only_restart(workload):
+        if not is_auxiliary(workload):
             wider += [pattern] if is_pattern(pattern) or "/" not in pattern else []
         elif later := next((item for item in reversed(wider) if covers(item, pattern)), None):
             notes.append((("workloads", pattern), HIDING_MESSAGE.format(later=later, name=pattern)))

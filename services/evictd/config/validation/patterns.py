@@ -15,9 +15,9 @@ from evictd.config.validation.ineffective import HIDING_MESSAGE, covers
 from evictd.config.workload_entries import (
     find_entry,
     find_hidden_entry,
+    is_auxiliary,
     is_protection,
     protects_container,
-    sets_only_restart,
 )
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import (
@@ -111,7 +111,7 @@ def coverage_warnings(configuration: Configuration, pods: Sequence[Pod]) -> Iter
 
 
 def _check_hidden_entries(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[Note]:
-    """Find the entries that `restartAbove` hides, unless the file alone already shows that."""
+    """Find the entries that an auxiliary one hides, unless the file alone already shows that."""
     hidden: dict[tuple[str, str], list[Pod]] = {}
     for pod in pods:
         if (later := find_hidden_entry(configuration, pod)) is not None:
@@ -137,7 +137,7 @@ def _check_replica_protection(
             protecting = found
         elif not pod.protected and (
             entry is None
-            or sets_only_restart(entries[entry])
+            or is_auxiliary(entries[entry])
             or (is_pattern(entry) and service.rpartition("/")[2] not in entry)
         ):
             missed.append(pod)
