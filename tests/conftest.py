@@ -56,6 +56,7 @@ ORDER_SEED = 1
 """Shuffles the tests in the same way in every run, unless `--randomly-seed` is given."""
 
 LONG_MODULES = (
+    "lab/test_proxies.py",
     "lab/test_compose_acceptance.py",
     "lab/test_compose.py",
     "lab/test_single_container.py",

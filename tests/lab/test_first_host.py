@@ -7,13 +7,9 @@ Dockerfile only relabels an image that was built beforehand. Notifications go to
 
 from __future__ import annotations
 
-import json
 import re
 import shutil
-import subprocess
-import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -22,7 +18,8 @@ import pytest
 import yaml
 from tests.lab.compose_checkout import IDLE, run_on_host, running_workloads
 from tests.lab.compose_stack import IMAGE, ROOT, build_stack
-from tests.lab.conftest import ENGINE_SCRIPT, until
+from tests.lab.conftest import ENGINE_SCRIPT
+from tests.lab.notification_receiver import receive_notifications
 from tests.lab.single_container import SINGLE, SingleContainer
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
@@ -30,20 +27,6 @@ pytestmark = pytest.mark.timeout(600, func_only=True)
 GUIDE = (ROOT / "docs/first-host.md").read_text()
 BUILT_IMAGE = "evictd:built"
 SHOP = {"shop-app-1", "shop-db-1", "shop-worker-1"}
-RECEIVER = """
-import http.server
-
-class Handler(http.server.BaseHTTPRequestHandler):
-    def do_POST(self):
-        print(self.rfile.read(int(self.headers["Content-Length"])).decode(), flush=True)
-        self.send_response(200)
-        self.end_headers()
-
-server = http.server.HTTPServer(("127.0.0.1", 0), Handler)
-print(server.server_port, flush=True)
-server.serve_forever()
-"""
-"""Prints its port, and then the body of each request."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -110,30 +93,6 @@ def reader(docker_engine: Any, tmp_path: Path) -> Iterator[Reader]:
     docker_engine.docker("compose", "-p", "shop", "-f", str(tmp_path / "shop.yml"), "up", "-d")
     yield reader
     docker_engine.docker("rm", "--force", *docker_engine.docker("ps", "--all", "--quiet").split())
-
-
-@contextmanager
-def receive_notifications(
-    output: Path, host: SingleContainer
-) -> Iterator[tuple[str, Callable[[], str]]]:
-    """Yield a URL on the engine's loopback, and a function that returns the text sent to it."""
-
-    def read_lines() -> list[str]:
-        return output.read_text().split("\n")[:-1]
-
-    def read_messages() -> str:
-        return "\n".join(json.loads(line)["message"] for line in read_lines()[1:])
-
-    command = (ENGINE_SCRIPT, "inside", sys.executable, "-c", RECEIVER)
-    with (
-        output.open("wb") as file,
-        subprocess.Popen(command, env=host.engine.environment, stdout=file) as server,
-    ):
-        try:
-            until(read_lines)
-            yield f"json://127.0.0.1:{read_lines()[0]}", read_messages
-        finally:
-            server.kill()
 
 
 def install_and_list_workloads(reader: Reader) -> None:

@@ -1,0 +1,109 @@
+"""Services that evictd starts again are reachable through nginx, on an old and a recent engine."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from tests.lab.compose_stack import ROOT, ComposeStack, build_stack
+from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
+from tests.lab.projects import HOLD, release
+from tests.lab.proxied_shop import RELOADED, run_shop
+from tests.lab.single_container import find_example
+
+pytestmark = pytest.mark.timeout(600, func_only=True)
+
+RECOVERY_SECONDS = 5
+ENGINES = {"installed": {}, "recent": {"ENGINE_CONTAINERD_STORE": "1"}}
+
+
+@pytest.fixture(scope="module", params=ENGINES)
+def built(request: pytest.FixtureRequest) -> Iterator[ComposeStack]:
+    with make_engine(**ENGINES[request.param]) as engine:
+        for step in ("images", "reset"):
+            engine.run(str(ENGINE_SCRIPT), step, seconds=PREPARATION_SECONDS)
+        yield build_stack(engine)
+
+
+@pytest.mark.parametrize("order", [("web", "api"), ("api", "web")], ids="-".join)
+def test_services_that_yield_return_at_their_addresses(
+    built: ComposeStack, tmp_path: Path, order: tuple[str, str]
+) -> None:
+    with run_shop(built, tmp_path, ("db", *order), service_mib=200) as shop:
+        addresses = list(map(shop.address, order))
+        release(built.engine, "shop-db-1")
+        shop.host.until("both yield", lambda: not any(map(shop.address, order)), seconds=120)
+        built.engine.docker("exec", "shop-db-1", "rm", "/released")
+        shop.host.until("both return", lambda: all(map(shop.address, order)), seconds=180)
+        assert list(map(shop.address, order)) == addresses, shop.host.read_log()
+        shop.wait_for_answers()
+        assert shop.count_misdirected() == 0
+
+
+def test_reload_after_a_restart_at_the_address_of_a_finished_job(
+    built: ComposeStack, tmp_path: Path
+) -> None:
+    order = ("job", "web", "api")
+    with run_shop(built, tmp_path, order, proxy=RELOADED, web={"action": "restart"}) as shop:
+        freed = shop.address("job")
+        shop.host.compose("stop", "job")
+        built.engine.docker("exec", "--detach", "shop-web-1", "python3", "-c", HOLD, "1100")
+        shop.host.until("web has the job's address", lambda: shop.address("web") == freed)
+        assert shop.measure_recovery() < RECOVERY_SECONDS
+        shop.wait_for_notification("It took the address of shop/job")
+
+
+def test_reload_after_another_container_took_the_address(
+    built: ComposeStack, tmp_path: Path
+) -> None:
+    """Meanwhile, Compose replaces the stopped container and evictd restarts."""
+    with run_shop(built, tmp_path, proxy=RELOADED) as shop:
+        shop.evict("web")
+        shop.host.compose("up", "-d", "job")
+        shop.host.compose("create", "--force-recreate", "web")
+        shop.host.restart()
+        shop.restore("web")
+        assert shop.measure_recovery() < RECOVERY_SECONDS
+        shop.wait_for_notification("Its former address now leads to shop/job")
+
+
+def test_nginx_refuses_the_reload_until_the_lower_address_returns(
+    built: ComposeStack, tmp_path: Path
+) -> None:
+    with run_shop(built, tmp_path, proxy=RELOADED) as shop:
+        shop.evict("web", "api")
+        shop.restore("api")
+        shop.wait_for_notification("It took the address of shop/web")
+        shop.wait_for_notification('host not found in upstream "web"')
+        shop.wait_for_answers(web="api", api="failed")
+
+        built.engine.docker("start", "shop-web-1")
+        assert shop.measure_recovery() < RECOVERY_SECONDS
+        shop.wait_for_notification("The reloadCommand of shop/proxy succeeded")
+
+
+def test_start_during_a_slow_refusal_is_not_delayed(built: ComposeStack, tmp_path: Path) -> None:
+    """The lab has no DNS server to forward to, so looking up a stopped service can take 10 s."""
+    with run_shop(built, tmp_path, proxy=RELOADED) as shop:
+        shop.evict("web", "api")
+        built.engine.docker("start", "shop-api-1")
+        shop.wait_for_answers(web="api", api="failed")
+        built.engine.docker("start", "shop-web-1")
+        assert shop.measure_recovery() < RECOVERY_SECONDS
+
+
+def test_documented_resolver_works_while_the_lower_address_is_stopped(
+    built: ComposeStack, tmp_path: Path
+) -> None:
+    location = find_example((ROOT / "docs/proxies.md").read_text(), "resolver")
+    with run_shop(built, tmp_path, location=location) as shop:
+        built.engine.docker("network", "connect", "bridge", "shop-web-1")
+        built.engine.docker("network", "connect", "bridge", "shop-api-1")
+        shop.evict("web", "api")
+        shop.restore("api")
+        shop.wait_for_answers(web="failed")
+        shop.wait_for_notification("give the proxy a DNS resolver or a reloadCommand")
+        assert " on bridge and from " in shop.read_notifications()
+        shop.restore("web")
+        shop.wait_for_answers()
