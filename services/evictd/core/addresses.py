@@ -2,13 +2,16 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address
-from typing import TypeAlias
+from typing import Any, TypeAlias
+
+import msgspec
 
 from evictd.core.formatting import qualified_name
-from evictd_schemas import AddressChange, Pod
+from evictd_schemas import AddressChange, Pod, Stopped
 
 Addresses: TypeAlias = Mapping[str, str]
 """IP addresses by network name."""
+AddressChanges: TypeAlias = tuple[AddressChange, ...]
 
 RELOAD_ADVICE = (
     "If a proxy such as nginx forwards to it, reload that proxy now. To avoid this, give the proxy "
@@ -44,6 +47,19 @@ def find_changes(
         for network, address in sorted(new.items())
         if former.get(network, address) != address
     )
+
+
+def compare_with_records(
+    name: str, pod: Pod, records: Mapping[str, Stopped], running: Iterable[Pod]
+) -> AddressChanges:
+    """Return the changes of the stopped workload `name`, which now runs as `pod`."""
+    owners = index_addresses((key, record.addresses) for key, record in records.items())
+    return find_changes(records[name].addresses, pod.addresses, owners, running)
+
+
+def build_event_details(changes: AddressChanges) -> dict[str, Any]:
+    """Return the fields for an event's `data`; none without changes."""
+    return {"addressChanges": list(map(msgspec.to_builtins, changes))} if changes else {}
 
 
 def summarize_changes(changes: Sequence[AddressChange]) -> str:

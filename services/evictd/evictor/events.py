@@ -5,6 +5,7 @@ from enum import StrEnum
 
 from msgspec import to_builtins
 
+from evictd.core.addresses import AddressChanges, build_event_details, summarize_changes
 from evictd.core.causes import Rule, describe_cause, describe_leak, format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Emit, EventDetails, emit
@@ -336,7 +337,14 @@ def restart_notice(rules: Rules, pod: Pod, now: Now, *, reason: EventReason, mes
 
 
 def restored(
-    rules: Rules, name: str, stopped: Stopped, seconds: float, *, ordered: bool, now: Now
+    rules: Rules,
+    name: str,
+    stopped: Stopped,
+    seconds: float,
+    changes: AddressChanges,
+    *,
+    ordered: bool,
+    now: Now,
 ) -> Emit:
     """Build the `Restored` event for a workload that evictd stopped and that is running again.
 
@@ -349,8 +357,9 @@ def restored(
         name=name,
         stopped=stopped,
         reason=EventReason.RESTORED,
-        message=f"{name} {how}, {format_period(seconds)} after it was stopped",
-        details={"seconds": seconds, "ordered": ordered},
+        message=f"{name} {how}, {format_period(seconds)} after it was stopped"
+        + summarize_changes(changes),
+        details={"seconds": seconds, "ordered": ordered, **build_event_details(changes)},
     )
 
 

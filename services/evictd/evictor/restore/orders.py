@@ -14,6 +14,7 @@ from uuid import NAMESPACE_URL, uuid5
 
 from msgspec import structs
 
+from evictd.core.addresses import AddressChanges, compare_with_records
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, Retract
 from evictd.core.identity import index_by_name, is_started_again
@@ -174,7 +175,7 @@ def handle_order_status(
         return _finish_order(rules, _delay_retry(restores, pending.name, now))
     if status.state != OrderState.FINISHED:
         return _finish_order(rules, _record_failed_start(restores, pending.name, now))
-    restores, effects = _mark_restored(rules, restores, pending.name, now)
+    restores, effects = _mark_restored(rules, restores, pending.name, status.address_changes, now)
     restores, cleared = _finish_order(rules, restores)
     return restores, (*effects, *cleared)
 
@@ -325,8 +326,11 @@ def _detect_started_or_removed(rules: Rules, context: RestoreContext) -> Restore
     awaited = None if restores.returning is None else restores.returning.name
     running = index_by_name(context.pods.values() if restores.absent else ())
     for name, workload in restores.absent.items():
-        if any(is_started_again(name, workload.stopped, pod) for pod in running.get(name, ())):
-            restores, emitted = _mark_restored(rules, restores, name, now)
+        started = (p for p in running.get(name, ()) if is_started_again(name, workload.stopped, p))
+        if (pod := next(started, None)) is not None:
+            records = {key: item.stopped for key, item in context.restores.absent.items()}
+            changes = compare_with_records(name, pod, records, context.pods.values())
+            restores, emitted = _mark_restored(rules, restores, name, changes, now)
             effects.extend(emitted)
         elif workload.record_cleared and name != awaited:
             by_operator = restores.is_forgotten(name)
@@ -337,7 +341,9 @@ def _detect_started_or_removed(rules: Rules, context: RestoreContext) -> Restore
     return restores, tuple(effects)
 
 
-def _mark_restored(rules: Rules, restores: RestoreState, name: str, now: Now) -> RestoreStep:
+def _mark_restored(
+    rules: Rules, restores: RestoreState, name: str, changes: AddressChanges, now: Now
+) -> RestoreStep:
     """Record that a stopped workload is running again, and emit `Restored` once."""
     workload = restores.absent.get(name)
     if workload is None:
@@ -352,7 +358,9 @@ def _mark_restored(rules: Rules, restores: RestoreState, name: str, now: Now) ->
         resume = now.boot_seconds + PAUSE_SECONDS
         restores = structs.replace(restores, last=last, next_boot_seconds=resume)
     seconds = now.boot_seconds - workload.since_boot_seconds
-    event = events.restored(rules, name, workload.stopped, seconds, ordered=ordered, now=now)
+    event = events.restored(
+        rules, name, workload.stopped, seconds, changes, ordered=ordered, now=now
+    )
     return restores.without(name), (event,)
 
 

@@ -17,7 +17,12 @@ import structlog
 from anyio.abc import TaskGroup
 from msgspec import structs
 
-from evictd.core.addresses import Addresses, describe_changes, describe_reload_failure
+from evictd.core.addresses import (
+    Addresses,
+    build_event_details,
+    describe_changes,
+    describe_reload_failure,
+)
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import emit
 from evictd.core.errors import EvictdError
@@ -156,7 +161,7 @@ class AddressMonitor:
         concerned = (item for item in proxies if returned.concerns(item.pod, item.networks))
         names = [qualified_name(proxy.pod) for proxy in concerned]
         message = describe_changes(qualified_name(returned.pod), returned.changes, names)
-        details = {"addressChanges": msgspec.to_builtins(returned.changes), "proxies": names}
+        details = {**build_event_details(returned.changes), "proxies": names}
         self._emit("AddressChanged", returned.pod, message, details, transition=returned.pod.uid)
 
     def _is_acting(self) -> bool:
