@@ -4,8 +4,10 @@ from typing import Any
 from uuid import UUID, uuid5
 
 import msgspec
+from msgspec import structs
 
 from evictd.core.formatting import qualified_name
+from evictd.core.workload_policy import qualify_names
 from evictd.runtimes.settings import SettingsFor, apply_settings, find_settings
 from evictd.simulation.scenario import PodEntry, PodForm
 from evictd_schemas import Pod, PodReference
@@ -94,7 +96,25 @@ class PodRegistry:
     def pod(self, name: Name) -> Pod:
         """Return a running pod with its configured workload settings applied."""
         pod = build_pod(self.entries[name], self._instances[name])
-        return apply_settings(pod, find_settings(self._settings_for, pod))
+        pod = structs.replace(pod, aliases=qualify_names(pod.namespace, pod.aliases))
+        pod = apply_settings(pod, find_settings(self._settings_for, pod))
+        return structs.replace(
+            pod,
+            depends_on=self._resolve(pod.namespace, pod.depends_on),
+            inferred_dependencies=self._resolve(pod.namespace, pod.inferred_dependencies),
+            attached_to=qualify_names(pod.namespace, pod.attached_to),
+        )
+
+    def _resolve(self, namespace: str, dependencies: tuple[str, ...]) -> tuple[str, ...]:
+        """Qualify the names, and replace a service with its replicas, as on Docker."""
+        names: list[str] = []
+        for dependency in qualify_names(namespace, dependencies):
+            names += [
+                "/".join(name)
+                for name, entry in (self._stopped | self.entries).items()
+                if dependency == f"{name[0]}/{entry.get('service', '')}"
+            ] or [dependency]
+        return tuple(names)
 
 
 def _name(entry: PodEntry) -> Name:

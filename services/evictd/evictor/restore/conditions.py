@@ -274,7 +274,7 @@ def _find_memory_blockers(context: RestoreContext, name: str) -> Iterator[Blocke
         if resource_of(item.signal) is Resource.MEMORY:
             yield Blocker(BlockerKind.MEMORY, f"{item.signal} is below its threshold")
     if reason := explain_lack_of_room(context, [name], Resource.MEMORY):
-        yield Blocker(BlockerKind.MEMORY, reason)
+        yield Blocker(BlockerKind.MEMORY, f"memory is short: {reason}")
 
 
 def explain_lack_of_room(context: RestoreContext, names: Sequence[str], resource: Resource) -> str:

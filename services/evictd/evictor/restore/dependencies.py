@@ -38,7 +38,7 @@ def find_dependency_blockers(context: RestoreContext, name: str) -> Iterator[Blo
         is_ignored = plan is not None and plan.is_cause and other in optional
         if is_ignored or (is_requested(name) and not is_requested(other)):
             continue
-        reason = f"its dependency {other} is not ready"
+        reason = f"its dependency {other} is {'not ready' if other in context.pods else 'stopped'}"
         if other in context.pods:
             if plan is None or other not in plan.unready_dependencies:
                 yield Blocker(BlockerKind.READINESS, reason, until)

@@ -167,7 +167,7 @@ def _relieve_starvation(
     if candidates:
         return _evict_cause(breach, shortfall, candidates, eligible)
     if cause is None:
-        reason = "this did not begin with the growth of a workload that may be stopped for it"
+        reason = "no workload that may be stopped for it took a tenth of the memory as this began"
         return _spare_all(structs.replace(shortfall, consumer=""), Rule.STARVED, reason)
     published = publish_cause(cause)
     reason = describe_cause(breach.signal, published)
@@ -193,7 +193,8 @@ def _yield_to_exempt_cause(
     shortfall = structs.replace(shortfall, cause=published)
     growth = describe_cause(breach.signal, published)
     if reason := breach.explain_futility(cause.pod):
-        return _spare_all(shortfall, Rule.EXEMPT, f"{growth}, but {reason}")
+        shortfall = structs.replace(shortfall, consumer=f"{shortfall.consumer}; {reason}")
+        return _spare_all(shortfall, Rule.EXEMPT, f"{growth}, but yielding to it did not help")
     remaining = YIELDING_MAX - sum(stop.rule == Rule.EXEMPT for stop in breach.stops)
     if remaining <= 0:
         reason = f"{growth}, and {YIELDING_MAX} workloads have already been evicted for it"
