@@ -3,6 +3,7 @@
 from random import Random
 
 import pytest
+from msgspec import structs
 from tests.simulation.reactive_host import ReactiveHost
 
 pytestmark = pytest.mark.looptime
@@ -172,3 +173,15 @@ async def test_brief_recovery_does_not_hide_that_a_workload_stays_starved():
             host.grow("job", 200, 2_000)
             await host.run(20)
     assert (host.victims, len(host.events(FUTILE))) == (["job", "job"], 1)
+
+
+async def test_wait_for_recovery_ends_even_if_the_list_of_workloads_stays_incomplete():
+    async with starving_host(lambda gained: 80 * (gained > 1_000)).running() as host:
+        host.grow("job", 100, 2_000)
+        await host.run_until(lambda: host.stops)
+        host.starvation["db"], observe = lambda: 80, host.observe
+        await host.run(4)
+        host.observe = lambda *arguments: structs.replace(observe(*arguments), pods_complete=False)
+        await host.run(540, 60)
+        assert not host.is_running()
+        await host.run_until(host.is_running, within=60, step=60)

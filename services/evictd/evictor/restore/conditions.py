@@ -25,7 +25,7 @@ from evictd.core.signals.names import (
 )
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.starvation import measure_starvation, starvation_limit
-from evictd.core.time import Now, elapsed_seconds, observation_moment
+from evictd.core.time import Now, boot_seconds_of, elapsed_seconds, observation_moment
 from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.restore.context import RestoreContext
@@ -201,7 +201,8 @@ def _find_recovery_blockers(context: RestoreContext, name: str) -> Iterator[Bloc
         entry = context.restores.record_of(starved).beneficiary
         is_starved = measure_starvation(pod) > starvation_limit(context.update.pressure.thresholds)
         if is_starved and entry and entry.outcome == Fate.PENDING:
-            yield Blocker(BlockerKind.RECOVERY, f"the starved {starved} has not recovered yet")
+            reason = f"the starved {starved} has not recovered yet"
+            yield Blocker(BlockerKind.RECOVERY, reason, boot_seconds_of(entry.until, context.now))
 
 
 def _is_released(plan: RestorePlan | None) -> bool:
