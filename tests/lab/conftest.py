@@ -65,6 +65,11 @@ class DockerEngine:
         """The engine's address in `DOCKER_HOST` format."""
         return f"unix://{self.socket}"
 
+    @property
+    def containerd_root(self) -> Path:
+        """The mount point for `ENGINE_CONTAINERD_MIB`, in dockerd's mount namespace."""
+        return self.socket.parent / "containerd"
+
     def run(
         self,
         *command: str,
@@ -147,7 +152,11 @@ def control_plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlP
 
 @contextmanager
 def make_engine(**extra: str) -> Iterator[DockerEngine]:
-    """Run a private engine, passing `extra` to engine.sh as environment variables."""
+    """Run a private engine, passing `extra` to engine.sh as environment variables.
+
+    `ENGINE_CONTAINERD_STORE="1"` selects the recent engine. `ENGINE_CONTAINERD_MIB` also does, and
+    puts its images and layers on their own file system, `DockerEngine.containerd_root`.
+    """
     number, lock = _acquire_slot()
     with lock, _run_engine(str(number), "netns", extra) as engine:
         yield engine
@@ -169,17 +178,11 @@ def run_builder() -> Iterator[DockerEngine]:
 @contextmanager
 def _run_engine(slot: str, network: str, extra: dict[str, str]) -> Iterator[DockerEngine]:
     directory = ENGINE_CACHE / f"engine-{slot}"
-    cgroup, data = f"evictd-lab-{slot}", "small" if "ENGINE_DATA_MIB" in extra else "data"
+    cgroup = f"evictd-lab-{slot}"
     settings = {"ENGINE_CACHE": ENGINE_CACHE, "ENGINE_FOLDER": directory, "ENGINE_CGROUP": cgroup}
-    environment = {
-        **os.environ,
-        **{name: str(value) for name, value in settings.items()},
-        **extra,
-        "DOCKER_HOST": f"unix://{directory}/docker.sock",
-        "DOCKER_CONFIG": str(ENGINE_CACHE / "client"),
-        # Otherwise the Compose files would make dockerd create the default path on this machine.
-        "DOCKER_CONTAINERS": f"{directory}/{data}/containers",
-    }
+    environment = {**os.environ, **{name: str(value) for name, value in settings.items()}, **extra}
+    printed = run_program(str(ENGINE_SCRIPT), "environment", environment=environment, seconds=60)
+    environment.update(line.split("=", 1) for line in printed.splitlines())
     engine = DockerEngine(socket=directory / "docker.sock", cgroup=cgroup, environment=environment)
     try:
         for step in (("packages",), ("base",), ("start", network)):

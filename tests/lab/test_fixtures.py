@@ -6,7 +6,9 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from tests.lab.conftest import ENGINE_SCRIPT
+import pytest
+from tests.lab.conftest import ENGINE_SCRIPT, make_engine
+from tests.rigs.images.host import connect
 
 
 def test_containers_run_under_the_capped_cgroup(docker_engine: Any) -> None:
@@ -35,6 +37,20 @@ def test_reset_leaves_only_the_base_images(docker_engine: Any, tmp_path: Path) -
     docker_engine.run(str(ENGINE_SCRIPT), "reset")
     assert list_contents() == before
     assert "Build Cache 0" in docker("system", "df", "--format={{.Type}} {{.TotalCount}}")
+
+
+@pytest.mark.timeout(900)
+def test_recent_engine_can_keep_layers_apart_from_its_data_root(tmp_path: Path) -> None:
+    with make_engine(ENGINE_DATA_MIB="20", ENGINE_CONTAINERD_MIB="100") as engine:
+        version = engine.docker("version", "--format={{.Server.Version}}")
+        assert [int(part) for part in version.split(".")[:2]] >= [28, 5]
+        host = connect(engine, tmp_path)
+        host.load(30 << 20, "large")
+        host.start("web", "large")
+        process = engine.docker("inspect", "--format={{.State.Pid}}", "web").strip()
+        assert f"upperdir={engine.containerd_root}/" in Path(f"/proc/{process}/mounts").read_text()
+        containerd = engine.containerd_root.with_suffix(".pid").read_text().strip()
+    assert not Path(f"/proc/{containerd}/exe").exists()
 
 
 def test_capped_cgroup_lists_and_kills_descendant_processes(capped_cgroup: Any) -> None:

@@ -23,7 +23,10 @@
 #                  mounted only in dockerd's mount namespace
 # ENGINE_REMAP     if set, the engine runs with userns-remap and has its own images
 # ENGINE_LIVE_RESTORE  if set, containers keep running while dockerd is relaunched
-# ENGINE_CONTAINERD_STORE  if set, a recent dockerd runs with the containerd image store
+# ENGINE_CONTAINERD_STORE  if set, Docker 28.5 or later runs with the containerd image store
+# ENGINE_CONTAINERD_MIB    if set, that engine uses a separate containerd, as on a host with a moved
+#                  data root. Its root, ENGINE_FOLDER/containerd, is a tmpfs of this size in dockerd's
+#                  mount namespace. Implies ENGINE_CONTAINERD_STORE.
 #
 # Packages come from the host's apt and pip sources. Images are built from Debian packages, so no
 # registry is needed.
@@ -35,15 +38,20 @@ ENGINE_CGROUP=${ENGINE_CGROUP:-evictd-lab-0}
 ENGINE_CAP_MIB=${ENGINE_CAP_MIB:-1536}
 ENGINE_DATA_MIB=${ENGINE_DATA_MIB:-}
 ENGINE_DATA_INODES=${ENGINE_DATA_INODES:-0}
+ENGINE_CONTAINERD_MIB=${ENGINE_CONTAINERD_MIB:-}
+ENGINE_CONTAINERD_STORE=${ENGINE_CONTAINERD_STORE:-$ENGINE_CONTAINERD_MIB}
 HERE=$(cd "$(dirname "$0")" && pwd)
 PID_FILE=$ENGINE_FOLDER/dockerd.pid
 # The data root: persistent by default, otherwise the mount point of the tmpfs.
 DATA=$ENGINE_FOLDER/data
+[ -z "$ENGINE_CONTAINERD_STORE" ] || DATA=$ENGINE_FOLDER/recent
 [ -z "$ENGINE_DATA_MIB" ] || DATA=$ENGINE_FOLDER/small
 [ -z "${ENGINE_REMAP:-}" ] || DATA=$ENGINE_FOLDER/remapped
+CONTAINERD_ROOT=$ENGINE_FOLDER/containerd
 BASE=$ENGINE_CACHE/base.tar
 PLUGINS=$ENGINE_CACHE/client/cli-plugins
-RECENT=$ENGINE_CACHE/recent
+RECENT_RELEASE=forky
+RECENT=$ENGINE_CACHE/$RECENT_RELEASE
 TRUSTED=/etc/ssl/certs/ca-certificates.crt
 # Debian's release for the stand-ins: its Python and Mosquitto are the ones nearest to the real images.
 RELEASE=trixie
@@ -62,24 +70,24 @@ packages() {
   install_missing "$ENGINE_CACHE/apt.log" docker.io docker-compose mmdebstrap debian-archive-keyring iptables iproute2 \
     ca-certificates
   [ -x "$PLUGINS/docker-compose" ] || client_plugins
-  [ -z "${ENGINE_CONTAINERD_STORE:-}" ] || [ -d "$RECENT" ] || unpack "$RECENT" docker.io containerd
+  [ -z "$ENGINE_CONTAINERD_STORE" ] || [ -d "$RECENT" ] || unpack "$RECENT_RELEASE" "$RECENT" docker.io containerd
 }
 
 # Older Debian releases lack Compose v2 and buildx.
 client_plugins() {
-  unpack "$ENGINE_CACHE/unpacked" docker-compose docker-buildx
+  unpack "$RELEASE" "$ENGINE_CACHE/unpacked" docker-compose docker-buildx
   mkdir -p "$PLUGINS"
   cp "$ENGINE_CACHE"/unpacked/usr/libexec/docker/cli-plugins/* "$PLUGINS/"
   rm -rf "$ENGINE_CACHE/unpacked"
 }
 
-# Extracts packages of $RELEASE, using a separate apt state so that the host's sources stay unchanged.
-unpack() { # DIRECTORY PACKAGE...
-  local state=$ENGINE_CACHE/apt directory=$1
-  shift
+# Extracts packages, using a separate apt state so that the host's sources stay unchanged.
+unpack() { # RELEASE DIRECTORY PACKAGE...
+  local state=$ENGINE_CACHE/apt release=$1 directory=$2
+  shift 2
   rm -rf "$state" "$directory"
   mkdir -p "$state"/{lists,cache/archives}/partial "$state/files"
-  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(mirror) $RELEASE main" >"$state/sources.list"
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(mirror) $release main" >"$state/sources.list"
   local options=(-o Dir::Etc::sourcelist="$state/sources.list" -o Dir::Etc::sourceparts=/dev/null
     -o Dir::State::lists="$state/lists" -o Dir::Cache="$state/cache" -o APT::Sandbox::User=root)
   apt_get "${options[@]}" update
@@ -152,6 +160,7 @@ reboot_engine() {
   local process
   if process=$(engine_process); then end "$process"; fi
   rm -f "$PID_FILE"
+  stop_containerd
   launch "$1"
 }
 
@@ -187,12 +196,16 @@ launch() {
       "$ENGINE_FOLDER/subid")
     arguments+=(--userns-remap daemon)
   fi
-  if [ -n "${ENGINE_CONTAINERD_STORE:-}" ]; then
+  if [ -n "$ENGINE_CONTAINERD_STORE" ]; then
     echo '{"features": {"containerd-snapshotter": true}}' >"$ENGINE_FOLDER/daemon.json"
     # Hide the host's containerd, which dockerd would use for images instead of starting its own.
     mkdir -p /run/containerd
     mounted+=(sh -c 'mount -t tmpfs hidden /run/containerd && exec "$@"' mounted
       env "PATH=$RECENT/usr/sbin:$RECENT/usr/bin:$PATH")
+  fi
+  if [ -n "$ENGINE_CONTAINERD_MIB" ]; then
+    mounted+=("$HERE/engine.sh" with-containerd)
+    arguments+=(--containerd /run/containerd/containerd.sock)
   fi
   case $1 in
   host)
@@ -210,13 +223,34 @@ launch() {
   retry 300 docker info || { cat "$ENGINE_FOLDER/log" >&2; exit 1; }
 }
 
-# Prints dockerd's PID, after checking its command line in case the PID was reused.
-engine_process() {
+# Starts containerd in the current namespaces, and then becomes the command.
+with_containerd() { # COMMAND...
+  mkdir -p "$CONTAINERD_ROOT"
+  mount -t tmpfs -o "size=${ENGINE_CONTAINERD_MIB}m" containerd "$CONTAINERD_ROOT"
+  printf 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n' >"$CONTAINERD_ROOT.toml"
+  (
+    containerd --root "$CONTAINERD_ROOT" --config "$CONTAINERD_ROOT.toml" &
+    echo $! >"$CONTAINERD_ROOT.pid"
+  )
+  retry 300 test -S /run/containerd/containerd.sock
+  exec "$@"
+}
+
+stop_containerd() {
   local process
-  process=$(cat "$PID_FILE" 2>/dev/null) || return 1
-  { tr '\0' ' ' <"/proc/$process/cmdline"; } 2>/dev/null | grep -q -- "--pidfile $PID_FILE " || return 1
+  if process=$(find_process "$CONTAINERD_ROOT.pid" "--root $CONTAINERD_ROOT"); then end "$process"; fi
+  rm -f "$CONTAINERD_ROOT.pid"
+}
+
+# Prints the PID in a file, after checking its command line in case the PID was reused.
+find_process() { # PID_FILE ARGUMENTS
+  local process
+  process=$(cat "$1" 2>/dev/null) || return 1
+  { tr '\0' ' ' <"/proc/$process/cmdline"; } 2>/dev/null | grep -q -- "$2 " || return 1
   echo "$process"
 }
+
+engine_process() { find_process "$PID_FILE" "--pidfile $PID_FILE"; }
 
 stop() {
   local process
@@ -227,6 +261,7 @@ stop() {
     end "$process"
   fi
   rm -f "$PID_FILE"
+  stop_containerd
   remove_cgroups /sys/fs/cgroup/"$ENGINE_CGROUP" /sys/fs/cgroup/*/"$ENGINE_CGROUP"
   rmdir "$ENGINE_FOLDER/small" 2>/dev/null || true
 }
@@ -243,6 +278,8 @@ end() {
 environment() {
   echo "DOCKER_HOST=$DOCKER_HOST"
   echo "DOCKER_CONFIG=$DOCKER_CONFIG"
+  # Otherwise the Compose files would make dockerd create the default path on this machine.
+  echo "DOCKER_CONTAINERS=$DATA/containers"
 }
 
 remove() {
@@ -271,6 +308,7 @@ case ${1:-} in
 packages | base | images | reset | relaunch | stop | environment | remove | sweep) "$1" ;;
 start) start "${2:-netns}" ;;
 reboot) reboot_engine "${2:-netns}" ;;
+with-containerd) with_containerd "${@:2}" ;;
 inside)
   shift
   exec nsenter --net --target "$(engine_process)" "$@"
