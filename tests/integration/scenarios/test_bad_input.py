@@ -121,6 +121,7 @@ def read_retained(deployment: Deployment) -> dict[str, Any]:
 
     Mosquitto serves the filters in order, so the retained probe marks the end. A time limit would
     cut the snapshot short on a busy host, and the signal that enforces it can deadlock the client.
+    The disk inventory is left out: it follows the real disk, and appears after a background scan.
     """
     command = [*deployment.subscriber.command, "-t", f"{ROOT}/#", "-t", PROBE]
     with closing(MosquittoSubscriber(command, deployment.environment)) as reader:
@@ -131,7 +132,7 @@ def read_retained(deployment: Deployment) -> dict[str, Any]:
     return {
         message.topic: normalize(message.topic, message.payload)
         for message in reader.messages
-        if message.listed and message.topic != PROBE
+        if message.listed and message.topic not in (PROBE, f"{ROOT}/disk")
     }
 
 
