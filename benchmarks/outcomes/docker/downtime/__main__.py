@@ -19,7 +19,7 @@ from benchmarks.outcomes.docker.downtime.scenarios import SCENARIOS
 from benchmarks.outcomes.docker.downtime.scoring import Result
 from benchmarks.outcomes.docker.downtime.template import create_template
 from benchmarks.outcomes.docker.options import build_docker_parser, list_runs
-from benchmarks.outcomes.docker.parallel import run_side_by_side
+from benchmarks.outcomes.docker.parallel import report_runs, run_side_by_side
 from benchmarks.outcomes.host import require_host
 from benchmarks.reaction.compose import build_images
 from benchmarks.sandbox import STOP_SIGNALS
@@ -39,15 +39,16 @@ def parse_options() -> argparse.Namespace:
     return options
 
 
+def read_result(logs: Path) -> Result:
+    return msgspec.json.decode((logs / RESULT).read_bytes(), type=Result)
+
+
 def main() -> None:
     options = parse_options()
     require_host(("earlyoom", "lxcfs", "ip"), "earlyoom lxcfs iproute2")
     for stop_signal in STOP_SIGNALS:
         signal.signal(stop_signal, lambda received, _frame: sys.exit(128 + received))
     build_images(options.images)
-    results: dict[tuple[str, str], list[Result]] = {
-        (scenario, policy): [] for scenario in options.scenarios for policy in options.policies
-    }
     planned = sorted(list_runs(options, [EVICTD]), key=lambda run: -list(SCENARIOS).index(run[0]))
     with ExitStack() as stack:
         template = stack.enter_context(create_template())
@@ -55,21 +56,8 @@ def main() -> None:
         def describe(scenario: str, policy: str, logs: Path) -> Run:
             return Run(scenario, policy, template, str(logs), options.thrashing)
 
-        try:
-            for (scenario, policy, number), logs in run_side_by_side(
-                stack, f"{__package__}.measurement", describe, planned, options
-            ):
-                summary = "did not finish"
-                if (logs / RESULT).exists():
-                    result = msgspec.json.decode((logs / RESULT).read_bytes(), type=Result)
-                    results[scenario, policy].append(result)
-                    summary = format_run(result)
-                print(f"{scenario}.{policy}.{number}: {summary}", flush=True)
-        finally:
-            signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
-            print(f"\n{LEGEND}\n\n{format_table(results)}")
-    if unfinished := len(planned) - sum(map(len, results.values())):
-        sys.exit(f"runs that did not finish: {unfinished}")
+        ended = run_side_by_side(stack, f"{__package__}.measurement", describe, planned, options)
+        report_runs(ended, options, read_result, format_run, format_table, legend=LEGEND)
 
 
 if __name__ == "__main__":

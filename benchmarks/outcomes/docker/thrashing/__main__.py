@@ -13,7 +13,7 @@ import yaml
 
 from benchmarks.outcomes.docker.disk.measurement import EVICTD, NO_DAEMON, RESULT
 from benchmarks.outcomes.docker.options import build_docker_parser, list_runs
-from benchmarks.outcomes.docker.parallel import run_side_by_side, start_module
+from benchmarks.outcomes.docker.parallel import report_runs, run_side_by_side, start_module
 from benchmarks.outcomes.docker.thrashing.database import find_program
 from benchmarks.outcomes.docker.thrashing.measurement import Run
 from benchmarks.outcomes.docker.thrashing.report import format_run, format_table
@@ -42,6 +42,10 @@ def parse_options() -> argparse.Namespace:
     return options
 
 
+def read_result(logs: Path) -> Result:
+    return msgspec.json.decode((logs / RESULT).read_bytes(), type=Result)
+
+
 def main() -> None:
     options = parse_options()
     programs = ("earlyoom", "lxcfs", "ip", "mkfs.ext4", find_program("postgres"))
@@ -49,9 +53,6 @@ def main() -> None:
     for stop_signal in STOP_SIGNALS:
         signal.signal(stop_signal, lambda received, _frame: sys.exit(128 + received))
     build_images(options.images)
-    results: dict[tuple[str, str], list[Result]] = {
-        (scenario, policy): [] for scenario in options.scenarios for policy in options.policies
-    }
     planned = list_runs(options, [EVICTD])
     with ExitStack() as stack:
         template = stack.enter_context(tempfile.TemporaryDirectory())
@@ -61,23 +62,8 @@ def main() -> None:
         def describe(scenario: str, policy: str, logs: Path) -> Run:
             return Run(scenario, policy, template, str(logs), options.settings)
 
-        try:
-            for (scenario, policy, number), logs in run_side_by_side(
-                stack, f"{__package__}.measurement", describe, planned, options
-            ):
-                summary = "did not finish"
-                if (logs / RESULT).exists():
-                    result = msgspec.json.decode((logs / RESULT).read_bytes(), type=Result)
-                    results[scenario, policy].append(result)
-                    summary = format_run(result)
-                print(f"{scenario}.{policy}.{number}: {summary}", flush=True)
-        finally:
-            signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
-            if finished := {key: runs for key, runs in results.items() if runs}:
-                print("\nTimes are in seconds. `+` marks an outage that outlasted its run.\n")
-                print(format_table(finished))
-    if unfinished := len(planned) - sum(map(len, results.values())):
-        sys.exit(f"runs that did not finish: {unfinished}")
+        ended = run_side_by_side(stack, f"{__package__}.measurement", describe, planned, options)
+        report_runs(ended, options, read_result, format_run, format_table)
 
 
 if __name__ == "__main__":
