@@ -1,8 +1,9 @@
 """The restore rule: how long an evicted workload waits before it starts again.
 
-A cause does not wait, unless running it again is useless or harmful. Any other victim waits until
-it has fitted for a short while. A wait doubles with each repetition, and is forgotten once the
-workload has run for `HEALTHY_SECONDS`.
+A cause does not wait, unless running it again is useless or harmful. The cause of starvation also
+lets the starved workload recover. A victim that yielded returns at once when the cause has released
+its memory, and any other victim once it has fitted for a short while. A wait doubles with each
+repetition, and is forgotten once the workload has run for `HEALTHY_SECONDS`.
 """
 
 from msgspec import Struct

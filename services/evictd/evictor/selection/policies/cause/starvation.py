@@ -42,19 +42,28 @@ def find_sufferer(
         return None
     relations = find_relations(detach_inferred(context.active_pods))
     unit = [pod for item in cause.list_stand_ins() if item.pod for pod in relations.unit(item.pod)]
-    plan = state.restores.record_of(qualified_name(cause.pod)).plan
     for pod in starved:
         record = state.restores.record_of(qualified_name(pod))
         _, since = state.usage.starvation.get(pod.uid, (0, sample.moment))
         is_caused = elapsed_seconds(since, sample.moment) <= cause.growth.main_seconds
-        # Taking the memory that was just freed for a workload prolongs its starvation.
-        is_caused |= record.beneficiary is not None and record.beneficiary.signal == PSI_STARVED
-        is_caused |= bool(plan and plan.starved and plan.starved.uid == pod.uid)
+        is_caused |= _takes_freed_memory(state, cause.pod, pod)
         is_spared = service_key(pod) not in map(service_key, unit)
         is_worthwhile = max(map(_rank, unit)) <= _rank(pod) and is_spared
         if is_caused and is_worthwhile and not record.explain_futility(context.now):
             return pod
     return None
+
+
+def _takes_freed_memory(state: EvictorState, cause: Pod, starved: Pod) -> bool:
+    """Return whether a stop has just made room for the starved workload, which is still refilling.
+
+    Growth then prolongs the starvation, whenever that began. The stop is on that workload's record
+    until its victim is back, and on the victim's own record from then on.
+    """
+    entry = state.restores.record_of(qualified_name(starved)).beneficiary
+    plan = state.restores.record_of(qualified_name(cause)).plan
+    is_repeat = bool(plan and plan.starved and plan.starved.uid == starved.uid)
+    return is_repeat or (entry is not None and entry.signal == PSI_STARVED)
 
 
 def describe_starved(pod: Pod) -> str:
