@@ -268,12 +268,15 @@ services:
       <<: *environment
       EVICTD_BROKERUSER: responder
       EVICTD_BROKERPASSWORD_FILE: /logins/responder
+      EVICTD_SOURCES: "{rootPath: /host/root, fileSystems: {nodefs: /host/nodefs, imagefs: /host/imagefs}}"
     volumes:
       - *config
       - *local-config
       - node:/run/node:ro
       - logins:/logins:ro
       - responder-state:/var/lib/evictd
+      - *nodefs
+      - *imagefs
       - *host-root
       - *socket
     healthcheck: {<<: *healthcheck, test: ["CMD", "sh", "/opt/evictd/health.sh", "responder"]}

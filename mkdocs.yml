@@ -46,6 +46,7 @@ nav:
       - Signals and thresholds: eviction-rules.md
       - Last resort: last-resort.md
       - Replicas: replicas.md
+      - Data disks: data-disks.md
       - Disk usage: disk-usage.md
       - Runtimes: runtimes.md
       - Profiles: profiles.md

@@ -744,7 +744,8 @@ components:
       - capacity
     Layout:
       title: Layout
-      description: Whether images and writable layers are on dedicated file systems.
+      description: Which file systems are distinct, and where the container engine
+        stores its data.
       type: object
       properties:
         dedicatedImageFs:
@@ -754,6 +755,21 @@ components:
           type: boolean
           default: false
         error:
+          anyOf:
+          - type: string
+          - type: 'null'
+          default: null
+        dataDisks:
+          type: array
+          items:
+            type: string
+          default: []
+        layersOn:
+          anyOf:
+          - type: string
+          - type: 'null'
+          default: null
+        logsOn:
           anyOf:
           - type: string
           - type: 'null'
@@ -2728,13 +2744,13 @@ components:
         a `Kill`\n  by the kernel, `Truncate` for its log, or `None`.\n- `victims`:
         the workloads that are evicted, in order. They need not include `pod`.\n-
         `exemption`: why `pod` is not among them: `Held`, `Protected`, `NotOptedIn`,
-        `HostProcess`,\n  `Needed` by another workload, `Failed` to stop or `Unattributed`.
-        Empty if it is eligible.\n- `hard`: the eviction is hard, so that only a hold
-        with `includeHard` prevents it.\n- `dryRun`: the node is not in `act` mode,
-        so evictd only reports the eviction.\n- `steered`: its OOM score is raised.\n-
-        `reclaimsFirst`: disk space is reclaimed first, which may avoid the eviction.\n-
-        `fullTime`: when the disk will be full if nothing is done. Null for other
-        resources."
+        `HostProcess`,\n  `Needed` by another workload, `Failed` to stop, `Unattributed`,
+        or on a data disk with\n  `NoThreshold`. Empty if it is eligible.\n- `hard`:
+        the eviction is hard, so that only a hold with `includeHard` prevents it.\n-
+        `dryRun`: the node is not in `act` mode, so evictd only reports the eviction.\n-
+        `steered`: its OOM score is raised.\n- `reclaimsFirst`: disk space is reclaimed
+        first, which may avoid the eviction.\n- `fullTime`: when the disk will be
+        full if nothing is done. Null for other resources."
       type: object
       properties:
         pod:
@@ -3988,8 +4004,8 @@ components:
       - uid
     DiskInventory:
       title: DiskInventory
-      description: What uses a node's disks. `problems` says what is unmeasured, and
-        so part of the `Rest`.
+      description: What uses a node's disks. `problems` says what is left to the `Rest`,
+        or counted twice.
       type: object
       properties:
         time:
@@ -4014,10 +4030,15 @@ components:
 
 
         `names` are its roles: `nodefs`, `imagefs` and `containerfs` can be one file
-        system. Space that
+        system. A data disk
 
-        is reserved for root is neither used nor available. Without an inode limit,
-        `inodes` is unset.'
+        has one name, such as `disk:mnt:data`, and `lowSignals` has those below their
+        warning level.
+
+        Space that is reserved for root is neither used nor available. Without an
+        inode limit, `inodes`
+
+        is unset.'
       type: object
       properties:
         names:
@@ -4045,6 +4066,11 @@ components:
           items:
             $ref: '#/components/schemas/DiskItem'
           default: []
+        lowSignals:
+          type: array
+          items:
+            type: string
+          default: []
       required:
       - names
       - capacityBytes
@@ -4052,20 +4078,20 @@ components:
       - usedBytes
     DiskItem:
       title: DiskItem
-      description: "One consumer of disk space. No byte belongs to two items.\n\n-
-        `kind`: a container's writable `Layer` or its `Logs`, a `Volume`, a `BindMount`,
-        the\n  `DeletedFiles` that a workload holds open, `Images`, `BuildCache`,
-        the sum of the\n  `SmallItems` that are not listed, or the `Rest` of the used
-        space.\n- `name`: the workload, the volume's name or the bind mount's host
-        path. Empty for other kinds.\n- `workloads`: up to five workloads that use
-        it, as `namespace/name`.\n- `state`: `Running` if one of them runs, otherwise
-        `Stopped` by evictd or `Exited`. `Unused`\n  for a volume without a container.
-        Empty for other kinds.\n- `path`: where it is on the host, if that is one
-        place.\n- `time`: when it was measured. An item without it has no growth.\n-
-        `recent`: its change since the previous measurement, unless that is outdated.\n-
-        `trend`: its change in about the last day, or since it was first measured.\n-
-        `remedy`: what frees it, in a sentence. `command` is a shell command to go
-        with it."
+      description: "One consumer of disk space. Only hard links and shared blocks
+        can count for two items.\n\n- `kind`: a container's writable `Layer` or its
+        `Logs`, a `Volume`, a `BindMount`, the\n  `DeletedFiles` that a workload holds
+        open, `Images`, `BuildCache`, the sum of the\n  `SmallItems` that are not
+        listed, or the `Rest` of the used space.\n- `name`: the workload, the volume's
+        name or the bind mount's host path. Empty for other kinds.\n- `workloads`:
+        up to five workloads that use it, as `namespace/name`.\n- `state`: `Running`
+        if one of them runs, otherwise `Stopped` by evictd or `Exited`. `Unused`\n
+        \ for a volume without a container. Empty for other kinds.\n- `path`: where
+        it is on the host, if that is one place.\n- `time`: when it was measured.
+        An item without it has no growth.\n- `recent`: its change since the previous
+        measurement, unless that is outdated.\n- `trend`: its change in about the
+        last day, or since it was first measured.\n- `remedy`: what frees it, in a
+        sentence. `command` is a shell command to go with it."
       type: object
       properties:
         kind:

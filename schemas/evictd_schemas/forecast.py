@@ -17,7 +17,8 @@ class GrowthForecast(Struct, frozen=True, kw_only=True, rename="camel", omit_def
       by the kernel, `Truncate` for its log, or `None`.
     - `victims`: the workloads that are evicted, in order. They need not include `pod`.
     - `exemption`: why `pod` is not among them: `Held`, `Protected`, `NotOptedIn`, `HostProcess`,
-      `Needed` by another workload, `Failed` to stop or `Unattributed`. Empty if it is eligible.
+      `Needed` by another workload, `Failed` to stop, `Unattributed`, or on a data disk with
+      `NoThreshold`. Empty if it is eligible.
     - `hard`: the eviction is hard, so that only a hold with `includeHard` prevents it.
     - `dry_run`: the node is not in `act` mode, so evictd only reports the eviction.
     - `steered`: its OOM score is raised.

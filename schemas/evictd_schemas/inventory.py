@@ -14,7 +14,7 @@ class UsageChange(Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class DiskItem(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """One consumer of disk space. No byte belongs to two items.
+    """One consumer of disk space. Only hard links and shared blocks can count for two items.
 
     - `kind`: a container's writable `Layer` or its `Logs`, a `Volume`, a `BindMount`, the
       `DeletedFiles` that a workload holds open, `Images`, `BuildCache`, the sum of the
@@ -47,8 +47,10 @@ class DiskItem(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=
 class FileSystemInventory(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """The `items` on one file system, largest first. They add up to `used_bytes`.
 
-    `names` are its roles: `nodefs`, `imagefs` and `containerfs` can be one file system. Space that
-    is reserved for root is neither used nor available. Without an inode limit, `inodes` is unset.
+    `names` are its roles: `nodefs`, `imagefs` and `containerfs` can be one file system. A data disk
+    has one name, such as `disk:mnt:data`, and `low_signals` has those below their warning level.
+    Space that is reserved for root is neither used nor available. Without an inode limit, `inodes`
+    is unset.
     """
 
     names: tuple[str, ...]
@@ -58,10 +60,11 @@ class FileSystemInventory(Struct, frozen=True, kw_only=True, rename="camel", omi
     inodes: int | None = None
     inodes_used: int | None = None
     items: tuple[DiskItem, ...] = ()
+    low_signals: tuple[str, ...] = ()
 
 
 class DiskInventory(Struct, frozen=True, kw_only=True, rename="camel"):
-    """What uses a node's disks. `problems` says what is unmeasured, and so part of the `Rest`."""
+    """What uses a node's disks. `problems` says what is left to the `Rest`, or counted twice."""
 
     time: Timestamp
     file_systems: tuple[FileSystemInventory, ...] = ()

@@ -61,7 +61,7 @@ class VolumeStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_d
     inodes_used: int | None = None
     time: Timestamp | None = None
     file_system: str | None = None
-    """`nodefs`, `imagefs` or `containerfs`. If unset, a pod's local volumes count toward nodefs."""
+    """`nodefs`, `imagefs`, `containerfs` or a data disk. Local volumes default to nodefs."""
     shared: bool = False
     """True if others can write to it too. Growth then counts up to the pod's `writtenBytes`."""
     deleted: bool = False
@@ -259,11 +259,19 @@ class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defa
 
 
 class Layout(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """Whether images and writable layers are on dedicated file systems."""
+    """Which file systems are distinct, and where the container engine stores its data."""
 
     dedicated_image_fs: bool = False
     dedicated_container_fs: bool = False
     error: str | None = None
+    data_disks: tuple[str, ...] = ()
+    """The further file systems that containers write to, such as `disk:mnt:data` for `/mnt/data`.
+    Each has the signals `available` and `inodesFree`.
+    """
+    layers_on: str | None = None
+    """The name of the file system with the layers of images and containers, if it is known."""
+    logs_on: str | None = None
+    """The name of the file system with the containers' logs, if it is known."""
 
 
 class HostProcess(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

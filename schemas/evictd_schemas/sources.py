@@ -39,6 +39,8 @@ class FileSystemSources(Section, frozen=True, kw_only=True):
     nodefs: str = "/"
     imagefs: str | None = None
     containerfs: str | None = None
+    exclude: tuple[str, ...] = ()
+    """The host's mount points of data disks that are not watched, such as a full archive."""
 
 
 class DockerSource(Section, frozen=True, kw_only=True):

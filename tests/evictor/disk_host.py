@@ -52,6 +52,7 @@ class DiskHost:
         self.walk_seconds, self._walked = 60, {}
         self.shared = False
         """If true, all workloads mount the same volume."""
+        self.file_system = "nodefs"
 
     @property
     def seconds(self):
@@ -140,7 +141,8 @@ class DiskHost:
     def _sample(self, after):
         running = {name: writer for name, writer in self.writers.items() if writer.is_running}
         self.harness.pods = [self._build_pod(name, writer) for name, writer in running.items()]
-        signal, unit = ("nodefs.inodesFree", 1_024) if self.inodes else ("nodefs.available", MIB)
+        quantity, unit = ("inodesFree", 1_024) if self.inodes else ("available", MIB)
+        signal = f"{self.file_system}.{quantity}"
         reading = SignalReading(available=int(self.free * unit), capacity=self.capacity * unit)
         return self.harness.observe(after=after, readings={signal: reading})
 
@@ -160,14 +162,14 @@ class DiskHost:
         }
         volumes = [
             VolumeStatistics(
-                name="/data", file_system="nodefs", shared=self.shared, **usage["volume"]
+                name="/data", file_system=self.file_system, shared=self.shared, **usage["volume"]
             )
         ]
         for part, flag in (("deleted", "deleted"), ("large", "infrequent")):
             if sizes[part]:
                 time = START + timedelta(seconds=walked) if part == "large" else None
                 fields = {flag: True, "time": time, **usage[part]}
-                volumes.append(VolumeStatistics(name=part, file_system="nodefs", **fields))
+                volumes.append(VolumeStatistics(name=part, file_system=self.file_system, **fields))
         container = ContainerStatistics(
             name=name,
             rootfs=FileSystemStatistics(used_bytes=0, inodes_used=0),

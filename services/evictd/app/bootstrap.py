@@ -192,7 +192,11 @@ class Application:
                     context,
                     (*runtimes, ProcessRuntime(self._get_excluded_processes)),
                     hold_file=directory / HOLD_FILE_NAME,
-                    disks=Disks(filesystem_paths(sources.file_systems), context.run_blocking),
+                    disks=Disks(
+                        filesystem_paths(sources.file_systems),
+                        context.run_blocking,
+                        sources.root_path,
+                    ),
                     scores_file=directory / steering.FILE_NAME,
                     addresses_file=directory / address_monitor.FILE_NAME,
                 ),

@@ -1,9 +1,9 @@
 """Sample the host once, without a broker."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import anyio
 from msgspec import structs
@@ -11,6 +11,7 @@ from msgspec import structs
 from evictd.app.runtimes import runtimes
 from evictd.collector.observation import build_observation, drop_invalid_pods
 from evictd.collector.sampler import Sample, Sampler
+from evictd.config import rules_of
 from evictd.core.errors import InputError
 from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.redaction import redact
@@ -36,6 +37,7 @@ class HostSample:
     observation: Observation
     failures: dict[str, str]
     silent: tuple[str, ...] = ()
+    unwatched_disks: Mapping[str, str] = field(default_factory=dict)
 
 
 def sample_host(
@@ -61,7 +63,7 @@ def sample_host(
 async def _sample_host(
     configuration: Configuration, node: str, seconds: float, *, with_workloads: bool
 ) -> HostSample:
-    sample, silent = await _take_sample(configuration, seconds, with_workloads=with_workloads)
+    sample, silent = await _take_sample(configuration, node, seconds, with_workloads=with_workloads)
     observation = build_observation(
         sample.readings,
         node=node,
@@ -73,11 +75,13 @@ async def _sample_host(
     # None means "not listed"; an empty list would claim that there are no workloads.
     result = valid if with_workloads else structs.replace(valid, pods=None)
     failures = {source: redact(reason) for source, reason in sample.failures.items()}
-    return HostSample(observation=result, failures=failures, silent=silent)
+    return HostSample(
+        observation=result, failures=failures, silent=silent, unwatched_disks=sample.unwatched_disks
+    )
 
 
 async def _take_sample(
-    configuration: Configuration, seconds: float, *, with_workloads: bool
+    configuration: Configuration, node: str, seconds: float, *, with_workloads: bool
 ) -> tuple[Sample, tuple[str, ...]]:
     if configuration.sources.runtimes.kubernetes.enabled:
         from evictd.app.kubernetes import sample_once  # noqa: PLC0415 - an optional dependency
@@ -89,11 +93,11 @@ async def _take_sample(
         for runtime in created:
             stack.push_async_callback(runtime.close)
             active_runtimes.append(runtime)
-        return await _wait_for_sample(configuration, active_runtimes, seconds)
+        return await _wait_for_sample(configuration, node, active_runtimes, seconds)
 
 
 async def _wait_for_sample(
-    configuration: Configuration, active_runtimes: Sequence[Runtime], seconds: float
+    configuration: Configuration, node: str, active_runtimes: Sequence[Runtime], seconds: float
 ) -> tuple[Sample, tuple[str, ...]]:
     """Sample until complete or timed out; return the sample and the unresponsive sources."""
     sampler = Sampler(
@@ -102,6 +106,7 @@ async def _wait_for_sample(
         clock=SystemClock(),
         run_blocking=in_thread,
         answered=lambda _source: None,
+        get_rules=lambda: rules_of(configuration, node),
     )
     async with anyio.create_task_group() as tasks:
         sample = await sampler.sample(tasks)

@@ -31,7 +31,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.infra.concurrency import in_thread
 from evictd.infra.runtime_directory import runtime_directory
 from evictd.views import workloads
-from evictd.views.disk_inventory import format_excerpt
+from evictd.views.disk_inventory import format_excerpt, list_low_disks
 from evictd.views.formatting import STRUCTURED, Output, format_age, format_deadline, format_list
 from evictd.views.freed_resources import format_relief
 from evictd.views.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
@@ -104,6 +104,8 @@ def _format_conditions(status: NodeStatus, now: datetime) -> Iterator[str]:
         return
     active = [entry.type for entry in status.conditions if entry.status == ConditionStatus.TRUE]
     fallback = "no pressure" if status.known else ConditionStatus.UNKNOWN
+    if status.known and (low := list_low_disks(status.disk)):
+        fallback = f"none, but a data disk is low: {', '.join(low)}"
     yield f"conditions:  {', '.join(active) or fallback}"
     for entry in status.conditions:
         since = "" if entry.since is None else f" for {format_age(entry.since, now)}"

@@ -12,10 +12,12 @@ budget. Engines report bytes only, not inodes.
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 
 from msgspec import Struct, structs
 
+from evictd.collector.disk_activity import DiskActivity
 from evictd.collector.sources import disk
 from evictd.collector.sources.deleted_files import (
     DeletedFile,
@@ -28,6 +30,7 @@ from evictd.collector.sources.kernel_files import read_mounts
 from evictd.collector.tree_sizes import DENIED, ENTRIES_MAX, PENDING, UNREADABLE, TreeSizes
 from evictd.collector.volume_usage import VolumeScanner
 from evictd.core.errors import PeerError
+from evictd.core.signals.data_disks import mount_point_of
 from evictd.core.signals.filesystems import CONTAINERFS
 from evictd.infra.clock import Clock
 from evictd.runtimes import LayerMeter, Runtime, Workload
@@ -87,7 +90,8 @@ class DiskScanner:
         root: Path = Path("/"),
         proc: Path = Path("/proc"),
     ) -> None:
-        self.trees = TreeSizes(seconds)
+        self.trees = TreeSizes(seconds, partial(read_mounts, proc))
+        self._activity = DiskActivity()
         self._volumes = VolumeScanner(self.trees, seconds)
         self._host = HostPaths(root, {}, {})
         self._proc = proc
@@ -113,6 +117,7 @@ class DiskScanner:
         if started is not None and (self._uids or not uids):
             elapsed = now_seconds - started
             is_current = self._is_complete and self._uids <= uids
+            is_current &= self._filesystems.keys() == filesystems.keys()
             is_urgent = not is_current or has_changed(self._filesystems, filesystems)
             pause = self._pause_seconds if is_urgent else SCAN_INTERVAL_SECONDS
             if elapsed < max(pause, last_duration_seconds / CORE_SHARE):
@@ -130,11 +135,16 @@ class DiskScanner:
         """Measure workloads, least recently measured first, until the time limit. Blocking.
 
         Workloads that are not reached keep their previous result. Volumes and deleted files are
-        measured if they are on one of the `devices`, which are keyed by file system name.
+        measured if they are on one of the `devices`, which are keyed by file system name, or on a
+        data disk that `start_if_due` was given.
         """
         mounts = read_mounts(self._proc) if devices else {}
-        self._host = HostPaths(self._host.root, mounts, devices or {})
+        disks = {name: one for name, one in self._filesystems.items() if mount_point_of(name)}
+        idle = self._activity.find_idle(disks, self._seconds())
+        devices = {**(devices or {}), **{name: one.device for name, one in disks.items()}}
+        self._host = HostPaths(self._host.root, mounts, devices, idle)
         self._volumes.begin_scan(workloads, self._host)
+        self.trees.begin_scan(mounts, {devices[name] for name in idle})
         self.trees.drop_unused()
         uids = {workload.pod.uid for workload in workloads}
         self._usage = {uid: usage for uid, usage in self._usage.items() if uid in uids}
@@ -203,8 +213,9 @@ class DiskScanner:
                     time=time, used_bytes=size.used_bytes, inodes_used=size.inodes_used
                 )
             )
-        large_layer = VolumeStatistics(
-            name=LARGE_LAYER_NAME, file_system=CONTAINERFS, **structs.asdict(size)
+        location = self._host.locate(directory)
+        large_layer = size.describe_volume(
+            LARGE_LAYER_NAME, CONTAINERFS if location is None else location.file_system
         )
         return DiskUsage(layer_error=LAYER_ERRORS[PENDING], large_layer=large_layer)
 

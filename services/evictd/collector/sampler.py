@@ -5,7 +5,8 @@ runtime is slow or failing, its known workloads are still measured and the list 
 incomplete. The sample waits longer only if it could otherwise not explain a change.
 """
 
-from collections.abc import Callable, Sequence
+import math
+from collections.abc import Callable, Mapping, Sequence
 from heapq import nlargest
 from pathlib import Path
 from typing import Any, TypeVar
@@ -16,15 +17,17 @@ from msgspec import Struct, structs
 
 from evictd.collector import events, observation, partial_sample
 from evictd.collector.background_reader import Probe
-from evictd.collector.disk_usage import DiskScanner, LayerSizes, Scan
+from evictd.collector.disk_usage import SCAN_INTERVAL_SECONDS, DiskScanner, LayerSizes, Scan
 from evictd.collector.listings import Coverage, Listings
 from evictd.collector.observation import Readings
 from evictd.collector.runtime_memory_fallback import RuntimeUsage
 from evictd.collector.sources import disk, memory, pids, psi, workloads
 from evictd.collector.sources.allocatable import AllocatableMeter
+from evictd.collector.sources.data_disks import DataDiskReader, DataDisks, DiskQuery, build_query
 from evictd.collector.sources.disk import DiskUsage, FileSystem
 from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core import starvation
+from evictd.core.compiled_config import Rules
 from evictd.core.pods import memory_bytes
 from evictd.core.signals import filesystems
 from evictd.core.signals.names import PSI_STARVED
@@ -67,13 +70,15 @@ class Sample(Struct, frozen=True, kw_only=True):
     kill_count: int | None
     failures: dict[str, str]
     problems: tuple[str, ...]
+    unwatched_disks: Mapping[str, str] = {}
+    """Why a file system that a container writes to has no signals, by mount point."""
 
 
 class Sampler:
     """Samples the host's signals and workloads.
 
     `answered` is called with a source's name when its result arrives too late for the sample, and
-    `on_scan` with each finished disk usage scan.
+    `on_scan` with each finished disk usage scan. `get_rules` returns the node's present settings.
     """
 
     def __init__(
@@ -85,7 +90,9 @@ class Sampler:
         run_blocking: RunBlocking,
         answered: Callable[[str], None],
         on_scan: Callable[[Scan], None] = lambda _scan: None,
+        get_rules: Callable[[], Rules | None] = lambda: None,
     ) -> None:
+        self._get_rules = get_rules
         self._on_scan = on_scan
         self._sources = sources
         self._clock = clock
@@ -101,6 +108,8 @@ class Sampler:
         self._memory = self._gauges[0]
         self._filesystems = self._filesystem_probes()
         self._mounts: Probe[dict[str, str]] = self._make_probe("mounts", self._mounted_devices)
+        reader, self._disk_query = DataDiskReader(sources), DiskQuery(devices={})
+        self._data_disks = self._make_probe("data disks", lambda: reader.read(self._disk_query))
         self._kills: Probe[int | None] = self._make_probe(
             "kernel kills", lambda: workloads.read_host_oom_kills(self._proc)
         )
@@ -138,7 +147,10 @@ class Sampler:
     def has_unread_signals(self) -> bool:
         """Whether a source of signals has neither answered nor failed yet."""
         probes: list[Probe[Any]] = [*self._gauges, *self._filesystems.values()]
-        return any(probe.value is None and probe.failure is None for probe in probes)
+        is_searching = self._disk_query != self._get_data_disks().query
+        return is_searching or any(
+            probe.value is None and probe.failure is None for probe in probes
+        )
 
     def hierarchies(self) -> Hierarchies:
         """Locate the mounted cgroup hierarchies, until all controllers are found. Blocking."""
@@ -161,6 +173,7 @@ class Sampler:
         self._is_listing_outdated = False
         await self._read(tasks, [*self._other_host_probes(), *self._listings.probes])
         coverage, problems = self._listings.take()
+        await self._read_data_disks(tasks, now)
         before = self._memory_bytes
         # Signals and usage are read together, so that they add up even if the listing was slow.
         await self._read(tasks, [*self._gauges, self._usage])
@@ -216,6 +229,7 @@ class Sampler:
             measured=self._measured,
             kill_count=self._kills.value,
             failures=self._failures(),
+            unwatched_disks=self._get_data_disks().unwatched,
             problems=(
                 *events.describe_missing_features(
                     self._psi.value, self._measured, accounted=self._accounted
@@ -228,6 +242,24 @@ class Sampler:
             ),
         )
         return self._latest
+
+    async def _read_data_disks(self, tasks: TaskGroup, now: Now) -> None:
+        """Measure the data disks. Without any, only search for them after a change or a while."""
+        rules, probe, known = self._get_rules(), self._data_disks, self._get_data_disks()
+        enforced = frozenset() if rules is None else rules.enforced_disks
+        self._disk_query = build_query(self.workloads, self._find_devices(), enforced)
+        age_seconds = (
+            math.inf if probe.taken is None else now.boot_seconds - probe.taken.boot_seconds
+        )
+        is_due = (
+            known.watched or self._disk_query != known.query or age_seconds >= SCAN_INTERVAL_SECONDS
+        )
+        if is_due and self._disk_query.devices.keys() >= self._paths.keys():
+            # Until the engine's data is located, a reclaim could run for the wrong disk.
+            await self._read(tasks, [probe], UNRESPONSIVE_SECONDS if self._latest is None else None)
+
+    def _get_data_disks(self) -> DataDisks:
+        return self._data_disks.value or DataDisks()
 
     def _add_storage(
         self, measured: Sequence[MeasuredWorkload], disk_usage: dict[str, DiskUsage]
@@ -363,19 +395,38 @@ class Sampler:
         for name, path in self._paths.items():
             filesystem = self._filesystems[path]
             if filesystem.value is not None:
-                self._devices[name] = filesystem.value.device
                 signals |= _timestamp_if_stale(
                     filesystem, disk.build_signals(name, filesystem.value), now
                 )
+        self._data_disks.consume()
+        for name, system in self._get_data_disks().watched.items():
+            signals |= _timestamp_if_stale(self._data_disks, disk.build_signals(name, system), now)
         return signals
 
-    def _layout(self) -> Layout:
-        """Determine whether nodefs, imagefs and containerfs are on separate devices.
+    def _list_configured(self) -> dict[str, FileSystem]:
+        return {
+            name: system
+            for name, path in self._paths.items()
+            if (system := self._filesystems[path].value) is not None
+        }
+
+    def _find_devices(self) -> dict[str, str]:
+        """Return the last known devices of nodefs, imagefs and containerfs.
 
         The mount table supplies the device of any file system that has never answered `statvfs`.
         """
+        self._devices |= {name: system.device for name, system in self._list_configured().items()}
+        return {**(self._mounts.value or {}), **self._devices}
+
+    def _layout(self) -> Layout:
         self._mounts.consume()
-        return disk.detect_layout({**(self._mounts.value or {}), **self._devices})
+        found = self._get_data_disks()
+        return structs.replace(
+            disk.detect_layout(self._find_devices()),
+            data_disks=tuple(found.watched),
+            layers_on=found.layers_on,
+            logs_on=found.logs_on,
+        )
 
     async def _reread_signals(self, tasks: TaskGroup) -> None:
         """Read memory, PSI and PIDs again after a workload has exited.
@@ -399,11 +450,7 @@ class Sampler:
     def _take_storage(self, tasks: TaskGroup, now: Now) -> dict[str, DiskUsage]:
         """Return the latest disk usage results, and start a background scan if one is due."""
         self._storage.consume()
-        systems = {
-            name: system
-            for name, path in self._paths.items()
-            if (system := self._filesystems[path].value) is not None
-        }
+        systems = {**self._list_configured(), **self._get_data_disks().watched}
         duration_seconds = self._storage.duration_seconds
         uids = frozenset(workload.pod.uid for workload in self.workloads)
         if not self._storage.waiting_seconds and self._scanner.start_if_due(
@@ -444,6 +491,7 @@ class Sampler:
             *self._gauges,
             *self._filesystems.values(),
             self._mounts,
+            self._data_disks,
             self._kills,
             *self._listings.probes,
             self._usage,

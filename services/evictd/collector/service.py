@@ -100,6 +100,7 @@ class Collector:
             run_blocking=context.run_blocking,
             answered=self._request_sample,
             on_scan=lambda scan: self._inventory.on_scan(scan),  # noqa: PLW0108 - created below
+            get_rules=lambda: context.rules(context.node),
         )
         self._inventory: InventoryService = InventoryService(
             runtimes=runtimes,

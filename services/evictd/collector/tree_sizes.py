@@ -5,11 +5,14 @@ large for that, and those that only the disk inventory needs, are walked in the 
 slices. Such a walk is repeated if the disk has changed in a way that the scans do not explain, and
 otherwise rarely. Both pauses grow with the time that the walk took.
 
+Each slice first checks the mount table, because an engine mounts a share on a volume's directory
+only while a container uses it.
+
 Scans and slices run in different threads. They share only whole values, and no walk.
 """
 
 import math
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Mapping
 from contextlib import closing
 from dataclasses import dataclass
 from datetime import datetime
@@ -20,6 +23,8 @@ from msgspec import Struct, structs
 
 from evictd.collector.sources.tree_walk import TreeWalk
 from evictd.core.backoff import doubled_seconds
+from evictd.infra.mounts import Mount, find_mount
+from evictd_schemas import VolumeStatistics
 
 ENTRIES_MAX = 200_000
 """Number of entries that a scan walks per layer or volume, about one second of work."""
@@ -47,12 +52,27 @@ PENDING = "is still being measured"
 
 
 class TreeSize(Struct, frozen=True, kw_only=True):
-    """The usage of a tree. It is `infrequent` unless it comes from the latest scan."""
+    """The usage of a tree. It is `infrequent` unless it comes from the latest scan.
+
+    See `TreeWalk` for `linked_bytes` and `is_partial`.
+    """
 
     time: datetime
     used_bytes: int
     inodes_used: int
     infrequent: bool = False
+    linked_bytes: int = 0
+    is_partial: bool = False
+
+    def describe_volume(self, name: str, file_system: str) -> VolumeStatistics:
+        return VolumeStatistics(
+            name=name,
+            used_bytes=self.used_bytes,
+            inodes_used=self.inodes_used,
+            time=self.time,
+            file_system=file_system,
+            infrequent=self.infrequent,
+        )
 
 
 class RepeatTimer:
@@ -81,8 +101,9 @@ class RepeatTimer:
 
 @dataclass(slots=True)
 class _Tree:
-    """`timer` is set while the tree is measured in the background."""
+    """`timer` is set while the tree is measured in the background. It lies on `mount`."""
 
+    mount: Mount | None
     used_seconds: float = 0.0
     size: TreeSize | str = PENDING
     excluded: Container[str] = ()
@@ -95,17 +116,27 @@ class _Tree:
 @dataclass(slots=True)
 class _OpenWalk:
     walk: TreeWalk
+    mount: Mount | None
     cost_seconds: float = 0.0
 
 
 class TreeSizes:
     """Sizes by path. Where a size is unknown, methods return the reason as a predicate."""
 
-    def __init__(self, seconds: Callable[[], float]) -> None:
+    def __init__(
+        self, seconds: Callable[[], float], read_mounts: Callable[[], Mapping[str, Mount]] = dict
+    ) -> None:
+        self._read_mounts = read_mounts
+        self._mounts: Mapping[str, Mount] = {}
+        self._idle_devices: Container[str] = ()
         self._seconds = seconds
         self._trees: dict[Path, _Tree] = {}
         self._walks: dict[Path, _OpenWalk] = {}
         self._resume_seconds = -math.inf
+
+    def begin_scan(self, mounts: Mapping[str, Mount], idle_devices: Container[str]) -> None:
+        """Note the mounts that paths are resolved with, and where no background walk may start."""
+        self._mounts, self._idle_devices = mounts, idle_devices
 
     def give_way(self) -> None:
         """Interrupt a running scan briefly, which leaves the CPU and the GIL to an eviction."""
@@ -127,7 +158,7 @@ class TreeSizes:
         if not is_large and start >= tree.retry_seconds:
             size = self._walk_for_scan(TreeWalk(path, excluded), time, start + seconds_max)
             if size is not None:
-                self._trees[path] = _Tree(used_seconds=start, size=size)
+                self._trees[path] = _Tree(tree.mount, used_seconds=start, size=size)
                 return size
             tree.retry_seconds = start + tree.retry_delay_seconds
             tree.retry_delay_seconds = doubled_seconds(
@@ -145,6 +176,16 @@ class TreeSizes:
         size = tree.size
         return size if isinstance(size, str) else structs.replace(size, infrequent=True)
 
+    def recall(self, path: Path, time: datetime) -> TreeSize | None:
+        """Return the last size of a tree that has not changed, or None if it has none."""
+        tree = self._use(path, self._mounts)
+        if isinstance(tree.size, str):
+            return None
+        if tree.timer is not None:
+            return structs.replace(tree.size, infrequent=True)
+        tree.size = structs.replace(tree.size, time=time)
+        return tree.size
+
     def get(self, path: Path) -> TreeSize | str | None:
         """Return the size that scans keep up to date, or None if they do not measure the tree."""
         tree = self._trees.get(path)
@@ -160,8 +201,7 @@ class TreeSizes:
         """Return the time until `advance` has work, which is infinite without any."""
         if self._walks:
             return 0.0
-        timers = [tree.timer for tree in list(self._trees.values())]
-        due = min((timer.due_seconds for timer in timers if timer is not None), default=math.inf)
+        due = min((timer.due_seconds for _, _, timer in self._list_repeated()), default=math.inf)
         return max(0.0, due - self._seconds())
 
     def advance(self, time: datetime, seconds: float, should_yield: Callable[[], bool]) -> bool:
@@ -174,7 +214,7 @@ class TreeSizes:
         def should_pause() -> bool:
             return self._seconds() >= end_seconds or should_yield()
 
-        due = self._list_due()
+        mounts, due = self._read_mounts(), self._list_due()
         while not should_pause():
             if due and len(self._walks) < OPEN_WALKS_MAX:
                 self._open(*due.pop())
@@ -182,6 +222,11 @@ class TreeSizes:
                 break
             path = min(self._walks, key=lambda path: self._walks[path].cost_seconds)
             current, start = self._walks[path], self._seconds()
+            if current.mount is not None and current.mount != find_mount(mounts, path):
+                self._walks.pop(path).walk.close()
+                self._trees.pop(path, None)
+                continue
+            current.walk.mounts = mounts
             size = _advance(current.walk, time, should_pause)
             current.cost_seconds += self._seconds() - start
             if size is not None:
@@ -212,25 +257,34 @@ class TreeSizes:
             return _advance(walk, time, should_stop)
 
     def _use(self, path: Path, excluded: Container[str]) -> _Tree:
-        now = self._seconds()
-        tree = self._trees.setdefault(path, _Tree(used_seconds=now))
-        tree.used_seconds, tree.excluded = now, excluded
+        tree, mount = self._trees.get(path), find_mount(self._mounts, path)
+        if tree is None or tree.mount != mount:
+            tree = self._trees[path] = _Tree(mount)
+        tree.used_seconds, tree.excluded = self._seconds(), excluded
         return tree
+
+    def _list_repeated(self) -> list[tuple[Path, _Tree, RepeatTimer]]:
+        return [
+            (path, tree, timer)
+            for path, tree in list(self._trees.items())
+            if (timer := tree.timer)
+            and not (tree.mount and tree.mount.device in self._idle_devices)
+        ]
 
     def _list_due(self) -> list[tuple[Path, _Tree, RepeatTimer]]:
         """Return the walks to start, with the most overdue last."""
         now = self._seconds()
         due = [
             (path, tree, timer)
-            for path, tree in list(self._trees.items())
-            if (timer := tree.timer) and timer.due_seconds <= now and path not in self._walks
+            for path, tree, timer in self._list_repeated()
+            if timer.due_seconds <= now and path not in self._walks
         ]
         return sorted(due, key=lambda item: -item[2].due_seconds)
 
     def _open(self, path: Path, tree: _Tree, timer: RepeatTimer) -> None:
         timer.is_outdated = False
         walk = TreeWalk(path, tree.excluded, stays_on_device=tree.stays_on_device)
-        self._walks[path] = _OpenWalk(walk)
+        self._walks[path] = _OpenWalk(walk, tree.mount)
 
     def _finish(self, path: Path, size: TreeSize | str) -> bool:
         cost_seconds, tree = self._walks.pop(path).cost_seconds, self._trees.get(path)
@@ -255,7 +309,13 @@ def _advance(
         return DENIED
     except (OSError, ValueError):
         return UNREADABLE
-    return TreeSize(time=time, used_bytes=walk.used_bytes, inodes_used=walk.inodes_used)
+    return TreeSize(
+        time=time,
+        used_bytes=walk.used_bytes,
+        inodes_used=walk.inodes_used,
+        linked_bytes=walk.linked_bytes,
+        is_partial=walk.is_partial,
+    )
 
 
 def _without_time(size: TreeSize | str) -> object:

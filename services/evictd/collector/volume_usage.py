@@ -2,7 +2,7 @@
 
 Only mounts on a monitored file system are read, and a walk never enters another mount, so a hung
 network share cannot block the scan. Each directory is walked once per scan, however many workloads
-mount it.
+mount it. A volume on an idle data disk keeps its last size.
 """
 
 from collections.abc import Callable, Sequence
@@ -46,7 +46,7 @@ class VolumeScanner:
         self._seconds = seconds
         self._host = HostPaths(Path("/"), {}, {})
         self._volumes: dict[str, list[_Volume]] = {}
-        self._results: dict[Path, TreeSize | str] = {}
+        self._results: dict[Path, TreeSize | str | None] = {}
         self._counters: dict[str, _WriteCounter] = {}
 
     def begin_scan(self, workloads: Sequence[Workload], host: HostPaths) -> None:
@@ -81,25 +81,13 @@ class VolumeScanner:
                     "on time and volume count"
                 )
                 break
-            path = volume.location.path
-            if path not in self._results:
-                mounts = self._host.mounts
-                self._results[path] = self._trees.measure(path, time, mounts, WALK_SECONDS_MAX)
-            result = self._results[path]
+            result = self._measure(volume.location, time)
             if isinstance(result, str):
                 error = f"{volume.name} {result}"
-                continue
-            measured.append(
-                VolumeStatistics(
-                    name=volume.name,
-                    used_bytes=result.used_bytes,
-                    inodes_used=result.inodes_used,
-                    time=result.time,
-                    file_system=volume.location.file_system,
-                    infrequent=result.infrequent,
-                    shared=volume.is_bind or volume in with_peers,
-                )
-            )
+            elif result is not None:
+                entry = result.describe_volume(volume.name, volume.location.file_system)
+                is_shared = volume.is_bind or volume in with_peers
+                measured.append(structs.replace(entry, shared=is_shared))
         return structs.replace(
             usage or DiskUsage(),
             volumes=tuple(measured),
@@ -107,17 +95,28 @@ class VolumeScanner:
             written_bytes=written_bytes,
         )
 
+    def _measure(self, location: Location, time: datetime) -> TreeSize | str | None:
+        path, mounts = location.path, self._host.mounts
+        if path not in self._results:
+            self._results[path] = (
+                self._trees.recall(path, time)
+                if location.file_system in self._host.idle
+                else self._trees.measure(path, time, mounts, WALK_SECONDS_MAX)
+            )
+        return self._results[path]
+
     def _locate(self, workload: Workload) -> list[_Volume]:
         """Return the workload's volumes, except those inside another of its volumes."""
         volumes = [
             _Volume(
-                name=mount.destination,
+                name=mount.destination + nested,
                 location=location,
                 # A volume that is a mount point may be a host directory under another name.
                 is_bind=mount.is_bind or str(location.path) in self._host.mounts,
             )
             for mount in workload.whereabouts.mounts
-            if (location := self._host.locate(mount.source)) is not None
+            for nested in ("", *self._host.list_nested_disks(mount.source))
+            if (location := self._host.locate(mount.source + nested)) is not None
         ]
         outermost: list[_Volume] = []
         for volume in sorted(volumes, key=lambda volume: (volume.location.path, volume.name)):

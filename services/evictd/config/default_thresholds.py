@@ -9,6 +9,7 @@ the whole host's stalls cover the rest: zram, host processes, and cgroup v1 with
 """
 
 from evictd.core.signals import names
+from evictd.core.signals.disk_levels import LOW_INODES, LOW_SPACE
 from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_MEMORY_FULL, SWAP_AVAILABLE
 from evictd_schemas.configuration import NamedThreshold, ThresholdTerm
 
@@ -18,7 +19,6 @@ SOFT_MEMORY = "min(max(10%,200Mi),20%,16Gi)"
 """A host can stay below this indefinitely, so soft thresholds also need stalls or a decline."""
 EXHAUSTED_MEMORY = "min(max(2%,20Mi),4%,1Gi)"
 LOW_SWAP = "10%"
-LOW_DISK = "min(10%,20Gi)"
 LEAK_HORIZON = "90s"
 """Leaves responders over a minute. A longer forecast would mistake more warm-ups for leaks."""
 NO_FREE_SWAP = ThresholdTerm(signal=SWAP_AVAILABLE, below=LOW_SWAP, met_when_absent=True)
@@ -51,12 +51,14 @@ HOST_THRESHOLDS = (
             ThresholdTerm(signal=names.PSI_MEMORY_SOME, below="60%"),
         ),
     ),
-    NamedThreshold(name="nodefs-low", signal=names.NODEFS_AVAILABLE, below=LOW_DISK),
-    NamedThreshold(name="nodefs-inodes-low", signal=names.NODEFS_INODES_FREE, below="5%"),
-    NamedThreshold(name="imagefs-low", signal=names.IMAGEFS_AVAILABLE, below=LOW_DISK),
-    NamedThreshold(name="imagefs-inodes-low", signal=names.IMAGEFS_INODES_FREE, below="5%"),
-    NamedThreshold(name="containerfs-low", signal=names.CONTAINERFS_AVAILABLE, below=LOW_DISK),
-    NamedThreshold(name="containerfs-inodes-low", signal=names.CONTAINERFS_INODES_FREE, below="5%"),
+    NamedThreshold(name="nodefs-low", signal=names.NODEFS_AVAILABLE, below=LOW_SPACE),
+    NamedThreshold(name="nodefs-inodes-low", signal=names.NODEFS_INODES_FREE, below=LOW_INODES),
+    NamedThreshold(name="imagefs-low", signal=names.IMAGEFS_AVAILABLE, below=LOW_SPACE),
+    NamedThreshold(name="imagefs-inodes-low", signal=names.IMAGEFS_INODES_FREE, below=LOW_INODES),
+    NamedThreshold(name="containerfs-low", signal=names.CONTAINERFS_AVAILABLE, below=LOW_SPACE),
+    NamedThreshold(
+        name="containerfs-inodes-low", signal=names.CONTAINERFS_INODES_FREE, below=LOW_INODES
+    ),
     NamedThreshold(name="pids-low", signal=names.PID_AVAILABLE, below="5%"),
     NamedThreshold(
         name="memory-stalling",

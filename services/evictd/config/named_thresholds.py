@@ -5,7 +5,8 @@ from collections.abc import Iterator, Sequence
 
 from evictd.config.errors import KeyPath, Note, did_you_mean
 from evictd.config.validation.quantities import describe_fault
-from evictd.core.signals.names import SIGNALS
+from evictd.core.signals.data_disks import name_disk, signals_of
+from evictd.core.signals.names import SIGNALS, find_signal
 from evictd.core.signals.threshold_settings import Fault, parse_grace_period, parse_host_threshold
 from evictd.core.signals.thresholds import Part, Threshold, Value
 from evictd_schemas.configuration import NamedThreshold, ThresholdTerm
@@ -33,6 +34,13 @@ def list_values(entries: Sequence[NamedThreshold]) -> Iterator[tuple[KeyPath, st
         for key, terms in (("allOf", entry.all_of), ("anyOf", entry.any_of)):
             for position, term in enumerate(terms):
                 yield (KEY, index, key, position, "below"), term.signal, term.below
+
+
+def _suggest_signal(text: str) -> str:
+    if text.startswith(("/", "disk")):
+        example = " or ".join(signals_of(name_disk("/mnt/data")))
+        return f"; for a disk at /mnt/data, write {example} (`evictd doctor` prints the names)"
+    return did_you_mean(text, tuple(SIGNALS)) or f"; use {', '.join(SIGNALS)}"
 
 
 class _Compiler:
@@ -95,8 +103,8 @@ class _Compiler:
     def _parse_value(
         self, path: KeyPath, entry: NamedThreshold | ThresholdTerm
     ) -> Value | Fault | None:
-        if entry.signal not in SIGNALS:
-            hint = did_you_mean(entry.signal, tuple(SIGNALS)) or f"; use {', '.join(SIGNALS)}"
+        if find_signal(entry.signal) is None:
+            hint = _suggest_signal(entry.signal)
             self.errors.append(((*path, "signal"), f"unknown signal {entry.signal!r}{hint}"))
         value = parse_host_threshold(entry.below)
         if isinstance(value, Fault):

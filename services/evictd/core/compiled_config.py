@@ -11,6 +11,7 @@ from evictd.core.identity import refers_to
 from evictd.core.image_gc import ImageGCPolicy
 from evictd.core.protocol.constants import EVICTD, PRESSURE_REQUESTERS, Policy
 from evictd.core.restart_level import RESTART_SIGNAL
+from evictd.core.signals.data_disks import list_mount_points
 from evictd.core.signals.thresholds import Threshold
 from evictd_schemas import Layout, Pod, PodReference, Registration
 
@@ -258,6 +259,11 @@ class Rules(Struct, frozen=True, kw_only=True):
         """Whether a stop for this signal follows the restore rule, not the transition period."""
         knows_causes = self.restores_causes_early and self.profile.checks_relief
         return knows_causes or signal == RESTART_SIGNAL
+
+    @property
+    def enforced_disks(self) -> frozenset[str]:
+        """The mount points of the data disks that have a threshold."""
+        return list_mount_points(threshold.signal for threshold in self.thresholds)
 
     @property
     def reclaims_like_kubelet(self) -> bool:

@@ -15,13 +15,14 @@ from msgspec import Struct
 
 from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import ConditionStatus
+from evictd.core.signals.data_disks import DISKS_MAX, mount_point_of
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.core.validation import fields
 from evictd.core.validation.decoding import PROBLEMS_MAX
 from evictd.core.validation.fields import too_many
 from evictd.core.validation.messages import declared_responder_problems
 from evictd.core.validation_problem import Problem
-from evictd_schemas import Observation, Pod, Pressure, SignalReading
+from evictd_schemas import Layout, Observation, Pod, Pressure, SignalReading
 from evictd_schemas.topics import segment_problem
 
 PODS_MAX = 10_000
@@ -184,6 +185,7 @@ class _ContentValidator:
     def _check(self, observation: Observation) -> Iterator[Problem]:
         yield from _validate_time(observation)
         yield from _validate_signals(observation.signals)
+        yield from _validate_data_disks(observation.layout or Layout())
         yield from _validate_pods(observation.pods or ())
         yield from _validate_value("", msgspec.structs.replace(observation, pods=None))
 
@@ -239,6 +241,15 @@ def _validate_signals(signals: dict[str, SignalReading]) -> Iterator[Problem]:
             yield Problem(
                 field="signals", reason=f"{name[:80]!r} is not a valid signal name: {problem}"
             )
+
+
+def _validate_data_disks(layout: Layout) -> Iterator[Problem]:
+    field = "layout.dataDisks"
+    if len(layout.data_disks) > DISKS_MAX:
+        yield too_many(field, len(layout.data_disks), DISKS_MAX)
+    for name in layout.data_disks:
+        if "." in name or mount_point_of(name) is None:
+            yield Problem(field=field, reason=f"{name[:80]!r} is not a name such as disk:mnt:data")
 
 
 class _PodValidator:

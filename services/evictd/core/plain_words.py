@@ -17,7 +17,8 @@ from evictd.core.protocol.constants import (
     ConditionReason,
     InterruptionReason,
 )
-from evictd.core.signals.names import PSI_STARVED, SIGNALS, STALL_SIGNALS, Resource, resource_of
+from evictd.core.signals.data_disks import describe_place
+from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS, Resource, find_signal, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd_schemas import Event, Number, Reason, ThresholdStatus
 
@@ -209,7 +210,8 @@ def growth_seconds(reason: Reason | None) -> float | None:
 
 
 def _describe_level(signal: str, available: Number, threshold: Number, kind: str) -> str:
-    label = SIGNALS[signal].label
+    place, known = describe_place(signal), find_signal(signal)
+    label = signal if known is None else known.label.removesuffix(place)
     label = label if label[1].isupper() else label[0].lower() + label[1:]
     if signal in STALL_SIGNALS:  # The reading is the share of time without stalls.
         limit = f"the {kind} threshold of {100 - threshold:g}%"
@@ -218,7 +220,9 @@ def _describe_level(signal: str, available: Number, threshold: Number, kind: str
         label += " space"
     amount, limit = format_rounded(signal, available), format_rounded(signal, threshold)
     comparison = describe_comparison(signal, available, threshold)
-    return f"available {label} fell to {amount}, {comparison} the {kind} threshold of {limit}"
+    return (
+        f"available {label}{place} fell to {amount}, {comparison} the {kind} threshold of {limit}"
+    )
 
 
 def _read_number(reason: Reason, key: str) -> float | None:

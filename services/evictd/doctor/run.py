@@ -125,6 +125,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
             sources,
             None if information is None or not monitors_host else information.docker_root_dir,
             layer,
+            rules_of(configuration, node).enforced_disks,
         ),
         clock=host.probe_clock(state_directory_of(configuration)),
         protection=ProtectionFacts(
@@ -176,6 +177,8 @@ def run_checks(facts: InstallationFacts) -> Iterator[Finding]:
     yield from disks.check_state_directory(facts.state)
     if facts.kubernetes is None:
         yield from disks.check_filesystems(facts.config.filesystems)
+        yield from disks.check_unwatched(facts.config.unwatched_disks)
+        yield from disks.check_zfs(facts.config.filesystems)
         yield from disks.check_image_storage(facts.images)
     yield from host_checks.check_clock(facts.clock)
     yield from broker.check_broker(facts.broker)

@@ -194,8 +194,9 @@ def _record_order_result(
     state = _store_outcome(state, reclaiming, now, steps=status.steps, error=why)
     if (tracker := state.disk.growth_tracker) is None or reclaiming.dry_run:
         return state
-    state = state.with_disk(growth_tracker=disk_growth.record_reclaim(tracker, status.steps))
-    return update_losses(rules, state)
+    layout = state.last_pass.layout or Layout()
+    tracker = disk_growth.record_reclaim(tracker, layout, reclaiming.signal, status.steps)
+    return update_losses(rules, state.with_disk(growth_tracker=tracker))
 
 
 def _record_attempt(

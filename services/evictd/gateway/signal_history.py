@@ -15,7 +15,7 @@ from evictd_schemas import Number
 
 RESOLUTIONS = ((10, 360), (120, 720))
 """Seconds per step and number of steps: one hour and one day."""
-SIGNALS_MAX = 32
+SIGNALS_MAX = 64
 VALUE_MAX = 1e38
 """Larger values do not fit a 32-bit float."""
 

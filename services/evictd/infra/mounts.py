@@ -8,17 +8,27 @@ from msgspec import Struct
 
 from evictd.infra.files import split_lines
 
+ANONYMOUS_LOCAL_KINDS = frozenset({"bcachefs", "btrfs", "tmpfs", "ubifs", "zfs"})
+"""The local file systems whose device number is not that of a block device."""
+NETWORK_KINDS = frozenset({"nfs", "nfs4", "cifs", "smb3", "9p", "fuse.sshfs", "ceph", "glusterfs"})
+
 
 class Mount(Struct, frozen=True, kw_only=True):
     """A mounted file system. `device` is `major:minor`.
 
     `read_only` describes the file system itself, so it is false for a read-only bind mount of a
-    writable disk. `root` is the directory of the file system that is mounted.
+    writable disk. `root` is the directory of the file system that is mounted, and `kind` its type.
     """
 
     device: str
     read_only: bool
     root: str = "/"
+    kind: str = ""
+
+    @property
+    def is_local(self) -> bool:
+        """Whether it stores files on this host, and so cannot hang on a server."""
+        return not self.device.startswith("0:") or self.kind in ANONYMOUS_LOCAL_KINDS
 
 
 @lru_cache(maxsize=1)
@@ -29,6 +39,7 @@ def parse_mounts(mountinfo: str) -> Mapping[str, Mount]:
             device=words[2],
             read_only=words[-1].partition(",")[0] == "ro",
             root=_unescape(words[3]),
+            kind=line.partition(" - ")[2].partition(" ")[0],
         )
         for line in split_lines(mountinfo)
         if len(words := line.rstrip().split(" ")) >= 5

@@ -111,6 +111,8 @@ class WorkloadPaths(Struct, frozen=True, kw_only=True):
     log_file: str | None = None
     mounts: tuple[WritableMount, ...] = ()
     parts: tuple["WorkloadPaths", ...] = ()
+    data_root: str | None = None
+    """The engine's directory, which also has the logs whose `log_file` is not reported."""
 
 
 class Workload(Struct, frozen=True, kw_only=True):

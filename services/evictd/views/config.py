@@ -30,6 +30,7 @@ from evictd.config.validation.settings import locate_problem, setting_path
 from evictd.config.validation.thresholds import PLAUSIBLE_COUNT_MAX, PLAUSIBLE_COUNT_MIN
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
 from evictd.core.demo_node_detection import NodeKind
+from evictd.core.signals.data_disks import mount_point_of
 from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, feature_of, is_count_signal
 from evictd.core.signals.quantities import format_reading, format_threshold_value
 from evictd.core.signals.threshold_settings import (
@@ -139,6 +140,10 @@ def _check_node_settings(
             warning = _check_threshold(signal, value, minimum_reclaim, readings, comparator)
             if warning is not None and signal not in DERIVED_SIGNALS:
                 yield (name, signal), warning
+    for index, entry in enumerate(settings.thresholds or ()):
+        if (point := mount_point_of(entry.signal)) and entry.signal not in readings:
+            hint = f"check that {point} is the mount point of a data disk in `evictd doctor`"
+            yield ("thresholds", index, "signal"), f"{NOT_OBSERVED}; {hint}"
     yield from _check_soft_thresholds(rules, settings, readings, comparator)
     if not stopped:
         yield from _check_candidates(rules, observation)

@@ -1,6 +1,6 @@
 """Present the disk inventory: in full for `evictd get disk`, and its top for `evictd status`."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from heapq import nlargest
 
@@ -11,6 +11,13 @@ from evictd.client import Cache
 from evictd.core.disk_items import ItemKind, ItemState, compute_rate
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ConditionStatus
+from evictd.core.signals.data_disks import (
+    describe_file_system,
+    file_system_of,
+    list_mount_points,
+    mount_point_of,
+    signals_of,
+)
 from evictd.core.signals.names import (
     DISK_RESOURCES,
     NODEFS_AVAILABLE,
@@ -62,7 +69,7 @@ class DiskExcerpt(Struct, frozen=True, kw_only=True, rename="camel"):
 def list_excerpts(
     inventory: DiskInventory | None, pressure: Pressure | None, decision: Decision | None
 ) -> Iterator[DiskExcerpt]:
-    """Yield the top of each file system that is under pressure or forecast to be."""
+    """Yield the top of each file system that is low or forecast to be."""
     if inventory is None or pressure is None:
         return
     signals = [status.signal for status in pressure.thresholds if status.met]
@@ -72,11 +79,21 @@ def list_excerpts(
         (one.type, one.status) == (ConditionType.DISK, ConditionStatus.TRUE)
         for one in pressure.conditions
     ):  # The condition outlasts its thresholds.
-        signals = [f"{name}.available" for one in inventory.file_systems for name in one.names]
+        names = (name for one in inventory.file_systems for name in one.names)
+        signals = [signals_of(name)[0] for name in names if not mount_point_of(name)]
+    enforced = {status.signal for status in pressure.thresholds}
+    low = (signal for one in inventory.file_systems for signal in one.low_signals)
+    signals += [signal for signal in low if signal not in enforced]
     for system in inventory.file_systems:
-        own = (signal for signal in signals if signal.partition(".")[0] in system.names)
+        own = (signal for signal in signals if file_system_of(signal) in system.names)
         for signal in {resource_of(signal): signal for signal in reversed([*own])}.values():
             yield DiskExcerpt(signal=signal, file_system=_take_top(system, signal))
+
+
+def list_low_disks(excerpts: Iterable[DiskExcerpt]) -> list[str]:
+    """Return the mount points of the data disks that are below their warning level."""
+    low = (one.signal for one in excerpts if one.signal in one.file_system.low_signals)
+    return sorted(list_mount_points(low))
 
 
 def _take_top(system: FileSystemInventory, signal: str) -> FileSystemInventory:
@@ -128,7 +145,7 @@ def _build_row(node: str, system: FileSystemInventory, item: DiskItem, now: date
         name="/".join(filter(None, (file_system, item.kind.lower(), item.name.lstrip("/")))),
         cells=(
             node,
-            file_system,
+            describe_file_system(file_system),
             format_amount(NODEFS_AVAILABLE, item.used_bytes),
             format_amount(NODEFS_INODES_FREE, item.inodes_used),
             rate or EMPTY_CELL,
@@ -149,7 +166,7 @@ def _describe_usage(system: FileSystemInventory, signal: str) -> str:
     used, capacity = system.used_bytes, system.capacity_bytes
     if resource_of(signal) is Resource.INODES:
         used, capacity = system.inodes_used or 0, system.inodes or 0
-    name = sanitize_text(next(iter(system.names), EMPTY_CELL))
+    name = sanitize_text(describe_file_system(next(iter(system.names), EMPTY_CELL)))
     return f"{name} uses {format_rounded(signal, used)} of {format_with_unit(signal, capacity)}"
 
 

@@ -4,8 +4,18 @@ import os
 from datetime import UTC, datetime
 from pathlib import Path
 
+import pytest
+
 from evictd.app.host_sample import sample_host
-from evictd.doctor.checks.disks import check_filesystems
+from evictd.config import load_text, rules_of
+from evictd.core.signals.data_disks import name_disk
+from evictd.doctor.checks.disks import (
+    FileSystemFacts,
+    ImageFacts,
+    check_filesystems,
+    check_image_storage,
+    check_zfs,
+)
 from evictd.doctor.checks.findings import Severity
 from evictd.doctor.probes.host import probe_filesystems
 from evictd.views.config import ThresholdRow
@@ -89,3 +99,32 @@ def test_capacity_matches_statvfs() -> None:
     assert facts.space is not None
     assert facts.space.capacity == stats.f_blocks * stats.f_frsize
     assert (facts.names, facts.place) == (("nodefs", "imagefs", "containerfs"), "/")
+
+
+@pytest.mark.parametrize("point", ["/mnt/data", "/", "/media/My Disk #2.old", "/é", "/x" * 90])
+def test_thresholds_suggested_for_a_data_disk_can_be_pasted(point: str) -> None:
+    reading = SignalReading(available=0, capacity=GIB)
+    facts = FileSystemFacts(
+        names=(name_disk(point),),
+        place=point,
+        space=reading,
+        inodes=reading,
+        kind="zfs",
+        is_enforced=False,
+    )
+    disk, zfs = (*check_filesystems([facts]), *check_zfs([facts]))
+    assert disk.text.startswith(point)
+    assert "sources.fileSystems.exclude" in disk.remedy
+    for finding in (disk, zfs):
+        loaded = load_text(finding.remedy.split("`")[1], "pasted")
+        assert not loaded.warnings
+        assert rules_of(loaded.configuration, "edge").enforced_disks == {point}
+
+
+@pytest.mark.parametrize(("others", "state"), [((), Severity.PROBLEM), (("8:2",), Severity.OK)])
+def test_data_root_apart_from_the_layers_needs_a_threshold(others, state) -> None:
+    devices = dict.fromkeys(("nodefs_device", "layer_device", "containerfs_device"), "8:1")
+    facts = ImageFacts(data_root="/data", data_device="8:2", other_devices=others, **devices)
+    (finding,) = check_image_storage(facts)
+    assert finding.state is state
+    assert "the data root /data" in finding.text

@@ -7,8 +7,10 @@ from msgspec import Struct, structs
 
 from evictd.collector.inventory import growth
 from evictd.collector.inventory.remedies import add_remedy
-from evictd.collector.sources.disk import FileSystem
+from evictd.collector.sources.disk import FileSystem, build_signals
 from evictd.core.disk_items import ItemKind, ItemState, compute_rate
+from evictd.core.signals.data_disks import describe_file_system, mount_point_of
+from evictd.core.signals.disk_levels import is_low
 from evictd.core.signals.names import NODEFS_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.usage_history import UsageHistories
@@ -46,7 +48,8 @@ class Survey(Struct, frozen=True, kw_only=True):
     """The consumers of the `file_systems`. A device with several names goes by the first.
 
     `mount_points` has host paths by that name. Until it `is_settled`, first measurements still
-    move space out of the rest, whose growth would therefore mislead.
+    move space out of the rest, whose growth would therefore mislead. The same holds for the data
+    disks whose items are `unmeasured`.
     """
 
     moment: Moment
@@ -55,6 +58,7 @@ class Survey(Struct, frozen=True, kw_only=True):
     problems: Sequence[str] = ()
     mount_points: Mapping[str, str] = {}
     is_settled: bool = True
+    unmeasured: frozenset[str] = frozenset()
 
 
 class Accountant:
@@ -84,7 +88,7 @@ class Accountant:
             excess = sum(consumer.item.used_bytes for consumer in own) - inventory.used_bytes
             if excess > EXCESS_FRACTION * inventory.used_bytes:
                 problems.append(
-                    f"the items on {roles[0]} exceed its used space by "
+                    f"the items on {describe_file_system(roles[0])} exceed its used space by "
                     f"{format_rounded(NODEFS_AVAILABLE, excess)}: a size is outdated, or files "
                     "are compressed, sparse or share blocks"
                 )
@@ -173,6 +177,7 @@ def _add_up(items: Iterable[DiskItem]) -> tuple[int, int]:
 
 
 def _summarize(names: Sequence[str], system: FileSystem) -> FileSystemInventory:
+    readings = build_signals(names[0], system) if mount_point_of(names[0]) else {}
     return FileSystemInventory(
         names=tuple(names),
         capacity_bytes=system.capacity_bytes,
@@ -180,6 +185,7 @@ def _summarize(names: Sequence[str], system: FileSystem) -> FileSystemInventory:
         used_bytes=system.capacity_bytes - system.available_bytes - system.reserved_bytes,
         inodes=system.inodes or None,
         inodes_used=system.inodes - system.inodes_free if system.inodes else None,
+        low_signals=tuple(signal for signal, one in readings.items() if is_low(signal, one)),
     )
 
 
@@ -201,7 +207,7 @@ def _build_rest(
         used_bytes=inventory.used_bytes,
         inodes_used=inventory.inodes_used,
         path=survey.mount_points.get(name, ""),
-        time=survey.moment.time if survey.is_settled else None,
+        time=survey.moment.time if survey.is_settled and name not in survey.unmeasured else None,
     )
     rest = deduct(everything, *_add_up(consumer.item for consumer in consumers))
     return Consumer(file_system=name, item=add_remedy(rest))

@@ -8,19 +8,21 @@ import os
 from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path
 
 from msgspec import Struct, structs
 
 from evictd.collector.disk_usage import Scan
-from evictd.collector.inventory.accounting import Consumer, Survey, deduct
+from evictd.collector.inventory.accounting import LISTED_BYTES_MIN, Consumer, Survey, deduct
 from evictd.collector.inventory.remedies import add_remedy
 from evictd.collector.sources import disk
 from evictd.collector.sources.disk import DiskUsage
+from evictd.collector.sources.host_paths import Location
 from evictd.collector.tree_sizes import PENDING, UNREADABLE, TreeSize, TreeSizes
 from evictd.core.disk_items import ItemKind, ItemState
 from evictd.core.formatting import qualified_name
+from evictd.core.signals.data_disks import describe_file_system
 from evictd.core.signals.filesystems import CONTAINERFS, IMAGEFS
 from evictd.runtimes.storage import (
     EngineStorage,
@@ -35,6 +37,9 @@ VOLUMES_MAX = 2_000
 WORKLOADS_PER_ITEM_MAX = 5
 PATH_LENGTH_MAX = 512
 NAMES_PER_PROBLEM_MAX = 3
+IDLE = "not itemized until it is filling, so that it can sleep"
+PARTIAL = "larger than listed, because a path is too long or cannot be read"
+LINKED = "hard links may count twice"
 
 Size = TreeSize | FileSystemStatistics | VolumeStatistics
 
@@ -70,6 +75,8 @@ class Surveyor:
         self._owners = list(_list_owners(scan, storage, stopped))
         self._consumers: list[Consumer] = []
         self._unknown: dict[str, list[str]] = {}
+        self._linked: dict[str, list[str]] = {}
+        self._idle: set[str] = set()
         self.wanted: set[UsagePart] = set()
         self.basis: list[str] = []
         self.store_bytes = 0
@@ -90,6 +97,10 @@ class Surveyor:
             self._add_images(storage)
         if self._scan.hidden:
             notes.append("deleted files that are still open are not visible without CAP_SYS_PTRACE")
+        for name in sorted(self._idle):
+            self._note_unknown(IDLE, describe_file_system(name))
+        for label in chain(*(labels for labels in self._linked.values() if len(labels) > 1)):
+            self._note_unknown(LINKED, label)
         for reason, names in self._unknown.items():
             more = len(names) - NAMES_PER_PROBLEM_MAX
             listed = ", ".join(names[:NAMES_PER_PROBLEM_MAX])
@@ -102,6 +113,7 @@ class Surveyor:
             problems=notes,
             mount_points={name: point for name, point in points.items() if point},
             is_settled=_describe(PENDING) not in self._unknown,
+            unmeasured=frozenset(self._idle),
         )
 
     def _add_layer(self, owner: _Owner) -> None:
@@ -146,6 +158,11 @@ class Surveyor:
             # A container that exited long ago may have mounted the whole host.
             if mount.volume or owner.state is not ItemState.EXITED
         ]
+        pairs += [
+            (StoredMount(source=mount.source.rstrip("/") + nested), owner)
+            for mount, owner in pairs
+            for nested in self._host.list_nested_disks(mount.source)
+        ]
         used = {mount.volume for mount, _ in pairs}
         pairs += [(mount, None) for mount in self._list_volumes() if mount.volume not in used]
         groups: dict[object, list[tuple[StoredMount, _Owner | None]]] = {}
@@ -170,7 +187,8 @@ class Surveyor:
     ) -> TreeSize | str | None:
         for mount, owner in group:
             location = self._host.locate(mount.source)
-            if location and owner and owner.usage and (size := self._trees.get(location.path)):
+            size = self._trees.get(location.path) if location and owner and owner.usage else None
+            if size not in (None, PENDING):
                 return size
         return None
 
@@ -186,10 +204,13 @@ class Surveyor:
         if (location := self._host.locate(directory)) is not None:
             with suppress(OSError, ValueError), os.scandir(location.path) as entries:
                 found = (entry for entry in entries if entry.is_dir(follow_symlinks=False))
-                names = [entry.name for entry in islice(found, VOLUMES_MAX)]
+                names = [entry.name for entry in islice(found, VOLUMES_MAX + 1)]
         if names is None:
             self.wanted.add(UsagePart.VOLUMES)
             names = () if self._usage is None else self._usage.sizes.get(UsagePart.VOLUMES, {})
+        if len(names) > VOLUMES_MAX:
+            what = f"unused volumes beyond the first {VOLUMES_MAX:,} in {directory}"
+            self._note_unknown("left out, whatever their size", what)
         for name in islice(filter(str.isprintable, names), VOLUMES_MAX):
             yield StoredMount(source=f"{directory}/{name}/_data", volume=name)
 
@@ -203,6 +224,8 @@ class Surveyor:
         layers = map(self._host.locate, filter(None, (one.container.layer for one in self._owners)))
         excluded = {*self._host.mounts, *(str(layer.path) for layer in layers if layer)}
         sizes = {path: self._request(path, excluded) for path in directories}
+        if directories and sizes[directories[0]] is None:
+            return
         if PENDING in sizes.values():
             self._note_unknown(PENDING, "images")
         elif directories and isinstance(sizes[directories[0]], TreeSize):
@@ -213,7 +236,7 @@ class Surveyor:
             self._add(ItemKind.BUILD_CACHE, "", None, cache, [])
 
     def _add_image_store(
-        self, sizes: Mapping[str, TreeSize | str], cache: FileSystemStatistics | str | None
+        self, sizes: Mapping[str, TreeSize | str | None], cache: FileSystemStatistics | str | None
     ) -> None:
         parts: dict[str, dict[str, TreeSize]] = {}
         for path, size in sizes.items():
@@ -254,13 +277,20 @@ class Surveyor:
         self._add(ItemKind.BUILD_CACHE, "", None, cache, [], file_system=file_system)
         return store
 
-    def _request(self, source: str, excluded: Container[str] | None = None) -> TreeSize | str:
+    def _request(
+        self, source: str, excluded: Container[str] | None = None
+    ) -> TreeSize | str | None:
+        """Return a tree's size from the background walks, or None if its disk is left asleep."""
         location = self._host.locate(source)
         if location is None:
             return UNREADABLE
-        return self._trees.request(
+        size = self._trees.request(
             location.path, excluded or self._host.mounts, stays_on_device=excluded is not None
         )
+        if size == PENDING and location.file_system in self._host.idle:
+            self._idle.add(location.file_system)
+            return None
+        return size
 
     def _ask(self, part: UsagePart, name: str, reason: str) -> FileSystemStatistics | str | None:
         """Return the engine's size, or `reason` if the engine has none."""
@@ -305,6 +335,8 @@ class Surveyor:
         if owners:
             runtime, container = owners[0].runtime, owners[0].container.name
         location = None if path is None else self._host.locate(path)
+        if location is not None:
+            self._note_inaccuracy(f"{_LABELS[kind]} {name}", location, size)
         role = CONTAINERFS if kind in (ItemKind.LAYER, ItemKind.LOGS) else IMAGEFS
         default = self._host.file_systems.get(self._host.devices.get(role, ""), role)
         place = (location.inner_path, item.used_bytes, size.inodes_used or 0) if location else None
@@ -316,6 +348,13 @@ class Surveyor:
                 is_scanned=_is_scanned(size, self._scan.time),
             )
         )
+
+    def _note_inaccuracy(self, label: str, location: Location, size: Size) -> None:
+        tree = size if isinstance(size, TreeSize) else self._trees.get(location.path)
+        if isinstance(tree, TreeSize) and tree.is_partial:
+            self._note_unknown(PARTIAL, label)
+        if isinstance(tree, TreeSize) and tree.linked_bytes >= LISTED_BYTES_MIN:
+            self._linked.setdefault(location.file_system, []).append(label)
 
     def _note_unknown(self, reason: str, what: str) -> None:
         self._unknown.setdefault(_describe(reason), []).append(what)

@@ -48,11 +48,17 @@ class FileSystem(Struct, frozen=True, kw_only=True):
     """The directory's `st_dev`, which changes if another file system is mounted there."""
 
 
-def read(directory: str, proc: Path, previous: FileSystem | None = None) -> FileSystem:
+def read(
+    directory: str,
+    proc: Path,
+    previous: FileSystem | None = None,
+    *,
+    mounts: Mapping[str, Mount] | None = None,
+) -> FileSystem:
     """Measure the file system that contains a directory. Blocks indefinitely on a hung mount.
 
     With the `previous` result, a writable mount needs no lookup in the mount table, which is long
-    on a host with many containers.
+    on a host with many containers. `mounts` is that table, if the caller has just read it.
 
     Raises `HostError` if the directory is missing or the reported capacity is zero or implausibly
     large.
@@ -72,7 +78,7 @@ def read(directory: str, proc: Path, previous: FileSystem | None = None) -> File
         or previous.device_number != number
         or is_mount_read_only
     ):
-        mount = find_mount(read_mounts(proc), os.path.realpath(directory))
+        mount = find_mount(mounts or read_mounts(proc), os.path.realpath(directory))
     else:
         mount = Mount(device=previous.device, read_only=False)
     read_only = mount is not None and mount.read_only

@@ -1,11 +1,12 @@
 """Find out which monitored file system a host path is on, without touching any other mount."""
 
 import os
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from msgspec import Struct
 
+from evictd.core.signals.data_disks import list_mount_points
 from evictd.infra.mounts import Mount, find_mount, find_mount_point
 
 SYMLINKS_MAX = 40
@@ -33,15 +34,23 @@ class HostPaths:
     """The host's paths at one time. `root` is where its `/` is mounted.
 
     `devices` maps each monitored file system, such as nodefs, to its device. One device goes by the
-    first of its names.
+    first of its names. The `idle` ones must not be walked, because their disks may be asleep.
     """
 
-    def __init__(self, root: Path, mounts: Mapping[str, Mount], devices: Mapping[str, str]) -> None:
+    def __init__(
+        self,
+        root: Path,
+        mounts: Mapping[str, Mount],
+        devices: Mapping[str, str],
+        idle: Collection[str] = (),
+    ) -> None:
+        self.idle = idle
         self.root = root
         self.mounts = mounts
         self.devices = devices
         self.file_systems = {device: name for name, device in reversed(list(devices.items()))}
         self._locations: dict[str, Location | None] = {}
+        self._data_disks = [root / point[1:] for point in sorted(list_mount_points(devices))]
 
     def locate(self, source: str) -> Location | None:
         """Return where a host path leads, or None if that is not monitored. Blocking."""
@@ -53,8 +62,23 @@ class HostPaths:
         """Return whether a host path is known to be on another file system. Blocking."""
         if not self.mounts or self.locate(source) is not None:
             return False
-        path = self._resolve(source)
-        return path is None or os.path.exists(path)  # noqa: PTH110 - this one never raises
+        path = self.resolve(source)
+        if path is None or not self.may_touch(path):
+            return True
+        return os.path.exists(path)  # noqa: PTH110 - this one never raises
+
+    def may_touch(self, path: Path | str) -> bool:
+        """Return whether a resolved path is on a monitored file system, or on that of the root."""
+        device = self._find_device(path)
+        return device in self.file_systems or device == self._find_device(self.root)
+
+    def list_nested_disks(self, source: str) -> list[str]:
+        """Return what to append to a host path to reach each data disk below it. Blocking."""
+        if not self._data_disks or (path := self.resolve(source)) is None:
+            return []
+        return [
+            f"/{point.relative_to(path)}" for point in self._data_disks if path in point.parents
+        ]
 
     def find_host_mount_point(self, file_system: str) -> str | None:
         """Return the shortest host path at which a monitored file system is mounted, if visible."""
@@ -66,7 +90,7 @@ class HostPaths:
         return min(filter(str.isprintable, map(str, points)), key=len, default=None)
 
     def _locate(self, source: str) -> Location | None:
-        path = self._resolve(source)
+        path = self.resolve(source)
         point = None if path is None else find_mount_point(self.mounts, path)
         if path is None or point is None or self.mounts[point].device not in self.file_systems:
             return None
@@ -78,20 +102,21 @@ class HostPaths:
             inner_path=f"{inner_path.rstrip('/')}/",
         )
 
-    def _resolve(self, source: str) -> Path | None:
+    def resolve(self, source: str) -> Path | None:
         """Follow a host path's symbolic links without leaving the host's root directory.
 
-        Returns None for a link loop, or once the path leads to an unmonitored mount.
+        Returns None for a link loop. Links on an unmonitored mount are not read. Blocking.
         """
-        devices = {*self.file_systems, self._find_device(self.root)}
         root = str(self.root).rstrip("/")
         path, remaining, links = root, source.split("/"), 0
         is_checked = False
         while remaining:
             if not is_checked:
                 target = os.path.normpath("/".join((path, *filter(None, remaining))) or "/")
-                if links > SYMLINKS_MAX or self._find_device(target) not in devices:
+                if links > SYMLINKS_MAX:
                     return None
+                if not self.may_touch(target):
+                    return Path(target)
                 is_checked = True
             name = remaining.pop(0)
             if name == "..":

@@ -28,7 +28,14 @@ class TreeWalk:
         self._excluded = excluded
         self._stays_on_device = stays_on_device
         self._bytes = self._inodes = 0.0
-        self._links: set[int] = set()
+        self._links: dict[int, int] = {}
+        """By inode, how many links of a file have not been seen yet."""
+        self.mounts: Container[str] = ()
+        """Further paths to skip. A paused walk gets the mount points that have appeared."""
+        self.linked_bytes = 0
+        """The size of the files that also have a hard link outside the tree."""
+        self.is_partial = False
+        """Whether an error, such as a path that is too long, has hidden part of the tree."""
         self._steps = self._walk(path)
 
     @property
@@ -80,27 +87,32 @@ class TreeWalk:
         try:
             with os.scandir(directory) as entries:
                 for entry in entries:
-                    if entry.path in self._excluded:
+                    if entry.path in self._excluded or entry.path in self.mounts:
                         continue
                     try:
                         yield entry.path, entry.stat(follow_symlinks=False)
-                    except PermissionError:
-                        raise
-                    except OSError:  # removed since it was listed
-                        continue
-        except PermissionError:
-            raise
-        except OSError:  # likewise
-            return
+                    except OSError as error:
+                        self._skip(error)
+        except OSError as error:
+            self._skip(error)
+
+    def _skip(self, error: OSError) -> None:
+        if isinstance(error, PermissionError):
+            raise error
+        was_removed = isinstance(error, FileNotFoundError | NotADirectoryError)
+        self.is_partial |= not was_removed
 
     def _count(self, stats: os.stat_result) -> None:
-        share = 1.0
+        share, used_bytes = 1.0, stats.st_blocks * BLOCK_BYTES
         if stats.st_nlink > 1 and not stat.S_ISDIR(stats.st_mode):
             if stats.st_ino in self._links:
+                self._links[stats.st_ino] -= 1
+                self.linked_bytes -= 0 if self._links[stats.st_ino] else used_bytes
                 return
             if len(self._links) < LINKS_MAX:
-                self._links.add(stats.st_ino)
+                self._links[stats.st_ino] = stats.st_nlink - 1
+                self.linked_bytes += used_bytes
             else:
                 share /= stats.st_nlink
         self._inodes += share
-        self._bytes += share * stats.st_blocks * BLOCK_BYTES
+        self._bytes += share * used_bytes

@@ -28,8 +28,8 @@ from evictd.core.signals.names import (
     CONTAINERFS_AVAILABLE,
     CONTAINERFS_INODES_FREE,
     KUBELET_SIGNALS,
-    SIGNALS,
     STALL_SIGNALS,
+    find_signal,
 )
 from evictd.core.signals.threshold_settings import (
     Fault,
@@ -191,7 +191,7 @@ def _check_named_thresholds(settings: NodeSettings) -> Iterator[Note]:
             continue  # Mild stalls and I/O stalls are meaningful as supporting evidence.
         if signal in DERIVED_SIGNALS and text != DISABLED:
             yield path, "containerfs follows the nodefs or imagefs thresholds on almost every host"
-        elif signal in SIGNALS and (warning := describe_suspicious_threshold(signal, text)):
+        elif find_signal(signal) and (warning := describe_suspicious_threshold(signal, text)):
             yield path, warning
 
 

@@ -232,6 +232,10 @@ def _validate_sources(sources: Sources) -> Iterator[Note]:
     for path, text in _walk_leaves(("sources",), msgspec.to_builtins(sources)):
         if path[-1] in PATH_KEYS and not text.startswith("/"):
             yield path, f"{redact_url(text)!r} is not an absolute path"
+    for index, text in enumerate(sources.file_systems.exclude):
+        if not (text.startswith("/") and text.isprintable()):
+            problem = f"{redact_url(text)!r} is not a mount point; write a path such as /mnt/data"
+            yield ("sources", "fileSystems", "exclude", index), problem
 
 
 def _validate_seconds(path: KeyPath, value: Any) -> Iterator[Note]:

@@ -11,6 +11,7 @@ from typing import TypeVar
 import msgspec
 from msgspec import Struct
 
+from evictd.core.signals.data_disks import file_system_of, mount_point_of
 from evictd.core.signals.names import (
     ALLOCATABLE_MEMORY_AVAILABLE,
     CONTAINERFS_AVAILABLE,
@@ -47,9 +48,14 @@ def filesystem_paths(settings: FileSystemSources) -> dict[str, str]:
     }
 
 
-def path_for_signal(paths: Mapping[str, str], signal: str) -> str | None:
-    """Return the path behind a disk signal, or None for other signals."""
-    return paths.get(signal.partition(".")[0])
+def path_for_signal(paths: Mapping[str, str], signal: str, root: str = "/") -> str | None:
+    """Return the path behind a disk signal, or None for other signals.
+
+    `root` is where the host's `/` is mounted.
+    """
+    if (point := mount_point_of(signal)) is not None:
+        return root.rstrip("/") + point
+    return paths.get(file_system_of(signal))
 
 
 class ReclaimStep(StrEnum):
@@ -130,6 +136,21 @@ def signals_on_same_disk(layout: Layout, signal: str) -> tuple[str, ...]:
                 name for name, disk in zip(column, disks, strict=True) if disk == signal_disk
             )
     return (signal,)
+
+
+def names_of_disk(layout: Layout, signal: str) -> frozenset[str]:
+    """Return all names of the signal's filesystem, such as nodefs and imagefs."""
+    return frozenset(map(file_system_of, signals_on_same_disk(layout, signal)))
+
+
+def find_image_disk(layout: Layout) -> str:
+    """Return the name of the filesystem with the engine's images.
+
+    They lie beside the writable layers, unless the operator has configured the two apart.
+    """
+    name = layout.layers_on or IMAGEFS
+    is_imagefs = layout.dedicated_container_fs or name in names_of_disk(layout, IMAGEFS_AVAILABLE)
+    return IMAGEFS if is_imagefs else name
 
 
 def with_allocatable(thresholds: Iterable[Threshold]) -> tuple[Threshold, ...]:

@@ -3,7 +3,9 @@
 from collections.abc import Mapping
 from enum import StrEnum
 
-from msgspec import Struct
+from msgspec import Struct, structs
+
+from evictd.core.signals.data_disks import describe_place
 
 
 class Resource(StrEnum):
@@ -189,7 +191,7 @@ SIGNALS: Mapping[str, Signal] = {
     ),
     PSI_IO_FULL: Signal(label="I/O stalls", unit=Unit.PERCENT, chart_order=8),
 }
-"""Every signal that evictd knows. Names are case-sensitive.
+"""Every signal that evictd knows, except those of data disks. Names are case-sensitive.
 
 The first signal of each resource stands for it in the dashboard's eviction order.
 """
@@ -204,21 +206,34 @@ STALL_SIGNALS = frozenset(name for name, signal in SIGNALS.items() if signal.uni
 """PSI signals. They are moving averages, so they are outdated right after a sampling gap."""
 
 
+def find_signal(signal: str) -> Signal | None:
+    """Return the properties of a signal, or None if it is unknown."""
+    return SIGNALS.get(signal) or _find_data_disk_signal(signal)
+
+
+def _find_data_disk_signal(signal: str) -> Signal | None:
+    place = describe_place(signal)
+    model = SIGNALS.get(f"nodefs.{signal.partition('.')[2]}") if place else None
+    if model is None:
+        return None
+    return structs.replace(model, label=model.label + place, upstream=False, sensor_name=None)
+
+
 def unit_of(signal: str) -> Unit | None:
     """Return the unit of a signal's readings, or None if the signal is unknown."""
-    known = SIGNALS.get(signal)
+    known = find_signal(signal)
     return None if known is None else known.unit
 
 
 def feature_of(signal: str) -> str | None:
     """Return what a host without this signal lacks, or None if its absence has no such cause."""
-    known = SIGNALS.get(signal)
+    known = find_signal(signal)
     return None if known is None else known.feature
 
 
 def resource_of(signal: str) -> Resource | None:
     """Return the resource that a signal measures, or None if it never triggers an eviction."""
-    known = SIGNALS.get(signal)
+    known = find_signal(signal)
     return None if known is None else known.resource
 
 
@@ -231,7 +246,7 @@ def urgency(signal: str) -> int:
         return 2
     if resource_of(signal) is Resource.MEMORY:
         return 0
-    return 1 if signal in SIGNALS else 3
+    return 1 if find_signal(signal) else 3
 
 
 def is_byte_signal(signal: str) -> bool:
@@ -246,7 +261,7 @@ def is_count_signal(signal: str) -> bool:
 
 def condition_of(signal: str) -> ConditionType | None:
     """Return the node condition that the signal raises, or None."""
-    known = SIGNALS.get(signal)
+    known = find_signal(signal)
     return None if known is None else known.condition
 
 

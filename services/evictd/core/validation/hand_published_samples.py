@@ -12,7 +12,7 @@ from uuid import NAMESPACE_URL, uuid5
 from msgspec import structs
 
 from evictd.core.observations import sequence_of
-from evictd.core.signals.names import SIGNALS
+from evictd.core.signals.names import SIGNALS, find_signal
 from evictd.core.time import add_seconds
 from evictd.core.validation.decoding import Decoded
 from evictd.core.validation_problem import Problem
@@ -63,7 +63,7 @@ def check_time(observation: Observation, now: datetime) -> Iterator[Problem]:
 def describe_unknown_signals(observation: Observation) -> Iterator[str]:
     """Describe signals that look like mistakes. Custom signals next to known ones are expected."""
     absent = [name for name in SIGNALS if name not in observation.signals]
-    for name in sorted(observation.signals.keys() - SIGNALS.keys()):
+    for name in sorted(name for name in observation.signals if find_signal(name) is None):
         similar = [known for known in absent if known.startswith(name.lower())]
         if similar := similar or get_close_matches(name.lower(), absent, n=1, cutoff=0.85):
             yield f"unknown signal {name!r} is not evaluated; did you mean {similar[0]}?"

@@ -4,22 +4,27 @@ Each monitored path is reported with its device and free space, so that an opera
 with `df`. A surprising disk pressure report usually concerns a different file system.
 """
 
-from collections.abc import Iterable, Iterator
+import re
+from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec import Struct
 
+from evictd.collector.sources.data_disks import EXCLUDED
+from evictd.core.signals.data_disks import mount_point_of, signals_of
+from evictd.core.signals.disk_levels import LOW_INODES, LOW_SPACE, is_low
 from evictd.core.signals.filesystems import NODEFS
 from evictd.core.signals.quantities import format_rounded
 from evictd.doctor.checks.findings import Finding, note, ok, problem
+from evictd.infra.mounts import NETWORK_KINDS
 from evictd_schemas import SignalReading
 
 FREE_BYTES_MIN = 64 << 20
 """Journals take a few megabytes; with less free space, a burst of evictions can fill the disk."""
-NETWORK_FILESYSTEMS = frozenset(
-    {"nfs", "nfs4", "cifs", "smb3", "9p", "fuse.sshfs", "ceph", "glusterfs"}
-)
 VOLATILE_FILESYSTEMS = frozenset({"tmpfs", "ramfs"})
 MIB = 1 << 20
+THRESHOLD_NAME_LENGTH_MAX = 50
+"""How much of a mount point goes into the name of a suggested threshold."""
+IMAGE_CHECK = "image file system"
 MOVE_STATE_REMEDY = "set stateFolder (EVICTD_STATEFOLDER) to another directory"
 
 
@@ -48,6 +53,7 @@ class ImageFacts(Struct, frozen=True, kw_only=True):
 
     A device is None if its path is not visible. `imagefs` is the configured path. `layer` is one
     container's writable layer, which is outside `data_root` with the containerd image store.
+    `other_devices` are those of imagefs, and of the data disks that have a threshold.
     """
 
     data_root: str | None = None
@@ -59,6 +65,7 @@ class ImageFacts(Struct, frozen=True, kw_only=True):
     layer_device: str | None = None
     containerfs: str = "/"
     containerfs_device: str | None = None
+    other_devices: tuple[str | None, ...] = ()
 
 
 def check_state_directory(facts: StateFacts) -> Iterator[Finding]:
@@ -101,7 +108,7 @@ def _check_missing_directory(facts: StateFacts) -> Finding:
 def _check_state_filesystem(facts: StateFacts) -> Finding:
     """Check that the state directory is on local, persistent storage with enough free space."""
     text, means = "", ""
-    if facts.kind in NETWORK_FILESYSTEMS:
+    if facts.kind in NETWORK_KINDS:
         text = f"is on {facts.kind}"
         means = "journal locking and latency are unreliable on a network file system"
     elif facts.kind in VOLATILE_FILESYSTEMS:
@@ -130,51 +137,48 @@ def _report_journal_error(error: str) -> Finding:
     )
 
 
-def _check_layer_device(facts: ImageFacts) -> Finding:
-    watched = f"the file system of {facts.containerfs}"
-    if facts.layer_device == facts.containerfs_device:
-        return ok("image file system", f"writable layers are on {watched}")
-    return problem(
-        "image file system",
-        f"writable layers, such as {facts.layer}, are not on {watched}",
-        means="evictd monitors the wrong disk, so containers can fill theirs unnoticed",
-        remedy="set sources.fileSystems.imagefs (and containerfs, if set) to a permanent directory "
-        "on the layers' file system; in a container, set the variable EVICTD_IMAGEFS",
-    )
-
-
 def check_image_storage(facts: ImageFacts) -> Iterator[Finding]:
-    """Check that evictd monitors the engine's file system, which often fills before `/`."""
+    """Check that thresholds cover the engine's data root and its layers, which can be apart."""
     if facts.data_root is None:
         return
-    if facts.layer_device and facts.containerfs_device:
-        yield _check_layer_device(facts)
-        return
-    if facts.imagefs is not None:
-        yield ok(
-            "image file system",
-            f"imagefs is {facts.imagefs}; no writable layer to verify it against",
+    covered = {facts.nodefs_device, facts.containerfs_device, *facts.other_devices}
+    places = {
+        facts.layer_device: f"the writable layer {facts.layer}",
+        facts.data_device: f"the data root {facts.data_root}",
+    }
+    places.pop(None, None)
+    if uncovered := [text for device, text in places.items() if device not in covered]:
+        yield problem(
+            IMAGE_CHECK,
+            f"no threshold covers the file system of {' or of '.join(uncovered)}",
+            means="evictd reclaims nothing and stops nothing when it fills",
+            remedy=_suggest_engine_disks(facts, is_split=len(places) > 1),
         )
-        return
-    if facts.data_device is None or facts.nodefs_device is None:
+    elif places:
+        yield ok(IMAGE_CHECK, f"thresholds cover {' and '.join(places.values())}")
+    elif facts.imagefs is not None:
+        yield ok(IMAGE_CHECK, f"imagefs is {facts.imagefs}; no writable layer to verify it against")
+    else:
         yield note(
-            "image file system",
+            IMAGE_CHECK,
             f"{facts.data_root} is not visible to this process",
             means="if the engine's data is on a separate file system, it can fill up unnoticed",
             remedy=(
                 "mount a directory from that file system and set sources.fileSystems.imagefs to it"
             ),
         )
-        return
-    if facts.data_device != facts.nodefs_device:
-        yield problem(
-            "image file system",
-            f"{facts.data_root} and {facts.nodefs} are on different file systems",
-            means="images and writable layers can fill their file system unnoticed",
-            remedy=f"sources: {{fileSystems: {{imagefs: {facts.data_root}}}}}",
+
+
+def _suggest_engine_disks(facts: ImageFacts, *, is_split: bool) -> str:
+    if facts.data_device and (not is_split or facts.layer_device == facts.nodefs_device):
+        return (
+            f"set sources: {{fileSystems: {{imagefs: {facts.data_root}}}}}; in a container, remove "
+            "the variable EVICTD_IMAGEFS instead"
         )
-        return
-    yield ok("image file system", f"{facts.data_root} is on the same file system as {facts.nodefs}")
+    return (
+        "set sources.fileSystems.imagefs (in a container, EVICTD_IMAGEFS) to a permanent directory "
+        "there, or add the thresholds that the check of that data disk prints"
+    )
 
 
 class FileSystemFacts(Struct, frozen=True, kw_only=True):
@@ -191,17 +195,28 @@ class FileSystemFacts(Struct, frozen=True, kw_only=True):
     inodes: SignalReading | None = None
     met: tuple[str, ...] = ()
     read_only: bool = False
+    kind: str = ""
+    """The type of the file system."""
+    is_enforced: bool = True
+    """False for a data disk without a threshold."""
 
 
 def check_filesystems(every: Iterable[FileSystemFacts]) -> Iterator[Finding]:
     """Report each file system's free space. `check_config` reports the unreadable ones."""
     for facts in every:
-        check = " ".join(("file system", *facts.names))
+        check = (
+            "data disk"
+            if mount_point_of(facts.names[0])
+            else " ".join(("file system", *facts.names))
+        )
         if facts.read_only:
             yield _report_read_only(check, facts)
         if facts.space is None:
             continue
         text = _format_free_space(facts, facts.space)
+        if not facts.is_enforced:
+            yield _report_unenforced(check, facts, text)
+            continue
         if not facts.met:
             yield ok(check, f"{text}; no threshold is met")
             continue
@@ -214,6 +229,51 @@ def check_filesystems(every: Iterable[FileSystemFacts]) -> Iterator[Finding]:
             remedy=(
                 "run `evictd status` for current actions and `evictd rank` for usage by workload"
             ),
+        )
+
+
+def _report_unenforced(check: str, facts: FileSystemFacts, text: str) -> Finding:
+    space, inodes = signals_of(facts.names[0])
+    name = (
+        re.sub(r"[^A-Za-z0-9]+", "-", facts.place)[-THRESHOLD_NAME_LENGTH_MAX:].strip("-") or "root"
+    )
+    entries = [f'{{name: {name}-low, signal: "{space}", below: "{LOW_SPACE}"}}']
+    if facts.inodes is not None:
+        entries.append(f'{{name: {name}-inodes-low, signal: "{inodes}", below: {LOW_INODES}}}')
+    remedy = f"to let evictd act there, add `thresholds: [{', '.join(entries)}]`"
+    readings = ((space, facts.space), (inodes, facts.inodes))
+    if any(reading and is_low(signal, reading) for signal, reading in readings):
+        text += "; it is low"
+        remedy = (
+            "free space, or list it in sources.fileSystems.exclude if it is full by design; "
+            + remedy
+        )
+    means = "evictd warns when it fills, but deletes nothing and stops nothing for it"
+    return note(check, text, means=means, remedy=remedy)
+
+
+def check_unwatched(reasons: Mapping[str, str]) -> Iterator[Finding]:
+    """Name the file systems that containers write to, but that have no signals."""
+    for point, reason in reasons.items():
+        text = f"{point} is not watched: {reason}"
+        if reason == EXCLUDED:
+            yield ok("data disk", text)
+        else:
+            yield note("data disk", text, means="it can fill up unnoticed")
+
+
+def check_zfs(every: Iterable[FileSystemFacts]) -> Iterator[Finding]:
+    """State the limits on ZFS, whose datasets share the free space of their pool."""
+    if datasets := [facts for facts in every if facts.kind == "zfs"]:
+        signal = signals_of(datasets[0].names[0])[0]
+        yield note(
+            "ZFS",
+            f"each dataset counts as a separate disk: {', '.join(one.place for one in datasets)}",
+            means="a dataset's capacity is its own data plus the pool's free space, so a "
+            "percentage is met too late; a writer in another dataset is not blamed; and a "
+            "workload that loses its share of the ARC does not show as starved",
+            remedy="use an absolute threshold of about a tenth of the pool, such as "
+            f'`thresholds: [{{name: pool-low, signal: "{signal}", below: 20Gi}}]`',
         )
 
 

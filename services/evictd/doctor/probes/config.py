@@ -1,8 +1,9 @@
 """Load the configuration that evictd uses on this host and resolve its thresholds."""
 
 import os
+from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from evictd.app.config_examination import AcceptedConfig, examine_config
@@ -87,6 +88,7 @@ class ConfigProbe:
     facts: ConfigFacts
     thresholds: HardThresholds
     filesystems: tuple[FileSystemFacts, ...] = ()
+    unwatched_disks: Mapping[str, str] = field(default_factory=dict)
 
 
 def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
@@ -112,6 +114,7 @@ def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
         facts=facts,
         thresholds=resolve_hard_thresholds(rules, sample),
         filesystems=tuple(filesystems),
+        unwatched_disks=sample.unwatched_disks,
     )
 
 

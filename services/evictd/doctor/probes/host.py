@@ -3,7 +3,7 @@
 import ctypes
 import errno
 import os
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from itertools import islice
 from pathlib import Path
@@ -15,7 +15,8 @@ from evictd.collector.sources.kernel_files import is_host_root, is_nested_host
 from evictd.collector.sources.starvation import count_refaults
 from evictd.controller.state import TargetState
 from evictd.core.errors import HostError
-from evictd.core.signals.filesystems import CONTAINERFS, filesystem_paths
+from evictd.core.signals.data_disks import mount_point_of
+from evictd.core.signals.filesystems import CONTAINERFS, filesystem_paths, path_for_signal
 from evictd.doctor.checks.disks import FileSystemFacts, ImageFacts, StateFacts
 from evictd.doctor.checks.host import (
     BOOT_FILES,
@@ -28,7 +29,7 @@ from evictd.doctor.checks.host import (
 )
 from evictd.doctor.probes.processes import read_apparmor_profile
 from evictd.infra.broker.directory import BrokerDirectory
-from evictd.infra.files import find_quarantined, modification_time, split_lines, try_parse_number
+from evictd.infra.files import find_quarantined, modification_time, try_parse_number
 from evictd.infra.journal import store
 from evictd.infra.mounts import find_mount, parse_mounts
 from evictd.responder.builtin.policy.state import StopState
@@ -119,26 +120,19 @@ def _find_journal_errors(directory: Path) -> Iterator[str]:
 
 
 def filesystem_type(mountinfo: str, path: str) -> str:
-    """Return the type of the file system containing a path, or an empty string if unknown.
-
-    In mountinfo, the type follows the " - " separator; see proc(5).
-    """
-    device = disk.find_device(mountinfo, path)
-    for line in reversed(split_lines(mountinfo)):
-        before, separator, after = line.partition(" - ")
-        fields = before.split(" ")
-        if separator and len(fields) > 4 and fields[2] == device and path.startswith(fields[4]):
-            return after.split(" ")[0]
-    return ""
+    """Return the type of the file system containing a path, or an empty string if unknown."""
+    mount = find_mount(parse_mounts(mountinfo), path)
+    return "" if mount is None else mount.kind
 
 
 def probe_image_storage(
-    sources: Sources, data_root: str | None, layer: str | None = None
+    sources: Sources, data_root: str | None, layer: str | None = None, enforced: Iterable[str] = ()
 ) -> ImageFacts:
     """Find the devices that contain the engine's data and the monitored file systems.
 
     `data_root` is the directory reported by the engine, which may be on another host. `layer` is
-    the host path of any container's writable layer (the overlay's `upperdir`).
+    the host path of any container's writable layer (the overlay's `upperdir`). `enforced` has the
+    mount points of the data disks with a threshold.
     """
     settings = sources.file_systems
     mounts = try_read_text(Path(sources.proc_path) / "self/mountinfo") or ""
@@ -153,6 +147,13 @@ def probe_image_storage(
         layer_device=_host_device(sources, mounts, layer),
         containerfs=containerfs,
         containerfs_device=_device(mounts, containerfs),
+        other_devices=(
+            _device(mounts, settings.imagefs),
+            *(
+                disk.find_device(mounts, sources.root_path.rstrip("/") + point)
+                for point in enforced
+            ),
+        ),
     )
 
 
@@ -177,10 +178,12 @@ def _device(mounts: str, path: str | None) -> str | None:
 
 
 def probe_filesystems(
-    sources: Sources, observation: Observation, thresholds: Iterable[ThresholdRow]
+    sources: Sources, observation: Observation, thresholds: Collection[ThresholdRow]
 ) -> Iterator[FileSystemFacts]:
     """Yield the free space, free inodes and met thresholds of each monitored directory."""
     directories = filesystem_paths(sources.file_systems)
+    for name in observation.layout.data_disks if observation.layout else ():
+        directories[name] = path_for_signal({}, name, sources.root_path) or ""
     devices = disk.mounted_devices(directories, Path(sources.proc_path))
     mounts = parse_mounts(try_read_text(Path(sources.proc_path, "self/mountinfo")) or "")
     met = [row.text for row in thresholds if row.state == "met"]
@@ -188,14 +191,17 @@ def probe_filesystems(
         names = tuple(name for name, path in directories.items() if path == directory)
         prefixes = tuple(f"{name}." for name in names)
         mount = find_mount(mounts, os.path.realpath(directory))
+        point = mount_point_of(names[0])
         yield FileSystemFacts(
             names=names,
-            place=directory,
+            place=point or directory,
             device=devices.get(names[0]),
             space=observation.signals.get(f"{names[0]}.available"),
             inodes=observation.signals.get(f"{names[0]}.inodesFree"),
             met=tuple(text for text in met if text.startswith(prefixes)),
             read_only=mount is not None and mount.read_only,
+            kind="" if mount is None else mount.kind,
+            is_enforced=not point or any(prefixes[0] in row.text for row in thresholds),
         )
 
 

@@ -10,10 +10,16 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish, Retract
-from evictd.core.orders import OrderKind, OrderState
+from evictd.core.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, OrderKind, OrderState
 from evictd.core.signals import quantities
-from evictd.core.signals.filesystems import NODEFS_SIGNALS, reclaim_steps
-from evictd.core.signals.names import DISK_RESOURCES, resource_of
+from evictd.core.signals.filesystems import (
+    CONTAINERFS,
+    IMAGEFS,
+    find_image_disk,
+    names_of_disk,
+    reclaim_steps,
+)
+from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import Now, is_same_boot
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state.disk import PendingReclaim, ReclaimAttempt
@@ -45,13 +51,21 @@ REPEAT_SECONDS_MIN, REPEAT_SECONDS_MAX = 5.0, 60.0
 def steps_for(rules: Rules, layout: Layout, signal: str) -> tuple[str, ...]:
     """Return the reclaim steps for a signal, in execution order.
 
-    The host profile reclaims only container engine data, so it has no steps for nodefs if the
-    engine has a separate file system.
+    In the host profile, a step runs only for the disk and the resource that it frees. Data whose
+    place is unknown is taken to be on imagefs or containerfs.
     """
     if rules.reclaim_steps is None:
         return reclaim_steps(layout).get(signal, ())
-    elsewhere = layout.dedicated_image_fs and signal in NODEFS_SIGNALS
-    return () if elsewhere or resource_of(signal) not in DISK_RESOURCES else rules.reclaim_steps
+    layers, logs = (
+        {name} if name else {IMAGEFS, CONTAINERFS} for name in (layout.layers_on, layout.logs_on)
+    )
+    images = layers | {find_image_disk(layout)}
+    freed = {
+        DEAD_CONTAINERS: layers | logs,
+        TRUNCATE_LOGS: set() if resource_of(signal) is Resource.INODES else logs,
+    }
+    disk = names_of_disk(layout, signal)
+    return tuple(step for step in rules.reclaim_steps if disk & freed.get(step, images))
 
 
 def is_repeat_due(

@@ -7,6 +7,7 @@ from msgspec import Struct
 from evictd.core.causes import format_period
 from evictd.core.formatting import qualified_name
 from evictd.core.holds import find_hold
+from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
 from evictd.evictor.attribution.disk.forecast import HORIZON_SECONDS
@@ -21,6 +22,7 @@ OBSTACLES: dict[str, str] = {
     Obstacle.HOST_PROCESS: "it is a host process",
     Obstacle.NEEDED: "another workload needs it",
     Obstacle.FAILED: "its last eviction failed",
+    Obstacle.NO_THRESHOLD: "this disk has no threshold",
 }
 VERBS: dict[str, str] = {Outcome.STOP: "stop", Outcome.RESTART: "restart"}
 SHORTAGES: dict[Resource | None, str] = {
@@ -93,9 +95,10 @@ def describe_grower(item: GrowthForecast) -> str:
     name, resource = qualified_name(item.pod), resource_of(item.signal)
     if item.exemption == Obstacle.UNATTRIBUTED:
         name = "Something other than a measured workload"
+    place = describe_place(item.signal)
     if resource is Resource.INODES:
-        return f"{name} is using up the inodes"
-    return f"{name} is {'filling the disk' if resource in DISK_RESOURCES else 'growing'}"
+        return f"{name} is using up the inodes{place}"
+    return f"{name} is {'filling the disk' if resource in DISK_RESOURCES else 'growing'}{place}"
 
 
 def _describe_plan(item: GrowthForecast, verb: str, when: str) -> str:

@@ -12,6 +12,7 @@ from msgspec import structs
 from evictd.core.effects import Emit
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import service_key
+from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.time import Now
@@ -22,6 +23,7 @@ from evictd.evictor.attribution.disk.growth import EXPLAINED_SHARE
 from evictd.evictor.attribution.disk.trend import DiskTrend
 from evictd.evictor.disk.descriptions import INSPECT_ADVICE, format_writes, suggest_entry
 from evictd.evictor.disk.selection import find_loss
+from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.forecast.descriptions import describe_forecast
 from evictd.evictor.forecast.disks import RECOVERY_FRACTION, Disk, find_trend, list_disks
 from evictd.evictor.inputs import PassContext
@@ -125,6 +127,8 @@ def _report_filling(context: PassContext, item: GrowthForecast, urgency: Urgency
     writer = next((pod for pod in context.active_pods if pod.uid == item.pod.uid), None)
     if writer and item.exemption == Obstacle.NOT_OPTED_IN:
         sentences.append(f"To let evictd stop it, {suggest_entry(writer)}.")
+    if writer and item.exemption == Obstacle.NO_THRESHOLD and is_evictable(context.rules, writer):
+        sentences.append("`evictd doctor` prints the threshold to add.")
     message = " ".join((*sentences, f"{INSPECT_ADVICE}."))
     subject = None if item.exemption == Obstacle.UNATTRIBUTED else qualified_name(item.pod)
     is_urgent = urgency >= Urgency.WITHIN_HOURS
@@ -135,15 +139,16 @@ def _report_filling(context: PassContext, item: GrowthForecast, urgency: Urgency
 
 def _report_full(context: PassContext, state: EvictorState, disk: Disk) -> Emit:
     left, capacity = (format_rounded(disk.signal, part) for part in (disk.available, disk.capacity))
-    opening = (
-        "No inode is left" if resource_of(disk.signal) is Resource.INODES else "The disk is full"
-    )
+    place, is_inodes = describe_place(disk.signal), resource_of(disk.signal) is Resource.INODES
+    opening = f"No inode is left{place}" if is_inodes else f"The disk{place} is full"
     sentences = [f"{opening}, so writes fail: {disk.signal} is {left} of {capacity}."]
     loss, subject = find_loss(context.layout, state, disk.signal), None
     if loss and loss.growing and loss.unattributed <= EXPLAINED_SHARE * loss.lost:
         writer = loss.growing[0]
         subject = qualified_name(writer.pod)
         sentences.append(f"{subject} {format_writes(disk.signal, writer)}.")
+    if not disk.has_threshold:
+        sentences.append("If it is full by design, list it in sources.fileSystems.exclude.")
     message = " ".join((*sentences, f"{INSPECT_ADVICE}."))
     details = {"signal": disk.signal, "available": disk.available, "capacity": disk.capacity}
     return events.disk_full(context.rules, details, context.now, message=message, subject=subject)

@@ -2,12 +2,15 @@
 
 import math
 from collections.abc import Iterator
+from datetime import datetime
 
 from msgspec import Struct, structs
 
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import PROCESS_NAMESPACE
 from evictd.core.pods import pod_reference
+from evictd.core.signals.data_disks import DISKS_MAX, mount_point_of
+from evictd.core.signals.disk_levels import find_low_level
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import add_seconds, elapsed_seconds
@@ -47,10 +50,10 @@ FULL_BYTES_MAX, FULL_INODES_MAX = 64 << 20, 1_000
 
 
 class Disk(Struct, frozen=True, kw_only=True):
-    """The space or the inodes of a file system that has a threshold.
+    """The space or the inodes of a data disk, or of another file system that has a threshold.
 
     `key` is the signal under which it is tracked, and `signal` the one whose threshold is nearest.
-    `headroom` is what is left above that threshold.
+    `headroom` is what is left above that threshold, or without one, above the warning level.
     """
 
     key: str
@@ -58,6 +61,7 @@ class Disk(Struct, frozen=True, kw_only=True):
     available: Number
     capacity: Number
     headroom: float
+    has_threshold: bool
 
     @property
     def left(self) -> float:
@@ -87,13 +91,18 @@ def list_disks(context: PassContext) -> Iterator[Disk]:
     for key, reading in read_file_systems(context.update.observation, context.layout).items():
         signals = signals_on_same_disk(context.layout, key)
         signal = min(signals, key=lambda name: measure_headroom(pressure, name))
-        if (headroom := measure_headroom(pressure, signal)) < math.inf:
+        headroom = measure_headroom(pressure, signal)
+        has_threshold = headroom < math.inf
+        if not has_threshold and mount_point_of(key) and reading.capacity > 0:
+            headroom = max(0, reading.available - find_low_level(key, reading.capacity))
+        if headroom < math.inf:
             yield Disk(
                 key=key,
                 signal=signal,
                 available=reading.available,
                 capacity=reading.capacity,
                 headroom=headroom,
+                has_threshold=has_threshold,
             )
 
 
@@ -115,7 +124,18 @@ def update_disk_trends(context: PassContext, state: EvictorState) -> EvictorStat
             found = tuple(list_trends(histories[disk.key], disk.left))
         if found:
             trends[disk.key] = found
-    return state.with_usage(histories=histories).with_disk(trends=trends)
+    return state.with_usage(histories=_drop_former_disks(histories)).with_disk(trends=trends)
+
+
+def _drop_former_disks(histories: dict[str, UsageHistory]) -> dict[str, UsageHistory]:
+    """Bound the histories of data disks. One that is briefly absent, as at boot, keeps its own."""
+    recorded = sorted(
+        (item.moment.time, key)
+        for key, item in histories.items()
+        if item.moment is not None and mount_point_of(key)
+    )
+    former = {key for _, key in recorded[: -2 * DISKS_MAX]}
+    return {key: item for key, item in histories.items() if key not in former}
 
 
 def _is_record_due(history: UsageHistory, disk: Disk, moment: Moment, pause: float) -> bool:
@@ -186,11 +206,13 @@ def forecast_disk(
     """Forecast when the disk meets its threshold or is full, and what evictd does about it."""
     if (grower := find_grower(context, state, disk, trend)) is None:
         return None
+    full_time = add_seconds(context.now.utc, min(disk.available / trend.per_second, YEAR_SECONDS))
+    if not disk.has_threshold:
+        return _forecast_inaction(disk, grower, full_time)
     projected = state.with_disk(declines=(_project_loss(disk, trend, grower),))
     item = forecast_threshold(context, projected, disk.signal, [grower], trend.per_second)
     if item is None:
         return None
-    full_time = add_seconds(context.now.utc, min(disk.available / trend.per_second, YEAR_SECONDS))
     item = structs.replace(item, full_time=full_time)
     if not disk.headroom:
         item = structs.replace(item, boundary=Boundary.FULL, level=0, expected_time=full_time)
@@ -200,6 +222,21 @@ def forecast_disk(
     if size is not None and size <= FITTING_SHARE * disk.available + grower.usage:
         return structs.replace(item, outcome=Outcome.TRUNCATE, victims=(), exemption="")
     return item
+
+
+def _forecast_inaction(disk: Disk, grower: Grower, full_time: datetime) -> GrowthForecast:
+    return GrowthForecast(
+        pod=pod_reference(grower.pod),
+        signal=disk.signal,
+        usage=grower.usage,
+        per_second=grower.trend.per_second,
+        boundary=Boundary.FULL,
+        level=0,
+        expected_time=full_time,
+        full_time=full_time,
+        outcome=Outcome.NONE,
+        exemption=Obstacle.UNATTRIBUTED if grower.pod is UNATTRIBUTED else Obstacle.NO_THRESHOLD,
+    )
 
 
 def _project_loss(disk: Disk, trend: DiskTrend, grower: Grower) -> DiskDecline:

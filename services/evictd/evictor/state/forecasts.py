@@ -39,6 +39,7 @@ class Obstacle(StrEnum):
     NEEDED = "Needed"
     FAILED = "Failed"
     UNATTRIBUTED = "Unattributed"
+    NO_THRESHOLD = "NoThreshold"
 
 
 class ForecastState(Struct, frozen=True, kw_only=True):

@@ -35,7 +35,7 @@ export function diskPanel(node, incident, state, now) {
       fileSystems.filter((other) => other !== affected).map((other) => itemList(other, null)),
       fileSystems.length === 0
         ? placeholder("This node has not reported what uses its disks.")
-        : h("div", {}, problems.map((text) => note(h("strong", {}, "Not measured: "), text)), note("Scanned ", age(time, now), ".")),
+        : h("div", {}, problems.map((text) => note(h("strong", {}, "Note: "), text)), note("Scanned ", age(time, now), ".")),
     ),
   );
 }
@@ -61,7 +61,7 @@ function describeWriter(signal, { workloads = [], perSecond }) {
 }
 
 function describeShortage({ signal, available }) {
-  const disk = `The ${diskTitle(signal.split(".")[0]).toLowerCase()}`;
+  const disk = `The ${diskNoun(signal.split(".")[0])}`;
   if (available > 0) return `${disk} has only ${formatQuantity(signal, available)} left.`;
   return isInodeSignal(signal) ? `${disk} has no inodes left.` : `${disk} is full.`;
 }
@@ -69,6 +69,11 @@ function describeShortage({ signal, available }) {
 /** Return the title of a file system such as `nodefs`. */
 function diskTitle(name) {
   return signalTitle(`${name}.available`);
+}
+
+/** Return the title for use within a sentence. A mount point keeps its case. */
+function diskNoun(name) {
+  return diskTitle(name).replace(/^./, (letter) => letter.toLowerCase());
 }
 
 function describeLargest(signal, grownMost, largest) {
@@ -120,7 +125,7 @@ function itemList(fileSystem, incident) {
   const title = diskTitle(names[0]);
   return h("div", { class: "disk-items", role: "group", "aria-label": title, "data-key": names[0] },
     h("div", { class: "row" },
-      h("h3", { title: names.join(", ") }, `What uses the ${title.toLowerCase()}`),
+      h("h3", { title: names.join(", ") }, `What uses the ${diskNoun(names[0])}`),
       h("span", { class: "note end" }, `${formatBytes(usedBytes)} used, ${formatBytes(availableBytes)} left`),
     ),
     rows(ordered.slice(0, VISIBLE_ITEMS)),

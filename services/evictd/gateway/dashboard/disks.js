@@ -41,9 +41,18 @@ export function findDiskIncident(node) {
   const low = findOnDisk(thresholds.filter(({ met }) => met));
   const forecast = findOnDisk(status.forecasts.map((entry) => entry.forecast));
   const recovering = summary.conditions.includes("DiskPressure") && findTightest(thresholds);
-  const subject = low ?? forecast ?? findOnDisk(status.down) ?? recovering;
+  const [watched] = listLowDataDisks(node).map((signal) => ({ signal }));
+  const subject = low ?? forecast ?? findOnDisk(status.down) ?? (recovering || watched);
   const [reading] = subject ? listAliases(node, subject.signal) : [];
-  return reading ? { signal: reading.signal, reading, isLow: Boolean(low), isForecast: Boolean(forecast) } : null;
+  if (!reading) return null;
+  return { signal: reading.signal, reading, isLow: [low, watched].includes(subject), isForecast: Boolean(forecast) };
+}
+
+/** Return the signals of the data disks that are low, but have no threshold and so raise no condition. */
+export function listLowDataDisks({ disk, detail }) {
+  return disk.fileSystems
+    .flatMap(({ lowSignals = [] }) => lowSignals)
+    .filter((signal) => !detail.thresholds.some((threshold) => threshold.signal === signal));
 }
 
 function findTightest(thresholds) {

@@ -14,7 +14,18 @@ export async function loadSignalTable() {
 
 /** Return `{label, unit, resource, prominent, chartOrder}`. */
 export function describeSignal(signal) {
-  return descriptions.get(signal) ?? { ...UNKNOWN, label: signal };
+  return descriptions.get(signal) ?? describeDataDiskSignal(signal) ?? { ...UNKNOWN, label: signal };
+}
+
+/** A signal such as `disk:mnt:data.available` is like that of nodefs, for the disk at `/mnt/data`. */
+function describeDataDiskSignal(signal) {
+  const [, path, quantity] = /^disk:([^.]*)\.(\w+)$/.exec(signal) ?? [];
+  const model = descriptions.get(`nodefs.${quantity}`);
+  try {
+    return model && { ...model, label: `${model.label} at /${decodeURIComponent(path.replaceAll(":", "/"))}` };
+  } catch {
+    return undefined;
+  }
 }
 
 export function signalTitle(signal) {

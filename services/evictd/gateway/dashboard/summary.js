@@ -1,7 +1,7 @@
 // The top of a node's page: its health, the next workload to be evicted, and the last 24 hours.
 
 import { age, note, panel } from "./components.js";
-import { findCause, findFileSystem, measureItems } from "./disks.js";
+import { findCause, findFileSystem, listLowDataDisks, measureItems } from "./disks.js";
 import { h } from "./dom.js";
 import { formatAmount, formatCount, formatDay, formatMinute, qualifiedName } from "./format.js";
 import { isEvicted, isFailed, isPressureEvent } from "./history.js";
@@ -26,7 +26,7 @@ export function describeHealth(summary) {
 
 export function summaryPanels(summary, node, diskIncident, isStale, now) {
   return h("div", { class: "summary" },
-    panel("Health", null, isStale ? staleHealth(summary, now) : health(node.detail, now)),
+    panel("Health", null, isStale ? staleHealth(summary, now) : health(node, now)),
     panel("Next to be evicted", null, nextVictim(node, diskIncident)),
     panel("Last 24 hours", null, lastDay(node, now)),
   );
@@ -43,7 +43,14 @@ function staleHealth({ observed }, now) {
   ];
 }
 
-function health({ summary, status, thresholds }, now) {
+function describeOutlook(node) {
+  const [[first], [low]] = [node.detail.status.forecasts, listLowDataDisks(node)];
+  if (first) return `No pressure yet, but ${nameGrower(first.forecast)} keeps growing.`;
+  return low ? `${describeSignal(low).label}: low, but without a threshold.` : "No memory, disk or PID pressure.";
+}
+
+function health(node, now) {
+  const { summary, status, thresholds } = node.detail;
   const isForecast = (leak) => status.forecasts.some(({ forecast }) => forecast.pod.uid === leak.pod.uid && forecast.signal === leak.signal);
   const isUnrelieved = !status.next && status.leaving.length === 0;
   const unreported = status.conditions.filter(({ message }) => message === "NoObservation");
@@ -51,9 +58,7 @@ function health({ summary, status, thresholds }, now) {
   const isRecovering = summary.health === "Pressure" && !thresholds.some(({ met }) => met);
   return [
     isRecovering ? headline("Recovering", "warning") : headline(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]),
-    summary.health === "Healthy" && note(
-      status.forecasts.length > 0 ? `No pressure yet, but ${nameGrower(status.forecasts[0].forecast)} keeps growing.` : "No memory, disk or PID pressure.",
-    ),
+    summary.health === "Healthy" && note(describeOutlook(node)),
     status.leaks.filter((leak) => !isForecast(leak)).map((leak) => leakNote(leak, now)),
     isRecovering
       ? note(`${describeHealth(summary)} has ended. The condition clears after its transition period.`)

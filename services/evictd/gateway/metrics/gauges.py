@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from evictd.core.formatting import qualified_name, threshold_kind
 from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
-from evictd.core.signals.names import SIGNALS, Unit, unit_of
+from evictd.core.signals.names import Unit, find_signal, unit_of
 from evictd.gateway.state import GatewayState
 from evictd.views.node_health import REQUIRED_ROLES, NodeHealth
 from evictd_schemas import Pressure, topics
@@ -79,7 +79,7 @@ def _read_workers(state: GatewayState, node: str) -> Iterator[Sample]:
 
 def _read_signals(state: GatewayState, node: str) -> Iterator[Sample]:
     for reading in state.list_signals(node):
-        if reading.signal not in SIGNALS:
+        if find_signal(reading.signal) is None:
             continue
         labels = {"signal": reading.signal}
         if reading.capacity > 0:

@@ -7,6 +7,7 @@ import msgspec
 
 from evictd.core.bounded import store_recent
 from evictd.core.orders import BUILD_CACHE
+from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import Resource, resource_of
 from evictd_schemas import Event, StepOutcome
 from evictd_schemas.integrations import NotificationKind
@@ -119,13 +120,14 @@ def _notice_for_disk(node: str, event: Event, text: str) -> Notice | None:
         key = _identify_removed(event)
         title = "data was deleted to free disk space"
         return Notice(node=node, kind="reclaimed", key=key, title=title, text=text) if key else None
-    is_inodes = resource_of(str(event.data.get("signal"))) is Resource.INODES
+    signal = str(event.data.get("signal"))
+    place, is_inodes = describe_place(signal), resource_of(signal) is Resource.INODES
     if reason == "DiskFull":
-        title = "no inode is left" if is_inodes else "the disk is full"
+        title = f"no inode is left{place}" if is_inodes else f"the disk{place} is full"
         return Notice(node=node, kind="unrelieved", key=event.id, title=title, text=text)
-    title = "inodes are running out" if is_inodes else "the disk is filling up"
+    title = f"inodes are running out{place}" if is_inodes else f"the disk{place} is filling up"
     if writer := (event.subject or "")[:TEXT_LENGTH_MAX]:
-        title = f"{writer} is {'using up the inodes' if is_inodes else 'filling the disk'}"
+        title = f"{writer} is {'using up the inodes' if is_inodes else 'filling the disk'}{place}"
     if event.data.get("urgent") is True:
         title += ", and little time is left"
     return Notice(node=node, kind="disk", key=event.id, title=title, text=text)

@@ -65,9 +65,12 @@ class FreeSpace(Struct, frozen=True, kw_only=True):
 
 
 class Disks:
-    """Measures free space on the filesystems that contain the configured directories."""
+    """Measures free space at the configured directories, and on data disks below `root`."""
 
-    def __init__(self, paths: Mapping[str, str], run_blocking: RunBlocking = in_thread) -> None:
+    def __init__(
+        self, paths: Mapping[str, str], run_blocking: RunBlocking = in_thread, root: str = "/"
+    ) -> None:
+        self._root = root
         self._paths = dict(paths)
         self._run_blocking = run_blocking
         self._in_progress: set[str] = set()
@@ -75,7 +78,7 @@ class Disks:
 
     async def free_space(self, signal: str | None) -> FreeSpace | None:
         """Return the free space on the signal's filesystem, or None if it cannot be measured."""
-        path = path_for_signal(self._paths, signal or "")
+        path = path_for_signal(self._paths, signal or "", self._root)
         if path is None or path in self._in_progress:
             return None
         with anyio.move_on_after(MEASURE_SECONDS), suppress(HostError):

@@ -16,12 +16,13 @@ from evictd.core.effects import emit
 from evictd.core.image_gc import ImageGCPolicy, usage_percent
 from evictd.core.orders import BUILD_CACHE, DANGLING_IMAGES, UNUSED_IMAGES, OrderKind
 from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed, describe_kept
-from evictd.core.signals.names import IMAGEFS_AVAILABLE
+from evictd.core.signals.data_disks import describe_file_system, mount_point_of, signals_of
+from evictd.core.signals.filesystems import find_image_disk
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.disk_reclaim import Disks, FreeSpace, ReclaimExecutor
 from evictd.responder.builtin.hold_file import WHOLE_NODE, HoldFile
-from evictd_schemas import Order, StepOutcome
+from evictd_schemas import Layout, Order, StepOutcome
 from evictd_schemas.topics import Role
 
 EVENT_REASON = "ImageGCFinished"
@@ -53,6 +54,8 @@ class ImageGarbageCollector:
         self._hold_file = hold_file
         self._reported: list[tuple[str | None, set[str]]] | None = None
         """The last errors and reasons for keeping images, which are not reported again."""
+        self.layout = Layout()
+        """The latest observed layout, which says where the images are."""
 
     async def run(self) -> None:
         """Serve until cancelled. Returns at once if image removal is disabled or unsupported."""
@@ -68,9 +71,11 @@ class ImageGarbageCollector:
             if settings != (rules.mode, rules.image_gc):
                 settings = (rules.mode, rules.image_gc)
                 tried_percent, self._reported = 0, None
-            if (policy := rules.image_gc) is None:
+            signal, _ = signals_of(find_image_disk(self.layout))
+            is_enforced = mount_point_of(signal) in (None, *rules.enforced_disks)
+            if (policy := rules.image_gc) is None or not is_enforced:
                 continue
-            free = await self._disks.free_space(IMAGEFS_AVAILABLE)
+            free = await self._disks.free_space(signal)
             if free is None:
                 continue
             if not policy.is_due(free.bytes, free.capacity):
@@ -81,37 +86,41 @@ class ImageGarbageCollector:
                 continue
             if await self._hold_file.hold_reason(WHOLE_NODE, hard=True) is not None:
                 continue
-            after = await self._collect(policy, rules.mode, free)
+            after = await self._collect(signal, policy, rules.mode, free)
             is_still_due = policy.is_due(after.bytes, after.capacity)
             tried_percent = usage_percent(after.bytes, after.capacity) if is_still_due else 0
             is_soon = has_risen or any(GRACE_PERIOD in kept for _, kept in self._reported or ())
             delay = RETRY_SECONDS if is_soon else doubled_seconds(delay, RETRY_SECONDS_MAX, 1)
             retry_at = anyio.current_time() + delay
 
-    async def _collect(self, policy: ImageGCPolicy, mode: Mode, before: FreeSpace) -> FreeSpace:
+    async def _collect(
+        self, signal: str, policy: ImageGCPolicy, mode: Mode, before: FreeSpace
+    ) -> FreeSpace:
         """Run or preview the steps, report the result, and return the free space afterwards."""
         order = Order(
             uid=EVENT_REASON,
             kind=OrderKind.RECLAIM,
-            signal=IMAGEFS_AVAILABLE,
+            signal=signal,
             steps=STEPS,
             until_available=policy.target_available(before.capacity),
         )
         run = self._reclaimer.execute if mode is Mode.ACT else self._reclaimer.estimate
         steps = await run(order)
-        after = await self._disks.free_space(IMAGEFS_AVAILABLE) or before
+        after = await self._disks.free_space(signal) or before
         result = [(step.error, {item.reason for item in step.kept}) for step in steps]
         has_removed = mode is Mode.ACT and any(step.taken_total for step in steps)
         if has_removed or (steps and result != self._reported):
-            self._report(policy, mode, steps, before, after)
+            self._report(signal, policy, mode, steps, before=before, after=after)
         self._reported = result
         return after
 
     def _report(
         self,
+        signal: str,
         policy: ImageGCPolicy,
         mode: Mode,
         steps: Sequence[StepOutcome],
+        *,
         before: FreeSpace,
         after: FreeSpace,
     ) -> None:
@@ -124,10 +133,11 @@ class ImageGarbageCollector:
             usage = f"usage is now {percent_after}%"
             if not is_enough:
                 usage += f", above the low threshold of {policy.low_percent}%"
-            parts = [describe_freed(IMAGEFS_AVAILABLE, steps), usage, *errors]
+            parts = [describe_freed(signal, steps), usage, *errors]
         if not is_enough and (kept := describe_kept(steps)):
             parts.append(kept)
-        breach = f"imagefs usage was {percent}%, and the high threshold is {policy.high_percent}%"
+        disk = describe_file_system(signal)
+        breach = f"{disk} usage was {percent}%, and the high threshold is {policy.high_percent}%"
         time = self._context.clock.now().utc
         effect = emit(
             node=self._context.node,
@@ -138,7 +148,7 @@ class ImageGarbageCollector:
             about=self._context.node,
             transition=time.isoformat(),
             details={
-                "signal": IMAGEFS_AVAILABLE,
+                "signal": signal,
                 "usagePercent": percent,
                 "usagePercentAfter": percent_after,
                 "freedBytes": sum(step.freed_bytes for step in steps),

@@ -361,6 +361,7 @@ class DefaultResponder:
                 pod.uid: pod.stats for pod in observation.pods if pod.stats is not None
             }
             self._steering.observe(observation)
+            self._image_gc.layout = observation.layout or self._image_gc.layout
             self.order_tasks.boot_id = observation.boot_id
             if self._tasks is not None:
                 self.runtime_tasks.observe(observation.pods, self._tasks)

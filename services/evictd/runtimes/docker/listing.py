@@ -419,6 +419,7 @@ class ContainerDiscovery:
                 self._paths.proc,
                 self._cgroup_search,
             )
+            paths = structs.replace(paths, data_root=context.information.docker_root_dir or None)
             workloads.append(Workload(pod=pod, whereabouts=paths))
             problems += (f"{qualified_name(pod)}: {text}" for text in pod.label_problems)
             if swarm is not None and not is_stop_forbidden(pod):

@@ -5,6 +5,7 @@ space (the "loss") is measured between the same two samples as the workload's gr
 `peaks` relates that growth to earlier usage, and `forecast` decides which workloads to stop.
 """
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 
@@ -12,6 +13,7 @@ from msgspec import Struct, structs
 
 from evictd.core.orders import TRUNCATE_LOGS
 from evictd.core.pods import pod_reference
+from evictd.core.signals.data_disks import file_system_of, signals_of
 from evictd.core.signals.filesystems import DiskPart, signals_on_same_disk
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import add_seconds, elapsed_seconds, has_rebooted
@@ -54,15 +56,8 @@ SCAN_AGE_SECONDS_MAX = 120.0
 """A scan that appears to be older on arrival is taken to be current, since a clock was changed."""
 
 
-class Freed(Struct, frozen=True, kw_only=True):
-    """The total disk bytes and inodes freed so far by cleanups such as image pruning."""
-
-    bytes: int = 0
-    inodes: int = 0
-
-    def of(self, signal: str) -> int:
-        """Return the freed amount in the signal's unit: inodes or bytes."""
-        return self.inodes if resource_of(signal) is Resource.INODES else self.bytes
+Freed = dict[str, int]
+"""The total freed so far by cleanups such as image pruning, by signal."""
 
 
 class Reading(Struct, frozen=True, kw_only=True):
@@ -145,7 +140,7 @@ class GrowthTracker(Struct, frozen=True, kw_only=True):
 
     tracks: dict[str, GrowthWindow] = {}
     ended: dict[str, GrowthWindow] = {}
-    freed: Freed = Freed()
+    freed: Freed = {}
     histories: dict[str, UsageHistory] = {}
     readings: tuple[Reading, ...] = ()
     scanned: Moment | None = None
@@ -160,6 +155,9 @@ def record_observation(
         return before
     signals = read_file_systems(observation, layout)
     available = {signal: reading.available for signal, reading in signals.items()}
+    watched = list_distinct_signals(layout)
+    histories = {signal: item for signal, item in before.histories.items() if signal in watched}
+    before = structs.replace(before, histories=histories)
     earlier = before.readings[1 - READINGS_MAX :]
     if earlier and has_rebooted(earlier[-1].moment, moment):
         earlier = ()
@@ -259,17 +257,19 @@ def _update_trends(before: GrowthTracker, after: GrowthTracker, moment: Moment) 
     )
 
 
-def record_reclaim(tracker: GrowthTracker, outcomes: Iterable[StepOutcome]) -> GrowthTracker:
-    """Record reclaimed space, which would otherwise mask an equal drop in free space.
+def record_reclaim(
+    tracker: GrowthTracker, layout: Layout, signal: str, outcomes: Iterable[StepOutcome]
+) -> GrowthTracker:
+    """Record what was reclaimed on a signal's disk, since it masks an equal drop in free space.
 
     A truncated log needs no correction, because its workload's usage drops by as much.
     """
-    steps = [step for step in outcomes if step.step != TRUNCATE_LOGS]
-    freed = Freed(
-        bytes=tracker.freed.bytes + sum(step.freed_bytes for step in steps),
-        inodes=tracker.freed.inodes + sum(step.freed_inodes for step in steps),
-    )
-    return structs.replace(tracker, freed=freed)
+    space, inodes = signals_of(file_system_of(signals_on_same_disk(layout, signal)[0]))
+    freed = Counter(tracker.freed)
+    for step in outcomes:
+        if step.step != TRUNCATE_LOGS:
+            freed.update({space: step.freed_bytes, inodes: step.freed_inodes})
+    return structs.replace(tracker, freed=dict(freed))
 
 
 def compute_losses(tracker: GrowthTracker, layout: Layout) -> tuple[DiskDecline, ...]:
@@ -400,7 +400,7 @@ def _growth_rate(start: DiskSample, end: DiskSample, signal: str) -> float:
 
 
 def _amount_lost(start: DiskSample | Reading, end: DiskSample | Reading, signal: str) -> Number:
-    reclaimed = end.freed.of(signal) - start.freed.of(signal)
+    reclaimed = end.freed.get(signal, 0) - start.freed.get(signal, 0)
     return start.available[signal] - end.available[signal] + reclaimed
 
 

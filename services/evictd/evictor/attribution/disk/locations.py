@@ -3,17 +3,16 @@
 from collections.abc import Collection, Iterator
 from datetime import datetime
 from functools import lru_cache
+from itertools import chain
 
 from msgspec import Struct
 
 from evictd.core.pods import local_volumes
+from evictd.core.signals.data_disks import DISKS_MAX, signals_of
 from evictd.core.signals.filesystems import (
-    CONTAINERFS_SIGNALS,
-    IMAGEFS_SIGNALS,
     NODEFS,
     DiskPart,
-    LayoutKind,
-    layout_kind,
+    names_of_disk,
     parts_measured,
     signals_on_same_disk,
 )
@@ -28,7 +27,6 @@ from evictd_schemas import (
 )
 
 REGULAR = ""
-_WRITTEN = (DiskPart.ROOT, DiskPart.LOGS)
 
 
 class Location(Struct, frozen=True):
@@ -46,7 +44,7 @@ class Location(Struct, frozen=True):
 @lru_cache(maxsize=8)
 def list_distinct_signals(layout: Layout) -> tuple[str, ...]:
     """Return one free-space and one free-inodes signal per physical file system."""
-    signals = parts_measured(layout)
+    signals = chain(parts_measured(layout), *map(signals_of, layout.data_disks))
     return tuple(signal for signal in signals if signal == signals_on_same_disk(layout, signal)[0])
 
 
@@ -99,16 +97,20 @@ def measure_usage(pod: Pod, layout: Layout, signal: str) -> int | None:
     return sum(held.values()) if held else None
 
 
-@lru_cache(maxsize=32)
+@lru_cache(maxsize=4 * DISKS_MAX)
 def _describe_disk(layout: Layout, signal: str) -> tuple[Collection[str], Collection[DiskPart]]:
     """Return the names of the signal's file system, and the container data that it stores.
 
-    Container engines store logs beside the layers, whereas the kubelet's table puts them on nodefs.
+    If the collector has not located the logs, they are taken to lie beside the layers, as in most
+    container engines. The kubelet's table puts them on nodefs.
     """
-    names = {name.partition(".")[0] for name in signals_on_same_disk(layout, signal)}
-    if layout_kind(layout) is LayoutKind.DEDICATED_IMAGE_FS:
-        return names, _WRITTEN if signal in IMAGEFS_SIGNALS + CONTAINERFS_SIGNALS else ()
-    return names, [part for part in _WRITTEN if part in parts_measured(layout)[signal]]
+    names, assumed = names_of_disk(layout, signal), parts_measured(layout).get(signal, ())
+    located = {DiskPart.ROOT: layout.layers_on, DiskPart.LOGS: layout.logs_on}
+    return names, [
+        part
+        for part, name in located.items()
+        if (name in names if name else DiskPart.ROOT in assumed)
+    ]
 
 
 def _list_statistics(

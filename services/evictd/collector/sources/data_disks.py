@@ -1,0 +1,186 @@
+"""Find the local file systems that containers write to, and measure those that are not configured.
+
+Only the mount table decides whether a file system is local, and no other one is touched. A disk
+stays watched until it is unmounted, because a full disk often ends the container that used it.
+"""
+
+import stat
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from pathlib import Path
+
+from msgspec import Struct, structs
+
+from evictd.collector.sources import disk
+from evictd.collector.sources.disk import FileSystem
+from evictd.collector.sources.host_paths import HostPaths
+from evictd.collector.sources.kernel_files import read_mounts
+from evictd.core.errors import HostError
+from evictd.core.signals.data_disks import DISKS_MAX, mount_point_of, name_disk
+from evictd.infra.mounts import NETWORK_KINDS, Mount, find_mount
+from evictd.runtimes import Workload
+from evictd_schemas.sources import Sources
+
+EXCLUDED = "it is listed in sources.fileSystems.exclude"
+
+
+class DiskQuery(Struct, frozen=True, kw_only=True):
+    """The host paths in use, and the `devices` of the configured file systems by name.
+
+    One `layer` and one path of `logs` stand for all. The `enforced` mount points have a threshold,
+    so they are measured even while no container uses them.
+    """
+
+    devices: Mapping[str, str]
+    mounts: frozenset[str] = frozenset()
+    enforced: frozenset[str] = frozenset()
+    layer: str | None = None
+    logs: str | None = None
+
+
+def build_query(
+    workloads: Sequence[Workload], devices: Mapping[str, str], enforced: frozenset[str]
+) -> DiskQuery:
+    paths = [workload.whereabouts for workload in workloads]
+    data_root = next((one.data_root for one in paths if one.data_root), None)
+    return DiskQuery(
+        devices=devices,
+        mounts=frozenset(mount.source for one in paths for mount in one.mounts),
+        enforced=enforced,
+        layer=next((one.writable_layer for one in paths if one.writable_layer), None),
+        logs=next((one.log_file for one in paths if one.log_file), data_root),
+    )
+
+
+class DataDisks(Struct, frozen=True, kw_only=True):
+    """The answer to a `query`. See `Layout` for `layers_on` and `logs_on`.
+
+    `watched` has the measurements by name, and `unwatched` the reasons by mount point.
+    """
+
+    query: DiskQuery | None = None
+    watched: Mapping[str, FileSystem] = {}
+    unwatched: Mapping[str, str] = {}
+    layers_on: str | None = None
+    logs_on: str | None = None
+
+
+class DataDiskReader:
+    """Measures the data disks, and searches again once the query or the mount table changes."""
+
+    def __init__(self, sources: Sources) -> None:
+        self._root, self._proc = Path(sources.root_path), Path(sources.proc_path)
+        self._excluded = sources.file_systems.exclude
+        self._mounts: Mapping[str, Mount] = {}
+        self._points: Sequence[str] = ()
+        self._found = DataDisks()
+
+    def read(self, query: DiskQuery) -> DataDisks:
+        """Call `statvfs` on each disk, which does not wake it. Blocking."""
+        mounts = read_mounts(self._proc)
+        if query != self._found.query or mounts != self._mounts:
+            self._search(query, mounts)
+        watched, unwatched = {}, dict(self._found.unwatched)
+        for point in self._points:
+            path = str(disk.join_host_path(self._root, point))
+            try:
+                watched[name_disk(point)] = disk.read(path, self._proc, mounts=mounts)
+            except HostError as error:
+                unwatched[point] = str(error)
+        return structs.replace(self._found, watched=watched, unwatched=unwatched)
+
+    def _search(self, query: DiskQuery, mounts: Mapping[str, Mount]) -> None:
+        known = (*sorted(query.enforced), *self._points)
+        table = _MountTable(self._root, mounts, query.devices, known)
+        layers, logs = (table.find(path) if path else None for path in (query.layer, query.logs))
+        used = [*map(table.points.get, known), layers, logs]
+        for source in sorted(query.mounts):
+            used += (table.find(source), *table.list_nested(source))
+        excluded = {mount.device for mount in map(table.find, self._excluded) if mount}
+        points: list[str] = []
+        unwatched: dict[str, str] = {}
+        for point, mount in {table.name_point(one): one for one in used if one}.items():
+            if mount.device in query.devices.values() or not _stores_files(mount):
+                continue
+            is_excluded = mount.device in excluded and point not in query.enforced
+            if reason := EXCLUDED if is_excluded else _explain_unwatched(point, mount, points):
+                unwatched[point] = reason
+            else:
+                points.append(point)
+        self._mounts, self._points = mounts, points
+        self._found = DataDisks(
+            query=query,
+            unwatched=unwatched,
+            layers_on=table.name(layers) if layers else self._found.layers_on,
+            logs_on=table.name(logs) if logs else self._found.logs_on,
+        )
+
+
+def _stores_files(mount: Mount) -> bool:
+    """Return false for a read-only image, and for the kernel's own file systems."""
+    is_remote = mount.kind in NETWORK_KINDS or mount.kind.startswith(("fuse", "virtiofs"))
+    return not mount.read_only and (mount.is_local or is_remote)
+
+
+def _explain_unwatched(point: str, mount: Mount, watched: Collection[str]) -> str | None:
+    if not mount.is_local:
+        return f"its type is {mount.kind}, which can hang"
+    if mount_point_of(name_disk(point)) != point:
+        return "its path is too long or has unprintable characters"
+    if len(watched) >= DISKS_MAX:
+        return f"{DISKS_MAX} disks are watched already; list some in sources.fileSystems.exclude"
+    return None
+
+
+class _MountTable:
+    """The host's mounts. `points` has them by host path.
+
+    A file system with several mount points goes by the first `preferred` one, or else the shortest.
+    """
+
+    def __init__(
+        self,
+        root: Path,
+        mounts: Mapping[str, Mount],
+        configured: Mapping[str, str],
+        preferred: Sequence[str],
+    ) -> None:
+        local = {mount.device: mount.device for mount in mounts.values() if mount.is_local}
+        self._host = HostPaths(root, mounts, {**configured, **local})
+        self._names = HostPaths(root, mounts, configured).file_systems
+        prefix = str(root).rstrip("/")
+        self.points = {
+            point.removeprefix(prefix) or "/": mount
+            for point, mount in mounts.items()
+            if f"{point}/".startswith(f"{prefix}/")
+        }
+        ordered = (*filter(self.points.get, preferred), *sorted(self.points, key=len))
+        self._first_points = {self.points[point].device: point for point in reversed(ordered)}
+
+    def name_point(self, mount: Mount) -> str:
+        return self._first_points.get(mount.device, "/")
+
+    def name(self, mount: Mount) -> str:
+        return self._names.get(mount.device) or name_disk(self.name_point(mount))
+
+    def find(self, source: str) -> Mount | None:
+        """Return the mount that stores a host path; None if it is missing, a socket or a device."""
+        path = self._host.resolve(source)
+        if path is None or (self._host.may_touch(path) and not _can_grow(path)):
+            return None
+        return find_mount(self._host.mounts, path)
+
+    def list_nested(self, source: str) -> Iterator[Mount]:
+        """Yield the mounts that a bind mount includes, except the many small ones in memory."""
+        if (path := self._host.resolve(source)) is not None:
+            prefix = f"{str(path).rstrip('/')}/"
+            for point, mount in self._host.mounts.items():
+                if point.startswith(prefix) and mount.kind != "tmpfs":
+                    yield mount
+
+
+def _can_grow(path: Path) -> bool:
+    try:
+        mode = path.stat().st_mode
+    except (OSError, ValueError) as error:
+        return isinstance(error, PermissionError)  # Only root may enter the engine's directories.
+    return stat.S_ISDIR(mode) or stat.S_ISREG(mode)
