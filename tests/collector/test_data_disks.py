@@ -12,7 +12,7 @@ from msgspec import structs
 from evictd.collector.disk_usage import DiskScanner
 from evictd.collector.inventory import consumers
 from evictd.collector.inventory.accounting import Accountant
-from evictd.collector.sources.data_disks import EXCLUDED, DataDiskReader, DiskQuery
+from evictd.collector.sources.data_disks import EXCLUDED, INVISIBLE, DataDiskReader, DiskQuery
 from evictd.collector.sources.disk import FileSystem
 from evictd.core.signals.data_disks import DISKS_MAX, mount_point_of, name_disk, signals_of
 from evictd.core.signals.names import find_signal
@@ -158,7 +158,7 @@ def test_sockets_images_and_kernel_files_are_no_disks(machine):
     machine.mount("/snap", "7:1", "squashfs", "ro")
     os.mkfifo(machine.root / "run/pipe")
     found = machine.find("/run/pipe", "/sys", "/snap", "/missing")
-    assert (found.watched, found.unwatched) == ({}, {})
+    assert (found.watched, found.unwatched) == ({}, {"/missing": INVISIBLE})
 
 
 @pytest.mark.parametrize("kind", ["nfs4", "cifs", "fuse.rclone"])

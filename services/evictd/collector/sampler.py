@@ -5,7 +5,6 @@ runtime is slow or failing, its known workloads are still measured and the list 
 incomplete. The sample waits longer only if it could otherwise not explain a change.
 """
 
-import math
 from collections.abc import Callable, Mapping, Sequence
 from heapq import nlargest
 from pathlib import Path
@@ -108,7 +107,7 @@ class Sampler:
         self._memory = self._gauges[0]
         self._filesystems = self._filesystem_probes()
         self._mounts: Probe[dict[str, str]] = self._make_probe("mounts", self._mounted_devices)
-        reader, self._disk_query = DataDiskReader(sources), DiskQuery(devices={})
+        reader, self._disk_query = DataDiskReader(sources), DiskQuery()
         self._data_disks = self._make_probe("data disks", lambda: reader.read(self._disk_query))
         self._kills: Probe[int | None] = self._make_probe(
             "kernel kills", lambda: workloads.read_host_oom_kills(self._proc)
@@ -147,10 +146,8 @@ class Sampler:
     def has_unread_signals(self) -> bool:
         """Whether a source of signals has neither answered nor failed yet."""
         probes: list[Probe[Any]] = [*self._gauges, *self._filesystems.values()]
-        is_searching = self._disk_query != self._get_data_disks().query
-        return is_searching or any(
-            probe.value is None and probe.failure is None for probe in probes
-        )
+        is_unread = any(probe.value is None and probe.failure is None for probe in probes)
+        return is_unread or (self._is_disk_query_new() and self._data_disks.failure is None)
 
     def hierarchies(self) -> Hierarchies:
         """Locate the mounted cgroup hierarchies, until all controllers are found. Blocking."""
@@ -173,10 +170,13 @@ class Sampler:
         self._is_listing_outdated = False
         await self._read(tasks, [*self._other_host_probes(), *self._listings.probes])
         coverage, problems = self._listings.take()
-        await self._read_data_disks(tasks, now)
+        disks = [self._data_disks] if self._renew_disk_query(now) else []
+        if self._latest is None:
+            # Until the engine's data is located, a reclaim could run for the wrong disk.
+            await self._read(tasks, disks, UNRESPONSIVE_SECONDS)
         before = self._memory_bytes
         # Signals and usage are read together, so that they add up even if the listing was slow.
-        await self._read(tasks, [*self._gauges, self._usage])
+        await self._read(tasks, [*self._gauges, self._usage, *disks])
         self._take_usage()
         if is_first := self._latest is None and bool(self.workloads):
             # With no earlier sample to compare with, read the signals between two scans.
@@ -243,20 +243,18 @@ class Sampler:
         )
         return self._latest
 
-    async def _read_data_disks(self, tasks: TaskGroup, now: Now) -> None:
-        """Measure the data disks. Without any, only search for them after a change or a while."""
-        rules, probe, known = self._get_rules(), self._data_disks, self._get_data_disks()
+    def _renew_disk_query(self, now: Now) -> bool:
+        """Return whether to read the data disks. Without any, that needs a change or a minute."""
+        devices, rules, taken = self._find_devices(), self._get_rules(), self._data_disks.taken
+        if devices.keys() < self._paths.keys():
+            return False
         enforced = frozenset() if rules is None else rules.enforced_disks
-        self._disk_query = build_query(self.workloads, self._find_devices(), enforced)
-        age_seconds = (
-            math.inf if probe.taken is None else now.boot_seconds - probe.taken.boot_seconds
-        )
-        is_due = (
-            known.watched or self._disk_query != known.query or age_seconds >= SCAN_INTERVAL_SECONDS
-        )
-        if is_due and self._disk_query.devices.keys() >= self._paths.keys():
-            # Until the engine's data is located, a reclaim could run for the wrong disk.
-            await self._read(tasks, [probe], UNRESPONSIVE_SECONDS if self._latest is None else None)
+        self._disk_query = build_query(self.workloads, devices, enforced)
+        is_old = taken is None or now.boot_seconds - taken.boot_seconds >= SCAN_INTERVAL_SECONDS
+        return is_old or self._is_disk_query_new() or bool(self._get_data_disks().watched)
+
+    def _is_disk_query_new(self) -> bool:
+        return self._disk_query != self._get_data_disks().query
 
     def _get_data_disks(self) -> DataDisks:
         return self._data_disks.value or DataDisks()

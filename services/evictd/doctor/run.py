@@ -177,7 +177,7 @@ def run_checks(facts: InstallationFacts) -> Iterator[Finding]:
     yield from disks.check_state_directory(facts.state)
     if facts.kubernetes is None:
         yield from disks.check_filesystems(facts.config.filesystems)
-        yield from disks.check_unwatched(facts.config.unwatched_disks)
+        yield from disks.check_unwatched(facts.config.unwatched_disks, facts.config.excluded_disks)
         yield from disks.check_zfs(facts.config.filesystems)
         yield from disks.check_image_storage(facts.images)
     yield from host_checks.check_clock(facts.clock)

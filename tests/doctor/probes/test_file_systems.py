@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from evictd.app.host_sample import sample_host
+from evictd.collector.sources.data_disks import EXCLUDED
 from evictd.config import load_text, rules_of
 from evictd.core.signals.data_disks import name_disk
 from evictd.doctor.checks.disks import (
@@ -14,6 +15,7 @@ from evictd.doctor.checks.disks import (
     ImageFacts,
     check_filesystems,
     check_image_storage,
+    check_unwatched,
     check_zfs,
 )
 from evictd.doctor.checks.findings import Severity
@@ -128,3 +130,9 @@ def test_data_root_apart_from_the_layers_needs_a_threshold(others, state) -> Non
     (finding,) = check_image_storage(facts)
     assert finding.state is state
     assert "the data root /data" in finding.text
+
+
+def test_exclusion_that_names_no_data_disk_is_reported() -> None:
+    excluded, mistyped = check_unwatched({"/mnt/a": EXCLUDED}, ("/mnt/a/", "/mnt/b, /mnt/c"))
+    assert (excluded.state, mistyped.state) == (Severity.OK, Severity.NOTE)
+    assert mistyped.text.startswith("/mnt/b, /mnt/c in sources.fileSystems.exclude has no effect")

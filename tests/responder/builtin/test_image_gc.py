@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 from msgspec import structs
-from tests.responder.builtin.fake_node import START, FakeNode
+from tests.responder.builtin.fake_node import NODE, START, FakeNode
 from tests.responder.builtin.test_disk_reclaim import Disk, ReclaimingRuntime
 
 from evictd.core.compiled_config import Mode
@@ -17,7 +17,7 @@ from evictd.core.image_gc import ImageGCPolicy
 from evictd.responder.builtin.disk_reclaim import FreeSpace
 from evictd.responder.builtin.hold_file import HoldFile
 from evictd.runtimes import ShouldContinue
-from evictd_schemas import Kept, StepOutcome
+from evictd_schemas import Kept, Layout, Observation, StepOutcome, topics
 
 pytestmark = pytest.mark.looptime
 
@@ -26,8 +26,10 @@ KEPT = Kept(reason="Newest", listed_bytes=2048, message="2 images (lower a.b)", 
 
 
 class SmallDisk(Disk):
+    signal = "imagefs.available"
+
     async def free_space(self, signal: str | None) -> FreeSpace:
-        assert signal == "imagefs.available"
+        assert signal == self.signal
         return structs.replace(self.left, capacity=CAPACITY)
 
 
@@ -84,6 +86,18 @@ async def test_insufficient_collection_names_what_it_kept_and_backs_off() -> Non
         "threshold of 80%; reclaim kept up to 2Ki in 2 images (lower a.b)"
     )
     assert 12 <= store.runs <= 17
+
+
+@pytest.mark.parametrize(("disk", "after"), [("nodefs", 300), ("disk:mnt:data", 100)])
+async def test_collection_follows_the_images_to_a_disk_with_thresholds(disk, after) -> None:
+    node, store = build_node(100, 200)
+    store.disk.signal = f"{disk}.available"
+    layout = Layout(dedicated_image_fs=True, layers_on=disk)
+    observation = Observation(node=NODE, time=START, signals={}, pods=(), layout=layout)
+    async with node.run_responder():
+        node.publish(observation, topics.OBSERVATION.at(NODE))
+        await asyncio.sleep(60)
+    assert store.disk.left.bytes == after
 
 
 async def test_rising_usage_ends_the_back_off() -> None:

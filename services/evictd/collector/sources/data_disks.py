@@ -4,6 +4,7 @@ Only the mount table decides whether a file system is local, and no other one is
 stays watched until it is unmounted, because a full disk often ends the container that used it.
 """
 
+import os
 import stat
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -21,6 +22,7 @@ from evictd.runtimes import Workload
 from evictd_schemas.sources import Sources
 
 EXCLUDED = "it is listed in sources.fileSystems.exclude"
+INVISIBLE = "it is not visible below sources.rootPath, and other mounts may not be either"
 
 
 class DiskQuery(Struct, frozen=True, kw_only=True):
@@ -30,7 +32,7 @@ class DiskQuery(Struct, frozen=True, kw_only=True):
     so they are measured even while no container uses them.
     """
 
-    devices: Mapping[str, str]
+    devices: Mapping[str, str] = {}
     mounts: frozenset[str] = frozenset()
     enforced: frozenset[str] = frozenset()
     layer: str | None = None
@@ -57,7 +59,7 @@ class DataDisks(Struct, frozen=True, kw_only=True):
     `watched` has the measurements by name, and `unwatched` the reasons by mount point.
     """
 
-    query: DiskQuery | None = None
+    query: DiskQuery = DiskQuery()
     watched: Mapping[str, FileSystem] = {}
     unwatched: Mapping[str, str] = {}
     layers_on: str | None = None
@@ -69,7 +71,7 @@ class DataDiskReader:
 
     def __init__(self, sources: Sources) -> None:
         self._root, self._proc = Path(sources.root_path), Path(sources.proc_path)
-        self._excluded = sources.file_systems.exclude
+        self._excluded = tuple(map(os.path.normpath, sources.file_systems.exclude))
         self._mounts: Mapping[str, Mount] = {}
         self._points: Sequence[str] = ()
         self._found = DataDisks()
@@ -89,19 +91,18 @@ class DataDiskReader:
         return structs.replace(self._found, watched=watched, unwatched=unwatched)
 
     def _search(self, query: DiskQuery, mounts: Mapping[str, Mount]) -> None:
-        known = (*sorted(query.enforced), *self._points)
+        known = (*sorted(query.enforced), *self._excluded, *self._points)
         table = _MountTable(self._root, mounts, query.devices, known)
         layers, logs = (table.find(path) if path else None for path in (query.layer, query.logs))
         used = [*map(table.points.get, known), layers, logs]
         for source in sorted(query.mounts):
             used += (table.find(source), *table.list_nested(source))
-        excluded = {mount.device for mount in map(table.find, self._excluded) if mount}
         points: list[str] = []
-        unwatched: dict[str, str] = {}
+        unwatched = dict.fromkeys(sorted(table.missing & query.mounts)[:1], INVISIBLE)
         for point, mount in {table.name_point(one): one for one in used if one}.items():
             if mount.device in query.devices.values() or not _stores_files(mount):
                 continue
-            is_excluded = mount.device in excluded and point not in query.enforced
+            is_excluded = point in self._excluded and point not in query.enforced
             if reason := EXCLUDED if is_excluded else _explain_unwatched(point, mount, points):
                 unwatched[point] = reason
             else:
@@ -132,7 +133,7 @@ def _explain_unwatched(point: str, mount: Mount, watched: Collection[str]) -> st
 
 
 class _MountTable:
-    """The host's mounts. `points` has them by host path.
+    """The host's mounts. `points` has them by host path, and `missing` what `find` did not see.
 
     A file system with several mount points goes by the first `preferred` one, or else the shortest.
     """
@@ -147,6 +148,7 @@ class _MountTable:
         local = {mount.device: mount.device for mount in mounts.values() if mount.is_local}
         self._host = HostPaths(root, mounts, {**configured, **local})
         self._names = HostPaths(root, mounts, configured).file_systems
+        self.missing: set[str] = set()
         prefix = str(root).rstrip("/")
         self.points = {
             point.removeprefix(prefix) or "/": mount
@@ -164,10 +166,17 @@ class _MountTable:
 
     def find(self, source: str) -> Mount | None:
         """Return the mount that stores a host path; None if it is missing, a socket or a device."""
-        path = self._host.resolve(source)
-        if path is None or (self._host.may_touch(path) and not _can_grow(path)):
+        if (path := self._host.resolve(source)) is None:
             return None
-        return find_mount(self._host.mounts, path)
+        try:
+            mode = path.stat().st_mode if self._host.may_touch(path) else stat.S_IFDIR
+        except PermissionError:  # Only root may enter the engine's directories.
+            mode = stat.S_IFDIR
+        except (OSError, ValueError):
+            self.missing.add(source)
+            return None
+        can_grow = stat.S_ISDIR(mode) or stat.S_ISREG(mode)
+        return find_mount(self._host.mounts, path) if can_grow else None
 
     def list_nested(self, source: str) -> Iterator[Mount]:
         """Yield the mounts that a bind mount includes, except the many small ones in memory."""
@@ -176,11 +185,3 @@ class _MountTable:
             for point, mount in self._host.mounts.items():
                 if point.startswith(prefix) and mount.kind != "tmpfs":
                     yield mount
-
-
-def _can_grow(path: Path) -> bool:
-    try:
-        mode = path.stat().st_mode
-    except (OSError, ValueError) as error:
-        return isinstance(error, PermissionError)  # Only root may enter the engine's directories.
-    return stat.S_ISDIR(mode) or stat.S_ISREG(mode)

@@ -6,6 +6,7 @@ with `df`. A surprising disk pressure report usually concerns a different file s
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from posixpath import normpath
 
 from msgspec import Struct
 
@@ -252,7 +253,7 @@ def _report_unenforced(check: str, facts: FileSystemFacts, text: str) -> Finding
     return note(check, text, means=means, remedy=remedy)
 
 
-def check_unwatched(reasons: Mapping[str, str]) -> Iterator[Finding]:
+def check_unwatched(reasons: Mapping[str, str], excluded: Iterable[str]) -> Iterator[Finding]:
     """Name the file systems that containers write to, but that have no signals."""
     for point, reason in reasons.items():
         text = f"{point} is not watched: {reason}"
@@ -260,6 +261,13 @@ def check_unwatched(reasons: Mapping[str, str]) -> Iterator[Finding]:
             yield ok("data disk", text)
         else:
             yield note("data disk", text, means="it can fill up unnoticed")
+    for entry in excluded:
+        if normpath(entry) not in reasons:
+            yield note(
+                "data disk",
+                f"{entry} in sources.fileSystems.exclude has no effect",
+                remedy="list the mount point of a data disk that has no threshold",
+            )
 
 
 def check_zfs(every: Iterable[FileSystemFacts]) -> Iterator[Finding]:

@@ -89,6 +89,7 @@ class ConfigProbe:
     thresholds: HardThresholds
     filesystems: tuple[FileSystemFacts, ...] = ()
     unwatched_disks: Mapping[str, str] = field(default_factory=dict)
+    excluded_disks: tuple[str, ...] = ()
 
 
 def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
@@ -115,6 +116,7 @@ def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
         thresholds=resolve_hard_thresholds(rules, sample),
         filesystems=tuple(filesystems),
         unwatched_disks=sample.unwatched_disks,
+        excluded_disks=loaded.configuration.sources.file_systems.exclude,
     )
 
 
