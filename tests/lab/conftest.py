@@ -182,7 +182,7 @@ def _run_engine(slot: str, network: str, extra: dict[str, str]) -> Iterator[Dock
     settings = {"ENGINE_CACHE": ENGINE_CACHE, "ENGINE_FOLDER": directory, "ENGINE_CGROUP": cgroup}
     environment = {**os.environ, **{name: str(value) for name, value in settings.items()}, **extra}
     printed = run_program(str(ENGINE_SCRIPT), "environment", environment=environment, seconds=60)
-    environment.update(line.split("=", 1) for line in printed.splitlines())
+    environment.update(line.partition("=")[::2] for line in printed.splitlines())
     engine = DockerEngine(socket=directory / "docker.sock", cgroup=cgroup, environment=environment)
     try:
         for step in (("packages",), ("base",), ("start", network)):
