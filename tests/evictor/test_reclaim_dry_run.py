@@ -161,7 +161,9 @@ def test_act_without_candidates_orders_dry_run_and_stays_in_observe() -> None:
     (order,) = observe_disk(harness).orders
     assert order.dry_run
     result = answer(harness, order)
-    assert result.event_messages[0].endswith("nothing was removed, mode is observe")
+    assert result.event_messages[0].endswith(
+        "nothing was removed, mode is act, but no workload is an eviction candidate"
+    )
     assert result.decision is not None
     assert result.decision.mode == "observe"
     result = observe_disk(harness)

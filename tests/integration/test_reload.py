@@ -195,6 +195,7 @@ def test_wait_names_missing_workers_and_then_the_mode(node):
         edit(node, mode="act", profile="host")
         node.call("reload")
         assert "in mode observe, until a workload is opted in" in node.call("wait").stdout
+        assert "mode observe, until a workload is opted in" in node.call("status").stdout
         (node.directory / "evictd.yaml").write_text(TYPO)
         result = node.ends("wait", "--config-only")
         assert (result.returncode, result.stderr.count("unknown key")) == (3, 1)

@@ -28,6 +28,7 @@ from evictd.core.plain_words import name_participant
 from evictd.core.protocol.constants import CENTRAL_NODE, ConditionStatus
 from evictd.core.restart_level import describe_stop_signal
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.evictor.mode import format_mode
 from evictd.infra.concurrency import in_thread
 from evictd.infra.runtime_directory import runtime_directory
 from evictd.views import workloads
@@ -61,7 +62,8 @@ NODE_TOPICS: tuple[topics.Topic[Any], ...] = (topics.OBSERVATION, topics.PRESSUR
 def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
     """Yield the lines of `evictd status`, most urgent first."""
     observed = "never" if status.observed is None else f"{format_age(status.observed, now)} ago"
-    yield f"{status.node}: mode {status.mode}, observed {observed}"
+    mode = format_mode(status.mode, status.configured_mode)
+    yield f"{status.node}: mode {mode}, observed {observed}"
     for item in status.forecasts:
         yield f"forecast:    {sanitize_text(item.summary)}"
         yield f"             {sanitize_text(item.detail)}"

@@ -17,13 +17,12 @@ from evictd.cli.config_loading import find_active_file
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.output import print_notice
 from evictd.client import Cache
-from evictd.config import rules_of
 from evictd.config.listen_address import format_url, parse_listen_address
-from evictd.core.compiled_config import Mode
 from evictd.core.errors import EvictdError, InputError, PeerError
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.redaction import redact
+from evictd.evictor.mode import find_configured_mode, format_mode
 from evictd.infra.concurrency import in_thread
 from evictd.operations.reply_watcher import TimedOutError
 from evictd.views.formatting import format_list
@@ -107,12 +106,11 @@ async def _describe_when_ready(bus: BusOptions, node: str, *, warns: bool) -> st
             if anyio.current_time() >= deadline:
                 raise TimedOutError(f"node {node} is not protected: {problem}; see the logs")
             await anyio.sleep(POLL_SECONDS)
-        mode: str = cache.objects(topics.DECISION, node)[0].message.mode
+        decision = cache.objects(topics.DECISION, node)[0].message
         for error in list_file_errors(cache, node) if warns else ():
             print_notice(f"warning: {sanitize_text(error)}; run `evictd reload`")
         has_gateway = await _wait_for_gateway(cache, node, configuration, deadline)
-    if mode == Mode.OBSERVE and rules_of(configuration, node).mode is not Mode.OBSERVE:
-        mode = f"{mode}, until a workload is opted in"
+    mode = format_mode(decision.mode, find_configured_mode(decision))
     return f"on node {node} in mode {mode}{_describe(configuration.gateway) if has_gateway else ''}"
 
 

@@ -254,6 +254,8 @@ class Rules(Struct, frozen=True, kw_only=True):
     """The kubelet's ranking selects a victim only if its eviction can end the pressure."""
     soft_deadline_seconds: float = 0
     """How long a soft pressure eviction waits for responders; 0 means no limit."""
+    lacks_candidates: bool = False
+    """`mode` was lowered from `act` to `observe`, because nothing is opted in."""
 
     def restores_early(self, signal: str | None) -> bool:
         """Whether a stop for this signal follows the restore rule, not the transition period."""

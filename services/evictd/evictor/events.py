@@ -18,6 +18,7 @@ from evictd.core.restore_outlook import suggest_restore
 from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, PSI_STARVED, resource_of
 from evictd.core.time import Now
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
+from evictd.evictor.mode import describe_mode
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.records import EXPIRY_SECONDS, Fate
 from evictd.evictor.state.restores import StoppedWorkload
@@ -84,11 +85,11 @@ def threshold_met(
 def _describe_attempt(rules: Rules, threshold: ThresholdStatus) -> str:
     resource = resource_of(threshold.signal)
     if rules.profile.plain_words:
-        mode = "" if rules.mode is Mode.ACT else f"; mode is {rules.mode}, so nothing is stopped"
+        mode = "" if rules.mode is Mode.ACT else f"; {describe_mode(rules)}, so nothing is stopped"
         return describe_breach(threshold) + mode
     if rules.mode is Mode.ACT:
         return f"Attempting to reclaim {resource}: {describe_breach(threshold)}"
-    return f"Would reclaim {resource}: {describe_breach(threshold)}; mode is {rules.mode}"
+    return f"Would reclaim {resource}: {describe_breach(threshold)}; {describe_mode(rules)}"
 
 
 def would_evict(
@@ -159,7 +160,7 @@ def reclaim_previewed(rules: Rules, signal: str, outcome: OrderStatus, now: Now)
         now,
         signal=signal,
         outcome=outcome,
-        message=f"{describe_dry_run(outcome.steps)}; nothing was removed, mode is {rules.mode}",
+        message=f"{describe_dry_run(outcome.steps)}; nothing was removed, {describe_mode(rules)}",
         details={"dryRun": True},
     )
 

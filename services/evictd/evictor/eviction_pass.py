@@ -342,7 +342,7 @@ def _start_reclaim(
         fresh=context.fresh,
     )
     state = state.with_disk(pending_reclaim=reclaiming)
-    summary = reclaim.describe_steps(steps, context.rules.mode)
+    summary = reclaim.describe_steps(steps, context.rules)
     state, effects = _publish_decision(
         context,
         state,

@@ -7,16 +7,17 @@ must be restored.
 from msgspec import structs
 
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
+from evictd.core.orders import OPT_IN_RECLAIM_STEPS
 from evictd.core.restart_level import has_restart_level
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Decision, Pod
 
+ACT_WITHOUT_CANDIDATES = "act, but no workload is an eviction candidate"
 NO_CANDIDATES_HINT = (
-    "mode is act, but no workload is an eviction candidate, so none is "
-    "evicted: label workloads or list them under `workloads:` (`evictd rank -o config` "
-    "prints a template)"
+    f"mode is {ACT_WITHOUT_CANDIDATES}, so none is evicted: label workloads or list them under "
+    "`workloads:` (`evictd rank -o config` prints a template)"
 )
 _RELEASED_HINT = "mode is act, but no workload is an eviction candidate"
 """The only sign of that fallback in the Decisions of releases before 0.4.0. Do not reword it."""
@@ -26,16 +27,22 @@ def effective_rules(rules: Rules, state: EvictorState, update: PressureUpdate) -
     """Return the node's configuration, switched to observe-only until a workload is evictable.
 
     This applies only to `candidates: labelled`, since `candidates: all` opts every workload in. So
-    does `lastResort: evict`, for a workload that causes pressure, and `truncateLogs`, for its log.
+    does `lastResort: evict`, for a workload that causes pressure, and a reclaim step that is off
+    by default, for what it deletes.
     """
     if rules.mode is not Mode.ACT or rules.candidates is not Candidates.LABELLED:
         return rules
-    if rules.last_resort is LastResort.EVICT or rules.log_truncation is not None:
+    if rules.last_resort is LastResort.EVICT or _has_opt_in_reclaim(rules):
         return rules
     pods = update.observation.pods or ()
     if _has_acted(state) or any(has_opted_in(rules, pod) for pod in pods):
         return rules
-    return structs.replace(rules, mode=Mode.OBSERVE)
+    return structs.replace(rules, mode=Mode.OBSERVE, lacks_candidates=True)
+
+
+def describe_mode(rules: Rules) -> str:
+    """Name the configured mode, and the reason if it does not apply."""
+    return f"mode is {ACT_WITHOUT_CANDIDATES if rules.lacks_candidates else rules.mode}"
 
 
 def has_opted_in(rules: Rules, pod: Pod) -> bool:
@@ -57,6 +64,16 @@ def find_configured_mode(decision: Decision) -> str:
     if decision.configured_mode is not None:
         return decision.configured_mode
     return Mode.ACT if _RELEASED_HINT in decision.reason else decision.mode
+
+
+def format_mode(mode: str, configured_mode: str | None) -> str:
+    """Format the mode in effect, which is lower than the configured one without candidates."""
+    return mode if configured_mode in (None, mode) else f"{mode}, until a workload is opted in"
+
+
+def _has_opt_in_reclaim(rules: Rules) -> bool:
+    steps = rules.reclaim_steps or ()
+    return rules.image_gc is not None or any(step in OPT_IN_RECLAIM_STEPS for step in steps)
 
 
 def _has_acted(state: EvictorState) -> bool:

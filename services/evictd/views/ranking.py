@@ -15,6 +15,7 @@ from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.workload_kinds import BUILD_ENTRY, is_build
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode, find_last_resort
+from evictd.evictor.mode import find_configured_mode, format_mode
 from evictd.evictor.operator_commands import describe_hold
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
 from evictd.evictor.selection.groups import ONLY_AS_CAUSE, SMALL_UNIT_MAX
@@ -121,7 +122,9 @@ def format_node_summary(snapshot: NodeSnapshot, signal: str) -> Iterator[str]:
         )
     active = [item.type for item in snapshot.update.pressure.conditions if item.status == "True"]
     yield f"{snapshot.rules.node}: {signal} {amount}; {' and '.join(active) or 'no pressure'}"
-    mode = (snapshot.state.decision or snapshot.rules).mode
+    mode: str = snapshot.rules.mode
+    if (decision := snapshot.state.decision) is not None:
+        mode = format_mode(decision.mode, find_configured_mode(decision))
     yield f"mode is {mode}; candidates: {snapshot.rules.candidates}"
 
 

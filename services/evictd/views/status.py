@@ -18,6 +18,7 @@ from evictd.core.time import Now
 from evictd.evictor.disk.selection import stops_only_writer
 from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.mode import find_configured_mode
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.state import EvictorState
 from evictd.views import workloads
@@ -136,6 +137,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `disk`: during a disk incident, the top of each affected file system's inventory.
     - `bridge`: the state of the bridge to the central broker, or None without one.
     - `journal`: why the journal could not be read, or empty.
+    - `configured_mode`: the evictor's setting, if known. `mode` is lower without candidates.
     """
 
     node: str
@@ -169,6 +171,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     runs_gateway: bool = False
     label_problems: dict[str, tuple[str, ...]] = {}
     disk: tuple[DiskExcerpt, ...] = ()
+    configured_mode: str | None = None
 
 
 def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeStatus:
@@ -186,6 +189,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         node=node,
         source="bus",
         mode=decision.mode if decision is not None else rules.mode,
+        configured_mode=None if decision is None else find_configured_mode(decision),
         observed=None if observation is None else observation.time,
         known=is_pressure_known(pressure),
         conditions=tuple(list_notable_conditions(pressure)),

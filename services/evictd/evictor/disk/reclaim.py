@@ -116,12 +116,13 @@ def has_removed(steps: Iterable[StepOutcome]) -> bool:
     return any(step.taken_total for step in steps)
 
 
-def describe_steps(steps: Sequence[str], mode: Mode) -> str:
+def describe_steps(steps: Sequence[str], rules: Rules) -> str:
     """Describe the reclaim steps that run, or would run, before an eviction."""
     names = " and ".join(steps)
-    if mode is Mode.ACT:
+    if rules.mode is Mode.ACT:
         return f"reclaiming {names} first"
-    return f"{names} would be reclaimed first; mode is {mode}"
+    mode = "" if rules.lacks_candidates else f"; mode is {rules.mode}"  # the Decision adds a hint
+    return f"{names} would be reclaimed first{mode}"
 
 
 def has_dry_run_result(reclaimed: Mapping[str, ReclaimOutcome], signal: str) -> bool:
