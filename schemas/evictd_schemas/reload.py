@@ -21,6 +21,7 @@ class ConfigurationStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     read. `error` says why its current content was rejected. `changes` describes what the last
     reload applied, and `needs_restart` lists the keys whose new values are not in effect.
     `reference_error` says which referenced files are unusable, and what stands in for them.
+    `suspended` says which reclaim steps do not run because of an error in their `keep` list.
     """
 
     file: str = ""
@@ -30,3 +31,4 @@ class ConfigurationStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     changes: tuple[str, ...] = ()
     needs_restart: tuple[str, ...] = ()
     reference_error: str = ""
+    suspended: str = ""

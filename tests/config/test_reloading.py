@@ -55,11 +55,12 @@ def test_kubernetes_defaults_are_not_applied_to_a_host():
 
 
 CLEANUP = "reclaim: {unusedImages: {enabled: true, remove: [shop/*]}}"
+NARROWER_CLEANUP = "reclaim: {unusedImages: {enabled: true, remove: [shop/web]}}"
 CLEANUP_WITH_KEEP = "reclaim: {unusedImages: {enabled: true, remove: [shop/*], keep: [shop/db]}}"
 
 
 @pytest.mark.parametrize("act", ["mode: act", "nodes: [{match: edge, mode: act}]"])
-@pytest.mark.parametrize("cleanup", [CLEANUP_WITH_KEEP, ""])
+@pytest.mark.parametrize("cleanup", [NARROWER_CLEANUP, ""])
 def test_act_mode_does_not_start_with_outdated_cleanup_settings(act, cleanup):
     with pytest.raises(InputError, match=r"previous reclaim settings.*restart evictd"):
         apply_reloadable(parse(CLEANUP), parse(f"{act}\n{cleanup}"), "edge")
@@ -75,10 +76,24 @@ def test_act_mode_does_not_start_with_outdated_cleanup_settings(act, cleanup):
     ],
 )
 def test_outdated_cleanup_settings_block_no_other_change(old, new):
-    running, loaded = parse(f"{old}\n{CLEANUP}"), parse(f"{new}\n{CLEANUP_WITH_KEEP}")
+    running, loaded = parse(f"{old}\n{CLEANUP}"), parse(f"{new}\n{NARROWER_CLEANUP}")
     assert apply_reloadable(running, loaded, "edge") == parse(f"{new}\n{CLEANUP}")
 
 
 def test_image_cleanup_thresholds_are_applied():
     loaded = parse(f"{CLEANUP}\nimageGCHighThresholdPercent: 60\nimageGCLowThresholdPercent: 50")
     assert apply_reloadable(parse(CLEANUP), loaded, "edge") == loaded
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "applied"),
+    [
+        (CLEANUP, CLEANUP_WITH_KEEP, CLEANUP_WITH_KEEP),
+        (CLEANUP_WITH_KEEP, CLEANUP, CLEANUP),
+        (CLEANUP_WITH_KEEP, NARROWER_CLEANUP, CLEANUP_WITH_KEEP),
+        (CLEANUP_WITH_KEEP, "", CLEANUP_WITH_KEEP),
+        (CLEANUP, "reclaim: {unusedImages: {keep: [shop/db]}}", CLEANUP_WITH_KEEP),
+    ],
+)
+def test_keep_list_is_applied_but_only_grows_while_its_step_awaits_a_restart(old, new, applied):
+    assert apply_reloadable(parse(old), parse(new), "edge") == parse(applied)

@@ -212,3 +212,25 @@ def test_reload_without_workers_says_so(node):
     edit(node)
     result = node.ends("reload")
     assert (result.returncode, "start evictd" in result.stderr) == (5, True)
+
+
+def test_malformed_keep_entry_fails_only_the_check_and_suspends_its_step(node):
+    def keep(*entries):
+        return {"deadContainers": {"enabled": True, "keep": entries}}
+
+    warning = "reclaim.deadContainers is suspended until you correct its keep entry 'a, b'"
+    node.settings |= {"profile": "host", "reclaim": keep("a, b")}
+    with node.running("up"):
+        assert warning in node.call("wait").stderr
+        assert node.call("status").stdout.count(warning) == 1
+        check = node.ends("config", "check")
+        assert check.returncode == 3
+        assert "deadContainers.keep[0]: 'a, b' can never match a container" in check.stderr
+
+        edit(node, reclaim=keep("a", "b"))
+        assert node.call("reload").stdout.endswith("applied:       reclaim: keep changed\n")
+        assert "warning:" not in node.call("status").stdout
+
+        edit(node)
+        assert warning in node.call("reload").stderr
+        assert warning in node.call("status").stdout

@@ -118,7 +118,7 @@ class Application:
             return ()
         from evictd.app.runtimes import runtimes
 
-        return tuple(runtimes(self.configuration, self.live.settings_for))
+        return tuple(runtimes(self.configuration, self.live.settings_for, self.live.keep_lists))
 
     def _get_excluded_processes(self) -> tuple[str, ...]:
         """Exclude every host process from evictions unless `lastResort` asks for them."""

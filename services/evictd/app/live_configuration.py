@@ -7,7 +7,7 @@ from evictd.config import rules_for, rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind
 from evictd.infra.worker.node_ownership import NODES_MAX
-from evictd.runtimes.settings import WorkloadSettings, build_settings_lookup
+from evictd.runtimes.settings import WorkloadSettings, build_settings_lookup, compile_keep_lists
 from evictd_schemas.configuration import Configuration
 
 RULES_CACHE_MAX = 4 * NODES_MAX
@@ -22,6 +22,8 @@ class LiveConfiguration:
     def __init__(self, configuration: Configuration, home: str) -> None:
         self.home = home
         self._listeners: list[Callable[[], None]] = []
+        self.keep_lists = compile_keep_lists(configuration)
+        """Shared with the runtimes, and updated in place."""
         self.replace(configuration)
 
     def replace(self, configuration: Configuration) -> None:
@@ -30,6 +32,8 @@ class LiveConfiguration:
         self._served = lru_cache(RULES_CACHE_MAX)(partial(rules_for, configuration, self.home))
         self._displayed = lru_cache(DISPLAYED_RULES_CACHE_MAX)(partial(rules_of, configuration))
         self._settings_for = build_settings_lookup(configuration)
+        for step, kept in compile_keep_lists(configuration).items():
+            self.keep_lists[step].patterns = kept.patterns
         for listener in self._listeners:
             listener()
 

@@ -14,6 +14,7 @@ from evictd.app.credentials import state_directory_of
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.app.reference_fallback import UsableConfig, check_tls_files, load_with_substitutes
 from evictd.app.saved_references import save_references
+from evictd.config.keep_lists import describe_suspensions
 from evictd.config.reloading import apply_reloadable, describe_changes, list_pending_keys
 from evictd.core.errors import EvictdError, InputError
 from evictd.core.redaction import redact
@@ -55,6 +56,7 @@ class ConfigReloader:
             file_version="" if text is None else text.version,
             error=_format_error(startup.error),
             reference_error=_format_error(startup.reference_error),
+            suspended=self._report_suspensions(),
         )
 
     async def save(self) -> None:
@@ -88,7 +90,7 @@ class ConfigReloader:
         changes = [*describe_changes(running, updated)]
         if len(changes) > CHANGES_MAX:
             changes[CHANGES_MAX:] = [f"and {len(changes) - CHANGES_MAX} more"]
-        pending = list_pending_keys(running, loaded)
+        pending = list_pending_keys(updated, loaded)
         log.info("reloaded the configuration", changes=changes, needs_restart=pending)
         self.status = ConfigurationStatus(
             file=text.absolute_file,
@@ -97,8 +99,15 @@ class ConfigReloader:
             changes=tuple(changes),
             needs_restart=pending,
             reference_error=_format_error(usable.describe_errors()),
+            suspended=self._report_suspensions(),
         )
         await self.save()
+
+    def _report_suspensions(self) -> str:
+        """Log and return why reclaim steps are suspended, if any are."""
+        if problem := _format_error(describe_suspensions(self._live.current.reclaim)):
+            log.warning("check the configuration", problem=problem)
+        return problem
 
     def _load(self, validated_version: str) -> tuple[ConfigText, UsableConfig]:
         if not self.status.file:

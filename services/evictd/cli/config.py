@@ -16,6 +16,7 @@ from evictd.app.host_discovery import (
     node_name_for_checks,
 )
 from evictd.app.host_sample import HostSample, sample_host
+from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.startup_requirements import find_startup_problems
 from evictd.cli.config_loading import find_active_file, load_config, print_warnings
 from evictd.cli.options import config_option
@@ -96,6 +97,8 @@ def check(
     source = find_active_file(argument or file)
     config = load_config(source, kubelet=kubelet)
     configuration = config.configuration
+    if errors := find_keep_errors(config):
+        raise ConfigurationError(errors)
     if node is None:
         _check_startup(config)
     name = node or node_name_for_checks(configuration)
@@ -106,7 +109,7 @@ def check(
         notes = tie_warnings(configuration, rules, ())
         warnings = tuple(locate_problem(note, config.places) for note in notes)
     else:
-        warnings = host_warnings(config, sample.observation, stopped)
+        warnings = host_warnings(config, sample.observation, stopped) + find_keep_warnings(config)
     print_warnings(warnings)
     count = len(
         rules.thresholds if sample is None else [*threshold_rows(rules, sample.observation)]

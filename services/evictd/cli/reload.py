@@ -6,10 +6,12 @@ import click
 
 from evictd.app import config_files
 from evictd.app.host_discovery import local_node_name
+from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.startup_requirements import find_startup_problems
 from evictd.cli.config_loading import find_active_file, load_config_quietly, print_warnings
 from evictd.cli.connection import BusOptions, bus_options, run_async
 from evictd.cli.output import output_option, print_notice, print_result
+from evictd.config.keep_lists import describe_suspensions
 from evictd.config.validation.patterns import match_warnings
 from evictd.config.validation.settings import locate_problem
 from evictd.core.errors import InputError
@@ -29,9 +31,10 @@ RELOAD_SECONDS = 30.0
 def reload_command(bus: BusOptions, output: str) -> None:
     """Apply the edited configuration file without a restart, and print what changed.
 
-    The mode, thresholds, `workloads` and the other eviction settings take effect at once. Keys such
-    as `broker`, `sources`, `reclaim`, `responders` and `gateway` need a restart. If the file is
-    invalid, empty or missing, the running configuration stays and the exit code is 3.
+    The mode, thresholds, `workloads`, `keep` lists and the other eviction settings take effect at
+    once. Keys such as `broker`, `sources`, `responders`, `gateway` and the rest of `reclaim` need a
+    restart. If the file is invalid, empty or missing, the running configuration stays and the exit
+    code is 3.
     """
     version, loaded = "", None
     if (file := find_active_file(bus.file)) is None:
@@ -43,7 +46,9 @@ def reload_command(bus: BusOptions, output: str) -> None:
             loaded = text.parse({"broker": bus.broker})
         except InputError as error:
             raise InputError(f"{error}\nthe running configuration is unchanged") from error
-        print_warnings((*loaded.warnings, *find_startup_problems(loaded)))
+        print_warnings(
+            (*loaded.warnings, *find_startup_problems(loaded), *find_keep_errors(loaded))
+        )
         if warning := config_files.update_copy(file):
             print_notice(f"warning: {warning}")
         configuration, version = loaded.configuration, text.version
@@ -55,6 +60,9 @@ def reload_command(bus: BusOptions, output: str) -> None:
     if loaded is not None and observation is not None:
         notes = match_warnings(configuration, observation, read_stopped_pods(configuration))
         print_warnings(tuple(locate_problem(note, loaded.places) for note in notes))
+        print_warnings(find_keep_warnings(loaded))
+    if suspensions := describe_suspensions(configuration.reclaim):
+        print_notice(f"warning: {suspensions}")
     print_result(output, result, *map(sanitize_text, _format_result(result)))
 
 

@@ -3,6 +3,7 @@
 from importlib import import_module
 
 from evictd.app.host_sample import sample_host
+from evictd.app.keep_checks import find_keep_warnings
 from evictd.cli.config_loading import print_warnings
 from evictd.config import Loaded, rules_of
 from evictd.views.config import host_warnings, requires_opt_in
@@ -17,7 +18,7 @@ def print_host_warnings(loaded: Loaded, node: str) -> None:
     kept = configuration.reclaim.truncate_logs.keep
     needed = bool(configuration.workloads or kept or configuration.last_resort_exclude) or opt_in
     observation = sample_host(configuration, node, with_workloads=needed).observation
-    print_warnings(host_warnings(loaded, observation))
+    print_warnings(host_warnings(loaded, observation) + find_keep_warnings(loaded))
     if opt_in:
         # A late import keeps the ranking code out of memory when it is not needed.
         import_module("evictd.cli.rank").print_opt_in_block(configuration, observation)

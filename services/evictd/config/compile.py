@@ -26,6 +26,7 @@ from evictd.config.validation.budgets import compile_budgets
 from evictd.core.compiled_config import Candidates, LastResort, LogTruncation, Mode, Profile, Rules
 from evictd.core.demo_node_detection import DEMO_PATTERN, NodeKind, node_kind
 from evictd.core.hosts import ALL_INTERFACES, is_loopback_host
+from evictd.core.keep_entries import explain_suspension
 from evictd.core.orders import OPT_IN_RECLAIM_STEPS, TRUNCATE_LOGS
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings
 
@@ -205,6 +206,8 @@ def _compile_log_truncation(
     if TRUNCATE_LOGS not in (_compile_reclaim_steps(configuration, settings) or ()):
         return None
     logs = configuration.reclaim.truncate_logs
+    if explain_suspension(TRUNCATE_LOGS, logs.keep):
+        return None
     return LogTruncation(above_bytes=bytes_of(logs.above) or 0, keep=logs.keep)
 
 

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 from msgspec import structs
 
 from evictd.config.compile import rules_of
+from evictd.config.keep_lists import reload_keep_lists
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import InputError
 from evictd_schemas.configuration import Configuration, NodeSettings, Workload
@@ -16,7 +17,7 @@ RELOADABLE_FIELDS = frozenset(
         *("image_gc_high_threshold_percent", "image_gc_low_threshold_percent"),
     )
 )
-"""The settings that are looked up for each decision. The others are read once, at startup."""
+"""The settings that are looked up for each decision. Of the others, only `keep` lists reload."""
 
 
 def apply_reloadable(running: Configuration, loaded: Configuration, node: str) -> Configuration:
@@ -30,12 +31,14 @@ def apply_reloadable(running: Configuration, loaded: Configuration, node: str) -
             "sources.runtimes.kubernetes.enabled changes the default rules; restart evictd instead"
         )
     starts_acting = _is_acting(loaded, node) and not _is_acting(running, node)
-    if starts_acting and running.reclaim != loaded.reclaim:
+    reclaim = reload_keep_lists(running.reclaim, loaded.reclaim)
+    if starts_acting and reclaim != loaded.reclaim:
         raise InputError(
             "mode act would delete data with the previous reclaim settings, which a reload "
             "cannot change; restart evictd instead"
         )
-    return structs.replace(running, **{name: getattr(loaded, name) for name in RELOADABLE_FIELDS})
+    fields = {name: getattr(loaded, name) for name in RELOADABLE_FIELDS}
+    return structs.replace(running, reclaim=reclaim, **fields)
 
 
 def list_pending_keys(running: Configuration, loaded: Configuration) -> tuple[str, ...]:
@@ -54,6 +57,8 @@ def describe_changes(old: Configuration, new: Configuration) -> Iterator[str]:
         before, after = getattr(old, field.name), getattr(new, field.name)
         if field.name == "workloads":
             yield from _describe_workloads(before, after)
+        elif field.name == "reclaim" and before != after:
+            yield "reclaim: keep changed"
         elif field.name in RELOADABLE_FIELDS and before != after:
             if all(isinstance(value, str | int | float | None) for value in (before, after)):
                 yield f"{field.encode_name}: {_format_scalar(before)} -> {_format_scalar(after)}"

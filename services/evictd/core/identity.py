@@ -76,6 +76,7 @@ def identify_stopped(name: str, record: Stopped) -> Pod:
         aliases=record.aliases,
         service=record.service,
         replica_name=record.replica_name,
+        runtime_id=record.runtime_id,
         runtime_name=record.runtime_name,
     )
 
@@ -105,18 +106,6 @@ def matches_workload(pattern: str, pod: Pod) -> bool:
 def is_container_name(text: str, pod: Pod) -> bool:
     """Whether the text is exactly the name of the workload's container, such as `shop-db-1`."""
     return bool(text) and text == pod.runtime_name
-
-
-def keeps_log(pattern: str, pod: Pod) -> bool:
-    """Whether an entry of `truncateLogs.keep` covers the pod.
-
-    Unlike in `workloads`, a wildcard also matches the slash, so `shop*` covers `shop/web`.
-    """
-    return (
-        matches_workload(pattern, pod)
-        or is_container_name(pattern, pod)
-        or fnmatchcase(qualified_name(pod), pattern)
-    )
 
 
 def group_by_service(pods: Iterable[Pod]) -> dict[str, list[Pod]]:

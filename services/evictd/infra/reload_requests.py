@@ -73,9 +73,10 @@ class ReloadRequests:
 
 
 def describe_file_error(status: ConfigurationStatus | None) -> str:
-    """Say why a worker does not use its file, or one that it refers to; empty if it does."""
+    """Say why a worker does not use all of its file, or one that it refers to; empty if it does."""
     if status is None:
         return ""
-    if not (status.file and status.error):
-        return status.reference_error
-    return "the configuration file is not in effect: " + status.error.partition("\n")[0]
+    error = status.reference_error
+    if status.file and status.error:
+        error = "the configuration file is not in effect: " + status.error.partition("\n")[0]
+    return "; ".join(filter(None, (error, status.suspended)))

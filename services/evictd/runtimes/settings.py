@@ -5,17 +5,19 @@ MQTT message can trigger them.
 """
 
 import re
-from collections.abc import Callable
-from fnmatch import fnmatchcase
+from collections.abc import Callable, Mapping
 from typing import TypeAlias
 
 import msgspec
-from msgspec import Struct, structs
+from msgspec import Struct, field, structs
 
 from evictd.config import bytes_of, seconds_of
+from evictd.config.keep_lists import get_keep_sections
 from evictd.config.profiles import profile_of
 from evictd.config.workload_entries import is_auxiliary, protects_container
 from evictd.core.identity import is_pattern, list_names, matches_name
+from evictd.core.keep_entries import keeps_container
+from evictd.core.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
 from evictd.core.protocol.responders import REGISTERED_PRIORITY
 from evictd.core.validation.messages import declared_responder_problems
 from evictd.core.workload_policy import EvictionAction, parse_priority, qualify_names
@@ -29,14 +31,22 @@ IMAGE_GRACE_SECONDS = 120.0
 """The default time between an image's arrival and its removal, as the kubelet's minimum age."""
 
 
-class KeepList(Struct, frozen=True, kw_only=True):
-    """Glob patterns for the image or container names that disk cleanup must not touch."""
+class KeepList(Struct, kw_only=True):
+    """The names, patterns and IDs that a reclaim step must spare. A reload replaces `patterns`."""
 
     patterns: tuple[str, ...] = ()
 
-    def matches(self, *names: str) -> bool:
-        """Return whether any of the names matches a pattern."""
-        return any(fnmatchcase(name, pattern) for name in names for pattern in self.patterns)
+    def covers(self, container: Pod) -> bool:
+        return any(keeps_container(entry, container) for entry in self.patterns)
+
+
+KeepLists: TypeAlias = Mapping[str, KeepList]
+"""The list of each step that has one, even if the step is disabled."""
+
+
+def compile_keep_lists(configuration: Configuration) -> KeepLists:
+    sections = get_keep_sections(configuration.reclaim)
+    return {step: KeepList(patterns=section.keep) for step, section in sections.items()}
 
 
 class UnusedImages(Struct, frozen=True, kw_only=True):
@@ -44,7 +54,7 @@ class UnusedImages(Struct, frozen=True, kw_only=True):
 
     unused_seconds: float
     minimum_age_seconds: float
-    kept: KeepList = KeepList()
+    kept: KeepList = field(default_factory=KeepList)
     patterns: tuple[str, ...] = ()
     keep_newest: int = 0
     grace_seconds: float = 0.0
@@ -54,14 +64,14 @@ class DeadContainers(Struct, frozen=True, kw_only=True):
     """How long after exiting a container may be removed."""
 
     exited_seconds: float
-    kept: KeepList = KeepList()
+    kept: KeepList = field(default_factory=KeepList)
 
 
 class LongLogs(Struct, frozen=True, kw_only=True):
-    """The size above which a running container's log may be truncated."""
+    """The size above which a container's log may be truncated."""
 
     above_bytes: int
-    kept: KeepList = KeepList()
+    kept: KeepList = field(default_factory=KeepList)
 
 
 class ReclaimOptions(Struct, frozen=True, kw_only=True):
@@ -73,19 +83,23 @@ class ReclaimOptions(Struct, frozen=True, kw_only=True):
     build_cache_seconds: float = 0.0
 
 
-def compile_reclaim_settings(configuration: Configuration) -> ReclaimOptions:
+def compile_reclaim_settings(
+    configuration: Configuration, kept: KeepLists | None = None
+) -> ReclaimOptions:
     """Convert the validated `reclaim:` section to seconds and bytes."""
-    reclaim = configuration.reclaim
+    reclaim, kept = configuration.reclaim, kept or compile_keep_lists(configuration)
     images, dead, logs = reclaim.unused_images, reclaim.dead_containers, reclaim.truncate_logs
     return ReclaimOptions(
         build_cache_seconds=_compile_build_cache_age(configuration),
-        unused_images=_compile_unused_images(images) if images.enabled else None,
+        unused_images=_compile_unused_images(images, kept[UNUSED_IMAGES])
+        if images.enabled
+        else None,
         dead_containers=DeadContainers(
-            exited_seconds=seconds_of(dead.exited_for) or 0.0, kept=KeepList(patterns=dead.keep)
+            exited_seconds=seconds_of(dead.exited_for) or 0.0, kept=kept[DEAD_CONTAINERS]
         )
         if dead.enabled
         else None,
-        long_logs=LongLogs(above_bytes=bytes_of(logs.above) or 0, kept=KeepList(patterns=logs.keep))
+        long_logs=LongLogs(above_bytes=bytes_of(logs.above) or 0, kept=kept[TRUNCATE_LOGS])
         if logs.enabled
         else None,
     )
@@ -97,7 +111,7 @@ def _compile_build_cache_age(configuration: Configuration) -> float:
     return BUILD_CACHE_SECONDS if profile_of(configuration).reclaim_steps is None else 0.0
 
 
-def _compile_unused_images(section: UnusedImagesSection) -> UnusedImages:
+def _compile_unused_images(section: UnusedImagesSection, kept: KeepList) -> UnusedImages:
     unused_seconds = seconds_of(section.unused_for) or 0.0
     grace_seconds = min(IMAGE_GRACE_SECONDS, unused_seconds)
     if section.grace_period is not None:
@@ -105,7 +119,7 @@ def _compile_unused_images(section: UnusedImagesSection) -> UnusedImages:
     return UnusedImages(
         unused_seconds=unused_seconds,
         minimum_age_seconds=seconds_of(section.minimum_age) or 0.0,
-        kept=KeepList(patterns=section.keep),
+        kept=kept,
         patterns=section.remove,
         keep_newest=section.keep_newest,
         grace_seconds=grace_seconds,

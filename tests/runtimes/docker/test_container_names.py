@@ -9,7 +9,8 @@ from tests.runtimes.docker.test_swarm_and_builders import configure, list_pods
 
 from evictd.config.validation.patterns import match_warnings
 from evictd.core.effects import StopResult
-from evictd.core.identity import identify_stopped, keeps_log
+from evictd.core.identity import identify_stopped
+from evictd.core.keep_entries import keeps_container
 from evictd.runtimes.docker import DockerRuntime, Engine, log_truncation
 from evictd.runtimes.settings import build_settings_lookup
 from evictd.views.running_configuration import describe_missed_workloads
@@ -58,7 +59,7 @@ async def test_name_keeps_a_log(shop):
     engine = Engine(shop.address)
     pods = await log_truncation._identify_running(engine)
     await engine.close()
-    assert [pod.name for pod in pods.values() if keeps_log("shop-db-1", pod)] == ["db"]
+    assert [pod.name for pod in pods.values() if keeps_container("shop-db-1", pod)] == ["db"]
 
 
 @pytest.mark.parametrize(

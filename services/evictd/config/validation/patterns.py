@@ -24,11 +24,12 @@ from evictd.core.identity import (
     group_by_service,
     is_container_name,
     is_pattern,
-    keeps_log,
     matches_workload,
     name_entry,
     service_key,
 )
+from evictd.core.keep_entries import can_match, keeps_container
+from evictd.core.orders import TRUNCATE_LOGS
 from evictd.core.pods import is_active
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Configuration
@@ -89,7 +90,9 @@ def _check_kept_logs(
     settings, pods = configuration.reclaim.truncate_logs, (*(observation.pods or ()), *stopped)
     names = [name for pod in pods for name in (qualified_name(pod), pod.name)]
     for index, pattern in enumerate(settings.keep if settings.enabled else ()):
-        if any(keeps_log(pattern, pod) for pod in pods):
+        if not can_match(TRUNCATE_LOGS, pattern) or any(
+            keeps_container(pattern, pod) for pod in pods
+        ):
             continue
         remedy = (
             _suggest_by_container(pattern, pods)

@@ -16,6 +16,7 @@ class ConfigFacts(Struct, frozen=True, kw_only=True):
     - `errors`: why it failed to load.
     - `is_last_valid`: whether its last valid content stands in for it.
     - `startup_problems`: what keeps a worker from starting with it on this host.
+    - `keep_errors`: the entries of `keep` lists that can never match.
     - `warnings`: settings that are valid but probably unintended on this host.
     - `lines`: the number of active thresholds.
     - `failures`: the error of each source that could not be read.
@@ -25,6 +26,7 @@ class ConfigFacts(Struct, frozen=True, kw_only=True):
     errors: tuple[str, ...] = ()
     is_last_valid: bool = False
     startup_problems: tuple[str, ...] = ()
+    keep_errors: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     mode: str = "observe"
     lines: int = 0
@@ -49,7 +51,14 @@ def check_config(facts: ConfigFacts) -> Iterator[Finding]:
             means="the worker that needs this setting cannot do its job",
             remedy="correct the setting or what it names, then restart evictd",
         )
-    if not (facts.errors or facts.startup_problems):
+    for text in facts.keep_errors[:SHOWN_MAX]:
+        yield problem(
+            "configuration",
+            text,
+            means="that reclaim step does not run",
+            remedy="correct the entry, then run `evictd reload`",
+        )
+    if not (facts.errors or facts.startup_problems or facts.keep_errors):
         noun = "threshold" if facts.lines == 1 else "thresholds"
         yield ok("configuration", f"{name}: valid; {facts.lines} {noun} active")
     for text in facts.warnings[:SHOWN_MAX]:

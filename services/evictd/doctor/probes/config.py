@@ -8,6 +8,7 @@ from pathlib import Path
 
 from evictd.app.config_examination import AcceptedConfig, examine_config
 from evictd.app.host_sample import HostSample, sample_host
+from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.last_used_file import find_last_used_file
 from evictd.app.reference_fallback import UNUSABLE
 from evictd.app.startup_requirements import find_startup_problems
@@ -105,7 +106,8 @@ def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
         errors=resolved.errors,
         is_last_valid=resolved.is_last_valid,
         startup_problems=tuple(map(str, find_startup_problems(loaded))),
-        warnings=tuple(map(str, warnings)),
+        keep_errors=tuple(map(str, find_keep_errors(loaded))),
+        warnings=tuple(map(str, (*warnings, *find_keep_warnings(loaded)))),
         mode=rules.mode,
         lines=len(rows),
         failures={name: error for name, error in sample.failures.items() if name not in ENGINES},

@@ -6,7 +6,7 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
-from evictd.core.identity import keeps_log
+from evictd.core.keep_entries import keeps_container
 from evictd.core.orders import TRUNCATE_LOGS
 from evictd.core.signals.names import Resource, resource_of
 from evictd.evictor.attribution.disk.growth import GrowthWindow, compute_losses
@@ -35,7 +35,7 @@ def find_truncation_size(rules: Rules, state: EvictorState, signal: str, uid: st
     track = tracker.tracks.get(uid) if tracker else None
     if settings is None or track is None or resource_of(signal) is Resource.INODES:
         return None
-    is_kept = any(keeps_log(pattern, _find_pod(state, track)) for pattern in settings.keep)
+    is_kept = any(keeps_container(entry, _find_pod(state, track)) for entry in settings.keep)
     has_failed = any(step.error for _, step in _list_truncations(state))
     return None if is_kept or has_failed or not track.is_logging(signal) else settings.above_bytes
 

@@ -1,6 +1,6 @@
 """Build a `Pod` from an inspected container, its `evictd.*` labels and the configuration."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from msgspec import structs
@@ -10,7 +10,13 @@ from evictd.core.workload_policy import EvictionAction, RestorePolicy
 from evictd.runtimes.cgroup.mounts import normalize_limit
 from evictd.runtimes.docker import naming, protection
 from evictd.runtimes.docker.labels import COMMAND_ROLE, PROTECT, ROLE, LabelSettings, parse_labels
-from evictd.runtimes.docker.models import ContainerDetails, HostConfig, parse_timestamp
+from evictd.runtimes.docker.models import (
+    ContainerConfig,
+    ContainerDetails,
+    ContainerSummary,
+    HostConfig,
+    parse_timestamp,
+)
 from evictd.runtimes.docker.naming import Replicas, WorkloadName
 from evictd.runtimes.docker.protection import OwnComponents
 from evictd.runtimes.docker.swarm import SwarmSpec, apply_swarm_spec
@@ -69,16 +75,30 @@ def parse_container_labels(
 
 
 def identify_container(container: ContainerDetails, name: WorkloadName, replicas: Replicas) -> Pod:
-    """Return a `Pod` that has only the container's UID and the names that settings can match."""
+    """Return a `Pod` that has only the container's IDs and the names that settings can match."""
     return Pod(
         namespace=name.namespace,
         name=name.name,
         uid=container_uid(container),
+        runtime_id=container.id,
         runtime_name=container.name.removeprefix("/"),
         service=naming.find_service(container, name),
         replica_name=naming.find_replica_name(name, replicas),
         aliases=naming.list_aliases(container, name),
     )
+
+
+def identify_listed(summaries: Sequence[ContainerSummary]) -> dict[str, Pod]:
+    """Identify all of an engine's containers, by ID, without inspecting them."""
+    names = naming.assign_names(summaries)
+    replicas = naming.group_replicas((names[item.id] for item in summaries), summaries)
+    containers = (
+        ContainerDetails(
+            id=item.id, name=naming.container_name(item), config=ContainerConfig(labels=item.labels)
+        )
+        for item in summaries
+    )
+    return {item.id: identify_container(item, names[item.id], replicas) for item in containers}
 
 
 def build_pod(
@@ -107,7 +127,6 @@ def build_pod(
     result = structs.replace(
         named,
         runtime=product,
-        runtime_id=container.id,
         image=container.config.image,
         priority=label_settings.priority,
         protected=label_settings.protect or enable is False,

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
+from evictd.runtimes.docker.container_to_pod import identify_container
 from evictd.runtimes.docker.models import ContainerDetails, parse_timestamp
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.reclaim_step import ReclaimItem, ReclaimStep
@@ -73,16 +74,22 @@ class DeadContainersStep(ReclaimStep):
     ) -> datetime | None:
         """Return the container's exit time if it may be removed, otherwise None."""
         exit_time = parse_timestamp(container.state.finished_at)
-        if exit_time is None or container.state.running or naming.PROJECT in container.labels:
+        if exit_time is None or container.state.running:
             return None
         if (datetime.now(UTC) - exit_time).total_seconds() < self._settings.exited_seconds:
             return None
-        if any(
-            mount.is_volume and ANONYMOUS_VOLUME.fullmatch(mount.name)
-            for mount in container.volumes
-        ):
+        if self._settings.kept.covers(identify_container(container, name, {})):
             return None
-        names = (f"{name.namespace}/{name.name}", name.name, container.name.removeprefix("/"))
-        if self._settings.kept.matches(*names):
-            return None
-        return exit_time if await self._check_protection(name, container) is None else None
+        obstacle = await find_removal_obstacle(name, container, self._check_protection)
+        return exit_time if obstacle is None else None
+
+
+async def find_removal_obstacle(
+    name: WorkloadName, container: ContainerDetails, check_protection: ProtectionCheck
+) -> str | None:
+    """Return why an exited container stays whatever the step's settings are, or None."""
+    if naming.PROJECT in container.labels:
+        return "the container belongs to a Compose project"
+    if any(ANONYMOUS_VOLUME.fullmatch(mount.name) for mount in container.volumes):
+        return "the container has an anonymous volume"
+    return await check_protection(name, container)

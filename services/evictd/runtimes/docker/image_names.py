@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase
 
+from evictd.core.keep_entries import list_meant_images, matches_id
 from evictd.runtimes.docker.models import ImageSummary
 
 DOCKER_HUB = "docker.io/"
@@ -60,6 +61,20 @@ def matches_any(name: str, patterns: Iterable[str]) -> bool:
         for pattern in patterns
         for spelling in _list_spellings(name, is_qualified=pattern.startswith(DOCKER_HUB))
         for subject in (spelling, repository_of(spelling))
+    )
+
+
+def keeps_image(entry: str, names: Iterable[str]) -> bool:
+    """Return whether an entry of `keep` covers the image with these tags, digests and ID.
+
+    In `app:1@sha256:...`, the digest alone identifies the image.
+    """
+    patterns = list_meant_images(entry)
+    return any(
+        matches_any(name, [pattern])
+        or ("sha256:" in name and matches_id(pattern.rpartition("@")[2], name.rpartition("@")[2]))
+        for name in names
+        for pattern in patterns
     )
 
 

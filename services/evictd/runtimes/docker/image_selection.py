@@ -10,7 +10,12 @@ from math import inf
 
 from msgspec import Struct
 
-from evictd.runtimes.docker.image_names import iter_ancestors, matches_any, repository_of
+from evictd.runtimes.docker.image_names import (
+    iter_ancestors,
+    keeps_image,
+    matches_any,
+    repository_of,
+)
 from evictd.runtimes.settings import UnusedImages
 from evictd_schemas import Kept
 
@@ -120,7 +125,7 @@ def find_reason_to_keep(
     if image.is_needed:
         return KeepReason.IN_USE
     names = (*image.references, *image.digests, image.id)
-    if any(matches_any(name, settings.kept.patterns) for name in names):
+    if any(keeps_image(entry, names) for entry in settings.kept.patterns):
         return KeepReason.KEEP_PATTERN
     if image.id in newest:
         return KeepReason.NEWEST

@@ -15,13 +15,11 @@ from pathlib import Path, PurePosixPath
 
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
-from evictd.core.identity import keeps_log
+from evictd.core.keep_entries import keeps_container
 from evictd.core.reclaim_descriptions import LOGS_SECTION, list_names
 from evictd.infra.concurrency import RunBlocking
-from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
-from evictd.runtimes.docker.container_to_pod import identify_container
-from evictd.runtimes.docker.models import ContainerConfig, ContainerDetails
+from evictd.runtimes.docker.container_to_pod import identify_listed
 from evictd.runtimes.docker.reclaim_step import ReclaimItem, ReclaimStep
 from evictd.runtimes.settings import LongLogs
 from evictd_schemas import Kept, Pod
@@ -71,7 +69,7 @@ class TruncateLogsStep(ReclaimStep):
         self._kept_names = {
             qualified_name(pod)
             for pod in pods.values()
-            if any(keeps_log(pattern, pod) for pattern in patterns)
+            if any(keeps_container(pattern, pod) for pattern in patterns)
         }
         self._root = await self._run_blocking(
             partial(find_writable_root, information.docker_root_dir, names)
@@ -135,16 +133,8 @@ async def name_running(engine: Engine) -> dict[str, str]:
 async def _identify_running(engine: Engine) -> dict[str, Pod]:
     """Map the ID of each running container to its names, without inspecting it."""
     summaries = await engine.containers()
-    names = naming.assign_names(summaries)
-    replicas = naming.group_replicas((names[item.id] for item in summaries), summaries)
-    containers = (
-        ContainerDetails(
-            id=item.id, name=naming.container_name(item), config=ContainerConfig(labels=item.labels)
-        )
-        for item in summaries
-        if item.state in RUNNING_STATES
-    )
-    return {item.id: identify_container(item, names[item.id], replicas) for item in containers}
+    pods = identify_listed(summaries)
+    return {item.id: pods[item.id] for item in summaries if item.state in RUNNING_STATES}
 
 
 def _measure_logs(root: str, names: Mapping[str, str]) -> list[ReclaimItem]:

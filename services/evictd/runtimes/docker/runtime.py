@@ -17,6 +17,7 @@ import anyio
 from evictd.core.backoff import BackOff
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError, PeerError
+from evictd.core.keep_entries import explain_suspension
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.workload_kinds import Kind
 from evictd.infra.concurrency import RunBlocking, in_thread
@@ -57,7 +58,7 @@ from evictd.runtimes.interface import (
     Proxy,
     ShouldContinue,
 )
-from evictd.runtimes.settings import ReclaimOptions, SettingsFor, no_settings
+from evictd.runtimes.settings import KeepLists, ReclaimOptions, SettingsFor, no_settings
 from evictd.runtimes.storage import EngineStorage, EngineUsage, UsagePart
 from evictd.runtimes.systemd import Manager
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome
@@ -103,6 +104,7 @@ class DockerRuntime:
         paths: DockerPaths | None = None,
         settings_for: SettingsFor = no_settings,
         reclaims: ReclaimOptions | None = None,
+        keep_lists: KeepLists | None = None,
         image_memory: Path | None = None,
         run_blocking: RunBlocking = in_thread,
     ) -> None:
@@ -133,6 +135,7 @@ class DockerRuntime:
             host_root=paths.root,
         )
         self._settings_for = settings_for
+        self._keep_lists = keep_lists or {}
         self._statistics = StatsReader(engine=engine)
         self._storage = StorageReader(engine, self._cache, paths.proc, run_blocking)
 
@@ -342,10 +345,14 @@ class DockerRuntime:
         self, step: str, *, stopped: Collection[str] | None, should_continue: ShouldContinue
     ) -> StepOutcome:
         """Run a reclaim step. Never removes a volume, an image in use or a running container."""
+        if reason := self._explain_suspension(step):
+            return StepOutcome(step=step, error=reason)
         return await self._reclaimer.reclaim(step, stopped, should_continue)
 
     async def preview_reclaim(self, step: str, *, stopped: Collection[str] | None) -> StepOutcome:
         """Dry-run a reclaim step, reporting what it would remove."""
+        if reason := self._explain_suspension(step):
+            return StepOutcome(step=step, error=reason)
         return await self._reclaimer.dry_run(step, stopped)
 
     async def track_usage(self) -> None:
@@ -356,6 +363,10 @@ class DockerRuntime:
         """Close the connections to the engine."""
         await self._late_stops.close()
         await self._engine.close()
+
+    def _explain_suspension(self, step: str) -> str:
+        kept = self._keep_lists.get(step)
+        return "" if kept is None else explain_suspension(step, kept.patterns)
 
     async def _wait_until_running(self, name: WorkloadName) -> None:
         """Wait up to `CONFIRM_SECONDS` for a container with this name to be running."""

@@ -1,0 +1,59 @@
+"""Validate and reload the `keep` lists of the `reclaim` section.
+
+An entry that can never match does not make the file unusable, since that would end all protection
+at the next start. It fails `config check`, and suspends its step.
+"""
+
+from collections.abc import Iterator
+
+from msgspec import structs
+
+from evictd.config.errors import Note
+from evictd.core.keep_entries import can_match, explain_suspension
+from evictd.core.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
+from evictd_schemas.reclaim import DeadContainers, Reclaim, TruncateLogs, UnusedImages
+
+FIELDS = {
+    UNUSED_IMAGES: "unused_images",
+    DEAD_CONTAINERS: "dead_containers",
+    TRUNCATE_LOGS: "truncate_logs",
+}
+
+
+def get_keep_sections(reclaim: Reclaim) -> dict[str, UnusedImages | DeadContainers | TruncateLogs]:
+    """Return the settings of each step that has a `keep` list."""
+    return {step: getattr(reclaim, field) for step, field in FIELDS.items()}
+
+
+def validate_keep_lists(reclaim: Reclaim) -> Iterator[Note]:
+    """Reject the entries that can never match."""
+    for step, section in get_keep_sections(reclaim).items():
+        noun, example = "a container", "[shop/db, job-*]"
+        if step == UNUSED_IMAGES:
+            noun, example = "an image", "[shop/web:1.2, tools/*]"
+        remedy = f"write one name, pattern or ID per entry, as in {example}"
+        for index, entry in enumerate(section.keep):
+            if not can_match(step, entry):
+                path = ("reclaim", step, "keep", index)
+                yield path, f"{entry!r} can never match {noun}; {remedy}"
+
+
+def describe_suspensions(reclaim: Reclaim) -> str:
+    """Say which enabled steps are suspended, and why; empty if none is."""
+    sections = get_keep_sections(reclaim).items()
+    reasons = (explain_suspension(step, item.keep) for step, item in sections if item.enabled)
+    return "; ".join(filter(None, reasons))
+
+
+def reload_keep_lists(running: Reclaim, loaded: Reclaim) -> Reclaim:
+    """Return the running settings with the loaded `keep` lists.
+
+    While other changes to a step await a restart, its old entries stay too. They may have been
+    dropped only because the new settings delete less.
+    """
+    sections = {}
+    for field in FIELDS.values():
+        old, new = getattr(running, field), getattr(loaded, field)
+        merged = structs.replace(old, keep=tuple(dict.fromkeys((*old.keep, *new.keep))))
+        sections[field] = new if structs.replace(old, keep=new.keep) == new else merged
+    return structs.replace(running, **sections)

@@ -1,0 +1,111 @@
+"""`keep` lists, from the configuration's text to what the engine is asked to delete."""
+
+from contextlib import asynccontextmanager
+
+import pytest
+from tests.runtimes.docker.image_engine import ImageEngine
+
+from evictd.app.keep_checks import find_keep_warnings
+from evictd.app.live_configuration import LiveConfiguration
+from evictd.app.runtimes import runtimes
+from evictd.config import load_text
+from evictd.infra.concurrency import in_thread
+
+IMAGE, DANGLING, DIGEST = "0123" * 16, "4e56" * 16, "abcd" * 16
+EVERYTHING = {"shop/report:1", "sha256:4e564e564e56", "sha256:other", "_/job-a", "_/job-b"}
+
+
+@pytest.fixture
+async def store(tmp_path):
+    async with ImageEngine(tmp_path / "docker.sock") as store:
+        store.image("shop/report")
+        store.image_listing[0] |= {
+            "Id": f"sha256:{IMAGE}",
+            "RepoDigests": [f"shop/report@sha256:{DIGEST}"],
+        }
+        for name in (DANGLING, "other"):
+            store.image(name, tagged=False, digest=False)
+        for letter in "ab":
+            store.container(letter, f"job-{letter}", "i", FinishedAt="2020-01-01T00:00:00Z")
+        yield store
+
+
+@pytest.fixture
+def load(store, tmp_path):
+    socket = store.address.removeprefix("unix://")
+    return lambda images="", containers="": load_text(
+        f"stateFolder: {tmp_path}\n"
+        f"sources: {{runtimes: {{docker: {{socket: {socket}}}}}}}\n"
+        "reclaim:\n"
+        f"  unusedImages: {{enabled: true, unusedFor: 0s, minimumAge: 0s, keep: [{images}]}}\n"
+        f"  deadContainers: {{enabled: true, keep: [{containers}]}}\n",
+        "f",
+    )
+
+
+@asynccontextmanager
+async def open_runtime(loaded):
+    live = LiveConfiguration(loaded.configuration, "edge")
+    docker = await in_thread(
+        lambda: next(runtimes(live.current, live.settings_for, live.keep_lists))
+    )
+    try:
+        yield docker, live
+    finally:
+        await docker.close()
+
+
+async def reclaim(docker):
+    """Return what is left, and the steps that failed."""
+
+    async def should_continue():
+        return True
+
+    outcomes = [
+        await docker.reclaim(step, stopped=(), should_continue=should_continue)
+        for step in ("danglingImages", "unusedImages", "deadContainers")
+    ]
+    taken = {name for outcome in outcomes for name in outcome.taken}
+    return EVERYTHING - taken, [outcome.step for outcome in outcomes if outcome.error]
+
+
+@pytest.mark.parametrize(
+    "image",
+    [
+        IMAGE,
+        IMAGE[:12],
+        f"sha256:{IMAGE[:12]}",
+        f"sha256:{DIGEST}",
+        f"shop/report:2@sha256:{DIGEST}",
+    ],
+)
+async def test_ids_and_digests_are_honored(load, image):
+    loaded = load(f"{image}, {DANGLING[:4]}", "a" * 12)
+    assert await in_thread(lambda: find_keep_warnings(loaded)) == ()
+    async with open_runtime(loaded) as (docker, _):
+        assert await reclaim(docker) == (EVERYTHING - {"sha256:other", "_/job-b"}, [])
+
+
+@pytest.mark.parametrize("entry", ["'shop/x, {}'", "“{}”"])
+async def test_malformed_entry_suspends_its_step_and_spares_a_dangling_image_in_it(load, entry):
+    async with open_runtime(load(entry.format(DANGLING[:12]))) as (docker, _):
+        assert await reclaim(docker) == ({"shop/report:1", "sha256:4e564e564e56"}, ["unusedImages"])
+
+
+async def test_reload_suspends_a_step_and_resumes_it_with_the_corrected_list(load):
+    async with open_runtime(load()) as (docker, live):
+        live.replace(load("'*'", "'job-a, job-c'").configuration)
+        assert await reclaim(docker) == (EVERYTHING, ["deadContainers"])
+        live.replace(load("'*'", "job-a, job-c").configuration)
+        assert await reclaim(docker) == (EVERYTHING - {"_/job-b"}, [])
+
+
+async def test_entry_that_matches_nothing_gets_a_warning(load, store):
+    loaded = load("shop/*, shop/reprot", "job-b, jobb-a")
+    assert [item.text for item in await in_thread(lambda: find_keep_warnings(loaded))] == [
+        "'shop/reprot' matches no image, so it keeps nothing; did you mean shop/report?",
+        "'jobb-a' matches no container, so it keeps nothing; did you mean job-a?",
+    ]
+    store.refused.add("GET images")
+    images, _ = await in_thread(lambda: find_keep_warnings(loaded))
+    assert images.text.startswith("was not checked: ")
