@@ -1007,6 +1007,9 @@ components:
           additionalProperties:
             type: string
           default: {}
+        hasLogRotation:
+          type: boolean
+          default: false
       required:
       - namespace
       - name
@@ -3937,7 +3940,10 @@ components:
         in effect.
 
         `referenceError` says which referenced files are unusable, and what stands
-        in for them.'
+        in for them.
+
+        `suspended` says which reclaim steps do not run because of an error in their
+        `keep` list.'
       type: object
       properties:
         file:
@@ -3963,6 +3969,9 @@ components:
             type: string
           default: []
         referenceError:
+          type: string
+          default: ''
+        suspended:
           type: string
           default: ''
       required: []

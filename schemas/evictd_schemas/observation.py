@@ -237,6 +237,8 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """The IP address that the engine chose on each network, by network name: IPv4 if there is one.
     Static addresses are omitted.
     """
+    has_log_rotation: bool = False
+    """True if the engine rotates the container's log, which evictd then never truncates."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

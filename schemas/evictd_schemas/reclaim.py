@@ -39,7 +39,7 @@ class DeadContainers(Section, frozen=True, kw_only=True):
 
 
 class TruncateLogs(Section, frozen=True, kw_only=True):
-    """Truncate the logs of running containers in place. Their contents are lost."""
+    """Truncate container logs without a `max-size` in place. Their contents are lost."""
 
     enabled: bool = False
     above: str = "100Mi"

@@ -4,6 +4,8 @@ import pytest
 from tests.evictor.default_host import DAY, HOUR, MINUTE
 from tests.evictor.disk_host import TRUNCATION, DiskHost, Writer
 
+from evictd.core.log_advice import AFTER_TRUNCATION, ROTATION_ADVICE, TRUNCATION_EFFECTS
+
 GIB = 1_024
 PER_HOUR, PER_DAY = 1 / HOUR, 1 / DAY
 WARNINGS = ("DiskFilling", "DiskFull")
@@ -184,6 +186,17 @@ def test_log_that_will_be_truncated_is_reported_once():
     host = DiskHost(4 * GIB, 900, {"app": Writer("logs", 5)}, settings=TRUNCATION).run(HOUR / 2)
     (text,) = host.messages(*WARNINGS)
     assert "evictd will truncate its log instead of stopping it" in text
+    assert f"{ROTATION_ADVICE}. Truncation {TRUNCATION_EFFECTS}" in text
+    assert host.messages("ReclaimFinished")[0].endswith(AFTER_TRUNCATION)
+
+
+@pytest.mark.parametrize(("rotates", "keep"), [(True, ""), (False, "'a, b'")])
+def test_no_truncation_is_expected_of_a_rotated_log_or_a_suspended_step(rotates, keep):
+    settings = f"reclaim: {{truncateLogs: {{enabled: true, keep: [{keep}]}}}}\n"
+    writers = {"app": Writer("logs", 5, has_log_rotation=rotates)}
+    text = DiskHost(4 * GIB, 900, writers, settings=settings).run(2 * MINUTE).messages(*WARNINGS)[0]
+    assert "if that is not enough, stop it" in text
+    assert (ROTATION_ADVICE in text) is not rotates
 
 
 def test_replica_of_a_service_whose_log_is_kept_is_not_expected_to_be_truncated():

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from evictd.core.log_advice import AFTER_TRUNCATION
 from evictd.gateway.notifications.loops import LoopFilter
 from evictd.gateway.notifications.notices import RepeatFilter, compose, notice_for_event
 from evictd.gateway.notifications.outbox import NOTICES_MAX, Outbox
@@ -121,6 +122,12 @@ def test_each_deleted_image_is_reported_but_a_truncated_log_only_once_per_interv
     steps = [("truncateLogs", "shop/web")] * 2 + [("unusedImages", "a:1"), ("unusedImages", "a:2")]
     notices = [notice("ReclaimFinished", steps=[{"step": s, "taken": [n]}]) for s, n in steps]
     assert [repeats.accept(item, 0) for item in notices] == [True, False, True, True]
+
+
+def test_long_list_of_deleted_images_does_not_displace_the_effects_of_a_truncation():
+    steps = [{"step": "truncateLogs", "taken": ["shop/web"]}]
+    text = notice("ReclaimFinished", steps=steps, message="x" * 5_000 + AFTER_TRUNCATION).text
+    assert text == "x" * 1_000 + AFTER_TRUNCATION
 
 
 def test_kill_is_not_taken_for_a_repeat_of_an_unrelated_one():

@@ -26,7 +26,8 @@ from evictd.config.parser import read_file
 from evictd.config.validation.patterns import coverage_warnings
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import HostError
-from evictd.doctor.checks.logs import ROTATION_REMEDY, describe_unrotated
+from evictd.core.log_advice import ROTATION_ADVICE
+from evictd.doctor.checks.logs import describe_unrotated
 from evictd.doctor.probes.logs import probe_logs
 from evictd.views.starter_config import add_new_workloads, format_starter_config
 from evictd.views.suggested_entries import list_partly_protected
@@ -75,7 +76,7 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
         summary = f"wrote {target}, with {count} new {'entry' if count == 1 else 'entries'}"
     is_acting = _print_warnings(text, target, node, observation)
     if (logs := asyncio.run(probe_logs(configuration))) is not None and logs.unrotated:
-        print_notice(f"warning: {describe_unrotated(logs.unrotated)}; {ROTATION_REMEDY}")
+        print_notice(f"warning: {describe_unrotated(logs.unrotated)}; {ROTATION_ADVICE}")
     if target == STDOUT:
         redacted = replace(base, configuration=redact_for_display(base.configuration))
         if redacted != base:

@@ -2,6 +2,9 @@
 
 from collections.abc import Callable, Iterable, Sequence
 
+from msgspec import structs
+
+from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.core.orders import (
     BUILD_CACHE,
     DANGLING_IMAGES,
@@ -22,6 +25,7 @@ ACTIONS = {
     TRUNCATE_LOGS: "truncated the log",
 }
 LOGS_SECTION = "reclaim.truncateLogs"
+MAX_SIZE_OPTION = "logging.options.max-size"
 
 
 def unit_of(signal: str) -> Callable[[StepOutcome], int]:
@@ -99,11 +103,30 @@ def describe_kept(outcomes: Iterable[StepOutcome]) -> str:
     ]
     if kept := list_releasable(steps):
         parts.append(f"reclaim kept {', '.join(map(format_kept, kept))}")
-    return "; ".join(parts)
+    return "; ".join((*parts, *advise_on_logs(steps)))
+
+
+def has_truncated(outcomes: Iterable[StepOutcome]) -> bool:
+    return any(step.step == TRUNCATE_LOGS and step.taken for step in outcomes)
+
+
+def advise_on_logs(outcomes: Sequence[StepOutcome]) -> tuple[str, ...]:
+    """Return the clauses that must accompany a truncation, or the suggestion of one."""
+    settings = {item.setting for item in list_releasable(outcomes) if _is_log(item)}
+    if not (has_truncated(outcomes) or settings - {MAX_SIZE_OPTION}):
+        return ()
+    return f"to rotate a log, {ROTATION_ADVICE}", f"truncation {TRUNCATION_EFFECTS}"
+
+
+def drop_unhelpful_advice(signal: str, step: StepOutcome) -> StepOutcome:
+    """Leave out the kept logs under inode pressure, since a smaller log frees no inode."""
+    if resource_of(signal) is not Resource.INODES:
+        return step
+    return structs.replace(step, kept=tuple(item for item in step.kept if not _is_log(item)))
 
 
 def _is_log(kept: Kept) -> bool:
-    return (kept.setting or "").startswith(LOGS_SECTION)
+    return (kept.setting or "").startswith((LOGS_SECTION, MAX_SIZE_OPTION))
 
 
 def format_kept(kept: Kept) -> str:

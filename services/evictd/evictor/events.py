@@ -10,9 +10,10 @@ from evictd.core.causes import Rule, describe_cause, describe_leak, format_perio
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Emit, EventDetails, emit
 from evictd.core.formatting import describe_breach, qualified_name, threshold_kind
+from evictd.core.log_advice import AFTER_TRUNCATION
 from evictd.core.plain_words import describe_cause_first
 from evictd.core.pods import pod_reference
-from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed
+from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed, has_truncated
 from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.restore_outlook import suggest_restore
 from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, PSI_STARVED, resource_of
@@ -138,12 +139,13 @@ def reclaim_finished(
     errors = [f"{step.step}: {step.error}" for step in outcome.steps if step.error]
     verdict = "which is enough" if enough else "which is not enough"
     failed = f" ({'; '.join(errors)})" if errors else ""
+    advice = AFTER_TRUNCATION if has_truncated(outcome.steps) else ""
     return _build_reclaim_event(
         rules,
         now,
         signal=signal,
         outcome=outcome,
-        message=f"{describe_freed(signal, outcome.steps)}, {verdict}{failed}",
+        message=f"{describe_freed(signal, outcome.steps)}, {verdict}{failed}{advice}",
         details={
             "freedBytes": sum(step.freed_bytes for step in outcome.steps),
             "freedInodes": sum(step.freed_inodes for step in outcome.steps),

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from evictd.core.formatting import sanitize_text
-from evictd.core.reclaim_descriptions import format_kept, format_reclaimed, unit_of
+from evictd.core.reclaim_descriptions import advise_on_logs, format_kept, format_reclaimed, unit_of
 from evictd.core.signals.names import DISK_RESOURCES, NODEFS_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit
 from evictd.evictor.attribution.disk.growth import growth_of
@@ -156,6 +156,7 @@ def _describe_reclaim(explanation: Explanation, now: datetime) -> Iterator[str]:
         yield f"  {step.step.ljust(width)}  {_format_step(explanation.signal, outcome, step)}"
         for kept in step.kept:
             yield f"  {''.ljust(width)}  kept {format_kept(kept)}"
+    yield from advise_on_logs(outcome.steps)
 
 
 def _format_step(signal: str, outcome: ReclaimOutcome, step: StepOutcome) -> str:

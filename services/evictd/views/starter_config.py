@@ -15,6 +15,7 @@ from evictd.config.file_editing import add_entries, replace_settings
 from evictd.core.demo_node_detection import DEMO_PATTERN
 from evictd.core.formatting import sanitize_text
 from evictd.core.identity import format_workload_key
+from evictd.core.log_advice import ROTATION_LINE
 from evictd.views.formatting import format_yaml
 from evictd.views.suggested_entries import Keys, SuggestedEntry, suggest_entries
 from evictd_schemas import Pod
@@ -33,10 +34,14 @@ LAST_RESORT_COMMENT = """\
 # kernel's first victim. Recommended: stop it before the host stalls.
 # lastResort: evict
 """
-TRUNCATION_COMMENT = """\
-# Recommended: under disk pressure, empty container logs above 100Mi, also those of protected and
-# unlisted containers. Their log lines are lost. Restart evictd after changing this.
-# reclaim: {truncateLogs: {enabled: true}}
+TRUNCATION_COMMENT = f"""\
+# Recommended: rotate logs. Add this to each service in its Compose file, and recreate it:
+#   {ROTATION_LINE}
+# As an emergency measure under disk pressure, evictd can empty unrotated logs above 100Mi, also
+# those of protected and unlisted containers. Their log lines are lost. `docker logs --tail` and
+# `--follow` can then hang, and dockerd can occupy a core, until you restart the container and its
+# log viewers. Restart evictd after changing this.
+# reclaim: {{truncateLogs: {{enabled: true}}}}
 """
 DEMO_COMMENT = "# The entry for demo-* applies only to simulated nodes, never to this host."
 WORKLOADS_COMMENT = """\

@@ -10,7 +10,7 @@ from evictd.infra.concurrency import inline
 from evictd.responder.builtin.disk_reclaim import Disks, FreeSpace, ReclaimExecutor
 from evictd.runtimes import ShouldContinue
 from evictd.testing.fake_runtime import FakeRuntime
-from evictd_schemas import Order, StepOutcome
+from evictd_schemas import Kept, Order, StepOutcome
 
 pytestmark = pytest.mark.looptime
 
@@ -165,3 +165,18 @@ async def test_truncation_overtakes_slow_steps_only_if_the_disk_is_about_to_fill
     assert ("truncateLogs" in outcomes) is is_truncated
     assert (outcomes["images"].taken_total < 9) is is_truncated
     assert (outcomes["images"].freed_bytes == 0) is is_truncated
+
+
+@pytest.mark.parametrize(("signal", "count"), [("nodefs.available", 1), ("nodefs.inodesFree", 0)])
+async def test_truncation_is_not_advised_for_inodes(signal: str, count: int) -> None:
+    class Advising(ReclaimingRuntime):
+        async def reclaim(self, step: str, **_: object) -> StepOutcome:
+            logs = Kept(reason="Disabled", setting="reclaim.truncateLogs.enabled")
+            return StepOutcome(step=step, kept=(logs,))
+
+        preview_reclaim = reclaim
+
+    executor = make_executor(Advising(Disk(0), images=[]))
+    for run in (executor.execute, executor.estimate):
+        images, _ = await run(structs.replace(ORDER, signal=signal))
+        assert len(images.kept) == count

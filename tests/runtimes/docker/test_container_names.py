@@ -57,7 +57,7 @@ async def test_other_keys_do_not_apply(shop, protects):
 
 async def test_name_keeps_a_log(shop):
     engine = Engine(shop.address)
-    pods = await log_truncation._identify_running(engine)
+    pods = await log_truncation.identify_log_owners(engine)
     await engine.close()
     assert [pod.name for pod in pods.values() if keeps_container("shop-db-1", pod)] == ["db"]
 

@@ -10,6 +10,7 @@ import anyio
 import pytest
 from tests.runtimes.docker.image_engine import ImageEngine
 
+from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.core.reclaim_descriptions import describe_kept
 from evictd.runtimes.docker import DockerRuntime, Engine, log_truncation, runtime
 from evictd.runtimes.docker.log_truncation import truncate_log
@@ -187,6 +188,7 @@ async def test_only_large_json_file_logs_are_truncated(
         (2, "db", []),
         (2, "shop*", []),
         (2, "shop/db-2", ["shop/db-1"]),
+        (2, "2" * 12, ["shop/db-1"]),
         (2, "shop/web", ["shop/db-1", "shop/db-2"]),
     ],
 )
@@ -232,8 +234,11 @@ async def test_missing_or_wrong_mount_is_reported_before_any_log_is_large(
 @pytest.mark.parametrize(
     ("settings", "advice"),
     [
-        (None, "set reclaim.truncateLogs.enabled"),
-        (LongLogs(above_bytes=100 << 20), "lower reclaim.truncateLogs.above"),
+        (None, "rotate, or in an emergency set reclaim.truncateLogs.enabled"),
+        (
+            LongLogs(above_bytes=100 << 20),
+            "rotate, or in an emergency lower reclaim.truncateLogs.above",
+        ),
         (
             LongLogs(above_bytes=1 << 20, kept=KeepList(patterns=("q*",))),
             "listed in reclaim.truncateLogs.keep",
@@ -249,6 +254,35 @@ async def test_setting_that_keeps_a_large_log_is_advised_first(
     text = describe_kept([await run_step(docker, step) for step in docker.reclaim_steps])
     await docker.close()
     assert text.startswith(f"reclaim kept 12Mi in the log of _/quiet ({advice}), up to 1Gi in ")
+    assert text.endswith(f"{ROTATION_ADVICE}; truncation {TRUNCATION_EFFECTS}")
+
+
+@pytest.mark.parametrize("settings", [None, LongLogs(above_bytes=1 << 20)])
+@pytest.mark.parametrize("reason", ["Rotated", "NotInspected"])
+async def test_log_that_may_rotate_is_neither_truncated_nor_suggested(
+    store: ImageEngine, logs: dict[str, Path], settings: LongLogs | None, reason: str
+) -> None:
+    log = anyio.Path(logs["quiet"])
+    await log.write_bytes(b"x" * (12 << 20))
+    rotation = {"Type": "json-file", "Config": {"max-size": "500m"}}
+    store.inspections[log.parent.name]["HostConfig"] = {"LogConfig": rotation}
+    if reason == "NotInspected":
+        store.refused.add(f"GET containers/{log.parent.name}")
+    docker = DockerRuntime(Engine(store.address), reclaims=ReclaimOptions(long_logs=settings))
+    outcome = await run_step(docker, "truncateLogs" if settings else "danglingImages")
+    await docker.close()
+    assert [kept.reason for kept in outcome.kept] == [reason]
+    assert "truncat" not in describe_kept([outcome])
+    assert (await log.stat()).st_size == 12 << 20
+
+
+async def test_exited_containers_log_is_truncated_only_if_evictd_stopped_it(
+    store: ImageEngine, docker: DockerRuntime, logs: dict[str, Path]
+) -> None:
+    store.listing[0]["State"] = "exited"
+    assert (await run_step(docker, "truncateLogs")).taken == ()
+    outcome = await run_step(docker, "truncateLogs", logs["protected"].parent.name)
+    assert outcome.taken == ("_/protected",)
 
 
 def test_open_log_continues_at_start_after_truncation(

@@ -4,14 +4,11 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
+from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.core.reclaim_descriptions import list_names
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 
 CAP_SYS_PTRACE = 19
-ROTATION_REMEDY = (
-    'add `logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}` to each service, '
-    "or `--log-opt max-size=10m` to `docker run`, and recreate the containers"
-)
 TRUNCATION = "log truncation"
 FLOOD_IMPACT = "a protected or unlisted container can fill the disk with its log"
 
@@ -44,14 +41,16 @@ def check_logs(facts: LogFacts) -> Iterator[Finding]:
             "log rotation",
             describe_unrotated(facts.unrotated),
             means="these logs grow until the disk is full",
-            remedy=ROTATION_REMEDY,
+            remedy=ROTATION_ADVICE,
         )
     else:
         yield ok("log rotation", "no running container has an unlimited json-file log")
     if facts.truncates and facts.obstacle:
         yield problem(TRUNCATION, facts.obstacle, means=FLOOD_IMPACT, remedy=facts.remedy)
     elif facts.truncates:
-        yield ok(TRUNCATION, "enabled, and the engine's logs are writable")
+        yield ok(
+            TRUNCATION, f"enabled, and the engine's logs are writable; it {TRUNCATION_EFFECTS}"
+        )
     elif facts.obstacle and facts.is_single_container:
         means = "reclaim.truncateLogs would not work if you enabled it"
         yield note(TRUNCATION, facts.obstacle, means=means, remedy=facts.remedy)

@@ -11,6 +11,7 @@ from msgspec import structs
 
 from evictd.app.host_discovery import engine_address
 from evictd.core.errors import EvictdError, HostError
+from evictd.core.formatting import qualified_name
 from evictd.doctor.checks.logs import LogFacts
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes.cgroup.mounts import try_read_text
@@ -21,7 +22,7 @@ from evictd.runtimes.docker.log_truncation import (
     advise_log_access,
     describe_log_obstacle,
     find_writable_root,
-    name_running,
+    identify_log_owners,
 )
 from evictd_schemas.configuration import Configuration
 
@@ -59,9 +60,9 @@ async def _probe(engine: Engine, responder: Path | None, *, truncates: bool) -> 
     if information.is_podman:
         obstacle, _, remedy = PODMAN_LOGS.partition("; ")
         return structs.replace(facts, obstacle=obstacle, remedy=remedy) if truncates else None
-    root, names = information.docker_root_dir, await name_running(engine)
-    unrotated = [name for key, name in names.items() if await _is_unrotated(engine, key)]
-    is_writable = await in_thread(partial(_is_writable, root, names, responder))
+    root, pods = information.docker_root_dir, await identify_log_owners(engine)
+    unrotated = [qualified_name(pods[key]) for key in pods if await _is_unrotated(engine, key)]
+    is_writable = await in_thread(partial(_is_writable, root, pods, responder))
     return structs.replace(
         facts,
         unrotated=tuple(sorted(unrotated)),
@@ -73,8 +74,10 @@ async def _probe(engine: Engine, responder: Path | None, *, truncates: bool) -> 
 
 async def _is_unrotated(engine: Engine, container_id: str) -> bool:
     container = await engine.inspect(container_id)
-    log = None if container is None else container.host_config.log_config
-    return log is not None and log.type == "json-file" and not (log.config or {}).get("max-size")
+    if container is None or container.host_config.has_log_rotation:
+        return False
+    log = container.host_config.log_config
+    return log is not None and log.type == "json-file"
 
 
 def _is_writable(data_root: str, container_ids: Collection[str], responder: Path | None) -> bool:

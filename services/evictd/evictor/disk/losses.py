@@ -33,11 +33,20 @@ def find_truncation_size(rules: Rules, state: EvictorState, signal: str, uid: st
     """Return the size above which a writer's log is truncated, if that limits its growth."""
     settings, tracker = rules.log_truncation, state.disk.growth_tracker
     track = tracker.tracks.get(uid) if tracker else None
-    if settings is None or track is None or resource_of(signal) is Resource.INODES:
+    if settings is None or track is None or not is_log_flood(state, signal, uid):
         return None
-    is_kept = any(keeps_container(entry, _find_pod(state, track)) for entry in settings.keep)
+    pod = _find_pod(state, track)
+    is_kept = pod.has_log_rotation or any(keeps_container(entry, pod) for entry in settings.keep)
     has_failed = any(step.error for _, step in _list_truncations(state))
-    return None if is_kept or has_failed or not track.is_logging(signal) else settings.above_bytes
+    return None if is_kept or has_failed else settings.above_bytes
+
+
+def is_log_flood(state: EvictorState, signal: str, uid: str) -> bool:
+    """Return whether the workload is using up disk space with its log."""
+    tracker = state.disk.growth_tracker
+    track = tracker.tracks.get(uid) if tracker else None
+    is_space = resource_of(signal) is not Resource.INODES
+    return is_space and track is not None and track.is_logging(signal)
 
 
 def _find_pod(state: EvictorState, track: GrowthWindow) -> Pod:

@@ -12,6 +12,8 @@ from msgspec import structs
 from evictd.core.effects import Emit
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import service_key
+from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
+from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
@@ -22,6 +24,7 @@ from evictd.evictor.attribution.disk.forecast import HORIZON_SECONDS
 from evictd.evictor.attribution.disk.growth import EXPLAINED_SHARE
 from evictd.evictor.attribution.disk.trend import DiskTrend
 from evictd.evictor.disk.descriptions import INSPECT_ADVICE, format_writes, suggest_entry
+from evictd.evictor.disk.losses import is_log_flood
 from evictd.evictor.disk.selection import find_loss
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.forecast.descriptions import describe_forecast
@@ -97,7 +100,8 @@ def _warn(
     warning = DiskWarning(
         urgency=urgency, writers=writers, recovered=recovered, until_boot_seconds=until
     )
-    return warning, _report_filling(context, item, urgency) if is_news else None
+    is_log = is_log_flood(state, disk.key, item.pod.uid)
+    return warning, _report_filling(context, item, urgency, is_log=is_log) if is_news else None
 
 
 def _remember_seconds(item: GrowthForecast, trend: DiskTrend) -> float:
@@ -120,11 +124,17 @@ def _find_urgency(item: GrowthForecast, now: Now) -> Urgency:
     return Urgency.WITHIN_A_DAY if seconds <= DAY_SECONDS else Urgency.LATER
 
 
-def _report_filling(context: PassContext, item: GrowthForecast, urgency: Urgency) -> Emit:
+def _report_filling(
+    context: PassContext, item: GrowthForecast, urgency: Urgency, *, is_log: bool
+) -> Emit:
     seconds = (item.expected_time - context.now.utc).total_seconds()
     described = describe_forecast(item, seconds)
     sentences = [described.summary, described.detail]
     writer = next((pod for pod in context.active_pods if pod.uid == item.pod.uid), None)
+    if writer and is_log and not writer.has_log_rotation and writer.runtime != KUBERNETES_RUNTIME:
+        sentences.append(f"To rotate its log, {ROTATION_ADVICE}.")
+    if item.outcome == Outcome.TRUNCATE:
+        sentences.append(f"Truncation {TRUNCATION_EFFECTS}.")
     if writer and item.exemption == Obstacle.NOT_OPTED_IN:
         sentences.append(f"To let evictd stop it, {suggest_entry(writer)}.")
     if writer and item.exemption == Obstacle.NO_THRESHOLD and is_evictable(context.rules, writer):

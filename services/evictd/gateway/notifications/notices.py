@@ -6,6 +6,7 @@ from dataclasses import dataclass
 import msgspec
 
 from evictd.core.bounded import store_recent
+from evictd.core.log_advice import AFTER_TRUNCATION
 from evictd.core.orders import BUILD_CACHE
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import Resource, resource_of
@@ -46,7 +47,8 @@ class Notice:
 def notice_for_event(node: str, event: Event) -> Notice | None:
     """Return the notice for an event, or None if the event is routine."""
     reason, signal = event.data.get("reason"), event.data.get("signal")
-    text = str(event.data.get("message", ""))[:TEXT_LENGTH_MAX]
+    message, advice, _ = str(event.data.get("message", "")).partition(AFTER_TRUNCATION)
+    text = message[:TEXT_LENGTH_MAX] + advice
     subject = (event.subject or "a workload")[:TEXT_LENGTH_MAX]
     is_pressure_dry_run = signal is not None and event.data.get("dryRun") is True
     kind: NotificationKind

@@ -19,6 +19,7 @@ from msgspec import Struct, structs
 from evictd.core.errors import HostError
 from evictd.core.observations import AMOUNT_MAX
 from evictd.core.orders import TAKEN_NAMES_MAX, TRUNCATE_LOGS
+from evictd.core.reclaim_descriptions import drop_unhelpful_advice
 from evictd.core.signals.filesystems import path_for_signal
 from evictd.core.signals.names import Resource, resource_of
 from evictd.infra.concurrency import RunBlocking, in_thread
@@ -116,7 +117,7 @@ class ReclaimExecutor:
     """Frees disk space at the evictor's request by running cleanup steps such as image pruning.
 
     `stopped` returns the runtime IDs of workloads that evictd stopped, which must not be deleted,
-    or None while they are unknown.
+    or None while they are unknown. Only those `stopped_for_disk` can have their logs truncated.
     """
 
     def __init__(
@@ -124,10 +125,12 @@ class ReclaimExecutor:
         runtimes: Sequence[Runtime],
         disks: Disks,
         stopped: Callable[[], Collection[str] | None],
+        stopped_for_disk: Callable[[], Collection[str]] | None = None,
     ) -> None:
         self._runtimes = tuple(runtimes)
         self._disks = disks
         self._stopped = stopped
+        self._stopped_for_disk = stopped_for_disk or stopped
         self._lock = anyio.Lock()
         """Serializes the evictor's orders and garbage collection: engines run one prune at once."""
 
@@ -188,7 +191,8 @@ class ReclaimExecutor:
     async def estimate(self, order: Order) -> tuple[StepOutcome, ...]:
         """Estimate how much each disk cleanup step would free, without deleting anything."""
         deadline = anyio.current_time() + (order.deadline_seconds or ORDER_SECONDS)
-        return tuple([await self._estimate_step(step, deadline) for step in order.steps])
+        outcomes = [await self._estimate_step(step, deadline) for step in order.steps]
+        return tuple(drop_unhelpful_advice(order.signal or "", step) for step in outcomes)
 
     async def _run_step(
         self, step: str, order: Order, before: FreeSpace | None, deadline: float
@@ -204,8 +208,9 @@ class ReclaimExecutor:
         outcome = StepOutcome(step=step, error="reclaim step timed out")
         with anyio.CancelScope(deadline=deadline):
             outcome = await runtime.reclaim(
-                step, stopped=self._stopped(), should_continue=progress.should_continue
+                step, stopped=self._list_stopped(step), should_continue=progress.should_continue
             )
+        outcome = drop_unhelpful_advice(order.signal or "", outcome)
         return await self._measure_freed(outcome, order, before)
 
     async def _estimate_step(self, step: str, deadline: float) -> StepOutcome:
@@ -213,7 +218,7 @@ class ReclaimExecutor:
         if runtime is None:
             return self._unsupported(step)
         with anyio.CancelScope(deadline=deadline):
-            return await runtime.preview_reclaim(step, stopped=self._stopped())
+            return await runtime.preview_reclaim(step, stopped=self._list_stopped(step))
         return StepOutcome(step=step, error="reclaim estimate timed out")
 
     async def _measure_freed(
@@ -235,6 +240,9 @@ class ReclaimExecutor:
             freed_bytes=max(0, after.bytes - before.bytes),
             freed_inodes=max(0, after.inodes - before.inodes),
         )
+
+    def _list_stopped(self, step: str) -> Collection[str] | None:
+        return self._stopped_for_disk() if step == TRUNCATE_LOGS else self._stopped()
 
     def _find_runtime(self, step: str) -> SpaceReclaimer | None:
         return next(

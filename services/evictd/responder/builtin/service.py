@@ -17,6 +17,7 @@ from msgspec import structs
 from evictd.core.effects import Assigned, OwnedMessage, Publish, Stop, Tick
 from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.time import Now
 from evictd.core.validation import fields
 from evictd.core.validation_problem import Problem
@@ -129,6 +130,14 @@ class UnavailableWorkloads:
         stopping = (state.pod.runtime_id for state in self._stopping.values() if state.pod)
         return frozenset((*stopped, *stopping))
 
+    def list_stopped_for_disk(self) -> frozenset[str]:
+        """Return the runtime IDs of the workloads that were stopped for disk pressure."""
+        return frozenset(
+            record.runtime_id
+            for record in self._published.values()
+            if isinstance(record, Stopped) and resource_of(record.signal or "") in DISK_RESOURCES
+        )
+
 
 def validate_message(parsed_topic: ParsedTopic[Any], message: Any) -> Sequence[Problem]:
     """Return the validation errors of an Eviction or Order; empty if it is valid."""
@@ -202,7 +211,9 @@ class DefaultResponder:
         self.runtime_tasks = RuntimeTasks(context, self.reattacher, self._hold_file, self.states)
         self.unavailable = UnavailableWorkloads(self.publisher.published)
         disks = disks or Disks({})
-        self.reclaimer = ReclaimExecutor(runtimes, disks, self.unavailable.runtime_ids)
+        self.reclaimer = ReclaimExecutor(
+            runtimes, disks, self.unavailable.runtime_ids, self.unavailable.list_stopped_for_disk
+        )
         self._image_gc = ImageGarbageCollector(
             context, self.publisher, self.reclaimer, disks, self._hold_file
         )

@@ -1,22 +1,21 @@
 """The `truncateLogs` reclaim step.
 
-Only logs of the `json-file` driver are truncated. It writes with O_APPEND, so the engine continues
-at the start of the file. Their names follow from the container IDs, so that no container has to be
-inspected.
+Only `json-file` logs without a `max-size` are truncated. The engine opens them with O_APPEND, so it
+continues at the start of the file. After a rotation it omits that flag, and a truncation would
+leave NUL bytes that hide all later lines from `docker logs`.
 """
 
 import errno
 import os
 import stat
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path, PurePosixPath
 
-from evictd.core.errors import HostError
+from evictd.core.errors import HostError, PeerError
 from evictd.core.formatting import qualified_name
-from evictd.core.keep_entries import keeps_container
-from evictd.core.reclaim_descriptions import LOGS_SECTION, list_names
+from evictd.core.reclaim_descriptions import LOGS_SECTION, MAX_SIZE_OPTION, list_names
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import identify_listed
@@ -40,73 +39,84 @@ DIRECTORY_FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 FILE_FLAGS = os.O_WRONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 NOT_A_LOG = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.EISDIR, errno.ENXIO})
 """Errors from opening a path that is missing, a symbolic link or not a regular file."""
+EXPLANATIONS = {
+    "Disabled": ("rotate, or in an emergency set {}", f"{LOGS_SECTION}.enabled"),
+    "BelowSize": ("rotate, or in an emergency lower {}", f"{LOGS_SECTION}.above"),
+    "KeepPattern": ("listed in {}", f"{LOGS_SECTION}.keep"),
+    "Rotated": ("rotated by the engine; lower {}", MAX_SIZE_OPTION),
+    "NotInspected": ("the engine did not report {}", MAX_SIZE_OPTION),
+}
+"""For each reason to keep a log, its description and the setting concerned."""
 
 
 class TruncateLogsStep(ReclaimStep):
-    """Truncates oversized logs of running containers in place. Rotated files are kept."""
+    """Truncates the oversized logs of running and `stopped` containers in place."""
 
     def __init__(self, engine: Engine, settings: LongLogs, run_blocking: RunBlocking) -> None:
         self._engine = engine
         self._settings = settings
         self._run_blocking = run_blocking
         self._root = ""
-        self._logs: Sequence[ReclaimItem] = ()
-        """All logs at the last listing, which found them below `_root`."""
-        self._kept_names: Collection[str] = ()
-        """The workloads that `keep` covered at the last listing."""
+        self._reasons: Mapping[ReclaimItem, str | None] = {}
+        """The large logs below `_root` at the last listing, each with any reason to keep it."""
+        self._unrotated: set[str] = set()
+        """The containers known to have no `max-size`. Their logging options cannot change."""
 
     async def list_candidates(self, stopped: Collection[str] | None) -> Sequence[ReclaimItem]:
         """List oversized logs, largest first.
 
         Raises `HostError` if logs cannot be truncated, even if none is oversized yet.
         """
-        del stopped
         information = await self._engine.information()
         if information.is_podman:
             raise HostError(PODMAN_LOGS)
-        pods, patterns = await _identify_running(self._engine), self._settings.kept.patterns
-        names = {container_id: qualified_name(pod) for container_id, pod in pods.items()}
-        self._kept_names = {
-            qualified_name(pod)
-            for pod in pods.values()
-            if any(keeps_container(pattern, pod) for pattern in patterns)
-        }
+        pods = await identify_log_owners(self._engine, stopped)
+        self._unrotated &= pods.keys()
         self._root = await self._run_blocking(
-            partial(find_writable_root, information.docker_root_dir, names)
+            partial(find_writable_root, information.docker_root_dir, pods)
         )
-        self._logs = await self._run_blocking(partial(_measure_logs, self._root, names))
-        return [log for log in self._logs if self._find_key_that_keeps(log) is None]
+        least = min(NOTABLE_BYTES, self._settings.above_bytes)
+        logs = await self._run_blocking(partial(_measure_logs, self._root, pods, least))
+        self._reasons = {log: await self._find_reason_to_keep(log, pods[log.key]) for log in logs}
+        return [log for log, reason in self._reasons.items() if reason is None]
 
     async def reclaim(self, item: ReclaimItem) -> Sequence[ReclaimItem]:
         """Truncate the log to zero bytes."""
-        emptied = await self._run_blocking(partial(truncate_log, self._root, item.key))
-        return (item,) if emptied else ()
+        path = _locate_log(self._root, item.key)
+        return (item,) if await self._run_blocking(partial(truncate_log, self._root, path)) else ()
 
     async def list_kept(self, stopped: Collection[str] | None) -> Sequence[Kept]:
         """Summarize the logs that the last listing spared."""
         del stopped
-        small, listed = (
-            [log for log in self._logs if self._find_key_that_keeps(log) == key]
-            for key in ("above", "keep")
-        )
-        return (
-            *_summarize(small, "BelowSize", "lower", "above"),
-            *_summarize(listed, "KeepPattern", "listed in", "keep"),
-        )
+        return tuple(_summarize(self._reasons))
 
-    def _find_key_that_keeps(self, log: ReclaimItem) -> str | None:
-        if log.name in self._kept_names:
-            return "keep"
-        return None if log.listed_bytes > self._settings.above_bytes else "above"
+    async def _find_reason_to_keep(self, log: ReclaimItem, pod: Pod) -> str | None:
+        if self._settings.kept.covers(pod):
+            return "KeepPattern"
+        if log.key not in self._unrotated:
+            if reason := await _check_rotation(self._engine, log.key):
+                return reason
+            self._unrotated.add(log.key)
+        return None if log.listed_bytes > self._settings.above_bytes else "BelowSize"
 
 
 async def list_untruncated(
-    engine: Engine, host_root: Path, run_blocking: RunBlocking
+    engine: Engine, host_root: Path, run_blocking: RunBlocking, stopped: Collection[str] | None
 ) -> Sequence[Kept]:
-    """Summarize the logs that enabling the step would shrink, as seen below `host_root`."""
+    """Summarize the large logs while the step is disabled, as seen below `host_root`."""
     root = str(host_root / (await engine.information()).docker_root_dir.lstrip("/"))
-    logs = await run_blocking(partial(_measure_logs, root, await name_running(engine)))
-    return _summarize(logs, "Disabled", "set", "enabled")
+    pods = await identify_log_owners(engine, stopped)
+    logs = await run_blocking(partial(_measure_logs, root, pods, NOTABLE_BYTES))
+    reasons = {log: await _check_rotation(engine, log.key) or "Disabled" for log in logs}
+    return tuple(_summarize(reasons))
+
+
+async def _check_rotation(engine: Engine, container_id: str) -> str | None:
+    """Return the reason to keep a log, unless it is known to have no `max-size`."""
+    with suppress(PeerError):
+        if (container := await engine.inspect(container_id)) is not None:
+            return "Rotated" if container.host_config.has_log_rotation else None
+    return "NotInspected"
 
 
 def find_writable_root(data_root: str, container_ids: Collection[str], view: str = "") -> str:
@@ -124,44 +134,48 @@ def find_writable_root(data_root: str, container_ids: Collection[str], view: str
     raise HostError(f"{describe_log_obstacle(data_root)}; {advise_log_access(data_root)}")
 
 
-async def name_running(engine: Engine) -> dict[str, str]:
-    """Map the ID of each running container to its workload's name."""
-    pods = await _identify_running(engine)
-    return {container_id: qualified_name(pod) for container_id, pod in pods.items()}
-
-
-async def _identify_running(engine: Engine) -> dict[str, Pod]:
-    """Map the ID of each running container to its names, without inspecting it."""
+async def identify_log_owners(
+    engine: Engine, stopped: Collection[str] | None = None
+) -> dict[str, Pod]:
+    """Map the IDs of the running and the `stopped` containers to their names."""
     summaries = await engine.containers()
     pods = identify_listed(summaries)
-    return {item.id: pods[item.id] for item in summaries if item.state in RUNNING_STATES}
+    return {
+        item.id: pods[item.id]
+        for item in summaries
+        if item.state in RUNNING_STATES or item.id in (stopped or ())
+    }
 
 
-def _measure_logs(root: str, names: Mapping[str, str]) -> list[ReclaimItem]:
-    """List the containers' `json-file` logs with their disk usage, largest first."""
+def _locate_log(root: str, container_id: str) -> str:
+    return f"{root}/containers/{container_id}/{container_id}-json.log"
+
+
+def _measure_logs(root: str, pods: Mapping[str, Pod], least_bytes: int) -> list[ReclaimItem]:
+    """List the `json-file` logs of at least this size, largest first, keyed by container ID."""
     logs = []
-    for container_id, name in names.items():
-        path = f"{root}/containers/{container_id}/{container_id}-json.log"
+    for container_id, pod in pods.items():
         with suppress(OSError):  # another log driver, or the container has been removed
-            size = os.lstat(path).st_blocks * BLOCK_BYTES
-            logs.append(ReclaimItem(name=name, key=path, listed_bytes=size))
+            size = os.lstat(_locate_log(root, container_id)).st_blocks * BLOCK_BYTES
+            if size >= least_bytes:
+                name = qualified_name(pod)
+                logs.append(ReclaimItem(name=name, key=container_id, listed_bytes=size))
     return sorted(logs, key=lambda log: -log.listed_bytes)
 
 
-def _summarize(logs: Sequence[ReclaimItem], reason: str, verb: str, key: str) -> Sequence[Kept]:
-    notable = [log for log in logs if log.listed_bytes >= NOTABLE_BYTES]
-    if not notable:
-        return ()
-    names, setting = [log.name for log in notable], f"{LOGS_SECTION}.{key}"
-    noun = "log" if len(names) == 1 else "logs"
-    kept = Kept(
-        reason=reason,
-        count=len(names),
-        listed_bytes=sum(log.listed_bytes for log in notable),
-        message=f"the {noun} of {list_names(names, len(names))} ({verb} {setting})",
-        setting=setting,
-    )
-    return (kept,)
+def _summarize(reasons: Mapping[ReclaimItem, str | None]) -> Iterator[Kept]:
+    notable = [log for log in reasons if log.listed_bytes >= NOTABLE_BYTES]
+    for reason, (description, setting) in EXPLANATIONS.items():
+        if logs := [log for log in notable if reasons[log] == reason]:
+            noun = "log" if len(logs) == 1 else "logs"
+            names = list_names([log.name for log in logs], len(logs))
+            yield Kept(
+                reason=reason,
+                count=len(logs),
+                listed_bytes=sum(log.listed_bytes for log in logs),
+                message=f"the {noun} of {names} ({description.format(setting)})",
+                setting=setting,
+            )
 
 
 def describe_log_obstacle(data_root: str) -> str:

@@ -121,6 +121,12 @@ class HostConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     restart_policy: RestartPolicy | None = None
 
     @property
+    def has_log_rotation(self) -> bool:
+        """Whether the log has a `max-size`, which the `local` driver has by default."""
+        log = self.log_config or LogConfig()
+        return log.type == "local" or bool((log.config or {}).get("max-size"))
+
+    @property
     def lacks_restart_policy(self) -> bool:
         """Whether the engine is known to leave the container stopped when it exits."""
         return self.restart_policy is not None and self.restart_policy.name in ("", "no")

@@ -130,7 +130,7 @@ class EngineReclaimer:
         kept: list[Kept] = []
         with suppress(EvictdError), anyio.move_on_after(seconds):
             if step == DANGLING_IMAGES and TRUNCATE_LOGS not in self._steps:
-                kept += await self._list_untruncated()
+                kept += await self._list_untruncated(stopped)
             kept += await self._summarize(step, stopped)
         return kept
 
