@@ -28,8 +28,10 @@ from evictd.core.time import Now
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.interface import WritableMount
 from evictd.runtimes.storage import (
+    CleanupPolicy,
     EngineStorage,
     EngineUsage,
+    Retention,
     StoredContainer,
     StoredMount,
     UsagePart,
@@ -322,6 +324,11 @@ def test_list_is_bounded_but_keeps_notable_items() -> None:
     assert "exceed its used space by 3.8Gi" in inventory.problems[0]
 
 
+COMPOSED = EngineStorage(
+    product="docker", cleanup=CleanupPolicy(retention={"web": Retention(container="of Compose")})
+)
+
+
 @pytest.mark.parametrize("state", ItemState)
 @pytest.mark.parametrize(
     "kind", [ItemKind.VOLUME, ItemKind.BIND_MOUNT, ItemKind.LAYER, ItemKind.LOGS]
@@ -329,7 +336,7 @@ def test_list_is_bounded_but_keeps_notable_items() -> None:
 def test_volumes_and_stopped_workloads_are_only_inspected(kind: ItemKind, state: ItemState) -> None:
     path = "/a b/$(reboot)-json.log"
     item = DiskItem(kind=kind, used_bytes=1, name="shop/web", state=state, path=path)
-    command = add_remedy(item, "docker", "web").command
+    command = add_remedy(item, "docker", "web", COMPOSED).command
     if (kind, state) == (ItemKind.LOGS, ItemState.RUNNING):
         assert command == f"sudo truncate -s 0 '{path}'"
     else:
@@ -339,7 +346,7 @@ def test_volumes_and_stopped_workloads_are_only_inspected(kind: ItemKind, state:
 @pytest.mark.parametrize("path", ["/logs/web-json.log", "/logs/container.log"])
 def test_remedy_for_a_stopped_workloads_log_says_what_frees_it(path: str) -> None:
     item = DiskItem(kind=ItemKind.LOGS, used_bytes=1, state=ItemState.STOPPED, path=path)
-    remedy = add_remedy(item, "docker", "web").remedy
+    remedy = add_remedy(item, "docker", "web", COMPOSED).remedy
     assert "frees the space" in remedy
     assert "max-size" in remedy
 
@@ -380,6 +387,7 @@ class StubEngine:
         self.measurements, self.seconds, self.listing_seconds = 0, 0.0, 0.0
         self.error: PeerError | None = None
         runtime.list_storage, runtime.measure_storage = self.list_storage, self.measure_storage
+        runtime.is_storage_outdated = False
 
     async def list_storage(self) -> EngineStorage:
         await asyncio.sleep(self.listing_seconds)

@@ -30,6 +30,22 @@ class StoredContainer(Struct, frozen=True, kw_only=True):
     mounts: tuple[StoredMount, ...] = ()
 
 
+class Retention(Struct, frozen=True, kw_only=True):
+    """Why reclaim keeps a container that has exited, and why it keeps its log; empty if not."""
+
+    container: str = ""
+    log: str = ""
+    has_log_rotation: bool = False
+
+
+class CleanupPolicy(Struct, frozen=True, kw_only=True):
+    """The `enabled` reclaim steps, and each container's `retention` by its name in the engine."""
+
+    enabled: frozenset[str] = frozenset()
+    has_kept_images: bool = False
+    retention: Mapping[str, Retention] = {}
+
+
 class EngineStorage(Struct, frozen=True, kw_only=True):
     """An engine's containers and directories. Unless it `is_complete`, containers are missing.
 
@@ -42,6 +58,7 @@ class EngineStorage(Struct, frozen=True, kw_only=True):
     image_directories: tuple[str, ...] = ()
     containers: tuple[StoredContainer, ...] = ()
     is_complete: bool = True
+    cleanup: CleanupPolicy = CleanupPolicy()
 
 
 class UsagePart(StrEnum):
@@ -66,6 +83,11 @@ class EngineUsage(Struct, frozen=True, kw_only=True):
 @runtime_checkable
 class StorageLister(Protocol):
     """A runtime that stores more than its running workloads. Both methods raise `PeerError`."""
+
+    @property
+    def is_storage_outdated(self) -> bool:
+        """Whether the configuration has been reloaded since the last listing."""
+        ...
 
     async def list_storage(self) -> EngineStorage:
         """List all containers without measuring anything."""

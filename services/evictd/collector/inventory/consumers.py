@@ -259,7 +259,7 @@ class Surveyor:
             )
             if not index:
                 images = self._split_cache(deduct(images, included), cache, file_system)
-            item = add_remedy(images, self._get_engine())
+            item = add_remedy(images, self._get_engine(), storage=self._storage)
             self._consumers.append(Consumer(file_system=file_system, item=item, places=places))
 
     def _split_cache(
@@ -343,7 +343,7 @@ class Surveyor:
         self._consumers.append(
             Consumer(
                 file_system=file_system or (location.file_system if location else default),
-                item=add_remedy(item, runtime, container),
+                item=add_remedy(item, runtime, container, self._storage),
                 places=() if place is None else (place,),
                 is_scanned=_is_scanned(size, self._scan.time),
             )

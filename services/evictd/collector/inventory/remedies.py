@@ -1,4 +1,4 @@
-"""Say what frees each kind of item. Volumes and stopped workloads are only ever inspected."""
+"""Say what frees each kind of item. Whatever reclaim would keep is only ever inspected."""
 
 from enum import StrEnum
 from shlex import quote
@@ -6,10 +6,21 @@ from shlex import quote
 from msgspec import structs
 
 from evictd.core.disk_items import ItemKind, ItemState
+from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
+from evictd.core.orders import (
+    BUILD_CACHE,
+    DANGLING_IMAGES,
+    DEAD_CONTAINERS,
+    TRUNCATE_LOGS,
+    UNUSED_IMAGES,
+)
+from evictd.runtimes.storage import CleanupPolicy, EngineStorage, Retention
 from evictd_schemas import DiskItem
 
-TRUNCATABLE_LOGS = ("-json.log", "/ctr.log")
-"""The endings of the text logs of Docker and Podman. Other formats break if they are truncated."""
+TEXT_LOGS = ("-json.log", "/ctr.log")
+"""The endings of the text logs of Docker and Podman."""
+NOT_INSPECTED = "the container has not been inspected"
+UNKNOWN = Retention(container=NOT_INSPECTED, log=NOT_INSPECTED)
 
 
 class Engine(StrEnum):
@@ -19,36 +30,38 @@ class Engine(StrEnum):
     PODMAN = "podman"
 
 
-def add_remedy(item: DiskItem, runtime: str = "", container: str = "") -> DiskItem:
+def add_remedy(
+    item: DiskItem, runtime: str = "", container: str = "", storage: EngineStorage | None = None
+) -> DiskItem:
     """Return the item with its remedy. `container` is its owner's name in the `runtime`."""
     engine = runtime if runtime in tuple(Engine) else ""
-    remedy, command = _choose(item, engine, quote(container) if engine and container else "")
+    policy = CleanupPolicy() if storage is None else storage.cleanup
+    kept = policy.retention.get(container, UNKNOWN)
+    container = quote(container) if engine and container else ""
+    if item.kind in (ItemKind.LAYER, ItemKind.LOGS) and item.state == ItemState.EXITED:
+        remedy, command = _choose_for_exited(item, engine, container, policy, kept)
+    elif item.kind == ItemKind.LOGS:
+        remedy, command = _choose_for_logs(item, engine, container, policy, kept)
+    else:
+        remedy, command = _choose(item, engine, container, policy)
     return structs.replace(item, remedy=remedy, command=command)
 
 
-def _choose(item: DiskItem, engine: str, container: str) -> tuple[str, str]:
+def _choose(item: DiskItem, engine: str, container: str, policy: CleanupPolicy) -> tuple[str, str]:
     inspect = item.path and f"sudo du -xhd1 {quote(item.path)}"
-    if item.kind in (ItemKind.LAYER, ItemKind.LOGS) and item.state != ItemState.RUNNING:
-        return _choose_for_stopped(item, engine, container)
-    if item.kind == ItemKind.LOGS:
-        return _choose_for_logs(item, engine)
     remedies: dict[str, tuple[str, str]] = {
         ItemKind.LAYER: (
-            "recreating the container deletes these files",
-            container and f"{engine} diff {container}",
+            "recreating the container deletes these files"
+            if item.state == ItemState.RUNNING
+            else "check what it wrote",
+            _inspect_container(item, engine, container),
         ),
         ItemKind.DELETED_FILES: (
             "a restart frees them",
             container and f"{engine} restart {container}",
         ),
-        ItemKind.IMAGES: (
-            "enable reclaim.unusedImages for old releases, or prune untagged images",
-            engine and f"{engine} image prune",
-        ),
-        ItemKind.BUILD_CACHE: (
-            "reclaim.buildCache prunes it under pressure",
-            engine and f"{engine} builder prune --all",
-        ),
+        ItemKind.IMAGES: _choose_for_images(engine, policy),
+        ItemKind.BUILD_CACHE: _choose_for_build_cache(engine, policy),
         ItemKind.SMALL_ITEMS: ("these are too small to list", ""),
         ItemKind.REST: ("the host's own files, and what is not measured", inspect),
     }
@@ -57,33 +70,68 @@ def _choose(item: DiskItem, engine: str, container: str) -> tuple[str, str]:
     return remedies.get(item.kind, ("check what it holds; evictd deletes none of it", inspect))
 
 
-def _choose_for_logs(item: DiskItem, engine: str) -> tuple[str, str]:
-    if not (engine and item.path.endswith(TRUNCATABLE_LOGS)):
+def _choose_for_images(engine: str, policy: CleanupPolicy) -> tuple[str, str]:
+    remedy = "enable reclaim.unusedImages for old releases"
+    if UNUSED_IMAGES in policy.enabled:
+        remedy = "reclaim.unusedImages is enabled, and its events say what it keeps and why"
+    elif DANGLING_IMAGES in policy.enabled and not policy.has_kept_images:
+        return f"{remedy}, or prune untagged images", engine and f"{engine} image prune"
+    return f"{remedy}; check which are needed", engine and f"{engine} image ls"
+
+
+def _choose_for_build_cache(engine: str, policy: CleanupPolicy) -> tuple[str, str]:
+    if BUILD_CACHE not in policy.enabled:
+        return "kept because reclaim.buildCache is disabled", engine and f"{engine} system df"
+    return "reclaim.buildCache prunes it under pressure", engine and f"{engine} builder prune --all"
+
+
+def _choose_for_logs(
+    item: DiskItem, engine: str, container: str, policy: CleanupPolicy, kept: Retention
+) -> tuple[str, str]:
+    inspect, rotate = (
+        _inspect_container(item, engine, container),
+        f"to rotate it, {ROTATION_ADVICE}",
+    )
+    if not engine:
         return "limit the size of its logs", ""
-    setting = " or reclaim.truncateLogs" if engine == Engine.DOCKER else ""
+    if engine == Engine.PODMAN:
+        return (
+            "recreate the container with `--log-opt max-size=10m`; check its lines first",
+            inspect,
+        )
+    if kept.log:
+        return f"kept because {kept.log}; check its lines", inspect
+    if kept.has_log_rotation:
+        return "kept because it rotates; lower max-size or max-file, and check its lines", inspect
+    if item.state != ItemState.RUNNING or not item.path.endswith(TEXT_LOGS):
+        return f"{rotate}, which frees the space; check its lines first", inspect
+    emergency = "enable reclaim.truncateLogs or truncate it"
+    if TRUNCATE_LOGS in policy.enabled:
+        emergency = "reclaim.truncateLogs truncates it"
     return (
-        f"set the logging option max-size{setting}; truncating loses the lines",
+        f"{rotate}; if space runs out, {emergency}, which {TRUNCATION_EFFECTS}",
         f"sudo truncate -s 0 {quote(item.path)}",
     )
 
 
-def _choose_for_stopped(item: DiskItem, engine: str, container: str) -> tuple[str, str]:
-    if item.state == ItemState.EXITED and item.name.startswith("_/"):  # in no project
-        return (
-            "enable reclaim.deadContainers, or remove it if it is no longer needed",
-            container and f"{engine} rm {container}",
-        )
+def _choose_for_exited(
+    item: DiskItem, engine: str, container: str, policy: CleanupPolicy, kept: Retention
+) -> tuple[str, str]:
+    inspect = _inspect_container(item, engine, container)
+    if kept.container:
+        return f"kept because {kept.container}; check what it wrote", inspect
+    if kept.log:  # Removing the container would delete that log.
+        return f"{kept.log}; check what it wrote", inspect
+    remedy = "enable reclaim.deadContainers, or"
+    if DEAD_CONTAINERS in policy.enabled:
+        remedy = "reclaim.deadContainers waits for pressure and its exitedFor;"
+    return f"{remedy} remove it if it is no longer needed", container and f"{engine} rm {container}"
+
+
+def _inspect_container(item: DiskItem, engine: str, container: str) -> str:
+    """Return a command that shows what a layer or a log holds."""
     if item.kind == ItemKind.LAYER:
-        return "check what it wrote", container and f"{engine} diff {container}"
-    if item.path.endswith(TRUNCATABLE_LOGS):
-        return (
-            (
-                "emptying the file frees the space if its lines are not needed, and the logging "
-                "option max-size limits it; check them first"
-            ),
-            f"sudo tail {quote(item.path)}",
-        )
-    return (
-        "recreating the container frees the space, and max-size limits it; check its lines first",
-        container and f"{engine} logs --tail 10 {container}",
-    )
+        return container and f"{engine} diff {container}"
+    if item.path.endswith(TEXT_LOGS):
+        return f"sudo tail {quote(item.path)}"
+    return container and f"{engine} logs --tail 10 {container}"

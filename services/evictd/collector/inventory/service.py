@@ -138,7 +138,7 @@ class InventoryService:
         """List the containers if they may have changed. After an error, the last list stays."""
         uids, now = {item.pod.uid for item in scan.workloads}, self._clock.now().boot_seconds
         is_current = self._listing[0] == uids and now - self._listing[1] < LISTING_SECONDS
-        if self._engine is None or is_current:
+        if self._engine is None or (is_current and not self._engine.is_storage_outdated):
             return
         try:
             self._storage = await self._engine.list_storage()

@@ -43,6 +43,7 @@ from evictd.runtimes.docker.networks import SharedNetworks
 from evictd.runtimes.docker.paths import DockerPaths
 from evictd.runtimes.docker.proxies import find_proxies
 from evictd.runtimes.docker.reclaim import EngineReclaimer
+from evictd.runtimes.docker.retention import RetentionReader
 from evictd.runtimes.docker.start import (
     ContainerStarter,
     find_by_name,
@@ -137,7 +138,8 @@ class DockerRuntime:
         self._settings_for = settings_for
         self._keep_lists = keep_lists or {}
         self._statistics = StatsReader(engine=engine)
-        self._storage = StorageReader(engine, self._cache, paths.proc, run_blocking)
+        retention = RetentionReader(self._reclaimer.steps, self._keep_lists, self._check_removal)
+        self._storage = StorageReader(engine, self._cache, retention, paths.proc, run_blocking)
 
     @property
     def name(self) -> str:
@@ -151,6 +153,7 @@ class DockerRuntime:
     def drop_cached_settings(self) -> None:
         """Apply the configuration again before the next listing, lookup or direct stop."""
         self._discovery.drop_cached_settings()
+        self._storage.is_outdated = True
 
     async def preload(self, pods: Collection[PodReference]) -> None:
         """List the containers if one is new, so that it can be stopped even if the engine hangs."""
@@ -230,6 +233,10 @@ class DockerRuntime:
         """Return the engine's size of the writable layer, or None if the container is gone."""
         container_id = self._discovery.container_ids.get(pod)
         return None if container_id is None else await self._engine.measure_layer(container_id)
+
+    @property
+    def is_storage_outdated(self) -> bool:
+        return self._storage.is_outdated
 
     async def list_storage(self) -> EngineStorage:
         """List all containers with their layers, logs and mounts, and locate the images."""

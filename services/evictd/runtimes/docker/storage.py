@@ -16,6 +16,7 @@ from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.listing import EngineCache
 from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary, DiskUsage, EngineInfo
 from evictd.runtimes.docker.paths import find_writable_layer, list_writable_mounts
+from evictd.runtimes.docker.retention import RetentionReader
 from evictd.runtimes.storage import (
     EngineStorage,
     EngineUsage,
@@ -39,25 +40,36 @@ class StorageReader:
     """Implements `StorageLister`. A container is inspected once in each state."""
 
     def __init__(
-        self, engine: Engine, cache: EngineCache, proc: Path, run_blocking: RunBlocking
+        self,
+        engine: Engine,
+        cache: EngineCache,
+        retention: RetentionReader,
+        proc: Path,
+        run_blocking: RunBlocking,
     ) -> None:
         self._engine = engine
         self._cache = cache
+        self._retention = retention
         self._proc = proc
         self._run_blocking = run_blocking
         self._known: dict[str, tuple[str, StoredContainer]] = {}
         self._containerd_root = CONTAINERD_ROOT
+        self.is_outdated = False
+        """Set after a reload, which may have protected an exited container."""
 
     async def list_storage(self) -> EngineStorage:
         information = await self._cache.information()
         summaries = await self._engine.containers()
         names, newest = naming.assign_names(summaries), summaries[:CONTAINERS_MAX]
         self._known = {one.id: self._known[one.id] for one in newest if one.id in self._known}
+        if self.is_outdated:
+            self._known = {key: ("", container) for key, (_, container) in self._known.items()}
+            self.is_outdated = False
         with anyio.move_on_after(INSPECT_SECONDS):
             for summary in newest:
                 if summary.id not in self._known or self._known[summary.id][0] != summary.state:
                     with suppress(PeerError):
-                        await self._inspect(summary, information)
+                        await self._inspect(summary, names[summary.id], information)
         containers = tuple(
             structs.replace(
                 self._known[summary.id][1],
@@ -74,6 +86,7 @@ class StorageReader:
             image_directories=self._list_image_directories(information, containers),
             containers=containers,
             is_complete=len(containers) == len(summaries),
+            cleanup=self._retention.build_policy(summaries),
         )
 
     async def measure_storage(self, parts: Set[UsagePart]) -> EngineUsage:
@@ -93,10 +106,13 @@ class StorageReader:
         }
         return EngineUsage(time=datetime.now(UTC), sizes={part: sizes[part] for part in parts})
 
-    async def _inspect(self, summary: ContainerSummary, information: EngineInfo) -> None:
+    async def _inspect(
+        self, summary: ContainerSummary, name: naming.WorkloadName, information: EngineInfo
+    ) -> None:
         container = await self._engine.inspect(summary.id)
         if container is None:
             return
+        await self._retention.record(name, container)
         layer = await self._run_blocking(partial(find_writable_layer, container, self._proc))
         if layer is None and summary.id in self._known:
             # With the containerd image store, only a running container reveals its layer.
