@@ -137,6 +137,7 @@ function itemRow(item, signal, cause) {
   const { kind, name, path, state, usage, perSecond, remedy, command } = item;
   const rate = formatRate(signal, perSecond);
   const trend = formatTrend(signal, item);
+  const isFutile = kind === "Logs" && isInodeSignal(signal);
   return {
     key: `${kind} ${name} ${path}`,
     cells: [
@@ -147,7 +148,7 @@ function itemRow(item, signal, cause) {
       ),
       formatAmount(signal, usage),
       [rate && h("span", {}, `+${rate}`), trend && note(trend)],
-      [remedy && note(remedy), command && h("code", {}, command)],
+      isFutile ? note("a smaller log frees no inode") : [remedy && note(remedy), command && h("code", {}, command)],
     ],
   };
 }
