@@ -98,3 +98,13 @@ def test_stack_starts_without_a_bridge_whose_certificate_is_missing(stack: Compo
         "exec", "-T", "gateway", "sh", "-c", "cat /state/*/*-references.json || :"
     )
     assert "/logins/" not in saved, "the gateway can read another worker's password"
+
+
+def test_malformed_keep_entry_fails_config_check_but_not_up(stack: ComposeStack) -> None:
+    reclaim = "reclaim: {unusedImages: {enabled: true, keep: ['a, b', shop/absent]}}\n"
+    (stack.checkout / LOCAL).write_text(SETTINGS + reclaim)
+    stack.compose("up", "-d", "--no-build")
+    assert "reclaim.unusedImages is suspended" in stack.compose("logs", "startup-check")
+    assert "'shop/absent' matches no image" in stack.compose("logs", *stack.workers)
+    check = stack.attempt(*stack.command, "run", "--rm", "-T", "cli", "config", "check")
+    assert (check.returncode, "can never match" in check.stderr) == (3, True)

@@ -111,7 +111,10 @@ def test_protected_log_is_truncated_on_a_full_disk(shop: SingleContainer, host: 
 def test_keep_covers_every_replica_of_a_service(shop: SingleContainer, host: Host) -> None:
     replicas = ("shop-proxy-1", "shop-proxy-2")
     settings = {"enabled": True, "above": "1Mi", "keep": ["shop/proxy"]}
-    restart_with(shop, reclaim={"truncateLogs": settings})
+    malformed = {"enabled": True, "keep": ["a, b"]}
+    restart_with(shop, reclaim={"truncateLogs": settings, "deadContainers": malformed})
+    shop.evictd("wait")
+    assert "reclaim.deadContainers is suspended" in shop.evictd("status")
     shop.compose("up", "-d", "--no-recreate", "--scale=proxy=2")
     options = ("--detach", "--name=chatty", "--network=none")
     shop.engine.docker("run", *options, shop.engine.image, "sh", "-c", IDLE)
