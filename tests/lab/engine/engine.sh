@@ -170,6 +170,7 @@ relaunch() {
   mapfile -d '' command <"/proc/$process/cmdline"
   exec 7<"/proc/$process/ns/mnt" 8<"/proc/$process/ns/net"
   end "$process"
+  [ -z "$ENGINE_CONTAINERD_STORE" ] || PATH=$RECENT/usr/sbin:$RECENT/usr/bin:$PATH
   setsid nsenter --mount=/proc/self/fd/7 --net=/proc/self/fd/8 "${command[@]}" \
     >>"$ENGINE_FOLDER/log" 2>&1 </dev/null &
   retry 300 docker info || { cat "$ENGINE_FOLDER/log" >&2; exit 1; }
