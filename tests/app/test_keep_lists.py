@@ -100,6 +100,17 @@ async def test_reload_suspends_a_step_and_resumes_it_with_the_corrected_list(loa
         assert await reclaim(docker) == (EVERYTHING - {"_/job-b"}, [])
 
 
+async def test_reload_ends_a_step_that_was_planned_with_the_old_list(load, store):
+    async with open_runtime(load()) as (docker, live):
+
+        async def reload():
+            live.replace(load(containers="'job-a, job-b'").configuration)
+            return True
+
+        await docker.reclaim("deadContainers", stopped=(), should_continue=reload)
+    assert store.deleted == []
+
+
 async def test_entry_that_matches_nothing_gets_a_warning(load, store):
     loaded = load("shop/*, shop/reprot", "job-b, jobb-a")
     assert [item.text for item in await in_thread(lambda: find_keep_warnings(loaded))] == [

@@ -59,7 +59,7 @@ from evictd.runtimes.interface import (
     Proxy,
     ShouldContinue,
 )
-from evictd.runtimes.settings import KeepLists, ReclaimOptions, SettingsFor, no_settings
+from evictd.runtimes.settings import KeepList, KeepLists, ReclaimOptions, SettingsFor, no_settings
 from evictd.runtimes.storage import EngineStorage, EngineUsage, UsagePart
 from evictd.runtimes.systemd import Manager
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome
@@ -354,7 +354,13 @@ class DockerRuntime:
         """Run a reclaim step. Never removes a volume, an image in use or a running container."""
         if reason := self._explain_suspension(step):
             return StepOutcome(step=step, error=reason)
-        return await self._reclaimer.reclaim(step, stopped, should_continue)
+        kept = self._keep_lists.get(step, KeepList())
+        planned_with = kept.patterns
+
+        async def should_follow_plan() -> bool:
+            return await should_continue() and kept.patterns == planned_with
+
+        return await self._reclaimer.reclaim(step, stopped, should_follow_plan)
 
     async def preview_reclaim(self, step: str, *, stopped: Collection[str] | None) -> StepOutcome:
         """Dry-run a reclaim step, reporting what it would remove."""
@@ -372,8 +378,7 @@ class DockerRuntime:
         await self._engine.close()
 
     def _explain_suspension(self, step: str) -> str:
-        kept = self._keep_lists.get(step)
-        return "" if kept is None else explain_suspension(step, kept.patterns)
+        return explain_suspension(step, self._keep_lists.get(step, KeepList()).patterns)
 
     async def _wait_until_running(self, name: WorkloadName) -> None:
         """Wait up to `CONFIRM_SECONDS` for a container with this name to be running."""
