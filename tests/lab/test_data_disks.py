@@ -25,6 +25,7 @@ from tests.lab.projects import service
 from tests.lab.single_container import SINGLE, run_single_container
 from tests.lab.small_disk import SmallDisk, create_image
 from tests.rigs.images.host import connect
+from tests.rigs.images.registry import build_layer
 
 __all__ = ["expected_errors", "forbid_blocking_calls", "page"]
 
@@ -35,6 +36,7 @@ SETTINGS = {
     "mode": "act",
     "lastResort": "none",
     "reclaim": {"truncateLogs": {"enabled": True, "above": "20Mi"}},
+    "sources": {"fileSystems": {"exclude": ["/"]}},  # other tests write to it
 }
 DATABASE = """
 import os, sqlite3, time
@@ -76,7 +78,6 @@ def browser(engine, tmp_path_factory):
 @pytest.fixture
 def host(engine, tmp_path):
     connected = connect(engine, tmp_path)
-    connected.load(5 * MIB)
     yield connected
     (connected.disk / "filler").unlink(missing_ok=True)
 
@@ -132,8 +133,15 @@ def leave_free(directory, size):
         os.posix_fallocate(filler.fileno(), 0, stats.f_bavail * stats.f_frsize - size)
 
 
-def has_dangling_image(engine):
-    return bool(engine.docker("images", "--quiet", "--filter=dangling=true").strip())
+@pytest.fixture
+def has_dangling_image(engine, tmp_path):
+    (tmp_path / "layer.tar").write_bytes(build_layer(5 * MIB))
+    image = engine.docker("import", str(tmp_path / "layer.tar")).strip()
+    return lambda: image in engine.docker("images", "--all", "--quiet", "--no-trunc")
+
+
+def list_disks(shop):
+    return run_on_host(shop, "docker exec evictd evictd get disk 2>&1")
 
 
 def run_doctor(shop):
@@ -141,18 +149,17 @@ def run_doctor(shop):
 
 
 def test_database_is_named_in_time_and_stopped_only_with_a_threshold(
-    engine, host, disk, hung_share, page
+    engine, disk, hung_share, has_dangling_image, page
 ):
     volumes = [f"{disk.path}:/data", f"{hung_share.parent}:/shares"]
     database = service(engine, 1, volumes=volumes, labels={"evictd.priority": "low"}, scale=2)
-    with run_single(engine, host.directory, db=database) as shop:
+    with run_single(engine, disk.path.parent, db=database) as shop:
         doctor = run_doctor(shop)
         assert f"note data disk {disk.path} (device" in doctor
         assert f"{hung_share} is not watched" in doctor
         assert "ok image file system" in doctor
-        assert f"so that it can sleep: {disk.path}" in run_on_host(
-            shop, "docker exec evictd evictd get disk 2>&1"
-        )
+        idle = f"so that it can sleep: {disk.path}"
+        shop.until("it is listed", lambda: idle in list_disks(shop))
 
         engine.docker("exec", "--detach", "shop-db-2", "python3", "-c", DATABASE)
         warning = f"shop/db-2 is filling the disk at {disk.path}"
@@ -161,7 +168,7 @@ def test_database_is_named_in_time_and_stopped_only_with_a_threshold(
         shop.until("it is full", lambda: f"at {disk.path} is full" in shop.read_log(), seconds=150)
         low = f"conditions:  none, but a data disk is low: {disk.path}"
         shop.until("status says so", lambda: low in shop.evictd("status"))
-        assert f"bind mount {disk.path} (shop/db-1 and others)" in shop.evictd("get", "disk")
+        assert f"bind mount {disk.path} (shop/db-1 and others)" in list_disks(shop)
         metrics = run_on_host(shop, "curl -s --noproxy '*' http://127.0.0.1:18880/metrics")
         assert re.search(r"evictd_signal_available_bytes\{.*Data%2E1.available", metrics)
         page.goto("http://127.0.0.1:18880/")
@@ -178,12 +185,12 @@ def test_database_is_named_in_time_and_stopped_only_with_a_threshold(
         shop.until("it is stopped", lambda: "db-2 was evicted" in shop.read_log(), seconds=150)
         assert not (disk.files / "wal").exists()
         assert json.loads(engine.docker("inspect", "shop-db-1"))[0]["State"]["Running"]
-        assert has_dangling_image(engine)
+        assert has_dangling_image()
 
-        shop.configure(thresholds=[], sources={"fileSystems": {"exclude": [str(disk.path)]}})
+        shop.configure(thresholds=[], sources={"fileSystems": {"exclude": ["/", str(disk.path)]}})
         shop.restart()
         assert f"ok data disk {disk.path} is not watched" in run_doctor(shop)
-        shop.until("it is left out", lambda: str(disk.path) not in shop.evictd("get", "disk"))
+        shop.until("it is left out", lambda: str(disk.path) not in list_disks(shop))
 
 
 @contextmanager
@@ -202,7 +209,9 @@ def run_workers(engine, factory):
 
 
 @pytest.mark.parametrize("is_single", [True, False], ids=["single", "workers"])
-def test_each_disk_gets_the_steps_that_free_it(engine, host, tmp_path_factory, is_single):
+def test_each_disk_gets_the_steps_that_free_it(
+    engine, host, tmp_path_factory, has_dangling_image, is_single
+):
     images = find_disk(engine, engine.containerd_root).files
     running = (
         run_single(engine, host.directory) if is_single else run_workers(engine, tmp_path_factory)
@@ -213,9 +222,9 @@ def test_each_disk_gets_the_steps_that_free_it(engine, host, tmp_path_factory, i
         engine.docker("run", *options, engine.image, "python3", "-c", FLOOD)
         try:
             assert engine.docker("wait", "web", seconds=300) == "0\n"
-            assert has_dangling_image(engine)
+            assert has_dangling_image()
             leave_free(images, 200 * MIB)
-            stack.until("the image is deleted", lambda: not has_dangling_image(engine), seconds=120)
+            stack.until("the image is deleted", lambda: not has_dangling_image(), seconds=120)
         finally:
             (images / "filler").unlink(missing_ok=True)
             engine.docker("rm", "--force", "--volumes", "web")
