@@ -62,7 +62,7 @@ ALIASES: dict[str, dict[str, str]] = {
         "FREE_BYTES_FEW": "evictd.doctor.checks.disks:FREE_BYTES_MIN",
         "ImageFacts": "evictd.doctor.checks.disks:ImageFacts",
         "MIB": "evictd.doctor.checks.disks:MIB",
-        "NETWORK": "evictd.doctor.checks.disks:NETWORK_FILESYSTEMS",
+        "NETWORK": "evictd.infra.mounts:NETWORK_KINDS",
         "StateFacts": "evictd.doctor.checks.disks:StateFacts",
         "VOLATILE": "evictd.doctor.checks.disks:VOLATILE_FILESYSTEMS",
         "image_findings": "evictd.doctor.checks.disks:check_image_storage",
