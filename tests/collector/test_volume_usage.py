@@ -10,6 +10,7 @@ from msgspec import structs
 
 from evictd.collector.disk_usage import DiskScanner
 from evictd.collector.sources import disk
+from evictd.collector.sources.disk_write_estimate import estimate_written, read_statistics
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.cgroup.mounts import locate
 from evictd.runtimes.docker.models import ContainerDetails
@@ -214,3 +215,16 @@ def test_mount_table_is_read_again_only_if_the_mount_may_have_changed(host: Host
     for changed in ({"device_number": -1}, {"read_only": True}):
         outdated = structs.replace(renamed, **changed)
         assert disk.read(str(host.root), host.proc, outdated).device == first.device
+
+
+def test_synced_writes_count_on_cgroup_v1(tmp_path: Path) -> None:
+    (tmp_path / "7").mkdir()
+    (tmp_path / "cgroup.procs").write_text("7\n8\n")
+    (tmp_path / "memory.stat").write_text("total_cache 4096\ntotal_dirty 0\n")
+    readings = []
+    for written in (100, 900):
+        (tmp_path / "7/io").write_text(
+            f"write_bytes: {written}\ncancelled_write_bytes: {written}\n"
+        )
+        readings.append(read_statistics(WorkloadPaths(memory_cgroup=str(tmp_path)), tmp_path))
+    assert estimate_written(*readings, 10, has_peers=True) == 800

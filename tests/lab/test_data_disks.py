@@ -39,7 +39,7 @@ SETTINGS = {
     "sources": {"fileSystems": {"exclude": ["/"]}},  # other tests write to it
 }
 DATABASE = """
-import os, sqlite3, time
+import sqlite3, time
 database = sqlite3.connect("/data/shop.db", isolation_level=None)
 database.execute("create table orders (body)")
 try:
@@ -47,7 +47,7 @@ try:
         database.execute("insert into orders values (zeroblob(512 * 1024))")
         time.sleep(0.25)
 except sqlite3.OperationalError:
-    open("/data/wal", "wb").write(bytes(2 << 20))
+    open("/data/failed", "w")
 """
 """Adds up to 2Mi a second, until its disk is full."""
 FLOOD = """
@@ -164,7 +164,9 @@ def test_database_is_named_in_time_and_stopped_only_with_a_threshold(
         engine.docker("exec", "--detach", "shop-db-2", "python3", "-c", DATABASE)
         warning = f"shop/db-2 is filling the disk at {disk.path}"
         shop.until("the database is named", lambda: warning in shop.read_log(), seconds=150)
-        assert not (disk.files / "wal").exists(), "a write has failed already"
+        assert not (disk.files / "failed").exists(), "a write has failed already"
+        shop.until("a write fails", (disk.files / "failed").exists, seconds=150)
+        disk.break_with("space")  # takes what the rollback has freed
         shop.until("it is full", lambda: f"at {disk.path} is full" in shop.read_log(), seconds=150)
         low = f"conditions:  none, but a data disk is low: {disk.path}"
         shop.until("status says so", lambda: low in shop.evictd("status"))
@@ -177,13 +179,14 @@ def test_database_is_named_in_time_and_stopped_only_with_a_threshold(
         check_layout(page, "data-disk")
         assert "Evict" not in shop.read_log()
 
-        for file in (*disk.files.glob("shop.db*"), disk.files / "wal"):
+        for file in (*disk.files.glob("shop.db*"), disk.files / "failed"):
             file.unlink()
+        disk.repair()
         shop.configure(**yaml.safe_load(re.search("`(thresholds: .*?)`", doctor)[1]))
         shop.evictd("reload")
         engine.docker("exec", "--detach", "shop-db-2", "python3", "-c", DATABASE)
         shop.until("it is stopped", lambda: "db-2 was evicted" in shop.read_log(), seconds=150)
-        assert not (disk.files / "wal").exists()
+        assert not (disk.files / "failed").exists()
         assert json.loads(engine.docker("inspect", "shop-db-1"))[0]["State"]["Running"]
         assert has_dangling_image()
 

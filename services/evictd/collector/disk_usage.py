@@ -92,7 +92,7 @@ class DiskScanner:
     ) -> None:
         self.trees = TreeSizes(seconds, partial(read_mounts, proc))
         self._activity = DiskActivity()
-        self._volumes = VolumeScanner(self.trees, seconds)
+        self._volumes = VolumeScanner(self.trees, seconds, proc)
         self._host = HostPaths(root, {}, {})
         self._proc = proc
         self._pause_seconds = interval_seconds / 2

@@ -41,7 +41,8 @@ class _WriteCounter(Struct, frozen=True, kw_only=True):
 class VolumeScanner:
     """Adds volumes to the disk usage of workloads."""
 
-    def __init__(self, trees: TreeSizes, seconds: Callable[[], float]) -> None:
+    def __init__(self, trees: TreeSizes, seconds: Callable[[], float], proc: Path) -> None:
+        self._proc = proc
         self._trees = trees
         self._seconds = seconds
         self._host = HostPaths(Path("/"), {}, {})
@@ -70,7 +71,10 @@ class VolumeScanner:
         if not volumes:
             return usage
         with_peers = {volume for volume in volumes if self._has_peers(uid, volume)}
-        written_bytes = self._count_writes(workload, has_peers=bool(with_peers))
+        shared = {volume for volume in volumes if volume.is_bind} | with_peers
+        written_bytes = self._count_writes(
+            workload, is_shared=bool(shared), has_peers=bool(with_peers)
+        )
         end_seconds = self._seconds() + 2 * WALK_SECONDS_MAX
         measured: list[VolumeStatistics] = []
         error = None
@@ -86,8 +90,7 @@ class VolumeScanner:
                 error = f"{volume.name} {result}"
             elif result is not None:
                 entry = result.describe_volume(volume.name, volume.location.file_system)
-                is_shared = volume.is_bind or volume in with_peers
-                measured.append(structs.replace(entry, shared=is_shared))
+                measured.append(structs.replace(entry, shared=volume in shared))
         return structs.replace(
             usage or DiskUsage(),
             volumes=tuple(measured),
@@ -133,9 +136,11 @@ class VolumeScanner:
             for other in others
         )
 
-    def _count_writes(self, workload: Workload, *, has_peers: bool) -> int | None:
+    def _count_writes(self, workload: Workload, *, is_shared: bool, has_peers: bool) -> int | None:
         """Return the bytes that the workload has written since its first scan, if known."""
-        statistics = disk_write_estimate.read_statistics(workload.whereabouts)
+        statistics = disk_write_estimate.read_statistics(
+            workload.whereabouts, self._proc if is_shared else None
+        )
         if statistics is None:
             return None
         now, total = self._seconds(), 0

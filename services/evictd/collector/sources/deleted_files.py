@@ -43,7 +43,7 @@ def find_deleted_files(workload: Workload, proc: Path, host: HostPaths) -> list[
     """Return a workload's deleted files, or None if its descriptors may not be read. Blocking."""
     files: dict[tuple[tuple[int, int], bool], DeletedFile] = {}
     mounts: dict[str, str | None] = {}
-    pids = list(islice(_list_pids(workload.whereabouts), PROCESSES_MAX))
+    pids = list(islice(list_pids(workload.whereabouts), PROCESSES_MAX))
     denied: list[str] = []
     for process, number in islice(_list_descriptors(proc, pids, denied), DESCRIPTORS_MAX):
         link = f"{process}/fd/{number}"
@@ -76,9 +76,9 @@ def assign_to_holders(files: Iterable[DeletedFile]) -> list[DeletedFile]:
     return list({file.identity: file for file in ordered}.values())
 
 
-def _list_pids(paths: WorkloadPaths) -> Iterator[str]:
+def list_pids(paths: WorkloadPaths) -> Iterator[str]:
     for part in paths.parts:
-        yield from _list_pids(part)
+        yield from list_pids(part)
     cgroup = paths.pids_cgroup or paths.memory_cgroup or paths.unified_cgroup
     if cgroup is not None:
         for directory in list_subtree(Path(cgroup)):
