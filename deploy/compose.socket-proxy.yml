@@ -65,7 +65,8 @@ services:
       - -allowPOST=(/v1\.[0-9]+)?/(containers/[^/]+/(stop|start)|images/prune|build/prune)
       # `exec` responders and reloadCommand need this line instead. Exec is equivalent to root on the host.
       # - -allowPOST=(/v1\.[0-9]+)?/(containers/[^/]+/(stop|start|exec)|exec/[^/]+/start|images/prune|build/prune)
-      # reclaim.unusedImages and reclaim.deadContainers also need this line:
+      - -allowDELETE=(/v1\.[0-9]+)?/images/sha256:[0-9a-f]{64}
+      # reclaim.unusedImages and reclaim.deadContainers need this line instead:
       # - -allowDELETE=(/v1\.[0-9]+)?/(images/.+|containers/[^/]+)
 
   node-name:

@@ -56,6 +56,7 @@ ORDER_SEED = 1
 """Shuffles the tests in the same way in every run, unless `--randomly-seed` is given."""
 
 LONG_MODULES = (
+    "lab/test_reclaim_during_deployments.py",
     "lab/test_proxies.py",
     "lab/test_compose_acceptance.py",
     "lab/test_compose.py",

@@ -6,9 +6,20 @@ The steps run in a fixed order. A disabled step never runs, even if an Order lis
 from evictd_schemas.section import Section
 
 
+class DanglingImages(Section, frozen=True, kw_only=True):
+    """Remove untagged images that no container, build or deployment needs."""
+
+    enabled: bool = True
+    grace_period: str | None = None
+    """How long an image that never had a tag is kept after its arrival or the last build step.
+    Default: `unusedImages.gracePeriod` if that is set, or else `5m`.
+    """
+
+
 class BuildCache(Section, frozen=True, kw_only=True):
     """Prune build cache that no build is using, oldest first."""
 
+    enabled: bool = True
     unused_for: str | None = None
     """Keep cache that was used within this time. Default: none, or `24h` in profile `kubelet`."""
 
@@ -47,9 +58,10 @@ class TruncateLogs(Section, frozen=True, kw_only=True):
 
 
 class Reclaim(Section, frozen=True, kw_only=True):
-    """The cleanup steps. Dangling images and build cache are always pruned, and first."""
+    """The cleanup steps. Dangling images and build cache are removed by default, and first."""
 
     unused_images: UnusedImages = UnusedImages()
     dead_containers: DeadContainers = DeadContainers()
     truncate_logs: TruncateLogs = TruncateLogs()
     build_cache: BuildCache = BuildCache()
+    dangling_images: DanglingImages = DanglingImages()

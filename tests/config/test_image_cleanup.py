@@ -4,6 +4,7 @@ import pytest
 
 from evictd.config import ConfigurationError, load_text, rules_of
 from evictd.core.image_gc import ImageGCPolicy
+from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.settings import compile_reclaim_settings
 
 ENABLED = {"EVICTD_RECLAIM": "{unusedImages: {enabled: true}}"}
@@ -98,3 +99,32 @@ def test_default_grace_period_does_not_exceed_unused_for(options: str, seconds: 
 def test_build_cache_of_any_age_is_pruned_by_default(text: str, seconds: int) -> None:
     configuration = load_text(text, "f").configuration
     assert compile_reclaim_settings(configuration).build_cache_seconds == seconds
+
+
+@pytest.mark.parametrize(
+    ("section", "steps"),
+    [
+        ("danglingImages: {enabled: false}", {"buildCache"}),
+        ("buildCache: {enabled: false}", {"danglingImages"}),
+        ("danglingImages: {enabled: false}, buildCache: {enabled: false}", set()),
+    ],
+)
+def test_default_steps_can_be_turned_off(section: str, steps: set[str]) -> None:
+    loaded = load_text(f"reclaim: {{{section}}}", "f")
+    options = compile_reclaim_settings(loaded.configuration)
+    assert not loaded.warnings
+    assert rules_of(loaded.configuration, "edge").reclaim_steps == tuple(steps)
+    assert DockerRuntime(Engine("unix:///unused"), reclaims=options).reclaim_steps == steps
+
+
+@pytest.mark.parametrize(
+    ("section", "seconds"),
+    [
+        ("unusedImages: {enabled: true}", 300),
+        ("unusedImages: {enabled: true, gracePeriod: 30s}", 30),
+        ("unusedImages: {enabled: true, gracePeriod: 30s}, danglingImages: {gracePeriod: 0s}", 0),
+    ],
+)
+def test_grace_period_of_dangling_images(section: str, seconds: int) -> None:
+    configuration = load_text(f"reclaim: {{{section}}}", "f").configuration
+    assert compile_reclaim_settings(configuration).dangling_grace_seconds == seconds

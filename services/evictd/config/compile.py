@@ -181,7 +181,7 @@ def _expand_shipped(entry: NodeOverride | None) -> NodeOverride | None:
 def _compile_reclaim_steps(
     configuration: Configuration, settings: NodeSettings
 ) -> tuple[str, ...] | None:
-    """Return the disk cleanup steps to run before evicting: the defaults plus any enabled extras.
+    """Return the enabled disk cleanup steps, which run before an eviction.
 
     None means that the kubelet's cleanup steps apply.
     """
@@ -192,12 +192,14 @@ def _compile_reclaim_steps(
         return None
     reclaim = configuration.reclaim
     switches = (
+        reclaim.dangling_images.enabled,
+        reclaim.build_cache.enabled,
         reclaim.unused_images.enabled,
         reclaim.dead_containers.enabled,
         reclaim.truncate_logs.enabled,
     )
-    optional = zip(OPT_IN_RECLAIM_STEPS, switches, strict=True)
-    return defaults + tuple(step for step, is_enabled in optional if is_enabled)
+    steps = zip(defaults + OPT_IN_RECLAIM_STEPS, switches, strict=True)
+    return tuple(step for step, is_enabled in steps if is_enabled)
 
 
 def _compile_log_truncation(

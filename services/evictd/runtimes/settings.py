@@ -29,6 +29,8 @@ BUILD_CACHE_SECONDS = 86_400.0
 """How long profile `kubelet` keeps unused build cache by default."""
 IMAGE_GRACE_SECONDS = 120.0
 """The default time between an image's arrival and its removal, as the kubelet's minimum age."""
+DANGLING_GRACE_SECONDS = 300.0
+"""The default for the longest silence of a build or deployment, such as while it pulls an image."""
 
 
 class KeepList(Struct, kw_only=True):
@@ -75,12 +77,15 @@ class LongLogs(Struct, frozen=True, kw_only=True):
 
 
 class ReclaimOptions(Struct, frozen=True, kw_only=True):
-    """Settings of the reclaim steps. None disables a step."""
+    """Settings of the reclaim steps. None or False disables a step."""
 
     unused_images: UnusedImages | None = None
     dead_containers: DeadContainers | None = None
     long_logs: LongLogs | None = None
+    build_cache: bool = True
     build_cache_seconds: float = 0.0
+    dangling_images: bool = True
+    dangling_grace_seconds: float = DANGLING_GRACE_SECONDS
 
 
 def compile_reclaim_settings(
@@ -90,6 +95,9 @@ def compile_reclaim_settings(
     reclaim, kept = configuration.reclaim, kept or compile_keep_lists(configuration)
     images, dead, logs = reclaim.unused_images, reclaim.dead_containers, reclaim.truncate_logs
     return ReclaimOptions(
+        dangling_images=reclaim.dangling_images.enabled,
+        dangling_grace_seconds=_compile_dangling_grace(configuration),
+        build_cache=reclaim.build_cache.enabled,
         build_cache_seconds=_compile_build_cache_age(configuration),
         unused_images=_compile_unused_images(images, kept[UNUSED_IMAGES])
         if images.enabled
@@ -103,6 +111,13 @@ def compile_reclaim_settings(
         if logs.enabled
         else None,
     )
+
+
+def _compile_dangling_grace(configuration: Configuration) -> float:
+    images = configuration.reclaim.unused_images
+    inherited = images.grace_period if images.enabled else None
+    period = configuration.reclaim.dangling_images.grace_period or inherited
+    return DANGLING_GRACE_SECONDS if period is None else seconds_of(period) or 0.0
 
 
 def _compile_build_cache_age(configuration: Configuration) -> float:

@@ -121,7 +121,7 @@ def test_image_list_is_optional_without_image_removal() -> None:
     answer = EndpointResult(endpoint="GET /images/json", status=403)
     finding = engine.check_endpoint(answer, acts=True, images=False)
     assert finding.state is Severity.NOTE
-    assert "image prune cannot be previewed" in finding.means
+    assert "dangling images cannot be found" in finding.means
     assert engine.check_endpoint(answer, acts=True).state is Severity.PROBLEM
     assert (
         engine.check_endpoint(answer, acts=False).means

@@ -34,7 +34,7 @@ def main() -> None:
     with socket.create_server((flags["listenip"], PORT)) as server:
         while True:
             client, _ = server.accept()
-            threading.Thread(target=serve, args=(client, allowed), daemon=True).start()
+            threading.Thread(target=serve, args=(client, allowed, ENGINE), daemon=True).start()
 
 
 def watch(interval_seconds: int) -> None:
@@ -46,7 +46,7 @@ def watch(interval_seconds: int) -> None:
                 os._exit(10)
 
 
-def serve(client: socket.socket, allowed: dict[str, re.Pattern[str]]) -> None:
+def serve(client: socket.socket, allowed: dict[str, re.Pattern[str]], upstream: str) -> None:
     """Answer one connection."""
     with client, socket.socket(socket.AF_UNIX) as engine:
         head, body = read_head(client)
@@ -57,7 +57,7 @@ def serve(client: socket.socket, allowed: dict[str, re.Pattern[str]]) -> None:
             sys.stdout.flush()
             client.sendall(REFUSED)
             return
-        engine.connect(ENGINE)
+        engine.connect(upstream)
         kept = [line for line in head.split("\r\n") if not line.lower().startswith("connection:")]
         engine.sendall("\r\n".join([*kept, "Connection: close", "", ""]).encode() + body)
         threading.Thread(target=forward, args=(client, engine), daemon=True).start()

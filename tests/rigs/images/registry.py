@@ -44,12 +44,19 @@ def compute_digest(content: bytes) -> str:
 
 
 class Registry(ThreadingHTTPServer):
-    """Serves manifests and blobs by tag or digest, under any repository name."""
+    """Serves manifests and blobs by tag or digest, under any repository name.
+
+    A download whose path contains a key of `gates` stalls halfway until that event is set.
+    """
+
+    request_queue_size = 128
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
         self.address = f"127.0.0.1:{self.server_port}"
         self.contents: dict[str, bytes] = {"": b"{}"}
+        self.gates: dict[str, threading.Event] = {}
+        self.stalled: set[str] = set()
 
     def publish(self, tag: str, size: int) -> str:
         """Add an image with a payload of `size` bytes, and return its digest."""
@@ -92,7 +99,12 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("Docker-Content-Digest", compute_digest(content))
         self.end_headers()
         if self.command == "GET":
-            self.wfile.write(content)
+            self.wfile.write(content[: len(content) // 2])
+            for key, gate in tuple(self.server.gates.items()):
+                if key in self.path:
+                    self.server.stalled.add(self.path)
+                    gate.wait()
+            self.wfile.write(content[len(content) // 2 :])
 
     do_HEAD = do_GET
 

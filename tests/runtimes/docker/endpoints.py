@@ -22,19 +22,18 @@ STATS_FALLBACK = ("GET /containers/{id}/stats",)
 ACTING = (
     "POST /containers/{id}/stop",
     "POST /containers/{id}/start",
+    "DELETE /images/sha256:{id}",
     "POST /images/prune",
     "POST /build/prune",
 )
-"""Used in `act` mode to stop and start containers and to prune."""
+"""Used in `act` mode to stop and start containers and by the default reclaim steps."""
 OPT_IN_RECLAIM = (
     "GET /images/json",
     "GET /system/df",
     "DELETE /images/{id}",
     "DELETE /containers/{id}",
 )
-"""Used by the opt-in `reclaim:` steps, by dry runs, to report what a step has kept, and (`df`) by
-the disk inventory.
-"""
+"""Used to find what the steps can remove, by the opt-in steps, and by the disk inventory."""
 ALL = (*DISCOVERY, *SWARM, *STATS_FALLBACK, *ACTING, *OPT_IN_RECLAIM)
 
 VERSION = re.compile(r"^/v\d+\.\d+(?=/)")

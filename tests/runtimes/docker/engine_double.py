@@ -126,6 +126,8 @@ class EngineDouble:
             return self.listing
         if path == "images/json":
             return []
+        if path == "system/df":
+            return {}
         if path in ("images/prune", "build/prune"):
             return {"SpaceReclaimed": 4096}
         if words[-1] == "stats":

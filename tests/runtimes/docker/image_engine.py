@@ -86,13 +86,15 @@ class ImageEngine(EngineDouble):
     async def _handle(self, request: web.Request) -> web.StreamResponse:
         path = request.match_info["path"].partition("v1.41/")[2]
         if path == "images/json" and "dangling" in request.query.get("filters", ""):
+            self.calls.append("GET images/json?dangling")
             return web.json_response([item for item in self.image_listing if not item["RepoTags"]])
         if path == "system/df" and not self.has_legacy_usage:
             records = self._lookup(path, [])["BuildCache"]
             items = {"Items": records} if request.query.get("verbose") == "1" else {}
             return web.json_response({"BuildCacheUsage": {"TotalCount": len(records), **items}})
-        if request.method != "DELETE":
+        if request.method != "DELETE" or "DELETE" in self.refused:
             return await super()._handle(request)
+        self.calls.append(f"DELETE {path}?{request.query_string}")
         name = path.partition("/")[2]
         if name in self.in_use:
             return web.json_response({"message": "conflict: it is in use"}, status=409)
@@ -137,4 +139,10 @@ class ImageEngine(EngineDouble):
                 {"ID": "busy", "Size": 7, "InUse": True},
             )
             return {"BuildCache": cache}
-        return super()._lookup(path, words)
+        found = super()._lookup(path, words)
+        if words[0] == "images":
+            for item in self.image_listing:
+                if words[1] in (item["Id"], *item["RepoTags"], *item["RepoDigests"]):
+                    names = {key: item[key] for key in ("Id", "RepoTags", "RepoDigests")}
+                    return {**names, "Parent": item["ParentId"], **(found or {})}
+        return found

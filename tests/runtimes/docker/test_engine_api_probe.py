@@ -13,8 +13,8 @@ from evictd.doctor.checks.engine import REQUIRED_ENDPOINTS, UNTESTED_ENDPOINTS
 from evictd.doctor.probes import engine_api
 from evictd.doctor.probes.engine_api import NONEXISTENT_ID, EngineProbe, environment, probe_engine
 
-REMOVING = ("DELETE /images/{id}", "DELETE /containers/{id}")
-"""Endpoints needed only to remove unused images and dead containers."""
+REMOVING = ("DELETE /images/sha256:{id}", "DELETE /images/{id}", "DELETE /containers/{id}")
+"""Endpoints needed only by the reclaim steps that are enabled."""
 USED = [name for name in REQUIRED_ENDPOINTS if name not in REMOVING]
 
 
@@ -26,9 +26,8 @@ async def test_each_required_endpoint_is_probed_once(double: EngineDouble) -> No
     double.add("1", "web")
     double.add("2", "db")
     assert list(statuses(await probe_engine(double.address))) == USED
-    assert list(statuses(await probe_engine(double.address, images=True, containers=True))) == list(
-        REQUIRED_ENDPOINTS
-    )
+    probe = await probe_engine(double.address, dangling=True, images=True, containers=True)
+    assert list(statuses(probe)) == list(REQUIRED_ENDPOINTS)
 
 
 def test_doctor_covers_every_endpoint() -> None:
@@ -38,11 +37,12 @@ def test_doctor_covers_every_endpoint() -> None:
 
 async def test_probe_mutates_only_a_nonexistent_id(double: EngineDouble) -> None:
     double.add("1", "web")
-    await probe_engine(double.address, images=True, containers=True)
+    await probe_engine(double.address, dangling=True, images=True, containers=True)
     changing = [line for line in double.calls if not line.startswith("GET ")]
     assert changing == [
         f"POST containers/{NONEXISTENT_ID}/stop",
         f"POST containers/{NONEXISTENT_ID}/start",
+        f"DELETE images/sha256:{NONEXISTENT_ID}",
         f"DELETE images/{NONEXISTENT_ID}",
         f"DELETE containers/{NONEXISTENT_ID}",
     ]

@@ -12,11 +12,11 @@ from tests.waiting import until
 
 from evictd.core.errors import PeerError
 from evictd.infra.concurrency import in_thread
-from evictd.runtimes.docker import Engine, image_removal, image_usage
-from evictd.runtimes.docker.image_removal import UnusedImagesStep
+from evictd.runtimes.docker import Engine, image_usage, unused_images
 from evictd.runtimes.docker.image_usage import ImageUsageTracker
 from evictd.runtimes.docker.image_usage_file import ImageUsageStore
 from evictd.runtimes.docker.image_uses import ImageUses
+from evictd.runtimes.docker.unused_images import UnusedImagesStep
 from evictd.runtimes.settings import UnusedImages
 
 DAY_SECONDS = 86_400.0
@@ -243,7 +243,7 @@ async def test_unsaved_events_are_replayed_after_kill(host: FakeHost) -> None:
 async def test_unresolved_gap_blocks_reclaim_and_saving(
     host: FakeHost, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(image_removal, "GAP_RESOLUTION_SECONDS", 0.05)
+    monkeypatch.setattr(unused_images, "GAP_RESOLUTION_SECONDS", 0.05)
     await run_for_six_days(host)
     written = await in_thread(host.file.read_bytes)
     host.store.refused.add("GET containers/json")

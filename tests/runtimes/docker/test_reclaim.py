@@ -366,20 +366,27 @@ async def test_build_cache_age_is_configurable(store: ImageEngine, has_legacy_us
 
 
 @pytest.mark.parametrize(
-    ("unused_seconds", "ages"),
-    [(0, [604_800, 86_400, 3_600, 600, 60, 0]), (7_200, [604_800, 86_400, 7_200])],
+    ("unused_seconds", "listing", "ages", "listings"),
+    [
+        (0, "works", [604_800, 0], 2),
+        (7_200, "works", [604_800], 3),
+        (7_200, "is refused", [604_800, 86_400, 7_200], 3),
+        (0, "is slow", [604_800, 86_400, 3_600, 600, 60, 0], 1),
+    ],
 )
-async def test_build_cache_is_pruned_oldest_first_and_rarely_listed(
-    store: ImageEngine, unused_seconds: int, ages: list[int]
+async def test_build_cache_is_pruned_oldest_first_at_the_ages_that_may_have_records(
+    store: ImageEngine, unused_seconds: int, listing: str, ages: list[int], listings: int
 ) -> None:
+    store.refused = {"GET system/df"} if listing == "is refused" else set()
+    store.hanging = {"system/df"} if listing == "is slow" else set()
     options = ReclaimOptions(build_cache_seconds=unused_seconds)
     docker = DockerRuntime(Engine(store.address), reclaims=options)
     for _ in range(2):
         await run_step(docker, "buildCache")
     await docker.close()
     calls = unquote(" ".join(store.calls))
-    assert [int(age) for age in re.findall(r'"(\d+)s"', calls)] == ages * 2
-    assert calls.count("system/df") == bool(unused_seconds)
+    assert [int(age) for age in re.findall(r'prune\?all=1\S+ \["(\d+)s"', calls)] == ages * 2
+    assert calls.count("system/df") == listings
 
 
 async def test_disabled_step_is_unsupported(store: ImageEngine) -> None:

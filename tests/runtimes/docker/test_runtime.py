@@ -338,7 +338,7 @@ async def test_event_stream_resumes_after_last_event(
     assert "since=5.000000008" in streams[1]
 
 
-async def test_default_reclaim_prunes_only_dangling_images_and_build_cache(
+async def test_reclaim_makes_no_deleting_call_if_there_is_nothing_to_delete(
     double: EngineDouble, docker: DockerRuntime
 ) -> None:
     assert isinstance(docker, SpaceReclaimer)
@@ -346,13 +346,10 @@ async def test_default_reclaim_prunes_only_dangling_images_and_build_cache(
     async def should_continue() -> bool:
         return True
 
-    for step in sorted(docker.reclaim_steps):
+    for step in ("danglingImages", "buildCache"):
         outcome = await docker.reclaim(step, stopped=frozenset(), should_continue=should_continue)
-        assert outcome.listed_bytes == 4096 * (6 if step == "buildCache" else 1)
-    *cache, images = (found for found in double.calls if found.startswith("POST"))
-    assert cache[0] == 'POST build/prune?all=1&filters={"until": ["604800s"]}'
-    assert cache[-1] == 'POST build/prune?all=1&filters={"until": ["0s"]}'
-    assert images == 'POST images/prune?filters={"dangling": ["true"]}'
+        assert (outcome.taken, outcome.error) == ((), None)
+    assert [call for call in double.calls if not call.startswith("GET")] == []
     unknown = await docker.reclaim("volumes", stopped=frozenset(), should_continue=should_continue)
     assert unknown.error == "not supported by docker"
 

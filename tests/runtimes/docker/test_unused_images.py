@@ -15,11 +15,12 @@ from tests.waiting import until
 
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes.docker import Engine
-from evictd.runtimes.docker.image_removal import TrackedDanglingImagesStep, UnusedImagesStep
+from evictd.runtimes.docker.dangling_images import DanglingImagesStep
+from evictd.runtimes.docker.image_activity import ImageActivity
 from evictd.runtimes.docker.image_usage import ImageUsageTracker
 from evictd.runtimes.docker.image_usage_file import ImageUsageStore
 from evictd.runtimes.docker.image_uses import IMAGES_MAX, ImageUses
-from evictd.runtimes.docker.reclaim_step import PRUNE
+from evictd.runtimes.docker.unused_images import UnusedImagesStep
 from evictd.runtimes.settings import KeepList, UnusedImages
 
 WEEK_SECONDS = 7 * 24 * 3600.0
@@ -199,9 +200,8 @@ async def test_image_that_is_wanted_after_its_selection_stays(
 
 async def test_dangling_image_that_has_just_arrived_is_spared(store: ImageEngine) -> None:
     store.image("superseded", tagged=False, digest=False)
-    async with tracking(store) as harness:
-        settings = UnusedImages(unused_seconds=0, minimum_age_seconds=0, grace_seconds=120)
-        step = TrackedDanglingImagesStep(harness.engine, settings, harness.watch)
+    async with tracking(store, grace_seconds=120) as harness:
+        step = DanglingImagesStep(harness.engine, ImageActivity(harness.engine, 0), harness.step)
         store.image("by-digest", tagged=False)
         for item in await step.plan(()):
             await step.reclaim(item)
@@ -210,7 +210,7 @@ async def test_dangling_image_that_has_just_arrived_is_spared(store: ImageEngine
         store.image("another", tagged=False, digest=False)
         assert await step.plan(()) == []
         harness.seconds = 120
-        assert await step.plan(()) == (PRUNE,)
+        assert len(await step.list_candidates(())) == 2
 
 
 async def test_history_and_reservations_survive_a_restart(

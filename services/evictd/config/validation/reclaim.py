@@ -8,6 +8,7 @@ import msgspec
 from evictd.config.errors import KeyPath, Note
 from evictd.config.profiles import bytes_of, profile_of, seconds_of
 from evictd.config.validation.quantities import describe_invalid_duration, suggest_quantity
+from evictd.core.orders import HOST_RECLAIM_STEPS
 from evictd.core.signals.quantities import fractional_bytes_problem
 from evictd_schemas.configuration import Configuration
 
@@ -40,7 +41,8 @@ def warn_about_reclaim(configuration: Configuration) -> Iterator[Note]:
     """Warn about reclaim options that have no effect or could delete data that is still in use."""
     steps = msgspec.to_builtins(configuration.reclaim)
     invalid = {path for path, _ in validate_reclaim(configuration)}
-    steps.pop("buildCache", None)  # always enabled, and a short age only slows builds down
+    for step in HOST_RECLAIM_STEPS:  # enabled by default, and what they remove can be rebuilt
+        steps.pop(step, None)
     any_enabled = False
     for step, options in steps.items():
         if not options.get("enabled", False):

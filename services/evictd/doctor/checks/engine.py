@@ -17,6 +17,7 @@ from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.doctor.probes.engine_api import Container, EndpointResult, EngineProbe, environment
 from evictd.runtimes import engine_socket
 from evictd.runtimes.docker import swarm
+from evictd.runtimes.docker.client import REFUSED_STATUSES
 from evictd.runtimes.docker.labels import KNOWN_LABELS
 from evictd.runtimes.docker.naming import PROJECT
 
@@ -309,6 +310,12 @@ REQUIRED_ENDPOINTS = {
         expression="containers/[^/]+/start",
         when_acting=True,
     ),
+    "DELETE /images/sha256:{id}": EndpointRequirement(
+        impact="dangling images are pruned instead, which can make a running pull or build fail",
+        variables=("IMAGES=1", "POST=1"),
+        expression="images/sha256:[0-9a-f]{64}",
+        when_acting=True,
+    ),
     "DELETE /images/{id}": EndpointRequirement(
         impact="unused images cannot be removed",
         variables=("IMAGES=1", "POST=1"),
@@ -327,7 +334,7 @@ proxies; `expression` applies to proxies configured with regular expressions.
 """
 OPTIONAL_ENDPOINTS = {
     "GET /containers/{id}/stats": REQUIRED_ENDPOINTS["GET /containers/{id}/stats"].impact,
-    "GET /images/json": "the effect of an image prune cannot be previewed",
+    "GET /images/json": "dangling images cannot be found, so they are not removed",
 }
 """Endpoints that few hosts need, with the impact of blocking each. Denial is only a note, except
 that the image list is required when unused image removal is enabled.
@@ -355,7 +362,7 @@ def check_endpoint(
         )
     if result.status < 300 or result.status in (304, 404, 409):
         return ok(check, "allowed")
-    refused = result.status in (401, 403, 405)
+    refused = result.status in REFUSED_STATUSES
     if refused and requirement.when_acting and not stops:
         return ok(
             check,
@@ -380,10 +387,10 @@ def _optional_impact(endpoint: str, *, images: bool) -> str | None:
 def _proxy_remedy(endpoint: str, requirement: EndpointRequirement) -> str:
     method = endpoint.partition(" ")[0]
     variables = ", ".join(requirement.variables)
-    return (
-        f"set {variables} on the socket proxy or, if it uses regular expressions, add "
-        f"{requirement.expression} to -allow{method}"
-    )
+    rule = f"{requirement.expression} to -allow{method}"
+    if method == "DELETE":  # a proxy may have no rule for this method yet
+        rule += rf", or else the line `- -allowDELETE=(/v1\.[0-9]+)?/{requirement.expression}`"
+    return f"set {variables} on the socket proxy or, if it uses regular expressions, add {rule}"
 
 
 class SocketFacts(Struct, frozen=True, kw_only=True):
@@ -403,7 +410,8 @@ class EngineFacts(Struct, frozen=True, kw_only=True):
     - `address`: None if no engine is monitored.
     - `wanted`, `disabled`: the configuration explicitly enables or disables the engine.
     - `named`: `DOCKER_HOST` is set.
-    - `images`, `containers`: removal of unused images or dead containers is enabled.
+    - `dangling`, `images`, `containers`: removal of dangling images, unused images or dead
+      containers is enabled.
     - `sight`: the results of the API probe, made as the local `user`.
     - `acts`: the mode is `act`, so a denied stop is a problem rather than a note.
     - `stops`: the worker being diagnosed may have to stop workloads.
@@ -413,6 +421,7 @@ class EngineFacts(Struct, frozen=True, kw_only=True):
     wanted: bool = False
     disabled: bool = False
     named: bool = False
+    dangling: bool = False
     images: bool = False
     containers: bool = False
     socket: SocketFacts | None = None

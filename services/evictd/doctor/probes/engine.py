@@ -60,6 +60,7 @@ def locate_engine(configuration: Configuration, rules: Rules, container: str) ->
         wanted=docker.enabled is True,
         disabled=docker.enabled is False,
         named="DOCKER_HOST" in os.environ,
+        dangling=configuration.reclaim.dangling_images.enabled,
         images=configuration.reclaim.unused_images.enabled,
         containers=configuration.reclaim.dead_containers.enabled,
         socket=None if socket is None else probe_socket(Path(socket)),
@@ -73,7 +74,9 @@ async def query_engine(facts: EngineFacts) -> EngineFacts:
     """Probe the engine's API and return `facts` with the results added."""
     if facts.address is None:
         return facts
-    probe = await probe_engine(facts.address, images=facts.images, containers=facts.containers)
+    probe = await probe_engine(
+        facts.address, dangling=facts.dangling, images=facts.images, containers=facts.containers
+    )
     return structs.replace(facts, sight=probe)
 
 

@@ -123,11 +123,11 @@ class EngineProbe(Struct, frozen=True, kw_only=True):
 
 
 async def probe_engine(
-    address: str, *, images: bool = False, containers: bool = False
+    address: str, *, dangling: bool = False, images: bool = False, containers: bool = False
 ) -> EngineProbe:
     """Probe the engine at a `unix://` or `tcp://` address. Errors are returned, not raised.
 
-    Set `images` or `containers` to also probe the corresponding DELETE endpoint.
+    Set `dangling`, `images` or `containers` to also probe the corresponding DELETE endpoint.
     """
     timeout = aiohttp.ClientTimeout(total=CALL_SECONDS, sock_connect=CONNECT_SECONDS)
     try:
@@ -135,7 +135,9 @@ async def probe_engine(
     except PeerError as error:
         return EngineProbe(answers=(EndpointResult(endpoint="GET /version", why=str(error)),))
     try:
-        return await _Prober(client).probe_all(images=images, containers=containers)
+        return await _Prober(client).probe_all(
+            dangling=dangling, images=images, containers=containers
+        )
     finally:
         await client.close()
 
@@ -148,7 +150,7 @@ class _Prober:
         self._prefix = ""
         self._results: list[EndpointResult] = []
 
-    async def probe_all(self, *, images: bool, containers: bool) -> EngineProbe:
+    async def probe_all(self, *, dangling: bool, images: bool, containers: bool) -> EngineProbe:
         version = await self._get("/version", "/version")
         if self._results[0].status is None:
             return EngineProbe(answers=tuple(self._results))
@@ -167,6 +169,8 @@ class _Prober:
             await self._probe(
                 "POST", f"/containers/{{id}}/{action}", f"/containers/{NONEXISTENT_ID}/{action}"
             )
+        if dangling:
+            await self._probe("DELETE", "/images/sha256:{id}", f"/images/sha256:{NONEXISTENT_ID}")
         if images:
             await self._probe("DELETE", "/images/{id}", f"/images/{NONEXISTENT_ID}")
         if containers:

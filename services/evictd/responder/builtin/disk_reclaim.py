@@ -132,7 +132,7 @@ class ReclaimExecutor:
         self._stopped = stopped
         self._stopped_for_disk = stopped_for_disk or stopped
         self._lock = anyio.Lock()
-        """Serializes the evictor's orders and garbage collection: engines run one prune at once."""
+        """Serializes the evictor's orders and garbage collection: a step holds one selection."""
 
     def supports(self, step: str) -> bool:
         """Return whether a runtime supports a step and has it enabled."""
@@ -191,7 +191,8 @@ class ReclaimExecutor:
     async def estimate(self, order: Order) -> tuple[StepOutcome, ...]:
         """Estimate how much each disk cleanup step would free, without deleting anything."""
         deadline = anyio.current_time() + (order.deadline_seconds or ORDER_SECONDS)
-        outcomes = [await self._estimate_step(step, deadline) for step in order.steps]
+        async with self._lock:
+            outcomes = [await self._estimate_step(step, deadline) for step in order.steps]
         return tuple(drop_unhelpful_advice(order.signal or "", step) for step in outcomes)
 
     async def _run_step(

@@ -101,7 +101,7 @@ class ImageGarbageCollector:
             uid=EVENT_REASON,
             kind=OrderKind.RECLAIM,
             signal=signal,
-            steps=STEPS,
+            steps=tuple(filter(self._reclaimer.supports, STEPS)),
             until_available=policy.target_available(before.capacity),
         )
         run = self._reclaimer.execute if mode is Mode.ACT else self._reclaimer.estimate

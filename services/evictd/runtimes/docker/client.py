@@ -6,7 +6,7 @@ Calls have timeouts, and every failure raises a `PeerError` that names the opera
 import json
 import math
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from datetime import datetime
 from functools import partial
@@ -70,7 +70,8 @@ CACHE_SECONDS = 20.0
 """Timeout for listing the build cache. Old engines scan all storage for this."""
 DISK_USAGE_SECONDS = 600.0
 """Timeout for measuring the engine's storage, for which it may walk every layer and volume."""
-SUMMARY_KEYS = ("Id", "Names", "Labels", "State", "Status", "ImageID", "HostConfig")
+SUMMARY_KEYS = ("Id", "Names", "Labels", "State", "Status", "Image", "ImageID", "HostConfig")
+REFUSED_STATUSES = (401, 403, 405)
 REQUEST_ERRORS = (aiodocker.DockerError, aiohttp.ClientError, OSError)
 """Raised when the engine rejects a request or is unreachable."""
 MALFORMED_RESPONSE_ERRORS = (
@@ -108,7 +109,16 @@ class Engine:
     async def containers(self, limit: int | None = None) -> tuple[ContainerSummary, ...]:
         """List all containers, including stopped ones, or only the newest `limit` of them."""
         parameters = {"all": "1"} if limit is None else {"all": "1", "limit": str(limit)}
+        return await self._list_containers(parameters)
 
+    async def has_container(self, image_id: str) -> bool:
+        """Return whether a running or stopped container uses an image."""
+        digits = image_id.removeprefix("sha256:")
+        filters = json.dumps({"ancestor": [digits]})
+        found = await self._list_containers({"all": "1", "filters": filters})
+        return any(container.image_id.endswith(digits) for container in found)
+
+    async def _list_containers(self, parameters: dict[str, str]) -> tuple[ContainerSummary, ...]:
         async def request() -> list[Any]:
             result = await self._query_json("containers/json", params=parameters)
             return [{key: item[key] for key in SUMMARY_KEYS if key in item} for item in result]
@@ -231,14 +241,14 @@ class Engine:
 
         return await self._fetch(operation, seconds, DiskUsage, request)
 
-    async def remove_image(self, name: str) -> bool:
+    async def remove_image(self, name: str, *, keep_parents: bool = False) -> bool:
         """Remove an image reference. The image is deleted with its last reference.
 
         Returns False if the image is in use or does not exist.
         """
 
         async def request() -> None:
-            await self._get_client().images.delete(name)
+            await self._get_client().images.delete(name, noprune=keep_parents)
 
         return await self._try_remove(f"removal of image {name}", request)
 
@@ -269,11 +279,12 @@ class Engine:
             raise PeerError(f"{operation}: not reported by the engine")
         return result.size_rw
 
-    async def prune_dangling_images(self) -> PruneResult:
-        """Delete untagged images that no running or stopped container uses."""
+    async def prune_dangling_images(self, before: int) -> PruneResult:
+        """Delete the unused untagged images that were built before a Unix time."""
+        filters = {"dangling": ["true"], "until": [str(before)]}
 
         async def request() -> Any:
-            return await self._get_client().images.prune(filters={"dangling": ["true"]})
+            return await self._get_client().images.prune(filters=filters)
 
         return await self._fetch("image prune", PRUNE_SECONDS, PruneResult, request)
 
@@ -291,16 +302,17 @@ class Engine:
         )
 
     async def events(
-        self, since_nanoseconds: int | None, *, images: bool = False
+        self, since_nanoseconds: int | None, *, images: bool = False, actions: Sequence[str] = ()
     ) -> AsyncIterator[EngineEvent]:
         """Yield container events from the given time (None for now) until the stream ends.
 
         Network events are included, or with `images`, image events. A TCP stream also ends after
         `EVENTS_IDLE_SECONDS` of silence; resubscribe to receive missed events. Raises `PeerError`
-        on a malformed event.
+        on a malformed event. `actions`, if given, limits the events to these.
         """
         types = ["container", "image" if images else "network"]
-        parameters = {"filters": json.dumps({"type": types})}
+        filters = {"type": types, "event": actions} if actions else {"type": types}
+        parameters = {"filters": json.dumps(filters)}
         if since_nanoseconds is not None:
             whole_seconds, rest = divmod(since_nanoseconds, 10**9)
             parameters["since"] = f"{whole_seconds}.{rest:09d}"
@@ -370,8 +382,7 @@ class Engine:
         try:
             await self._call(operation, REMOVE_SECONDS, request)
         except PeerError as error:
-            cause = error.__cause__
-            if isinstance(cause, aiodocker.DockerError) and cause.status in (404, 409):
+            if _status_of(error) in (404, 409):
                 return False
             raise
         return True
@@ -387,8 +398,7 @@ class Engine:
         try:
             return await self._fetch(operation, timeout_seconds, model, request)
         except PeerError as error:
-            cause = error.__cause__
-            if isinstance(cause, aiodocker.DockerError) and cause.status == 404:
+            if _status_of(error) == 404:
                 return None
             raise
 
@@ -415,6 +425,16 @@ class Engine:
             raise PeerError(f"{operation}: {error}") from error
         except MALFORMED_RESPONSE_ERRORS as error:
             raise _invalid_response_error(operation, error) from error
+
+
+def is_refused(error: PeerError) -> bool:
+    """Return whether a call failed because a socket proxy does not allow it."""
+    return _status_of(error) in REFUSED_STATUSES
+
+
+def _status_of(error: PeerError) -> int | None:
+    cause = error.__cause__
+    return cause.status if isinstance(cause, aiodocker.DockerError) else None
 
 
 def _decode(operation: str, response: Any, model: type[M]) -> M:

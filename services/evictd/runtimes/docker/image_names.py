@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase
 
 from evictd.core.keep_entries import list_meant_images, matches_id
-from evictd.runtimes.docker.models import ImageSummary
+from evictd.runtimes.docker.models import Image, ImageSummary
 
 DOCKER_HUB = "docker.io/"
 PODMAN_LOCAL = "localhost/"
@@ -17,12 +17,12 @@ def normalize_id(image_id: str) -> str:
     return f"sha256:{image_id}" if image_id and ":" not in image_id else image_id
 
 
-def tags_of(image: ImageSummary) -> tuple[str, ...]:
+def tags_of(image: Image | ImageSummary) -> tuple[str, ...]:
     """Return the image's tags. Some engines list a pull by digest among them."""
     return tuple(name for name in _list_real(image.repo_tags) if "@" not in name)
 
 
-def digests_of(image: ImageSummary) -> tuple[str, ...]:
+def digests_of(image: Image | ImageSummary) -> tuple[str, ...]:
     """Return the image's repository digests."""
     names = (*_list_real(image.repo_digests), *_list_real(image.repo_tags))
     return tuple(dict.fromkeys(name for name in names if "@" in name))
@@ -33,7 +33,7 @@ def names_of(image: ImageSummary) -> tuple[str, ...]:
     return (*tags_of(image), *digests_of(image), image.id)
 
 
-def references_of(image: ImageSummary) -> tuple[str, ...]:
+def references_of(image: Image | ImageSummary) -> tuple[str, ...]:
     """Return the references to delete to remove an image.
 
     A repository's digests are removed with its last tag, so only the others are listed.

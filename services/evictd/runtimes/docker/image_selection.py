@@ -10,6 +10,7 @@ from math import inf
 
 from msgspec import Struct
 
+from evictd.core.orders import DANGLING_IMAGES, UNUSED_IMAGES
 from evictd.runtimes.docker.image_names import (
     iter_ancestors,
     keeps_image,
@@ -18,8 +19,6 @@ from evictd.runtimes.docker.image_names import (
 )
 from evictd.runtimes.settings import UnusedImages
 from evictd_schemas import Kept
-
-SECTION = "reclaim.unusedImages"
 
 
 class ImageFacts(Struct, frozen=True, kw_only=True):
@@ -34,6 +33,7 @@ class ImageFacts(Struct, frozen=True, kw_only=True):
     is_dangling: bool = False
     is_needed: bool = False
     """A container uses the image or one built on it, or an evicted workload will."""
+    is_unreadable: bool = False
     is_pulled: bool = False
     """The image is known to come from a registry."""
     unused_seconds: float = inf
@@ -53,6 +53,8 @@ class KeepReason(StrEnum):
     """Why an image is not removed."""
 
     IN_USE = "InUse"
+    IN_PROGRESS = "InProgress"
+    UNREADABLE = "Unreadable"
     DISABLED = "Disabled"
     KEEP_PATTERN = "KeepPattern"
     NEWEST = "Newest"
@@ -66,6 +68,11 @@ class KeepReason(StrEnum):
 
 EXPLANATIONS = {
     KeepReason.IN_USE: ("that containers or evicted workloads need", None),
+    KeepReason.IN_PROGRESS: (
+        "that a build or deployment may still need (wait, or lower {})",
+        "gracePeriod",
+    ),
+    KeepReason.UNREADABLE: ("that the engine failed to inspect", None),
     KeepReason.DISABLED: ("that no container uses (set {})", "enabled"),
     KeepReason.KEEP_PATTERN: ("listed in {}", "keep"),
     KeepReason.NEWEST: ("among the newest of a repository (lower {})", "keepNewest"),
@@ -79,7 +86,7 @@ EXPLANATIONS = {
     ),
     KeepReason.BASE: ("on which kept images are built", None),
 }
-"""For each reason, its description and the key in `SECTION` that releases the images."""
+"""For each reason, its description and the step's setting that releases the images."""
 
 
 class ImageSelection(Struct, frozen=True, kw_only=True):
@@ -124,6 +131,8 @@ def find_reason_to_keep(
     """Return why an image must stay, or None if it may be removed."""
     if image.is_needed:
         return KeepReason.IN_USE
+    if image.is_unreadable:
+        return KeepReason.UNREADABLE
     names = (*image.references, *image.digests, image.id)
     if any(keeps_image(entry, names) for entry in settings.kept.patterns):
         return KeepReason.KEEP_PATTERN
@@ -149,7 +158,8 @@ def summarize_kept(kept: Iterable[tuple[ImageFacts, KeepReason]]) -> tuple[Kept,
 
 def _summarize(reason: KeepReason, sizes: Sequence[int]) -> Kept:
     description, key = EXPLANATIONS[reason]
-    setting = None if key is None else f"{SECTION}.{key}"
+    step = DANGLING_IMAGES if reason is KeepReason.IN_PROGRESS else UNUSED_IMAGES
+    setting = None if key is None else f"reclaim.{step}.{key}"
     noun = "image" if len(sizes) == 1 else "images"
     return Kept(
         reason=str(reason),

@@ -206,6 +206,7 @@ class ContainerDetails(Struct, frozen=True, kw_only=True, rename="pascal"):
 
     id: str
     name: str = ""
+    created: str = ""
     image: str = ""
     state: ContainerState = ContainerState()
     config: ContainerConfig = ContainerConfig()
@@ -277,6 +278,7 @@ class ContainerSummary(Struct, frozen=True, kw_only=True, rename="pascal"):
     labels: dict[str, str] | None = None
     state: str = ""
     status: str = ""
+    image: str = ""
     image_id: str = field(default="", name="ImageID")
     host_config: SummaryHostConfig | None = None
 
@@ -340,6 +342,12 @@ class ImageIdentity(Struct, frozen=True, kw_only=True, rename="pascal"):
     pull: tuple[dict[str, Any], ...] | None = None
 
 
+class ImageLayers(Struct, frozen=True, kw_only=True, rename="pascal"):
+    """The `RootFS` section of an inspected image."""
+
+    layers: tuple[str, ...] | None = None
+
+
 class Image(Struct, frozen=True, kw_only=True, rename="pascal"):
     """The response to `GET /images/{id}/json`."""
 
@@ -348,6 +356,15 @@ class Image(Struct, frozen=True, kw_only=True, rename="pascal"):
     config: ImageConfig | None = None
     metadata: ImageMetadata | None = None
     identity: ImageIdentity | None = None
+    repo_tags: tuple[str, ...] | None = None
+    repo_digests: tuple[str, ...] | None = None
+    parent: str = ""
+    comment: str = ""
+    root_fs: ImageLayers | None = field(default=None, name="RootFS")
+
+    @property
+    def layer_count(self) -> int:
+        return len((self.root_fs and self.root_fs.layers) or ())
 
     @property
     def labels(self) -> dict[str, str]:

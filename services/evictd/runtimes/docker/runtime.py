@@ -369,7 +369,7 @@ class DockerRuntime:
         return await self._reclaimer.dry_run(step, stopped)
 
     async def track_usage(self) -> None:
-        """Track image usage for the `unusedImages` reclaim step."""
+        """Track the arrival and use of images for the reclaim steps."""
         await self._reclaimer.track_usage()
 
     async def close(self) -> None:
