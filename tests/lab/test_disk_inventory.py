@@ -134,8 +134,8 @@ def test_list_agrees_with_du_and_the_engine(built: ComposeStack, tmp_path: Path)
         )
         store = "containerd" if is_containerd else "overlay2"
         layers = add_up(items, "Images", "BuildCache", "Layer")
-        if is_containerd:  # The engine's total has all snapshots, and no compressed content.
-            images = layers - run_du(engine, "containerd/*/*.content")
+        if is_containerd:  # The engine's total has all snapshots and the compressed content.
+            images = layers
         else:  # It adds up file lengths, whereas the list and the disk count whole blocks.
             rounding = run_du(engine, store) - run_du(engine, store, "--bytes")
             images = add_up(items, "Images") - rounding
