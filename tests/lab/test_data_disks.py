@@ -35,7 +35,10 @@ MIB = 1 << 20
 SETTINGS = {
     "mode": "act",
     "lastResort": "none",
-    "reclaim": {"truncateLogs": {"enabled": True, "above": "20Mi"}},
+    "reclaim": {
+        "danglingImages": {"gracePeriod": "1s"},
+        "truncateLogs": {"enabled": True, "above": "20Mi"},
+    },
     "sources": {"fileSystems": {"exclude": ["/"]}},  # other tests write to it
 }
 DATABASE = """
@@ -189,6 +192,10 @@ def test_database_is_named_in_time_and_stopped_only_with_a_threshold(
         assert not (disk.files / "failed").exists()
         assert json.loads(engine.docker("inspect", "shop-db-1"))[0]["State"]["Running"]
         assert has_dangling_image()
+        ranked_by = panel(page, "Workloads").get_by_role("button", pressed=True)
+        expect(ranked_by).to_have_text(f"Disk at {disk.path}")
+        check_layout(page, "data-disk-stopped")
+        page.goto("about:blank")
 
         shop.configure(thresholds=[], sources={"fileSystems": {"exclude": ["/", str(disk.path)]}})
         shop.restart()

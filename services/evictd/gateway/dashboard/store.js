@@ -4,7 +4,7 @@
 // that node's details are fetched again.
 
 import { nodePath, readStream, request } from "./api.js";
-import { findDiskIncident } from "./disks.js";
+import { findDiskIncident, listAliases } from "./disks.js";
 import { isDiskSignal, loadSignalTable } from "./signal-table.js";
 
 const RECONNECT_MS = 2000;
@@ -163,7 +163,7 @@ async function fetchNode(name) {
     const hasNewOutcome = isReload || encodeOutcomes(detail) !== encodeOutcomes(previous.detail);
     const signal = state.rankingSignal || chooseRankingSignal({ detail, disk });
     const [ranking, [series, usage], history, events] = await Promise.all([
-      signal === detail.ranking.signal ? detail.ranking : request(`${path}/ranking?signal=${signal}`),
+      signal === detail.ranking.signal ? detail.ranking : request(`${path}/ranking?signal=${encodeURIComponent(signal)}`),
       isReload || performance.now() >= seriesExpiry ? fetchSeries(path) : [previous.series, previous.usage],
       hasNewOutcome ? fetchNewestFirst(`${path}/history`) : previous.history,
       isReload ? fetchNewestFirst(`${path}/events`) : previous.events,
@@ -178,7 +178,9 @@ async function fetchNode(name) {
 function chooseRankingSignal(node) {
   const { ranking, thresholds } = node.detail;
   const isOtherPressure = thresholds.some(({ met, signal }) => met && !isDiskSignal(signal));
-  return (!isOtherPressure && findDiskIncident(node)?.signal) || ranking.signal;
+  const disk = findDiskIncident(node)?.signal;
+  const canEvict = listAliases(node, disk).some((alias) => thresholds.some(({ signal }) => signal === alias.signal));
+  return canEvict && !isOtherPressure ? disk : ranking.signal;
 }
 
 function encodeOutcomes({ evictions }) {
