@@ -75,7 +75,8 @@ def _choose_for_images(engine: str, policy: CleanupPolicy) -> tuple[str, str]:
     if UNUSED_IMAGES in policy.enabled:
         remedy = "reclaim.unusedImages is enabled, and its events say what it keeps and why"
     elif DANGLING_IMAGES in policy.enabled and not policy.has_kept_images:
-        return f"{remedy}, or prune untagged images", engine and f"{engine} image prune"
+        remedy += ", or prune untagged images while no pull or build runs"
+        return remedy, engine and f"{engine} image prune"
     return f"{remedy}; check which are needed", engine and f"{engine} image ls"
 
 

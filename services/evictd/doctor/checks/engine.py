@@ -574,6 +574,7 @@ def check_engine_info(probe: EngineProbe) -> Iterator[Finding]:
             f"{info.images} images for {info.containers} containers",
             means="removing unused images is the least disruptive way to free disk space",
             remedy=(
-                "run `docker image prune --all --filter until=168h`, or enable reclaim.unusedImages"
+                "enable reclaim.unusedImages, or run `docker image prune --all --filter "
+                "until=168h` while no pull or build runs"
             ),
         )
