@@ -31,7 +31,7 @@ CALLS: dict[str, Callable[[Engine], Awaitable[Any]]] = {
     "removal of an image": lambda engine: engine.remove_image("web:1"),
     "removal of a container": lambda engine: engine.remove_container(ID),
     "size": lambda engine: engine.layer_bytes(ID),
-    "image prune": lambda engine: engine.prune_dangling_images(1),
+    "image prune": lambda engine: engine.prune_dangling_images(),
     "build prune": lambda engine: engine.prune_build_cache(),
     "events": lambda engine: anext(engine.events(None), None),
 }

@@ -279,9 +279,11 @@ class Engine:
             raise PeerError(f"{operation}: not reported by the engine")
         return result.size_rw
 
-    async def prune_dangling_images(self, before: int) -> PruneResult:
-        """Delete the unused untagged images that were built before a Unix time."""
-        filters = {"dangling": ["true"], "until": [str(before)]}
+    async def prune_dangling_images(self, before: int | None = None) -> PruneResult:
+        """Delete all unused untagged images, or those that were built before a Unix time."""
+        filters = {"dangling": ["true"]}
+        if before is not None:
+            filters["until"] = [str(before)]
 
         async def request() -> Any:
             return await self._get_client().images.prune(filters=filters)
