@@ -151,7 +151,9 @@ def _report_full(context: PassContext, state: EvictorState, disk: Disk) -> Emit:
     left, capacity = (format_rounded(disk.signal, part) for part in (disk.available, disk.capacity))
     place, is_inodes = describe_place(disk.signal), resource_of(disk.signal) is Resource.INODES
     opening = f"No inode is left{place}" if is_inodes else f"The disk{place} is full"
-    sentences = [f"{opening}, so writes fail: {disk.signal} is {left} of {capacity}."]
+    amount = f"{left} of {capacity}"
+    reading = f"it has {amount} free" if place else f"{disk.signal} is {amount}"
+    sentences = [f"{opening}, so writes fail: {reading}."]
     loss, subject = find_loss(context.layout, state, disk.signal), None
     if loss and loss.growing and loss.unattributed <= EXPLAINED_SHARE * loss.lost:
         writer = loss.growing[0]

@@ -56,8 +56,10 @@ function health(node, now) {
   const unreported = status.conditions.filter(({ message }) => message === "NoObservation");
   const reported = status.conditions.filter((condition) => !unreported.includes(condition));
   const isRecovering = summary.health === "Pressure" && !thresholds.some(({ met }) => met);
+  const hasLowDisk = summary.health === "Healthy" && listLowDataDisks(node).length > 0;
+  const warning = isRecovering ? "Recovering" : hasLowDisk && "Data disk low";
   return [
-    isRecovering ? headline("Recovering", "warning") : headline(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]),
+    warning ? headline(warning, "warning") : headline(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]),
     summary.health === "Healthy" && note(describeOutlook(node)),
     status.leaks.filter((leak) => !isForecast(leak)).map((leak) => leakNote(leak, now)),
     isRecovering
