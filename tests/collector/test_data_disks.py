@@ -89,7 +89,7 @@ class Host:
         self.touched.clear()
         return self.reader.read(DiskQuery(devices=DEVICES, mounts=frozenset(sources), **fields))
 
-    def scan(self, *sources):
+    def scan(self, *sources, enforced=()):
         """Scan a workload with these mounts a minute later, and return the inventory."""
         self.seconds += 60
         self.time = datetime(2026, 1, 1, tzinfo=UTC) + timedelta(seconds=self.seconds)
@@ -99,7 +99,7 @@ class Host:
         workloads = [Workload(pod=pod, whereabouts=WorkloadPaths(mounts=mounts))]
         systems = {**dict.fromkeys(DEVICES, ROOT_DISK), DATA: self.data}
         assert self.scanner.start_if_due(self.seconds, 0, systems)
-        self.usage = self.scanner.scan(workloads, self.time, DEVICES)
+        self.usage = self.scanner.scan(workloads, self.time, DEVICES, frozenset(enforced))
         scan = self.scanner.summarize(workloads, self.time, self.usage)
         storage = EngineStorage(product="docker", data_root="/var/docker")
         engine = EngineUsage(time=self.time, sizes={part: {"": 0} for part in UsagePart})
@@ -219,6 +219,13 @@ def test_disk_is_walked_only_while_it_fills_and_after_a_cleanup(machine, source,
     machine.write("/mnt/data/db/table", 1)
     machine.use(-50)
     assert list_sizes(machine.scan(source)) == {item: 1}
+
+
+def test_idle_disk_with_a_threshold_is_walked_once(machine):
+    machine.write("/mnt/data/table", 3)
+    for is_walked in (True, False):
+        assert list_sizes(machine.scan("/mnt/data", enforced=["/mnt/data"])) == {"/mnt/data": 3}
+        assert ("/mnt/data" in machine.listed) == is_walked
 
 
 def test_low_disk_is_marked(machine):

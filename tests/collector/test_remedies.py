@@ -74,7 +74,7 @@ async def test_rotation_comes_first_and_no_enabled_step_is_advised(docker):
     log, job = await advise(docker, "web", "Running"), await advise(docker, "job", "Exited")
     images = await advise(docker, "", kind="Images")
     assert log.remedy.startswith(f"to rotate it, {ROTATION_ADVICE}")
-    assert log.remedy.endswith(TRUNCATION_EFFECTS)
+    assert log.remedy.endswith(f"{TRUNCATION_EFFECTS}; to truncate it")
     assert (job.command, images.command) == ("docker rm job", "docker image ls")
     assert not any("enable " in item.remedy for item in (log, job, images))
 

@@ -169,10 +169,12 @@ def test_low_but_steady_disk_blames_no_workload(page: Page, evictd: WorkerProces
 
 def test_inode_pressure_counts_inodes(page: Page, evictd: WorkerProcesses) -> None:
     files = make_item("Layer", 1, "shop/web", inodesUsed=240_000, recent=change(10, inodes=1500))
-    publish(evictd, 1500, VOLUME, files, inodes_free=9000)
+    log = make_item("Logs", 200, "shop/web", command="sudo truncate -s 0 log")
+    publish(evictd, 1500, VOLUME, files, log, inodes_free=9000)
     visit(page, evictd, f"node={NODE}")
     expect(panel(page, "Cause")).to_contain_text(re.compile("150 inodes/s.*9,000 inodes left"))
     expect(list_items(page).first).to_contain_text("Writable layer of shop/webgrowing240,000")
+    expect(list_items(page).last).to_have_text("Logs of shop/web3a smaller log frees no inode")
     expect_first_chart(page, "Inodes")
 
 

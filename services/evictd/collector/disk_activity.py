@@ -1,11 +1,12 @@
 """Decide which data disks a scan may walk: those that are filling, and so are awake anyway."""
 
 import math
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 
 from msgspec import Struct, structs
 
 from evictd.collector.sources.disk import FileSystem
+from evictd.core.signals.data_disks import mount_point_of
 
 GROWTH_BYTES, GROWTH_INODES = 1 << 20, 100
 """A disk is filling while its usage keeps exceeding its last peak by one of these."""
@@ -20,6 +21,10 @@ class _Peak(Struct, frozen=True, kw_only=True):
     inodes_free: int
     changed_seconds: float = -math.inf
 
+    @property
+    def was_walked(self) -> bool:
+        return self.changed_seconds > -math.inf
+
 
 class DiskActivity:
     """Follows the free space of data disks from scan to scan."""
@@ -27,12 +32,21 @@ class DiskActivity:
     def __init__(self) -> None:
         self._peaks: dict[str, _Peak] = {}
 
-    def find_idle(self, disks: Mapping[str, FileSystem], now_seconds: float) -> frozenset[str]:
-        """Record the readings, and return the names of the disks that must not be walked."""
+    def find_idle(
+        self, disks: Mapping[str, FileSystem], now_seconds: float, enforced: Container[str | None]
+    ) -> frozenset[str]:
+        """Record the readings, and return the names of the disks that must not be walked.
+
+        The `enforced` mount points have a threshold. They are walked once in any case, since an
+        operator has to find the files that keep a workload stopped.
+        """
         self._peaks = {
             name: _follow(self._peaks.get(name), system, now_seconds)
             for name, system in disks.items()
         }
+        for name, peak in self._peaks.items():
+            if not peak.was_walked and mount_point_of(name) in enforced:
+                self._peaks[name] = structs.replace(peak, changed_seconds=now_seconds)
         return frozenset(
             name
             for name, peak in self._peaks.items()
@@ -52,5 +66,4 @@ def _follow(peak: _Peak | None, system: FileSystem, now_seconds: float) -> _Peak
     is_cleaned |= -used_inodes >= max(GROWTH_INODES, CLEANUP_FRACTION * peak.inodes_free)
     if not is_cleaned:
         return peak
-    was_walked = peak.changed_seconds > -math.inf
-    return structs.replace(present, changed_seconds=now_seconds) if was_walked else present
+    return structs.replace(present, changed_seconds=now_seconds) if peak.was_walked else present

@@ -131,16 +131,17 @@ class DiskScanner:
         workloads: Sequence[Workload],
         time: datetime,
         devices: Mapping[str, str] | None = None,
+        enforced: frozenset[str] = frozenset(),
     ) -> dict[str, DiskUsage]:
         """Measure workloads, least recently measured first, until the time limit. Blocking.
 
         Workloads that are not reached keep their previous result. Volumes and deleted files are
         measured if they are on one of the `devices`, which are keyed by file system name, or on a
-        data disk that `start_if_due` was given.
+        data disk that `start_if_due` was given. The `enforced` mount points have a threshold.
         """
         mounts = read_mounts(self._proc) if devices else {}
         disks = {name: one for name, one in self._filesystems.items() if mount_point_of(name)}
-        idle = self._activity.find_idle(disks, self._seconds())
+        idle = self._activity.find_idle(disks, self._seconds(), enforced)
         devices = {**(devices or {}), **{name: one.device for name, one in disks.items()}}
         self._host = HostPaths(self._host.root, mounts, devices, idle)
         self._volumes.begin_scan(workloads, self._host)

@@ -459,8 +459,10 @@ class Sampler:
 
     async def _scan_disk_usage(self) -> dict[str, DiskUsage]:
         listed, time = self._listings.workloads, self._clock.now().utc
-        devices = dict(self._devices)
-        scanned = await self._run_blocking(lambda: self._scanner.scan(listed, time, devices))
+        devices, enforced = dict(self._devices), self._disk_query.enforced
+        scanned = await self._run_blocking(
+            lambda: self._scanner.scan(listed, time, devices, enforced)
+        )
         disk_usage = await self._layer_sizes.fill_in(listed, scanned)
         if self._layer_sizes.has_backlog:
             self._scanner.mark_unfinished()

@@ -38,8 +38,8 @@ def list_values(entries: Sequence[NamedThreshold]) -> Iterator[tuple[KeyPath, st
 
 def _suggest_signal(text: str) -> str:
     if text.startswith(("/", "disk")):
-        example = " or ".join(signals_of(name_disk("/mnt/data")))
-        return f"; for a disk at /mnt/data, write {example} (`evictd doctor` prints the names)"
+        example = " or ".join(signals_of(name_disk("/mnt/data.1")))
+        return f"; for /mnt/data.1, write {example} (`evictd doctor` prints the names)"
     return did_you_mean(text, tuple(SIGNALS)) or f"; use {', '.join(SIGNALS)}"
 
 

@@ -26,6 +26,7 @@ from evictd.config.errors import (
 )
 from evictd.config.yaml_loader import Loader
 from evictd.core.errors import Bug, InputError
+from evictd.core.signals import data_disks
 from evictd_schemas.configuration import Configuration, Signals
 
 FILE_BYTES_MAX = 1 << 20
@@ -441,6 +442,8 @@ class TreeReader:
         is_near_miss = did_you_mean(key.text, fields, NEAR_MISS_SIMILARITY)
         misplaced = None if is_near_miss else _describe_misplaced_key(key.text, path)
         text = misplaced or f"unknown key{did_you_mean(key.text, fields)}"
+        if key.text.startswith(data_disks.PREFIX):
+            text = "a data disk's threshold goes under `thresholds`; `evictd doctor` prints it"
         self.reject(key.place, (*path, key.text), text)
 
 

@@ -140,13 +140,24 @@ def _check_node_settings(
             warning = _check_threshold(signal, value, minimum_reclaim, readings, comparator)
             if warning is not None and signal not in DERIVED_SIGNALS:
                 yield (name, signal), warning
-    for index, entry in enumerate(settings.thresholds or ()):
-        if (point := mount_point_of(entry.signal)) and entry.signal not in readings:
-            hint = f"check that {point} is the mount point of a data disk in `evictd doctor`"
-            yield ("thresholds", index, "signal"), f"{NOT_OBSERVED}; {hint}"
+    yield from _check_data_disks(settings, readings, comparator)
     yield from _check_soft_thresholds(rules, settings, readings, comparator)
     if not stopped:
         yield from _check_candidates(rules, observation)
+
+
+def _check_data_disks(
+    settings: NodeSettings, readings: Readings, comparator: ThresholdComparator
+) -> Iterator[Note]:
+    for index, entry in enumerate(settings.thresholds or ()):
+        point, value = mount_point_of(entry.signal), parse_host_threshold(entry.below)
+        if point is None or value is None or isinstance(value, Fault):
+            continue
+        if entry.signal not in readings:
+            hint = f"check that {point} is the mount point of a data disk in `evictd doctor`"
+            yield ("thresholds", index, "signal"), f"{NOT_OBSERVED}; {hint}"
+        elif warning := _check_threshold(entry.signal, value, None, readings, comparator):
+            yield ("thresholds", index, "below"), warning
 
 
 def _check_threshold(

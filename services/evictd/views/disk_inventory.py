@@ -18,6 +18,7 @@ from evictd.core.signals.data_disks import (
     mount_point_of,
     signals_of,
 )
+from evictd.core.signals.disk_levels import find_low_level
 from evictd.core.signals.names import (
     DISK_RESOURCES,
     NODEFS_AVAILABLE,
@@ -126,9 +127,16 @@ def describe_disks(cache: Cache, now: datetime) -> Iterator[str]:
         for system in inventory.file_systems:
             usage = _describe_usage(system, NODEFS_AVAILABLE)
             free = format_rounded(NODEFS_AVAILABLE, system.available_bytes)
+            inodes = _describe_inode_shortage(system)
             age = format_age(inventory.time, now)
-            yield sanitize_text(f"{node}: {usage}, {free} available, as of {age} ago")
+            yield sanitize_text(f"{node}: {usage}, {free} available{inodes}, as of {age} ago")
         yield from (sanitize_text(f"{node}: {problem}") for problem in inventory.problems)
+
+
+def _describe_inode_shortage(system: FileSystemInventory) -> str:
+    free = (system.inodes or 0) - (system.inodes_used or 0)
+    is_low = free < find_low_level(NODEFS_INODES_FREE, system.inodes or 0)
+    return f", {format_with_unit(NODEFS_INODES_FREE, free)} free" if is_low else ""
 
 
 def _list_items(cache: Cache, now: datetime) -> Iterator[Item]:

@@ -7,7 +7,6 @@ from evictd.config.errors import did_you_mean
 from evictd.core.compiled_config import Candidates, Rules
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
-from evictd.core.signals.data_disks import name_disk, signals_of
 from evictd.core.signals.names import SIGNALS, resource_of
 from evictd.core.time import Now
 from evictd.evictor.inputs import (
@@ -37,9 +36,7 @@ SIGNAL_ALIASES = {
 def parse_signal(signal: str | None) -> str | None:
     """Resolve a `--signal` value. Raises `InputError` unless the signal can trigger evictions."""
     supported = [name for name in SIGNALS if resource_of(name) is not None]
-    if signal is not None and signal.startswith("/"):
-        signal = signals_of(name_disk(signal))[0]
-    elif signal is not None:
+    if signal is not None:
         spellings = {**SIGNAL_ALIASES, **{name.casefold(): name for name in supported}}
         signal = spellings.get(signal.casefold(), signal)
     if signal is not None and resource_of(signal) is None:

@@ -110,7 +110,7 @@ def _choose_for_logs(
     if TRUNCATE_LOGS in policy.enabled:
         emergency = "reclaim.truncateLogs truncates it"
     return (
-        f"{rotate}; if space runs out, {emergency}, which {TRUNCATION_EFFECTS}",
+        f"{rotate}; if space runs out, {emergency}, which {TRUNCATION_EFFECTS}; to truncate it",
         f"sudo truncate -s 0 {quote(item.path)}",
     )
 

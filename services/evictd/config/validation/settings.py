@@ -233,8 +233,10 @@ def _validate_sources(sources: Sources) -> Iterator[Note]:
         if path[-1] in PATH_KEYS and not text.startswith("/"):
             yield path, f"{redact_url(text)!r} is not an absolute path"
     for index, text in enumerate(sources.file_systems.exclude):
-        if not (text.startswith("/") and text.isprintable()):
-            problem = f"{redact_url(text)!r} is not a mount point; write a path such as /mnt/data"
+        if not (text.startswith("/") and text.isprintable()) or "*" in text or ", " in text:
+            problem = (
+                f"{redact_url(text)!r} is not a mount point; write one path, such as /mnt/data"
+            )
             yield ("sources", "fileSystems", "exclude", index), problem
 
 

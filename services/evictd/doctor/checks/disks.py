@@ -241,7 +241,7 @@ def _report_unenforced(check: str, facts: FileSystemFacts, text: str) -> Finding
     entries = [f'{{name: {name}-low, signal: "{space}", below: "{LOW_SPACE}"}}']
     if facts.inodes is not None:
         entries.append(f'{{name: {name}-inodes-low, signal: "{inodes}", below: {LOW_INODES}}}')
-    remedy = f"to let evictd act there, add `thresholds: [{', '.join(entries)}]`"
+    remedy = f"to let evictd act there, add or extend `thresholds: [{', '.join(entries)}]`"
     readings = ((space, facts.space), (inodes, facts.inodes))
     if any(reading and is_low(signal, reading) for signal, reading in readings):
         text += "; it is low"

@@ -158,7 +158,8 @@ def _describe_figures(item: GrowthForecast) -> str:
     if item.exemption == Obstacle.UNATTRIBUTED:
         text = f"Disk usage grows by {_format_rate(item)}"
     if item.boundary == Boundary.THRESHOLD:
-        return f"{text}, which will leave the host with less than {level}."
+        owner = "disk" if describe_place(item.signal) else "host"
+        return f"{text}, which will leave the {owner} with less than {level}."
     is_restart = item.boundary == Boundary.RESTART_ABOVE
     return f"{text}. Its restartAbove is {level}." if is_restart else f"{text}."
 
