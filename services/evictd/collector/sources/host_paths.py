@@ -50,7 +50,8 @@ class HostPaths:
         self.devices = devices
         self.file_systems = {device: name for name, device in reversed(list(devices.items()))}
         self._locations: dict[str, Location | None] = {}
-        self._data_disks = [root / point[1:] for point in sorted(list_mount_points(devices))]
+        self._paths: dict[str, Path | None] = {}
+        self._data_disks = [str(root / point[1:]) for point in sorted(list_mount_points(devices))]
 
     def locate(self, source: str) -> Location | None:
         """Return where a host path leads, or None if that is not monitored. Blocking."""
@@ -76,9 +77,9 @@ class HostPaths:
         """Return what to append to a host path to reach each data disk below it. Blocking."""
         if not self._data_disks or (path := self.resolve(source)) is None:
             return []
-        return [
-            f"/{point.relative_to(path)}" for point in self._data_disks if path in point.parents
-        ]
+        parent = str(path).rstrip("/")
+        below = (point for point in self._data_disks if point.startswith(f"{parent}/"))
+        return [point.removeprefix(parent) for point in below if point != "/"]
 
     def find_host_mount_point(self, file_system: str) -> str | None:
         """Return the shortest host path at which a monitored file system is mounted, if visible."""
@@ -107,6 +108,11 @@ class HostPaths:
 
         Returns None for a link loop. Links on an unmonitored mount are not read. Blocking.
         """
+        if source not in self._paths:
+            self._paths[source] = self._resolve(source)
+        return self._paths[source]
+
+    def _resolve(self, source: str) -> Path | None:
         root = str(self.root).rstrip("/")
         path, remaining, links = root, source.split("/"), 0
         is_checked = False

@@ -22,6 +22,7 @@ from evictd.evictor.attribution.disk.locations import (
     Location,
     list_distinct_signals,
     list_scans,
+    may_use_disk,
     measure_locations,
     read_file_systems,
 )
@@ -177,7 +178,11 @@ def record_observation(
             sample = DiskSample(
                 moment=reading.moment,
                 counted=scan_time,
-                held={signal: measure_locations(pod, layout, signal, scan) for signal in available},
+                held={
+                    signal: measure_locations(pod, layout, signal, scan)
+                    for signal in available
+                    if may_use_disk(pod, layout, signal)
+                },
                 written_bytes=None if pod.stats is None else pod.stats.written_bytes,
                 available=available | reading.available,
                 freed=reading.freed,
@@ -235,9 +240,10 @@ def _update_trends(before: GrowthTracker, after: GrowthTracker, moment: Moment) 
             {
                 uid: track.private.get(signal, 0) + track.shared.get(signal, 0)
                 for uid, track in after.tracks.items()
+                if signal in track.last.held or signal in track.private
             },
         )
-        for signal in {*before.histories, *next(iter(scanned.values())).last.held}
+        for signal in {*before.histories}.union(*(track.last.held for track in scanned.values()))
     }
     for uid, track in scanned.items():
         trends = {
@@ -249,7 +255,8 @@ def _update_trends(before: GrowthTracker, after: GrowthTracker, moment: Moment) 
                 has_paused=_has_paused(before.tracks[uid], track.last, signal),
             )
             for signal, left in track.last.left.items()
-            if (rate := _growth_rate(track.samples[0], track.last, signal)) > 0
+            if signal in track.last.held
+            and (rate := _growth_rate(track.samples[0], track.last, signal)) > 0
         }
         scanned[uid] = structs.replace(track, trends=trends)
     return structs.replace(

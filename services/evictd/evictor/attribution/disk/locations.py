@@ -8,7 +8,7 @@ from itertools import chain
 from msgspec import Struct
 
 from evictd.core.pods import local_volumes
-from evictd.core.signals.data_disks import DISKS_MAX, signals_of
+from evictd.core.signals.data_disks import DISKS_MAX, file_system_of, signals_of
 from evictd.core.signals.filesystems import (
     NODEFS,
     DiskPart,
@@ -91,9 +91,16 @@ def measure_locations(
     return held
 
 
+def may_use_disk(pod: Pod, layout: Layout, signal: str) -> bool:
+    """Return false for a data disk that the pod does not use, which saves tracking it there."""
+    name, volumes = file_system_of(signal), pod.stats.volume if pod.stats else ()
+    is_common = name not in layout.data_disks or name in (layout.layers_on, layout.logs_on)
+    return is_common or any(volume.file_system == name for volume in volumes)
+
+
 def measure_usage(pod: Pod, layout: Layout, signal: str) -> int | None:
     """Return all that the pod stores on the signal's file system, or None if it is unmeasured."""
-    held = measure_locations(pod, layout, signal)
+    held = may_use_disk(pod, layout, signal) and measure_locations(pod, layout, signal)
     return sum(held.values()) if held else None
 
 
