@@ -97,7 +97,7 @@ def test_direct_access_allows_all_endpoints_and_checks_containers(
         "unknown label evictd.prioity; did you mean evictd.priority?" in text for text in texts
     )
     assert findings["healer watchtower"][0]["state"] == "problem"
-    assert findings["image file system"][0]["text"].startswith("writable layers are on")
+    assert findings["image file system"][0]["text"].startswith("thresholds cover the data root")
     assert populated_engine.docker("ps", "--quiet", "--no-trunc") == before
 
 
