@@ -103,6 +103,18 @@ def test_step_runs_only_for_what_it_frees(layers, logs, signal, steps):
     assert steps_for(rules_of(load_text(text, "test").configuration, "a"), layout, signal) == steps
 
 
+@pytest.mark.parametrize("disk", [DATA, "nodefs"])
+@pytest.mark.parametrize("size", [0, 25, 30])
+def test_peak_that_filled_the_disk_does_not_delay_the_next_stop(disk, size):
+    writer = Writer(rate=lambda seconds: 1.9 * (seconds >= 5), size=size, protected=True)
+    host = data_host({"db": writer}, 156 - size, 159, disk=disk, settings=THRESHOLD)
+    host.shared = True
+    assert host.run(105).free == 0
+    writer.size, writer.fields = 0, {}
+    assert [name for _, name in host.run(120).stops] == ["db"]
+    assert host.free > 10
+
+
 def test_reclaimed_space_counts_only_for_its_own_disk():
     steps = [StepOutcome(step="buildCache", freed_bytes=9, freed_inodes=2)]
     tracker = record_reclaim(GrowthTracker(), LAYOUT, "imagefs.available", steps)

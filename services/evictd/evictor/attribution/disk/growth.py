@@ -336,8 +336,12 @@ def _add_sample(track: GrowthWindow | None, pod: PodReference, sample: DiskSampl
         own = sum(change for location, change in changes.items() if not location.shared)
         deleted = max(0, own - sum(changes.values()))
         written = _total_growth(track.last, sample, signal) - own
-        private[signal] = private.get(signal, 0) + own
-        shared[signal] = max(0, shared.get(signal, 0) + written - deleted)
+        remaining = shared.get(signal, 0) + written - deleted
+        # Deleting more than was seen to grow removes data from before the first scan. Ignoring
+        # that would understate the way back to the peak, which could then seem to fit.
+        older = max(0, -remaining - foreign.get(signal, 0))
+        private[signal] = private.get(signal, 0) + own - older
+        shared[signal] = max(0, remaining)
         foreign[signal] = foreign.get(signal, 0) + max(0, sum(changes.values()) - own - written)
     samples = (*kept[kept.index(start) :], sample)
     return GrowthWindow(pod=pod, samples=samples, private=private, shared=shared, foreign=foreign)
