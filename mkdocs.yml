@@ -33,6 +33,7 @@ nav:
       - Walkthrough: walkthrough.md
       - Dashboard: dashboard.md
       - Hosts that build and deploy: build-and-deploy.md
+      - Ending one process: processes.md
       - Restarting a leaker: restart-above.md
       - Image cleanup: image-cleanup.md
       - Responders: responders.md

@@ -695,6 +695,18 @@ components:
         countsOomKills:
           type: boolean
           default: false
+        workloadProcesses:
+          anyOf:
+          - type: array
+            items:
+              $ref: '#/components/schemas/WorkloadProcess'
+          - type: 'null'
+          default: null
+        replacements:
+          type: object
+          additionalProperties:
+            type: boolean
+          default: {}
       required:
       - node
       - time
@@ -1010,6 +1022,11 @@ components:
         hasLogRotation:
           type: boolean
           default: false
+        evictProcesses:
+          anyOf:
+          - type: boolean
+          - type: 'null'
+          default: null
       required:
       - namespace
       - name
@@ -1516,6 +1533,77 @@ components:
       - namespace
       - name
       - uid
+    WorkloadProcess:
+      title: WorkloadProcess
+      description: "A replaceable process that has grown more than the others in its
+        workload.\n\n- `name`: its program, without arguments. `uid` differs for a
+        later process with the same PID.\n- `role`: `Worker`, a worker's `Helper`,
+        or the `Backend` of a PostgreSQL client.\n- `beforeBytes`, `memoryBytes`:
+        its anonymous and swapped memory before the growth, and now.\n- `poolGrowthBytes`:
+        its growth plus that of the processes like it. This is 0 for a process\n  that
+        is only listed to show that it still runs.\n- `workloadBeforeBytes`, `workloadPerSecond`:
+        the workload's memory before the growth, and\n  its present growth rate.\n-
+        `slot`: the process that must keep running or be replaced: this one, or a
+        helper's worker."
+      type: object
+      properties:
+        workloadUid:
+          pattern: ^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$
+          type: string
+        name:
+          type: string
+        pid:
+          type: integer
+        uid:
+          pattern: ^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$
+          type: string
+        parentPid:
+          type: integer
+        role:
+          type: string
+        beforeBytes:
+          type: integer
+          default: 0
+        memoryBytes:
+          type: integer
+          default: 0
+        poolGrowthBytes:
+          type: integer
+          default: 0
+        workloadBeforeBytes:
+          type: integer
+          default: 0
+        workloadPerSecond:
+          type: number
+          default: 0
+        slot:
+          anyOf:
+          - $ref: '#/components/schemas/ProcessSlot'
+          - type: 'null'
+          default: null
+      required:
+      - workloadUid
+      - name
+      - pid
+      - uid
+      - parentPid
+      - role
+    ProcessSlot:
+      title: ProcessSlot
+      description: A long-lived process. A later child of its parent with the same
+        `executable` replaces it.
+      type: object
+      properties:
+        pid:
+          type: integer
+        parentPid:
+          type: integer
+        executable:
+          type: string
+      required:
+      - pid
+      - parentPid
+      - executable
     Pressure:
       title: Pressure
       description: The latest evaluation of a node's eviction thresholds and pressure
@@ -1771,13 +1859,15 @@ components:
         the causes whose OOM score is raised. Empty unless `mode` is set to `act`.\n-
         `restorePlans`: when evicted workloads start again; kept for ten minutes after
         that.\n- `beneficiaries`: the workloads that others were just stopped for,
-        or were stopped for in vain.\n- `nextObservationSeconds`: how soon a restore
-        needs another sample; None if none does.\n- `reclaims`: what was or would
-        be reclaimed for each signal under pressure.\n- `relieved`: for each disk
-        signal, the latest workload stopped during the current threshold\n  breach.\n-
-        `candidates`: the node's setting of that name, for clients without its configuration.\n-
-        `configuredMode`: the node's `mode` setting. `mode` is `observe` instead of
-        `act` while no\n  workload has opted in. None from releases before 0.4.0."
+        or were stopped for in vain.\n- `processEvictions`: the evictions of single
+        processes that are being checked or have failed.\n- `nextObservationSeconds`:
+        how soon a restore or such a check needs another sample, if any.\n- `reclaims`:
+        what was or would be reclaimed for each signal under pressure.\n- `relieved`:
+        for each disk signal, the latest workload stopped during the current threshold\n
+        \ breach.\n- `candidates`: the node's setting of that name, for clients without
+        its configuration.\n- `configuredMode`: the node's `mode` setting. `mode`
+        is `observe` instead of `act` while no\n  workload has opted in. None from
+        releases before 0.4.0."
       type: object
       properties:
         node:
@@ -1922,6 +2012,11 @@ components:
           additionalProperties:
             $ref: '#/components/schemas/Beneficiary'
           default: {}
+        processEvictions:
+          type: array
+          items:
+            $ref: '#/components/schemas/ProcessEviction'
+          default: []
         epoch:
           type: integer
           default: 0
@@ -2436,7 +2531,8 @@ components:
         candidates without statistics are not worth trying.\n- `consumer`: the main
         consumer that cannot be evicted, and what the operator can do about it.\n-
         `starved`: for `psi.workload.starved`, the workload that suffers (`starvedPod`),
-        in words."
+        in words.\n- `process`: the process of the cause that is ended, in which case
+        no workload is stopped."
       type: object
       properties:
         deficit:
@@ -2488,6 +2584,11 @@ components:
         starvedPod:
           anyOf:
           - $ref: '#/components/schemas/PodReference'
+          - type: 'null'
+          default: null
+        process:
+          anyOf:
+          - $ref: '#/components/schemas/WorkloadProcess'
           - type: 'null'
           default: null
       required:
@@ -2744,16 +2845,18 @@ components:
         a `Threshold` of the signal, or its own `Limit` or\n  `RestartAbove`. `level`
         is the amount of that. A disk that is below its threshold gets `Full`.\n-
         `outcome`: evictd's `Stop` or `Restart` of `victims`, their eviction by `Webhook`,
-        a `Kill`\n  by the kernel, `Truncate` for its log, or `None`.\n- `victims`:
-        the workloads that are evicted, in order. They need not include `pod`.\n-
-        `exemption`: why `pod` is not among them: `Held`, `Protected`, `NotOptedIn`,
-        `HostProcess`,\n  `Needed` by another workload, `Failed` to stop, `Unattributed`,
-        or on a data disk with\n  `NoThreshold`. Empty if it is eligible.\n- `hard`:
-        the eviction is hard, so that only a hold with `includeHard` prevents it.\n-
-        `dryRun`: the node is not in `act` mode, so evictd only reports the eviction.\n-
-        `steered`: its OOM score is raised.\n- `reclaimsFirst`: disk space is reclaimed
-        first, which may avoid the eviction.\n- `fullTime`: when the disk will be
-        full if nothing is done. Null for other resources."
+        a `Kill`\n  by the kernel, `Truncate` for its log, `EndProcess` for one of
+        its processes, or `None`.\n- `victims`: the workloads that are evicted, in
+        order. They need not include `pod`.\n- `exemption`: why `pod` is not among
+        them: `Held`, `Protected`, `NotOptedIn`, `HostProcess`,\n  `Needed` by another
+        workload, `Failed` to stop, `Unattributed`, or on a data disk with\n  `NoThreshold`.
+        Empty if it is eligible.\n- `hard`: the eviction is hard, so that only a hold
+        with `includeHard` prevents it.\n- `dryRun`: the node is not in `act` mode,
+        so evictd only reports the eviction.\n- `steered`: its OOM score is raised.\n-
+        `reclaimsFirst`: disk space is reclaimed first, which may avoid the eviction.\n-
+        `fullTime`: when the disk will be full if nothing is done. Null for other
+        resources.\n- `process`: for `EndProcess`, the name of the program. There
+        are then no `victims`."
       type: object
       properties:
         pod:
@@ -2799,6 +2902,9 @@ components:
             format: date-time
           - type: 'null'
           default: null
+        process:
+          type: string
+          default: ''
       required:
       - pod
       - signal
@@ -2867,6 +2973,50 @@ components:
       - victims
       - time
       - until
+    ProcessEviction:
+      title: ProcessEviction
+      description: "An attempt to relieve a `threshold` by ending one process of the
+        workload `pod`.\n\n- `outcome`: `Pending`, or why it failed: `Refused`, `StillRunning`,
+        `StillGrowing`,\n  `NotReplaced` or `WorkloadExited`. After a failure, the
+        `service` gets no attempt for a while.\n- `requested`, `ended`: the samples
+        before the request and after the process's exit.\n- `timeoutSeconds`, `freeFloor`:
+        the process must exit within this time, and before free\n  memory and swap
+        fall below this amount."
+      type: object
+      properties:
+        pod:
+          $ref: '#/components/schemas/PodReference'
+        service:
+          type: string
+        process:
+          $ref: '#/components/schemas/WorkloadProcess'
+        cause:
+          $ref: '#/components/schemas/Cause'
+        threshold:
+          $ref: '#/components/schemas/ThresholdStatus'
+        requested:
+          $ref: '#/components/schemas/Moment'
+        timeoutSeconds:
+          type: number
+        freeFloor:
+          type: integer
+        ended:
+          anyOf:
+          - $ref: '#/components/schemas/Moment'
+          - type: 'null'
+          default: null
+        outcome:
+          type: string
+          default: Pending
+      required:
+      - pod
+      - service
+      - process
+      - cause
+      - threshold
+      - requested
+      - timeoutSeconds
+      - freeFloor
     EvictionRequest:
       title: EvictionRequest
       description: A request to evict one workload. `apiVersion`, `kind` and `metadata`

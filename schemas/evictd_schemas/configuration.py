@@ -251,6 +251,10 @@ class Workload(Section, frozen=True, kw_only=True):
     evictd stopped returns at another address. On its own, this key does not opt the workload in to
     evictions. Default: none.
     """
+    evict_processes: bool | None = None
+    """Whether a runaway worker or its helper is ended first, even if the workload is protected or
+    is no server. Default: the label's value, or the top-level setting.
+    """
 
 
 class Selector(Section, frozen=True, kw_only=True):
@@ -401,4 +405,8 @@ class Configuration(NodeSettings, frozen=True, kw_only=True):
     last_resort_exclude: tuple[str, ...] = ()
     """Name patterns of the processes, systemd services and workloads that `lastResort` leaves
     alone, such as `qemu-*` or `backup.service`. Default: none.
+    """
+    evict_processes: bool = False
+    """If a candidate that is a server causes memory pressure, end its runaway worker or helper, and
+    stop the workload only if that fails. Default: false.
     """

@@ -5,7 +5,14 @@ from msgspec import Struct
 from evictd_schemas.common import Moment, Number, PodReference, Timestamp
 from evictd_schemas.disk import Loss, ReclaimOutcome
 from evictd_schemas.forecast import GrowthForecast
-from evictd_schemas.relief import Beneficiary, Cause, Relief, Shortfall, SuspectedLeak
+from evictd_schemas.relief import (
+    Beneficiary,
+    Cause,
+    ProcessEviction,
+    Relief,
+    Shortfall,
+    SuspectedLeak,
+)
 
 
 class RankedPod(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -180,7 +187,8 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     - `steered`: the causes whose OOM score is raised. Empty unless `mode` is set to `act`.
     - `restore_plans`: when evicted workloads start again; kept for ten minutes after that.
     - `beneficiaries`: the workloads that others were just stopped for, or were stopped for in vain.
-    - `next_observation_seconds`: how soon a restore needs another sample; None if none does.
+    - `process_evictions`: the evictions of single processes that are being checked or have failed.
+    - `next_observation_seconds`: how soon a restore or such a check needs another sample, if any.
     - `reclaims`: what was or would be reclaimed for each signal under pressure.
     - `relieved`: for each disk signal, the latest workload stopped during the current threshold
       breach.
@@ -221,5 +229,6 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     next_observation_seconds: float | None = None
     configured_mode: str | None = None
     beneficiaries: dict[str, Beneficiary] = {}
+    process_evictions: tuple[ProcessEviction, ...] = ()
     epoch: int = 0
     rev: int = 0

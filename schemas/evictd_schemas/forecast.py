@@ -14,7 +14,7 @@ class GrowthForecast(Struct, frozen=True, kw_only=True, rename="camel", omit_def
     - `boundary`: what it reaches: a `Threshold` of the signal, or its own `Limit` or
       `RestartAbove`. `level` is the amount of that. A disk that is below its threshold gets `Full`.
     - `outcome`: evictd's `Stop` or `Restart` of `victims`, their eviction by `Webhook`, a `Kill`
-      by the kernel, `Truncate` for its log, or `None`.
+      by the kernel, `Truncate` for its log, `EndProcess` for one of its processes, or `None`.
     - `victims`: the workloads that are evicted, in order. They need not include `pod`.
     - `exemption`: why `pod` is not among them: `Held`, `Protected`, `NotOptedIn`, `HostProcess`,
       `Needed` by another workload, `Failed` to stop, `Unattributed`, or on a data disk with
@@ -24,6 +24,7 @@ class GrowthForecast(Struct, frozen=True, kw_only=True, rename="camel", omit_def
     - `steered`: its OOM score is raised.
     - `reclaims_first`: disk space is reclaimed first, which may avoid the eviction.
     - `full_time`: when the disk will be full if nothing is done. Null for other resources.
+    - `process`: for `EndProcess`, the name of the program. There are then no `victims`.
     """
 
     pod: PodReference
@@ -41,3 +42,4 @@ class GrowthForecast(Struct, frozen=True, kw_only=True, rename="camel", omit_def
     steered: bool = False
     reclaims_first: bool = False
     full_time: Timestamp | None = None
+    process: str = ""

@@ -8,6 +8,7 @@ from msgspec import Struct, field
 
 from evictd_schemas.common import Number, Segment, Timestamp, Uid
 from evictd_schemas.oom_kills import OomKill
+from evictd_schemas.processes import WorkloadProcess
 
 Resources = dict[str, Number]
 """Resource name to amount: bytes for `memory` and `ephemeral-storage`, cores for `cpu`."""
@@ -239,6 +240,10 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """
     has_log_rotation: bool = False
     """True if the engine rotates the container's log, which evictd then never truncates."""
+    evict_processes: bool | None = None
+    """Its own `evictProcesses`; None leaves it to the node's setting. An explicit `action` or
+    `restore` makes the default False.
+    """
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -330,3 +335,7 @@ class Observation(Struct, frozen=True, kw_only=True, rename="camel", omit_defaul
     """The last day's latest kernel kill of up to ten workloads, oldest first."""
     counts_oom_kills: bool = False
     """The kernel's kill counter is readable, so `oom_kills` will list a new kill."""
+    workload_processes: tuple[WorkloadProcess, ...] | None = None
+    """The growing processes that `evictProcesses` covers. If omitted, the last list applies."""
+    replacements: dict[str, bool] = {}
+    """By the UID of each process that was just evicted, whether its `slot` is filled."""

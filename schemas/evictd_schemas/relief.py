@@ -3,6 +3,8 @@
 from msgspec import Struct
 
 from evictd_schemas.common import Moment, Number, PodReference, Timestamp
+from evictd_schemas.pressure import ThresholdStatus
+from evictd_schemas.processes import WorkloadProcess
 
 
 class Cause(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -56,6 +58,7 @@ class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults
     - `skips_unmeasured`: candidates without statistics are not worth trying.
     - `consumer`: the main consumer that cannot be evicted, and what the operator can do about it.
     - `starved`: for `psi.workload.starved`, the workload that suffers (`starved_pod`), in words.
+    - `process`: the process of the cause that is ended, in which case no workload is stopped.
     """
 
     deficit: int
@@ -73,6 +76,7 @@ class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults
     cause: Cause | None = None
     is_delayed: bool = False
     starved_pod: PodReference | None = None
+    process: WorkloadProcess | None = None
 
 
 class Relief(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -118,3 +122,25 @@ class Beneficiary(Struct, frozen=True, kw_only=True, rename="camel"):
     starved_percent: float = 0
     usage: Number = 0
     is_short: bool = False
+
+
+class ProcessEviction(Struct, frozen=True, kw_only=True, rename="camel"):
+    """An attempt to relieve a `threshold` by ending one process of the workload `pod`.
+
+    - `outcome`: `Pending`, or why it failed: `Refused`, `StillRunning`, `StillGrowing`,
+      `NotReplaced` or `WorkloadExited`. After a failure, the `service` gets no attempt for a while.
+    - `requested`, `ended`: the samples before the request and after the process's exit.
+    - `timeout_seconds`, `free_floor`: the process must exit within this time, and before free
+      memory and swap fall below this amount.
+    """
+
+    pod: PodReference
+    service: str
+    process: WorkloadProcess
+    cause: Cause
+    threshold: ThresholdStatus
+    requested: Moment
+    timeout_seconds: float
+    free_floor: int
+    ended: Moment | None = None
+    outcome: str = "Pending"

@@ -155,6 +155,7 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
         if supports_last_resort(configuration, settings)
         else LastResort.NONE,
         last_resort_exclude=configuration.last_resort_exclude,
+        evict_processes=configuration.evict_processes,
         skips_unhelpful=_skips_unhelpful(settings),
         soft_deadline_seconds=settings.eviction_soft_deadline_seconds or 0,
     )

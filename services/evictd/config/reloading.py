@@ -14,7 +14,7 @@ RELOADABLE_FIELDS = frozenset(
     (
         *NodeSettings.__struct_fields__,
         *("workloads", "budgets", "nodes", "last_resort", "last_resort_exclude"),
-        *("image_gc_high_threshold_percent", "image_gc_low_threshold_percent"),
+        *("image_gc_high_threshold_percent", "image_gc_low_threshold_percent", "evict_processes"),
     )
 )
 """The settings that are looked up for each decision. Of the others, only `keep` lists reload."""

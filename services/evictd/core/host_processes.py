@@ -69,16 +69,20 @@ def matches_name(name: str, patterns: Sequence[str]) -> bool:
     )
 
 
+def name_process(program: str, pid: int) -> str:
+    """Return `NAME-PID` in a form that is valid in a topic."""
+    return f"{_UNSAFE_CHARACTERS.sub('_', program[:NAME_LENGTH_MAX])}-{pid}"
+
+
 def process_pod(process: TrackedProcess, excluded: Sequence[str] = ()) -> Pod:
     """Describe a host process as the pod `host/NAME-PID`, which is never restored."""
     exemption = explain_exemption(process, excluded)
     memory = MemoryStatistics(
         working_set_bytes=process.memory_bytes, rss_bytes=process.memory_bytes
     )
-    name = _UNSAFE_CHARACTERS.sub("_", process.name[:NAME_LENGTH_MAX])
     return Pod(
         namespace=PROCESS_NAMESPACE,
-        name=f"{name}-{process.pid}",
+        name=name_process(process.name, process.pid),
         uid=process.uid,
         runtime=PROCESS_RUNTIME,
         runtime_id=str(process.pid),
@@ -96,5 +100,6 @@ def process_pods(observation: Observation, excluded: Sequence[str] = ()) -> tupl
 
 
 def process_uids(observation: Observation) -> set[str]:
-    """Return the UIDs of the observation's tracked host processes."""
-    return {process.uid for process in observation.tracked_processes or ()}
+    """Return the UIDs of the observation's processes, both outside and inside workloads."""
+    inside = {process.uid for process in observation.workload_processes or ()}
+    return inside | {process.uid for process in observation.tracked_processes or ()}

@@ -31,6 +31,8 @@ DEFAULT_GRACE_SECONDS = 30
 SOURCE_ANNOTATION = "kubernetes.io/config.source"
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 COMPOSE_SERVICE_LABEL = "com.docker.compose.service"
+PROTECTED_ANNOTATION = "evictd.io/protected"
+"""The annotation that explains why a systemd unit is protected regardless of configuration."""
 KUBERNETES_RUNTIME = "kubernetes"
 """The `Pod.runtime` of a real Kubernetes pod."""
 FINAL_PHASES = frozenset({"Succeeded", "Failed"})
@@ -76,6 +78,12 @@ def is_critical(pod: Pod) -> bool:
         or (bool(pod.annotations) and (is_static(pod) or is_mirror(pod)))
         or priority(pod) >= PRIORITY_SYSTEM_CRITICAL
     )
+
+
+def has_built_in_protection(pod: Pod) -> bool:
+    """Whether its runtime protects the workload, which no setting can lift."""
+    is_built_in = pod.managed_by or pod.protected_reason or PROTECTED_ANNOTATION in pod.annotations
+    return pod.protected and bool(is_built_in)
 
 
 def is_never_evicted(pod: Pod) -> bool:

@@ -7,15 +7,21 @@ from functools import lru_cache
 from msgspec import Struct
 
 from evictd.core.errors import InputError
-from evictd.core.pods import MEMORY, is_active, is_critical, process_count, usage_of
+from evictd.core.pods import (
+    MEMORY,
+    PROTECTED_ANNOTATION,
+    has_built_in_protection,
+    is_active,
+    is_critical,
+    process_count,
+    usage_of,
+)
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import MEBIBYTE, QuantityError, parse_quantity
 from evictd_schemas import Pod, PodStatistics
 
 RESTART_SIGNAL = "memory.restartAbove"
 """The signal in the reason of a request that `restartAbove` caused. It has no node condition."""
-PROTECTED_ANNOTATION = "evictd.io/protected"
-"""The annotation that explains why a systemd unit is protected regardless of configuration."""
 LEAK_BYTES_PER_SECOND = 200 * MEBIBYTE
 """A workload with a limit is measured before a leak at this rate would reach that limit."""
 POLL_SECONDS_MIN = 1.0
@@ -128,10 +134,7 @@ def is_stop_forbidden(pod: Pod) -> bool:
 
     The operator can combine `protect: true` with that setting, but cannot lift built-in protection.
     """
-    if not pod.protected:
-        return False
-    is_built_in = pod.managed_by or pod.protected_reason or PROTECTED_ANNOTATION in pod.annotations
-    return bool(is_built_in) or _find_setting(pod) is None
+    return has_built_in_protection(pod) or (pod.protected and _find_setting(pod) is None)
 
 
 def describe_ignored_level(pod: Pod) -> str | None:

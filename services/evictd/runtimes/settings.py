@@ -164,10 +164,17 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     group: str | None = None
     depends_on: tuple[str, ...] | None = None
     restart_above: str | None = None
+    evict_processes: bool | None = None
     reload_command: tuple[str, ...] | None = None
     requests: Resources = {}
     responders: tuple[DeclaredResponder, ...] | None = None
     webhooks: tuple[DeclaredResponder, ...] = ()
+
+    @property
+    def evict_protected_processes(self) -> bool | None:
+        """`evict_processes` for a protected workload. A pattern must itself set the protection."""
+        is_own_entry = not self.is_pattern or self.protect is not None or self.enable is False
+        return self.evict_processes if is_own_entry or not self.evict_processes else None
 
 
 SettingsFor: TypeAlias = Callable[[str, str], WorkloadSettings | None]
@@ -190,7 +197,8 @@ def find_settings(settings_for: SettingsFor, pod: Pod) -> WorkloadSettings | Non
     first = min(filter(None, found), key=lambda item: item.position, default=None)
     by_container = settings_for(pod.namespace, pod.runtime_name) if pod.runtime_name else None
     if by_container is not None and by_container.protects_container:
-        return structs.replace(first or WorkloadSettings(named=False), protect=True)
+        first = first or WorkloadSettings(named=False)
+        return structs.replace(first, protect=True, evict_processes=first.evict_protected_processes)
     return first
 
 
@@ -208,6 +216,7 @@ def apply_settings(pod: Pod, settings: WorkloadSettings | None) -> Pod:
         "action": settings.action,
         "group": settings.group,
         "restart_above": settings.restart_above,
+        "evict_processes": _merge_evict_processes(pod, settings),
         "eviction_responders": settings.responders,
         "requests": {**pod.requests, **settings.requests},
     }
@@ -217,6 +226,14 @@ def apply_settings(pod: Pod, settings: WorkloadSettings | None) -> Pod:
     overrides = {name: value for name, value in fields.items() if value is not None}
     configured = structs.replace(pod, labelled=pod.labelled or settings.named, **overrides)
     return _with_webhooks(configured, settings.webhooks)
+
+
+def _merge_evict_processes(pod: Pod, settings: WorkloadSettings) -> bool | None:
+    """An operator who has chosen how a workload stops or returns expects it to be stopped."""
+    own = settings.evict_protected_processes if pod.protected else settings.evict_processes
+    if own is None and (settings.action or settings.restore):
+        return bool(pod.evict_processes)
+    return own
 
 
 def parse_responders(listed: str) -> tuple[tuple[DeclaredResponder, ...], list[str]]:
@@ -283,6 +300,7 @@ def _build_settings(
         named=not is_auxiliary(workload),
         restart_above=workload.restart_above,
         priority=None if workload.priority is None else parse_priority(workload.priority),
+        evict_processes=workload.evict_processes,
         enable=workload.enable,
         reload_command=workload.reload_command,
         protect=workload.protect,

@@ -10,13 +10,11 @@ from evictd.core.compiled_config import Rules
 from evictd.core.protocol.responders import handles_pod
 from evictd.core.signals.names import SWAP_AVAILABLE
 from evictd.core.workload_policy import EvictionAction
+from evictd.core.workload_processes import RUNTIME_TIMEOUTS_SECONDS
 from evictd.evictor.requests.grace import pressure_grace_seconds
 from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Pod, ThresholdStatus
-
-RUNTIME_TIMEOUTS_SECONDS = {"systemd": 90, "kubernetes": 30}
-"""Stop timeouts that a runtime gives every workload, and that therefore say nothing about one."""
 
 
 def is_premature(

@@ -138,6 +138,7 @@ def build_pod(
         labels=container.labels,
         group=label_settings.group,
         restart_above=label_settings.restart_above,
+        evict_processes=label_settings.evict_processes,
         depends_on=label_settings.depends_on or inferred,
         inferred_dependencies=naming.expand_replicas(inferred, replicas or {}),
         restore=RestorePolicy.NEVER
@@ -172,7 +173,7 @@ def build_pod(
     opted_in = label_settings.protect is False or (
         settings is not None and settings.protect is False
     )
-    is_owner_protected = result.protected and not result.restart_above
+    is_owner_protected = result.protected and not (result.restart_above or result.evict_processes)
     if container.host_config.auto_remove and not (is_owner_protected or opted_in):
         return structs.replace(result, protected=True, protected_reason=AUTO_REMOVE_REASON)
     return result

@@ -35,11 +35,20 @@ DEPENDS_ON = "evictd.depends-on"
 GROUP = "evictd.group"
 RESPONDERS = "evictd.responders"
 RESTART_ABOVE = "evictd.restart-above"
+EVICT_PROCESSES = "evictd.evict-processes"
 STOP_GRACE_PERIOD = "evictd.stop-grace-period"
 ROLE = "evictd.role"
 OPT_IN_LABELS = (PRIORITY, PROTECT, ENABLE, ACTION, GROUP, DEPENDS_ON, RESTORE, RESPONDERS)
-KNOWN_LABELS = (*OPT_IN_LABELS, RESTART_ABOVE, STOP_GRACE_PERIOD, ROLE)
-NOT_FROM_IMAGES = (PROTECT, ENABLE, ACTION, RESPONDERS, RESTART_ABOVE, STOP_GRACE_PERIOD)
+KNOWN_LABELS = (*OPT_IN_LABELS, RESTART_ABOVE, EVICT_PROCESSES, STOP_GRACE_PERIOD, ROLE)
+NOT_FROM_IMAGES = (
+    PROTECT,
+    ENABLE,
+    ACTION,
+    RESPONDERS,
+    RESTART_ABOVE,
+    EVICT_PROCESSES,
+    STOP_GRACE_PERIOD,
+)
 """Labels that are ignored when inherited from an image. Only the operator may set them."""
 
 COMMAND_ROLE = "command"
@@ -51,7 +60,10 @@ QUOTED_LENGTH_MAX = 80
 
 
 class LabelSettings(Struct, frozen=True, kw_only=True):
-    """Parsed `evictd.*` labels. `labelled` is True if any of `OPT_IN_LABELS` has a valid value."""
+    """Parsed `evictd.*` labels.
+
+    `labelled` is True if any of `OPT_IN_LABELS` has a valid value, or `EVICT_PROCESSES` is true.
+    """
 
     labelled: bool = False
     priority: int | None = None
@@ -62,6 +74,7 @@ class LabelSettings(Struct, frozen=True, kw_only=True):
     depends_on: tuple[str, ...] | None = None
     group: str | None = None
     restart_above: str = ""
+    evict_processes: bool | None = None
     grace_seconds: int | None = None
     role: str | None = None
     responders: tuple[DeclaredResponder, ...] = ()
@@ -85,7 +98,11 @@ def parse_labels(
     )
     priority = parser.parse_priority()
     enable, protect = parser.parse_boolean(ENABLE), parser.parse_boolean(PROTECT)
+    evict_processes = parser.parse_boolean(EVICT_PROCESSES)
+    if evict_processes is None and not parser.valid.isdisjoint((ACTION, RESTORE)):
+        evict_processes = False
     return LabelSettings(
+        evict_processes=evict_processes,
         priority=priority,
         enable=enable,
         protect=True if misspelt else protect,
@@ -98,7 +115,7 @@ def parse_labels(
         role=parser.parse_role(),
         responders=parser.parse_responders(),
         # These two depend on all of the above.
-        labelled=not parser.valid.isdisjoint(OPT_IN_LABELS),
+        labelled=evict_processes or not parser.valid.isdisjoint(OPT_IN_LABELS),
         problems=(*parser.problems, *_report_unknown_labels(labels, misspelt)),
     )
 
