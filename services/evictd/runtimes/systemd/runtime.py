@@ -19,7 +19,8 @@ from msgspec import Struct, structs
 from evictd.config.validation.units import unit_patterns
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError
-from evictd.core.restart_level import PROTECTED_ANNOTATION, is_stop_forbidden
+from evictd.core.pods import PROTECTED_ANNOTATION
+from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.workload_policy import RestorePolicy
 from evictd.infra.concurrency import RunBlocking, cancel_and_wait, in_thread
 from evictd.infra.files import split_lines
