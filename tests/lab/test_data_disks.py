@@ -4,7 +4,8 @@ import json
 import os
 import re
 import subprocess
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -140,7 +141,14 @@ def leave_free(directory, size):
 def has_dangling_image(engine, tmp_path):
     (tmp_path / "layer.tar").write_bytes(build_layer(5 * MIB))
     image = engine.docker("import", str(tmp_path / "layer.tar")).strip()
-    return lambda: image in engine.docker("images", "--all", "--quiet", "--no-trunc")
+    list_images = partial(engine.docker, "images", "--all", "--quiet", "--no-trunc")
+
+    def is_listed():
+        with suppress(AssertionError):  # The containerd store can fail a listing during a deletion.
+            return image in list_images()
+        return image in list_images()
+
+    return is_listed
 
 
 def list_disks(shop):
