@@ -1864,10 +1864,10 @@ components:
         how soon a restore or such a check needs another sample, if any.\n- `reclaims`:
         what was or would be reclaimed for each signal under pressure.\n- `relieved`:
         for each disk signal, the latest workload stopped during the current threshold\n
-        \ breach.\n- `candidates`: the node's setting of that name, for clients without
-        its configuration.\n- `configuredMode`: the node's `mode` setting. `mode`
-        is `observe` instead of `act` while no\n  workload has opted in. None from
-        releases before 0.4.0."
+        \ breach.\n- `candidates`, `evictProcesses`: the node's settings, for clients
+        without its configuration.\n- `configuredMode`: the node's `mode` setting.
+        `mode` is `observe` instead of `act` while no\n  workload has opted in. None
+        from releases before 0.4.0."
       type: object
       properties:
         node:
@@ -2017,6 +2017,9 @@ components:
           items:
             $ref: '#/components/schemas/ProcessEviction'
           default: []
+        evictProcesses:
+          type: boolean
+          default: false
         epoch:
           type: integer
           default: 0
@@ -2855,8 +2858,8 @@ components:
         so evictd only reports the eviction.\n- `steered`: its OOM score is raised.\n-
         `reclaimsFirst`: disk space is reclaimed first, which may avoid the eviction.\n-
         `fullTime`: when the disk will be full if nothing is done. Null for other
-        resources.\n- `process`: for `EndProcess`, the name of the program. There
-        are then no `victims`."
+        resources.\n- `process`: the program, if the victim is one of its own processes,
+        `WORKLOAD.PROGRAM-PID`."
       type: object
       properties:
         pod:

@@ -192,7 +192,7 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     - `reclaims`: what was or would be reclaimed for each signal under pressure.
     - `relieved`: for each disk signal, the latest workload stopped during the current threshold
       breach.
-    - `candidates`: the node's setting of that name, for clients without its configuration.
+    - `candidates`, `evict_processes`: the node's settings, for clients without its configuration.
     - `configured_mode`: the node's `mode` setting. `mode` is `observe` instead of `act` while no
       workload has opted in. None from releases before 0.4.0.
     """
@@ -230,5 +230,6 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     configured_mode: str | None = None
     beneficiaries: dict[str, Beneficiary] = {}
     process_evictions: tuple[ProcessEviction, ...] = ()
+    evict_processes: bool = False
     epoch: int = 0
     rev: int = 0

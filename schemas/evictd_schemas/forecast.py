@@ -24,7 +24,7 @@ class GrowthForecast(Struct, frozen=True, kw_only=True, rename="camel", omit_def
     - `steered`: its OOM score is raised.
     - `reclaims_first`: disk space is reclaimed first, which may avoid the eviction.
     - `full_time`: when the disk will be full if nothing is done. Null for other resources.
-    - `process`: for `EndProcess`, the name of the program. There are then no `victims`.
+    - `process`: the program, if the victim is one of its own processes, `WORKLOAD.PROGRAM-PID`.
     """
 
     pod: PodReference

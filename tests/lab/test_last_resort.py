@@ -1,4 +1,4 @@
-"""Run the `lastResort` scenarios in a PID namespace, where they reach only their own processes."""
+"""Run the scenarios that signal processes in a PID namespace, where they reach only their own."""
 
 import subprocess
 import sys
@@ -11,7 +11,10 @@ NAMESPACE = ("unshare", "--pid", "--mount-proc", "--kill-child", "sh", "-c", '"$
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("scenarios", ["scenario_last_resort.py", "scenario_processes.py"])
+@pytest.mark.parametrize(
+    "scenarios",
+    ["scenario_last_resort.py", "scenario_processes.py", "scenario_workload_processes.py"],
+)
 def test_scenarios(scenarios):
     options = ("-q", "--tb=short", "-p", "no:cacheprovider")
     result = subprocess.run(

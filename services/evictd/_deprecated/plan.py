@@ -51,6 +51,7 @@ PATHS = {
     "evicted": "evictions.evicted_uids",
     "gone": "evictions.last_victim_exit",
     "reliefs": "evictions.reliefs",
+    "process_evictions": "evictions.processes",
     "wishes": "commands.received",
     "answers": "commands.statuses",
     "returns": "restores",

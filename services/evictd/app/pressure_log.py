@@ -43,6 +43,7 @@ pressure.
 
 WOULD_EVICT, SYSTEM_OOM = "WouldEvict", "SystemOOM"
 REQUESTED, EVICTED, RESTORED = "EvictionRequested", "Evicted", "Restored"
+PROCESS_EVICTED = "ProcessEvicted"
 REMOVED = "Removed"
 """The status that is logged for the conditions of a node whose Pressure message was deleted."""
 OUTCOMES = frozenset({EVICTED, "EvictionFailed", "EvictionCanceled", RESTORED, "Forgotten"})
@@ -202,6 +203,8 @@ class PressureLog:
             return
         decision = msgspec.json.decode(payload, type=Decision)
         victims = (qualified_name(row.pod) for row in decision.ranking if row.verdict == "Victim")
+        if decision.shortfall and decision.shortfall.process:
+            return  # The ranking has no victim, and the `WouldEvict` event names the process.
         self._record_activity(
             Activity(
                 time=decision.time,

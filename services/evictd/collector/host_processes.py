@@ -69,6 +69,11 @@ class ProcessScanner:
         return self._scans.value.largest if self._resources and self._scans.value else ()
 
     @property
+    def is_memory_near(self) -> bool:
+        """Whether memory is near or past an eviction threshold."""
+        return Resource.MEMORY in self._resources
+
+    @property
     def tracked(self) -> tuple[TrackedProcess, ...] | None:
         """The tracked processes as last measured; None if that is unknown."""
         return self._usage.value

@@ -22,6 +22,7 @@ from evictd.collector.oom_kills.monitor import OomKillMonitor
 from evictd.collector.sampler import Sample, Sampler
 from evictd.collector.schedule import KernelPsiTrigger, PsiTrigger, SamplingIntervals
 from evictd.collector.sources import kernel_files, memory
+from evictd.collector.workload_processes.scanner import WorkloadProcessScanner
 from evictd.core import observations
 from evictd.core.effects import BusEffect
 from evictd.core.errors import EvictdError, HostError
@@ -134,6 +135,9 @@ class Collector:
         self._sample_cost_seconds = 0.0
         self._resume_seconds = 0.0
         self._processes = ProcessScanner(sources, context.clock, context.run_blocking)
+        self._workload_processes = WorkloadProcessScanner(
+            Path(sources.proc_path), context.clock, context.run_blocking
+        )
         self._is_change_admitted = False
         self._changes = TokenBucket(CHANGES_BURST, CHANGES_PER_SECOND)
         self._oom_kills = OomKillMonitor(
@@ -167,8 +171,8 @@ class Collector:
                 self._sequence = max(self._sequence, (sequence or 0) + 1)
             case Pressure() as pressure if not decoded.listed:
                 self._on_pressure(pressure)
-            case Decision() as decision if not decoded.listed:
-                self._on_decision(decision)
+            case Decision() as decision:
+                self._on_decision(decision, is_retained=decoded.listed)
             case OrderStatus(state=state) if not decoded.listed and state != OrderState.RUNNING:
                 self._request_sample("an order finished")
             case record if decoded.parsed_topic.kind is topics.STOPPED:
@@ -187,6 +191,7 @@ class Collector:
         now = context.clock.now()
         self._sequence = max(self._sequence, int(now.utc.timestamp() * 1000))
         self._boot_id = await context.run_blocking(self._read_boot_id)
+        self._workload_processes.boot_id = self._boot_id or ""
         try:
             with attached(context.bus, self):
                 await self._run_loop()
@@ -245,6 +250,7 @@ class Collector:
         if partial is None:
             self._processes.start_measuring(tasks, self.sampler.workloads)
         sample = partial or await self.sampler.sample(tasks)
+        await self._scan_workload_processes(tasks, sample, is_breach=is_breach)
         self._watcher.on_sample(sample.readings.signals.get(memory.MEMORY), self._sequence)
         if is_breach:
             self._context.prioritize_eviction()
@@ -270,6 +276,19 @@ class Collector:
         if self._watches_starvation and any(item.is_rereading for item in sample.measured):
             self._schedule_sample(now_seconds + schedule.REREADING_INTERVAL_SECONDS)
         await self._arm_psi_trigger(now_seconds)
+
+    async def _scan_workload_processes(
+        self, tasks: TaskGroup, sample: Sample, *, is_breach: bool
+    ) -> None:
+        if (rules := self._context.rules(self._context.node)) is not None:
+            await self._workload_processes.update(
+                tasks,
+                rules,
+                sample.readings,
+                self.sampler.workloads,
+                is_near=self._processes.is_memory_near,
+                is_breach=is_breach,
+            )
 
     def _admit_breach(self, now_seconds: float) -> bool:
         """Return whether to sample a breach at once: once per threshold and minimum interval."""
@@ -318,6 +337,8 @@ class Collector:
             pods=self._watcher.levels.add_polls(full.pods or ()),
             processes=self._processes.largest,
             tracked_processes=self._processes.tracked,
+            workload_processes=self._workload_processes.list_processes(),
+            replacements=self._workload_processes.list_replacements(),
             oom_kills=self._oom_kills.reporter.list_recent(full.time),
             counts_oom_kills=sample.kill_count is not None,
         )
@@ -367,7 +388,10 @@ class Collector:
             wait = schedule.delay_after_pressure(pressure, self._intervals)
             self._schedule_sample(self._last_seconds + wait)
 
-    def _on_decision(self, decision: Decision) -> None:
+    def _on_decision(self, decision: Decision, *, is_retained: bool) -> None:
+        self._workload_processes.follow(decision.process_evictions)
+        if is_retained:
+            return
         self._oom_kills.follow(decision.steered)
         if (seconds := decision.next_observation_seconds) is not None:
             wait = min(self._intervals.interval_seconds, max(0.0, seconds))

@@ -55,9 +55,14 @@ from evictd.core.protocol.metadata import eviction_topic, report_topic
 from evictd.core.protocol.responders import failed_responders, failure_suffix, responder_status
 from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.restore_outlook import Outlook, describe_outlook
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
 from evictd.core.time import Now
 from evictd.core.workload_policy import EvictionAction
+from evictd.core.workload_processes import (
+    PROGRAM_ANNOTATION,
+    SERVICE_ANNOTATION,
+    find_process_workload,
+)
 from evictd_schemas import Eviction, EvictionRequest, Pod, Reason, ResponderStatus, topics
 
 _EVICTED = RequestConditionType.TARGET_EVICTED
@@ -163,7 +168,10 @@ def _transition_events(
     previous = () if before is None else before.status.conditions
     conditions = eviction.status.conditions
     if is_condition_true(conditions, _EVICTED) and not is_condition_true(previous, _EVICTED):
-        yield _evicted_event(rules, eviction, pod, now)
+        if workload := find_process_workload(eviction):
+            yield _process_evicted_event(rules, eviction, workload, now)
+        else:
+            yield _evicted_event(rules, eviction, pod, now)
     cause = failure_reason(conditions)
     if cause is not None and failure_reason(previous) is None:
         yield _failed_event(rules, eviction, cause, now)
@@ -319,6 +327,32 @@ def _evicted_event(
             "forced": None if status.forced is None else msgspec.to_builtins(status.forced),
             "tookSeconds": max(0.0, duration.total_seconds()),
             **({"simulated": True} if rules.simulated else {}),
+        },
+    )
+
+
+def _process_evicted_event(
+    rules: ControllerRules, eviction: Eviction, workload: str, now: Now
+) -> Emit:
+    """Build the `ProcessEvicted` event. `Evicted` would make subscribers give up the workload."""
+    reason = eviction.status.reason or Reason()
+    annotations = {key: text[:EXPLANATION_LENGTH_MAX] for key, text in reason.annotations.items()}
+    growth = annotations.get(GROWTH_ANNOTATION, _subject(eviction))
+    shortage = "" if reason.signal == PSI_STARVED else ", and memory ran low"
+    return _event(
+        rules,
+        "ProcessEvicted",
+        f"{growth}{shortage}; only that process was ended",
+        now,
+        about=eviction.metadata.uid,
+        transition="Evicted",
+        subject=workload[:EXPLANATION_LENGTH_MAX],
+        details={
+            "eviction": eviction.metadata.name,
+            "target": _subject(eviction),
+            "signal": reason.signal,
+            "service": annotations.get(SERVICE_ANNOTATION),
+            "program": annotations.get(PROGRAM_ANNOTATION),
         },
     )
 

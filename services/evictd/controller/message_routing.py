@@ -52,6 +52,7 @@ from evictd.core.validation.messages import (
     report_problems,
 )
 from evictd.core.validation_problem import Problem
+from evictd.core.workload_processes import list_targets
 from evictd.infra.limits import REGISTRATION_BYTES_MAX, ByteBudget
 from evictd.infra.worker.decoder import DecodedMessage
 from evictd_schemas import (
@@ -345,7 +346,7 @@ class ObservationCache:
         merged = merge_observation(previous, observation)
         self._observations[node] = merged
         if observation.pods is not None:
-            pods = (*process_pods(merged), *(merged.pods or ()))
+            pods = (*process_pods(merged), *list_targets(merged), *(merged.pods or ()))
             self._pods[node] = PodList(
                 pods={(pod.namespace, pod.name): pod for pod in pods},
                 is_final=observation.pods_complete and is_hand_published(observation),

@@ -64,6 +64,7 @@ from evictd.core.protocol.responders import (
 )
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.time import Now, format_time
+from evictd.core.workload_processes import is_process
 from evictd_schemas import (
     Eviction,
     EvictionRequestSpec,
@@ -165,8 +166,9 @@ def _check_protection(
     if not policy.refuses_protected_targets or pod is None:
         return None
     name = qualified_name(pod)
-    if is_host_process(pod) and spec.requester != NODE_PRESSURE:
-        return f"{name} is a host process, which only {NODE_PRESSURE} may evict."
+    if is_process(pod) and spec.requester != NODE_PRESSURE:
+        kind = "host" if is_host_process(pod) else "single"
+        return f"{name} is a {kind} process, which only {NODE_PRESSURE} may evict."
     if pods.is_never_evicted(pod):
         return f"{name} is critical and is never evicted."
     if pods.is_critical(pod) and spec.requester in PRESSURE_REQUESTERS:

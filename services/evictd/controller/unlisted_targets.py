@@ -13,9 +13,9 @@ from msgspec import structs
 from evictd.controller.state import ReceivedRequest, TargetState, with_request
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import is_host_process
 from evictd.core.protocol import targets
 from evictd.core.time import Now, add_seconds
+from evictd.core.workload_processes import is_process
 from evictd_schemas import Pod, PodReference
 
 OBSERVATION_DELAY_SECONDS = 2.0
@@ -49,7 +49,7 @@ def describe_listed_pods(rules: ControllerRules, namespace: str) -> str:
     """Name the node's pods, starting with those of `namespace`; empty without an observation."""
     if rules.pod_list is None:
         return ""
-    pods = [pod for pod in rules.pod_list.pods.values() if not is_host_process(pod)]
+    pods = [pod for pod in rules.pod_list.pods.values() if not is_process(pod)]
     named = nsmallest(
         NAMED_PODS_MAX, pods, key=lambda pod: (pod.namespace != namespace, pod.namespace, pod.name)
     )

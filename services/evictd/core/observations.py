@@ -97,8 +97,16 @@ def merge_observation(previous: Observation | None, observation: Observation) ->
     processes = observation.tracked_processes
     if processes is None and previous is not None:
         processes = previous.tracked_processes
+    members = observation.workload_processes
+    if members is None and previous is not None:
+        members = previous.workload_processes
     return msgspec.structs.replace(
-        observation, pods=pods, pods_complete=complete, layout=layout, tracked_processes=processes
+        observation,
+        pods=pods,
+        pods_complete=complete,
+        layout=layout,
+        tracked_processes=processes,
+        workload_processes=members,
     )
 
 

@@ -59,6 +59,8 @@ EVENT_TITLES = {
     "OOMScoreRaised": "OOM score raised",
     "OOMScoreRestored": "OOM score restored",
     "ObservationStale": "Samples stopped",
+    "ProcessEvicted": "Process ended",
+    "ProcessEvictionFailed": "Ending a process failed",
     "ProtectionDegraded": "Protection degraded",
     "ProxyReloadFailed": "Proxy reload failed",
     "ProxyReloaded": "Proxy reloaded",

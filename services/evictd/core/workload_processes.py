@@ -7,7 +7,7 @@ the result, and the responder signals it like a host process.
 from enum import StrEnum
 
 from evictd.core.compiled_config import Candidates, Rules
-from evictd.core.host_processes import name_process
+from evictd.core.host_processes import is_host_process, name_process
 from evictd.core.identity import list_exact_names
 from evictd.core.pods import KUBERNETES_RUNTIME, has_built_in_protection, is_active, is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
@@ -19,8 +19,10 @@ from evictd_schemas.processes import WorkloadProcess
 
 WORKLOAD_PROCESS_RUNTIME = "workload-process"
 """The `Pod.runtime` of a process inside a workload."""
-WORKLOAD_ANNOTATION, PROGRAM_ANNOTATION = "process_workload", "process_program"
-"""In the reason of a request for one process: its workload's `namespace/name`, and its program."""
+WORKLOAD_ANNOTATION = "process_workload"
+SERVICE_ANNOTATION = "process_service"
+PROGRAM_ANNOTATION = "process_program"
+"""In the reason of a request for one process. The first two have the form `namespace/name`."""
 RUNTIME_TIMEOUTS_SECONDS = {"systemd": 90, KUBERNETES_RUNTIME: 30}
 """Stop timeouts that a runtime gives every workload, and that therefore say nothing about one."""
 PREFIX_BYTES_MAX = topics.SEGMENT_BYTES_MAX - 40
@@ -87,6 +89,11 @@ def is_workload_process(pod: Pod) -> bool:
     return pod.runtime == WORKLOAD_PROCESS_RUNTIME
 
 
+def is_process(pod: Pod) -> bool:
+    """Whether the pod stands for a single process, inside or outside a workload."""
+    return is_workload_process(pod) or is_host_process(pod)
+
+
 def build_target(workload: Pod, process: WorkloadProcess) -> Pod:
     """Describe a process as the pod `WORKLOAD.PROGRAM-PID`, which the workload's holds cover."""
     return Pod(
@@ -109,7 +116,11 @@ def pair_with_workloads(observation: Observation) -> list[tuple[Pod, WorkloadPro
     if not (processes := observation.workload_processes):
         return []
     pods = {pod.uid: pod for pod in observation.pods or () if is_active(pod)}
-    return [(pods[item.workload_uid], item) for item in processes if item.workload_uid in pods]
+    return [
+        (pods[item.workload_uid], item)
+        for item in processes
+        if item.workload_uid in pods and item.uid not in pods
+    ]
 
 
 def list_targets(observation: Observation) -> list[Pod]:

@@ -65,6 +65,7 @@ def publish_decision(
         mode=rules.mode,
         configured_mode=Mode.ACT if state.last_pass.is_configured_to_act else rules.mode,
         candidates=rules.candidates,
+        evict_processes=rules.evict_processes,
         action=action,
         signal=signal,
         hard=is_hard,

@@ -36,7 +36,7 @@ from evictd_schemas import (
     ThresholdStatus,
     topics,
 )
-from evictd_schemas.relief import Beneficiary
+from evictd_schemas.relief import Beneficiary, ProcessEviction
 
 CONSUMERS_MAX = 5
 """Number of workloads listed in a `NothingLeftToEvict` or `WouldEvict` event."""
@@ -51,6 +51,7 @@ class EventReason(StrEnum):
     WOULD_EVICT = "WouldEvict"
     LOOP = "EvictionLoop"
     DID_NOT_HELP = "EvictionDidNotHelp"
+    PROCESS_FAILED = "ProcessEvictionFailed"
     LEAK_SUSPECTED = "LeakSuspected"
     DISK_FILLING = "DiskFilling"
     DISK_FULL = "DiskFull"
@@ -247,6 +248,49 @@ def eviction_loop(
         subject=name,
         details={"pod": to_builtins(pod), "evictions": evictions, "seconds": seconds}
         | ({"owner": owner} if owner else {}),
+    )
+
+
+def process_loop(
+    rules: Rules, pod: PodReference, service: str, evictions: int, seconds: float, *, now: Now
+) -> Emit:
+    """Build the `EvictionLoop` event for a service that keeps losing single processes."""
+    return _build_event(
+        rules,
+        now,
+        reason=EventReason.LOOP,
+        message=f"{evictions} processes of {service} were ended in {format_period(seconds)}",
+        about=pod.uid,
+        transition="loop",
+        subject=service,
+        details={
+            "pod": to_builtins(pod),
+            "evictions": evictions,
+            "seconds": seconds,
+            "service": service,
+        },
+    )
+
+
+def process_eviction_failed(
+    rules: Rules, attempt: ProcessEviction, message: str, now: Now, *, needs_operator: bool
+) -> Emit:
+    """Build the `ProcessEvictionFailed` event. Its subject is the process's workload."""
+    return _build_event(
+        rules,
+        now,
+        reason=EventReason.PROCESS_FAILED,
+        message=message,
+        about=attempt.process.uid,
+        transition=attempt.requested.time.isoformat(),
+        subject=qualified_name(attempt.pod),
+        details={
+            "pod": to_builtins(attempt.pod),
+            "signal": attempt.threshold.signal,
+            "program": attempt.process.name,
+            "outcome": str(attempt.outcome),
+            "needsOperator": needs_operator,
+        },
     )
 
 

@@ -21,6 +21,7 @@ from evictd.core.plain_words import threshold_annotations
 from evictd.core.pods import pod_reference, priority
 from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
+from evictd.core.workload_processes import list_targets
 from evictd.evictor import decision as decision_message
 from evictd.evictor import events
 from evictd.evictor.decision import Action
@@ -34,6 +35,7 @@ from evictd.evictor.inputs import (
     is_hard_threshold,
     sort_by_urgency,
 )
+from evictd.evictor.process_attempts import record_attempt
 from evictd.evictor.requests.annotations import restore_annotations
 from evictd.evictor.requests.builder import (
     build_limit_request,
@@ -250,14 +252,14 @@ def evict(
     context: PassContext, state: EvictorState, threshold: ThresholdStatus, choice: Selection
 ) -> Step:
     """Request the eviction of the selected victim, or report why there is none."""
-    if (row := next_victim(choice.ranking)) is None:
+    if (row := next_victim(choice.ranking)) is None and not choice.process:
         result = explain_no_victim(context, state, threshold, choice)
         if result.is_waiting:
             reason = f"{describe_breach(threshold)}: {result.why}"
             return _wait(context, state, threshold, reason, choice)
         return _report_nothing_left(context, state, threshold, choice, result)
     pod = choice.unit[0]
-    clauses = (f"{qualified_name(pod)} {row.why}", choice.skipped, choice.cause)
+    clauses = (f"{qualified_name(pod)} {row.why}" if row else "", choice.skipped, choice.cause)
     reason = f"{describe_breach(threshold)}: {'; '.join(filter(None, clauses))}"
     state = state.with_breaches(
         no_victim_boot_seconds=_without_signal(
@@ -271,7 +273,11 @@ def evict(
             state,
             threshold,
             choice.unit,
-            running=(*context.active_pods, *context.host_processes),
+            running=(
+                *context.active_pods,
+                *context.host_processes,
+                *list_targets(context.update.observation),
+            ),
             cause=choice.annotations.get(GROWTH_ANNOTATION, ""),
             note=choice.annotations.get(NOTE_ANNOTATION, ""),
             now=context.now,
@@ -291,6 +297,7 @@ def evict(
     state = state.with_request(request).with_evictions(failures=failed)
     state = verification.track_requests(state, choice.shortfall.rule if choice.shortfall else "")
     state = record_beneficiary(context, state, choice, threshold.signal)
+    state = record_attempt(context, state, choice, threshold)
     if choice.is_writer:
         state = state.with_disk(
             stopped_writers={**state.disk.stopped_writers, threshold.signal: request.pod}

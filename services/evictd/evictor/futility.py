@@ -38,7 +38,8 @@ def record_beneficiary(
     cause = None if shortfall.starved_pod else shortfall.cause
     target = cause.pod if cause else shortfall.starved_pod
     pod, victims = _list_running(context).get(target.uid if target else ""), choice.unit
-    if pod is None or any(victim.uid == pod.uid for victim in victims):
+    is_own_process = cause and choice.process
+    if pod is None or is_own_process or any(victim.uid == pod.uid for victim in victims):
         return state
     record = state.restores.record_of(beneficiary_key(pod))
     if record.explain_futility(context.now):  # An earlier request has only become hard.

@@ -9,6 +9,7 @@ from msgspec import structs
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
 from evictd.core.orders import OPT_IN_RECLAIM_STEPS
 from evictd.core.restart_level import has_restart_level
+from evictd.core.workload_processes import Scope, find_scope
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state import EvictorState
@@ -46,8 +47,12 @@ def describe_mode(rules: Rules) -> str:
 
 
 def has_opted_in(rules: Rules, pod: Pod) -> bool:
-    """Return whether the workload is a candidate, or has a `restartAbove` in effect."""
-    return is_evictable(rules, pod) or has_restart_level(pod)
+    """Return whether the workload is a candidate, or has a setting that applies without that."""
+    return (
+        is_evictable(rules, pod)
+        or has_restart_level(pod)
+        or find_scope(rules, pod) is not Scope.NONE
+    )
 
 
 def describe_mode_fallback(rules: Rules, state: EvictorState) -> str:

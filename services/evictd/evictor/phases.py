@@ -14,8 +14,10 @@ from evictd.evictor.forecast.update import update_forecasts
 from evictd.evictor.futility import check_beneficiaries
 from evictd.evictor.inputs import PassContext, PressureUpdate, build_context, observation_times
 from evictd.evictor.mode import effective_rules
+from evictd.evictor.process_fallback import check_attempts
 from evictd.evictor.requests import evicted_instances
 from evictd.evictor.requests.followers import evict_followers
+from evictd.evictor.requests.grace_cutoff import cut_grace_periods
 from evictd.evictor.requests.progress import reconcile_requests
 from evictd.evictor.restarts.requests import check_restart_levels
 from evictd.evictor.restore.context import RestoreContext
@@ -107,8 +109,9 @@ def _measure(context: PassContext, state: EvictorState) -> Step:
 
 
 def _select(context: PassContext, state: EvictorState) -> Step:
-    """Request evictions: the rest of a group, restarts above a level, and one pressure victim."""
+    """Request evictions: fallbacks, the rest of a group, restarts, and one pressure victim."""
     rules, update, now = context.rules, context.update, context.now
+    state, fallbacks = check_attempts(context, state)
     state, followers = evict_followers(rules, state, update, now)
     state, restarts = check_restart_levels(context, verification.track_requests(state))
     state, cancellations = reclaim_recheck.cancel_dry_run(rules, state)
@@ -117,7 +120,9 @@ def _select(context: PassContext, state: EvictorState) -> Step:
         state, effects = eviction_pass.synchronize(context, state)
     else:
         state, effects = reclaim_recheck.handle_pressure(rules, state, reclaiming, update, now)
-    return state, (*followers, *cancellations, *effects, *restarts)
+    # A failed attempt has used up time that its successor would have had for exiting.
+    state, cutoffs = cut_grace_periods(rules, state, update) if fallbacks else (state, ())
+    return state, (*fallbacks, *followers, *cancellations, *effects, *cutoffs, *restarts)
 
 
 def _steer(context: PassContext, state: EvictorState, before: EvictorState) -> EvictorState:

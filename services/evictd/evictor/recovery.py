@@ -19,6 +19,7 @@ from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.disk import reclaim
 from evictd.evictor.disk import selection as disk_selection
 from evictd.evictor.inputs import RecoveredState
+from evictd.evictor.process_attempts import ATTEMPTS_MAX
 from evictd.evictor.requests import loops
 from evictd.evictor.requests.builder import recover_request
 from evictd.evictor.requests.progress import is_from_other_mode, retract_matching
@@ -87,6 +88,7 @@ def _with_persistent_state(
         passed_over=export_failures(state.evictions.failures, now)[-ROWS_MAX:],
         relieved=state.disk.stopped_writers,
         next_observation_seconds=next_observation_seconds(state, now),
+        process_evictions=state.evictions.processes,
         forecasts=state.forecasts.published,
         raised_restart_levels=keep_newest(
             {
@@ -172,13 +174,17 @@ def _disk_victims_from_requests(rules: Rules, state: EvictorState) -> dict[str, 
 
 
 def _merge_histories(state: EvictorState, decision: Decision, now: Now) -> EvictorState:
-    """Add the earlier failures, reliefs and leaks to those recorded since startup."""
+    """Add the earlier failures, reliefs, attempts and leaks to those recorded since startup."""
     reliefs = {relief.pod.uid: relief for relief in (*decision.reliefs, *state.evictions.reliefs)}
     leaks = {
         (leak.pod.uid, leak.signal): leak for leak in (*decision.leaks, *state.leaks.suspected)
     }
+    attempts = {
+        item.process.uid: item for item in (*decision.process_evictions, *state.evictions.processes)
+    }
     return state.with_leaks(suspected=tuple(leaks.values())[:LEAKS_MAX]).with_evictions(
         reliefs=tuple(reliefs.values())[-RELIEFS_MAX:],
+        processes=tuple(attempts.values())[-ATTEMPTS_MAX:],
         failures={**recover_failures(decision.passed_over, now), **state.evictions.failures},
     )
 

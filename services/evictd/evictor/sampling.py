@@ -1,4 +1,4 @@
-"""Ask the collector for the samples that restores need.
+"""Ask the collector for the samples that restores and evictions of single processes need.
 
 A workload is restored only on a fresh sample, and a host without pressure is otherwise sampled
 every ten seconds.
@@ -6,6 +6,7 @@ every ten seconds.
 
 from evictd.core.time import Now
 from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
+from evictd.core.workload_processes import ProcessOutcome
 from evictd.evictor.state import EvictorState
 
 INTERVAL_SECONDS = 0.25
@@ -15,6 +16,8 @@ URGENT_SECONDS = 15.0
 
 def next_observation_seconds(state: EvictorState, now: Now) -> float | None:
     """Return the longest acceptable delay before the next sample, or None if any will do."""
+    if any(item.outcome == ProcessOutcome.PENDING for item in state.evictions.processes):
+        return INTERVAL_SECONDS
     restores = state.restores
     causes = {plan.pod.uid for plan in restores.plans.values() if plan.is_cause}
     times = [

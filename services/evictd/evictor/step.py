@@ -33,6 +33,7 @@ from evictd.evictor.inputs import (
     StoppedUpdate,
     is_superseded,
 )
+from evictd.evictor.process_fallback import handle_refusal
 from evictd.evictor.requests import evicted_instances, followers, progress
 from evictd.evictor.restore import orders as restore_orders
 from evictd.evictor.state import (
@@ -105,7 +106,9 @@ def _dispatch(  # noqa: C901 - one case for each type of input
             return _handle_order_status(rules, state, update, now)
         case EvictionUpdate():
             state = progress.handle_eviction(state, update)
-            return progress.skip_blocked_victim(state, update, now)
+            state, fallbacks = handle_refusal(rules, state, update, now)
+            state, withdrawals = progress.skip_blocked_victim(state, update, now)
+            return state, (*fallbacks, *withdrawals)
         case CommandUpdate():
             return _handle_command(rules, state, update, now)
         case RecoveredState():

@@ -228,6 +228,7 @@ class FinishedEviction(Output, frozen=True, kw_only=True):
     - `cause`: the workload whose growth caused the pressure, if one is known.
     - `responders`: those that had a turn.
     - `relief`: what the stop freed. It is measured only under memory or PID pressure.
+    - `is_process`: the target was one process of the `cause`, which kept running.
     """
 
     uid: str
@@ -248,6 +249,7 @@ class FinishedEviction(Output, frozen=True, kw_only=True):
     requested_by: str
     growth_seconds: float | None
     relief: Relief | None = None
+    is_process: bool = False
 
 
 class History(Output, frozen=True, kw_only=True):

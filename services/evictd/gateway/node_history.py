@@ -22,13 +22,14 @@ from evictd.core.plain_words import (
 )
 from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import RequestConditionType
+from evictd.core.workload_processes import find_process_workload
 from evictd.gateway.models import FinishedEviction, NodeEvent, ResponderResult
 from evictd.gateway.signal_history import SignalHistory
 from evictd.infra.concurrency import in_thread
 from evictd.infra.journal.store import read_history
 from evictd.infra.snapshot_file import SnapshotFile
 from evictd.views import history
-from evictd.views.evictions import describe_state, end_time
+from evictd.views.evictions import describe_outcome, end_time
 from evictd_schemas import Event, Eviction, Relief, topics
 
 T = TypeVar("T")
@@ -80,9 +81,10 @@ class NodeHistory:
             oom_killed=was_oom_killed(eviction),
             cause=cause[:MESSAGE_CHARACTERS_MAX] if cause else None,
             responders=tuple(_list_responders(eviction)),
-            result=describe_state(eviction.status.conditions, dry_run=eviction.status.dry_run),
+            result=describe_outcome(eviction),
             requested_by=name_participants(history.list_requesters(eviction)),
             growth_seconds=growth_seconds(reason),
+            is_process=find_process_workload(eviction) is not None,
         )
         # Later revisions lose their requesters as the finished requests are cleared.
         if row.uid not in self._evictions or self._evictions[row.uid].outcome != row.outcome:

@@ -134,14 +134,14 @@ def _visit_members(
         return
 
     def visit_if_member(process: ProcessHandle) -> None:
-        is_member = any(_is_cgroup_of(pod, path) for path in process.read_cgroups())
+        is_member = any(is_cgroup_of(pod, path) for path in process.read_cgroups())
         if is_member and explain_exemption(process.describe(""), excluded) is None:
             visit(process)
 
     _visit_all(proc, visit_if_member)
 
 
-def _is_cgroup_of(pod: Pod, path: str) -> bool:
+def is_cgroup_of(pod: Pod, path: str) -> bool:
     """Match a cgroup with a container ID, a cgroup path or the name of a systemd unit.
 
     Asking the runtime for the cgroup could take too long on a host that is out of memory.

@@ -1,8 +1,9 @@
-"""Stop a host process, for `lastResort: evict`."""
+"""Stop a single process: on the host for `lastResort: evict`, or else in a workload."""
 
 import signal
+from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from msgspec import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import HostError
 from evictd.core.host_processes import PROCESS_NAMESPACE, PROCESS_RUNTIME, process_pod
+from evictd.core.workload_processes import EXIT_SECONDS
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes.interface import KILL_SECONDS, Change, Listing, StopOperation
@@ -50,24 +52,26 @@ def open_target(
         yield handle, pod
 
 
-class ProcessRuntime:
-    """Finds and stops host processes by reference. It lists none, because they are not workloads.
+class SingleProcessRuntime(ABC):
+    """Finds and stops processes by reference. It lists none, because they are not workloads."""
 
-    `get_excluded` returns the name patterns of the processes that must not be stopped.
-    """
-
-    name = PROCESS_RUNTIME
-
-    def __init__(
-        self,
-        get_excluded: Callable[[], Sequence[str]],
-        proc: Path = OWN_PROC,
-        run_blocking: RunBlocking = in_thread,
-    ) -> None:
-        self._get_excluded = get_excluded
+    def __init__(self, proc: Path, run_blocking: RunBlocking) -> None:
         self._proc = proc
         self._run_blocking = run_blocking
         self._stops: dict[str, StopOperation] = {}
+
+    @abstractmethod
+    def _is_own(self, target: PodReference) -> bool:
+        """Return whether the reference can name one of this runtime's processes."""
+
+    @abstractmethod
+    def _open(self, target: PodReference) -> AbstractContextManager[tuple[ProcessHandle, Pod]]:
+        """Open and describe the process. Raises one of `PROCESS_ERRORS` if it has ended."""
+
+    def may_kill(self, target: PodReference) -> bool:
+        """Return whether SIGKILL may follow SIGTERM."""
+        del target
+        return True
 
     async def list(self) -> Listing:
         return Listing()
@@ -79,21 +83,24 @@ class ProcessRuntime:
 
     async def find(self, pod: PodReference) -> Pod | None:
         """Return the process if it is still running."""
-        if pod.namespace != PROCESS_NAMESPACE:
+        if not self._is_own(pod):
             return None
         return await self._run_blocking(partial(self._find, pod))
+
+    async def is_running(self, pod: PodReference) -> bool:
+        return await self._run_blocking(partial(self._find, pod)) is not None
 
     def _find(self, target: PodReference) -> Pod | None:
         with (
             suppress(*PROCESS_ERRORS),
-            open_target(self._proc, target, self._get_excluded()) as (_, pod),
+            self._open(target) as (_, pod),
         ):
             return pod
         return None
 
     async def stop(self, pod: PodReference, grace_seconds: int | None) -> StopOutcome:
         """Send SIGTERM, then SIGKILL after the grace period. Children are not signalled."""
-        if pod.namespace != PROCESS_NAMESPACE:
+        if not self._is_own(pod):
             return StopOutcome(result=StopResult.NOT_FOUND)
         if (running := self._stops.get(pod.uid)) is not None:
             return await running.join(grace_seconds)
@@ -111,7 +118,7 @@ class ProcessRuntime:
 
     def _send_signal(self, target: PodReference, number: int) -> StopOutcome | None:
         try:
-            with open_target(self._proc, target, self._get_excluded()) as (handle, pod):
+            with self._open(target) as (handle, pod):
                 if pod.protected:
                     return StopOutcome(result=StopResult.REFUSED, why=pod.protected_reason or "")
                 handle.send_signal(number)
@@ -126,12 +133,33 @@ class ProcessRuntime:
         del namespace, name, runtime_id
         return StartOutcome(result=StartResult.NOT_FOUND, why="workload not found in any runtime")
 
-    async def close(self) -> None:
+    async def close(self) -> None:  # noqa: B027 - no subclass needs more
         """Do nothing, because no process stays open between calls."""
 
 
+class ProcessRuntime(SingleProcessRuntime):
+    """Stops host processes, except those whose name patterns `get_excluded` returns."""
+
+    name = PROCESS_RUNTIME
+
+    def __init__(
+        self,
+        get_excluded: Callable[[], Sequence[str]],
+        proc: Path = OWN_PROC,
+        run_blocking: RunBlocking = in_thread,
+    ) -> None:
+        super().__init__(proc, run_blocking)
+        self._get_excluded = get_excluded
+
+    def _is_own(self, target: PodReference) -> bool:
+        return target.namespace == PROCESS_NAMESPACE
+
+    def _open(self, target: PodReference) -> AbstractContextManager[tuple[ProcessHandle, Pod]]:
+        return open_target(self._proc, target, self._get_excluded())
+
+
 class _ProcessStop(StopOperation):
-    def __init__(self, runtime: ProcessRuntime, pod: PodReference) -> None:
+    def __init__(self, runtime: SingleProcessRuntime, pod: PodReference) -> None:
         super().__init__()
         self._runtime = runtime
         self._pod = pod
@@ -142,21 +170,27 @@ class _ProcessStop(StopOperation):
     async def _stop(self) -> StopOutcome:
         if (unsent := await self._runtime.send_signal(self._pod, signal.SIGTERM)) is not None:
             return unsent
+        if not self._runtime.may_kill(self._pod):
+            return await self._confirm_exit("SIGTERM", EXIT_SECONDS)
         if await self._wait_for_exit(lambda: self._deadline_seconds):
             return StopOutcome(result=StopResult.GONE, why="SIGTERM")
         if (unsent := await self._runtime.send_signal(self._pod, signal.SIGKILL)) is not None:
-            if unsent.ended:
+            # On cgroup v1, an exiting process has already left its cgroup, and so is refused.
+            if unsent.ended or (await self._confirm_exit("SIGTERM", EXIT_SECONDS)).ended:
                 return StopOutcome(result=StopResult.GONE, why="SIGTERM")
             return StopOutcome(result=StopResult.FAILED, why=unsent.why)
-        kill_deadline_seconds = anyio.current_time() + KILL_SECONDS
-        if await self._wait_for_exit(lambda: kill_deadline_seconds):
-            return StopOutcome(result=StopResult.GONE, why="SIGKILL")
-        why = f"still running {KILL_SECONDS:g} s after SIGKILL"
+        return await self._confirm_exit("SIGKILL", KILL_SECONDS)
+
+    async def _confirm_exit(self, last_signal: str, seconds: float) -> StopOutcome:
+        deadline_seconds = anyio.current_time() + seconds
+        if await self._wait_for_exit(lambda: deadline_seconds):
+            return StopOutcome(result=StopResult.GONE, why=last_signal)
+        why = f"still running {seconds:g} s after {last_signal}"
         return StopOutcome(result=StopResult.FAILED, why=why)
 
     async def _wait_for_exit(self, deadline_seconds: Callable[[], float]) -> bool:
         while anyio.current_time() < deadline_seconds():
             await self._pause(POLL_SECONDS)
-            if await self._runtime.find(self._pod) is None:
+            if not await self._runtime.is_running(self._pod):
                 return True
         return False

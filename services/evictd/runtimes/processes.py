@@ -28,13 +28,16 @@ GUEST_CGROUP = re.compile(
 """The part of a cgroup path that names a system container or a virtual machine."""
 READ_BYTES = 16 * 1024
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
-STATE_FIELD, THREADS_FIELD, START_FIELD = 0, 17, 19
+STATE_FIELD, PARENT_FIELD, FLAGS_FIELD, THREADS_FIELD, START_FIELD = 0, 1, 6, 17, 19
 """Positions in `/proc/PID/stat`, counted from the end of the process's name."""
 PROCESS_ERRORS = (OSError, ValueError, IndexError)
 """A process has exited, cannot be accessed, or has a malformed file."""
 
-_cached_uid = lru_cache(maxsize=64)(instance_uid)
-"""The tracked processes are identified in every sample."""
+
+@lru_cache(maxsize=64)  # The tracked processes are identified in every sample.
+def process_uid(boot_id: str, pid: int, start_ticks: int) -> str:
+    """Return a UID that no later process with the same PID has."""
+    return instance_uid(f"{boot_id}/{pid}", str(start_ticks))
 
 
 class ProcessHandle:
@@ -74,12 +77,12 @@ class ProcessHandle:
 
     def identify(self, boot_id: str) -> tuple[str, str]:
         """Return the process's UID and current name. A zombie counts as exited."""
-        name, fields = self._read_stat()
-        return _cached_uid(f"{boot_id}/{self.pid}", fields[START_FIELD]), sanitize_text(name)
+        name, fields = self.read_stat()
+        return process_uid(boot_id, self.pid, int(fields[START_FIELD])), sanitize_text(name)
 
     def read_start_ticks(self) -> int:
         """Return when the process started, in clock ticks since boot."""
-        return int(self._read_stat()[1][START_FIELD])
+        return int(self.read_stat()[1][START_FIELD])
 
     def describe(self, boot_id: str, boot_time: datetime | None = None) -> TrackedProcess:
         """Return all that is needed to identify or exempt the process, but not its usage."""
@@ -97,7 +100,8 @@ class ProcessHandle:
             oom_score_adj=self.read_score(),
         )
 
-    def _read_stat(self) -> tuple[str, list[str]]:
+    def read_stat(self) -> tuple[str, list[str]]:
+        """Return the process's name, and the fields that follow it."""
         start, _, rest = self.read("stat").rpartition(")")
         fields = rest.split()
         if fields[STATE_FIELD] in "ZX" and int(fields[THREADS_FIELD]) <= 1:

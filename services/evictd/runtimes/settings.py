@@ -173,7 +173,7 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     @property
     def evict_protected_processes(self) -> bool | None:
         """`evict_processes` for a protected workload. A pattern must itself set the protection."""
-        is_own_entry = not self.is_pattern or self.protect is not None or self.enable is False
+        is_own_entry = not self.is_pattern or self.protect or self.enable is False
         return self.evict_processes if is_own_entry or not self.evict_processes else None
 
 
@@ -230,7 +230,8 @@ def apply_settings(pod: Pod, settings: WorkloadSettings | None) -> Pod:
 
 def _merge_evict_processes(pod: Pod, settings: WorkloadSettings) -> bool | None:
     """An operator who has chosen how a workload stops or returns expects it to be stopped."""
-    own = settings.evict_protected_processes if pod.protected else settings.evict_processes
+    is_protected = pod.protected and settings.protect is not False
+    own = settings.evict_protected_processes if is_protected else settings.evict_processes
     if own is None and (settings.action or settings.restore):
         return bool(pod.evict_processes)
     return own

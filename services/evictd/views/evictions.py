@@ -16,6 +16,7 @@ from evictd.core.protocol.constants import (
     RequestType,
 )
 from evictd.core.protocol.responders import active_responder_status
+from evictd.core.workload_processes import find_process_workload
 from evictd.views.formatting import (
     EMPTY_CELL,
     Item,
@@ -83,6 +84,12 @@ def describe_state(conditions: Iterable[Condition], *, dry_run: bool = False) ->
     return {"DryRunFinished": "Dry run finished", "DryRun": "Dry run"}.get(state, state)
 
 
+def describe_outcome(eviction: Eviction) -> str:
+    """Like `describe_state`, but tell the end of one process from that of a workload."""
+    state = describe_state(eviction.status.conditions, dry_run=eviction.status.dry_run)
+    return "Process ended" if state == "Evicted" and find_process_workload(eviction) else state
+
+
 def end_time(status: EvictionStatus) -> datetime | None:
     """Return when an Eviction succeeded or failed, or None while it is running."""
     for kind in RequestConditionType:
@@ -144,7 +151,7 @@ def build_eviction_item(cached: CacheEntry[Eviction], now: datetime) -> Item:
             cached.place.namespaced_name,
             target_of(cached),
             format_type(status),
-            describe_state(status.conditions, dry_run=status.dry_run),
+            describe_outcome(cached.message),
             EMPTY_CELL if entry is None else entry.name,
             EMPTY_CELL if entry is None else format_age(entry.heartbeat_time, now),
             format_deadline(next_deadline(status), now),

@@ -7,7 +7,8 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 
 from evictd.core.causes import Rule, describe_cause, describe_shortfall
-from evictd.core.formatting import sanitize_text
+from evictd.core.formatting import qualified_name, sanitize_text
+from evictd.core.workload_processes import describe_process_growth
 from evictd.evictor.usage.verification import describe_relief
 from evictd.views.formatting import format_age
 from evictd_schemas import Relief, Shortfall
@@ -35,6 +36,9 @@ def format_relief(
         yield f"shortfall:   {describe_shortfall(signal, shortfall)}{rule}"
         if shortfall.cause is not None:
             yield f"cause:       {sanitize_text(describe_cause(signal, shortfall.cause))}"
+        if shortfall.process and shortfall.cause and shortfall.cause.pod:
+            growth = describe_process_growth(qualified_name(shortfall.cause.pod), shortfall.process)
+            yield f"process:     {sanitize_text(growth)}; only that process is ended"
         is_unsolved = shortfall.restriction or shortfall.evictable < shortfall.deficit
         if shortfall.rule != Rule.CAUSE and (is_unsolved or shortfall.exempt_growth_per_second):
             yield f"consumer:    {sanitize_text(shortfall.consumer)}"

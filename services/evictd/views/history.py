@@ -26,11 +26,12 @@ from evictd.core.plain_words import (
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
 from evictd.core.protocol.responders import failure_suffix
 from evictd.core.workload_policy import RestorePolicy
+from evictd.core.workload_processes import is_process
 from evictd.infra.files import find_quarantined
 from evictd.infra.journal.store import read_events as read_journal_events
 from evictd.infra.journal.store import read_history, read_states
 from evictd.responder.builtin.policy.state import StopState
-from evictd.views.evictions import describe_state, end_time, format_state, format_target
+from evictd.views.evictions import describe_outcome, end_time, format_state, format_target
 from evictd.views.formatting import (
     EMPTY_CELL,
     Item,
@@ -141,7 +142,7 @@ def read_manual_restores(journal: Path) -> Iterator[Pod]:
     responder_journal = find_journal(journal.parent, Role.RESPONDER)
     if is_readable(responder_journal):
         for state in read_states(responder_journal, StopState).values():
-            if state.pod is not None and state.pod.restore != RestorePolicy.AUTO:
+            if state.pod and not is_process(state.pod) and state.pod.restore != RestorePolicy.AUTO:
                 yield state.pod
 
 
@@ -208,7 +209,7 @@ def build_history_item(eviction: Eviction) -> Item:
             EMPTY_CELL if ended is None else format_timestamp(ended),
             status.node or EMPTY_CELL,
             qualified_target(eviction),
-            describe_state(status.conditions, dry_run=status.dry_run)
+            describe_outcome(eviction)
             + (" (OOM-killed first)" if was_oom_killed(eviction) else "")
             + failure_suffix(status)
             + (" (simulated)" if is_simulated else ""),

@@ -46,11 +46,12 @@ def parse_signal(signal: str | None) -> str | None:
 
 
 def with_published_candidates(cache: Cache, rules: Rules) -> Rules:
-    """Apply the node's own `candidates` setting, which a remote client's configuration lacks."""
+    """Apply the node's own `candidates` and `evictProcesses`, which a remote client lacks."""
     decision = cache.get(topics.DECISION, rules.node)
     published = None if decision is None else decision.candidates
     candidates = next((value for value in Candidates if value == published), rules.candidates)
-    return structs.replace(rules, candidates=candidates)
+    evict_processes = rules.evict_processes if decision is None else decision.evict_processes
+    return structs.replace(rules, candidates=candidates, evict_processes=evict_processes)
 
 
 def recover_snapshot(cache: Cache, rules: Rules, update: PressureUpdate, now: Now) -> NodeSnapshot:

@@ -10,6 +10,7 @@ from msgspec import Struct
 from evictd.app.pressure_log import (
     EVICTED,
     OUTCOMES,
+    PROCESS_EVICTED,
     REMOVED,
     REQUESTED,
     RESTORED,
@@ -46,7 +47,7 @@ class Episode(Struct, kw_only=True, rename="camel"):
     events: list[Activity] = []
 
 
-class Summary(Struct, frozen=True, kw_only=True, rename="camel"):
+class Summary(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """The counts of pressure periods, evictions, restores and OOM kills in `evictd report`.
 
     `would_evict` counts evictions that the mode prevented, once per workload and period.
@@ -57,6 +58,7 @@ class Summary(Struct, frozen=True, kw_only=True, rename="camel"):
     would_evict: int
     restored: int
     oom_kills: int
+    processes_ended: int = 0
 
 
 class PressureReport(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -94,6 +96,7 @@ def build_report(
             episodes=len(episodes),
             evicted=sum(event.reason == EVICTED for event in events),
             would_evict=sum(map(_count_would_evict, groups)),
+            processes_ended=sum(event.reason == PROCESS_EVICTED for event in events),
             restored=sum(event.reason == RESTORED for event in events),
             oom_kills=sum(event.killed for event in events),
         ),
@@ -172,6 +175,11 @@ def format_report(report: PressureReport) -> Iterator[str]:
     yield (
         f"Evicted: {summary.evicted}; would have evicted: {summary.would_evict}; "
         f"restored: {summary.restored}; processes killed by the kernel: {summary.oom_kills}"
+        + (
+            f"; single processes ended: {summary.processes_ended}"
+            if summary.processes_ended
+            else ""
+        )
     )
     nodes = {episode.node for episode in report.episodes}
     if demos := sorted(node for node in nodes if node_kind(node) is NodeKind.DEMO):

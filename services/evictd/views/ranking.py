@@ -11,9 +11,10 @@ from evictd.core.compiled_config import LastResort
 from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.identity import format_workload_key, name_entry
 from evictd.core.restart_level import describe_ignored_level
-from evictd.core.signals.names import DISK_RESOURCES, resource_of
+from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.workload_kinds import BUILD_ENTRY, is_build
+from evictd.core.workload_processes import Scope, find_scope
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode, find_last_resort
 from evictd.evictor.mode import find_configured_mode, format_mode
 from evictd.evictor.operator_commands import describe_hold
@@ -166,6 +167,33 @@ def format_ranking(
     others = [row for row in shown if row.pod.uid not in numbers]
     yield from _format_shielded(explanation.signal, list(filter(_is_shielded, others)))
     yield from format_exempt(explanation, list(filterfalse(_is_shielded, others)), wide=wide)
+    if resource_of(explanation.signal) is Resource.MEMORY:
+        pods = _index_pods(explanation)
+        yield from _format_scopes(
+            snapshot, [pods[row.pod.uid] for row in shown if row.pod.uid in pods]
+        )
+
+
+def _format_scopes(snapshot: NodeSnapshot, pods: Sequence[Pod]) -> Iterator[str]:
+    """Yield the workloads that lose one process before any workload is stopped for them."""
+    cells = [
+        (qualified_name(pod), text) for pod in pods if (text := _describe_scope(snapshot, pod))
+    ]
+    if cells:
+        yield from ("", "If they cause the pressure, one process is ended first (evictProcesses):")
+        yield from (f"    {line}" for line in format_table(("WORKLOAD", "PROCESS"), cells))
+
+
+def _describe_scope(snapshot: NodeSnapshot, pod: Pod) -> str:
+    """Say which of a workload's processes can be ended; empty if none can."""
+    if (scope := find_scope(snapshot.rules, pod)) is Scope.NONE:
+        return ""
+    text = "a runaway worker or helper" + (", if it is a server" if scope is Scope.SERVERS else "")
+    for process in snapshot.update.observation.workload_processes or ():
+        if process.workload_uid == pod.uid and process.pool_growth_bytes:
+            growth = format_rounded(MEMORY_AVAILABLE, process.growth_bytes)
+            text = f"at present {process.name} (PID {process.pid}), which has gained {growth}"
+    return sanitize_text(text) + ("; SIGTERM only" if pod.protected else "")
 
 
 def _is_shielded(row: RankedPod) -> bool:
@@ -397,11 +425,7 @@ def format_explanation(
     pod = _index_pods(explanation)[row.pod.uid]
     if (hold := snapshot.state.hold(pod, hard=False, now=snapshot.now)) and not hold.include_hard:
         yield f"  {sanitize_text(describe_hold(hold))}"
-    yield from (f"  warning: {sanitize_text(text)}" for text in pod.label_problems)
-    if pod.restart_above:
-        why = describe_ignored_level(pod)
-        outcome = f"ignored, because {why}" if why else "applies with or without pressure"
-        yield f"  restartAbove {sanitize_text(pod.restart_above)}: {outcome}"
+    yield from _describe_settings(snapshot, pod)
     if row.expected_relief is not None:
         yield f"  expected relief: {format_amount(explanation.signal, row.expected_relief)}"
     for line in disk_usage.describe_disk_growth(snapshot, explanation, row.pod.uid):
@@ -416,3 +440,13 @@ def format_explanation(
     yield "What would change it:" if changes else "Nothing would change it."
     for change in changes:
         yield f"  {change.setting}: {change.outcome}"
+
+
+def _describe_settings(snapshot: NodeSnapshot, pod: Pod) -> Iterator[str]:
+    yield from (f"  warning: {sanitize_text(text)}" for text in pod.label_problems)
+    if process := _describe_scope(snapshot, pod):
+        yield f"  evictProcesses: if it causes memory pressure, one process goes first: {process}"
+    if pod.restart_above:
+        why = describe_ignored_level(pod)
+        outcome = f"ignored, because {why}" if why else "applies with or without pressure"
+        yield f"  restartAbove {sanitize_text(pod.restart_above)}: {outcome}"

@@ -53,7 +53,7 @@ def scan(
     for pid in ordered:
         with suppress(HostError):
             status = kernel_files.read_optional(f"{proc}/{pid}/status") or ""
-            if (process := _parse_status(pid, status)) is not None:
+            if (process := parse_status(pid, status)) is not None:
                 processes.append(process)
     return processes
 
@@ -67,7 +67,8 @@ def list_members(proc: Path, workloads: Iterable[WorkloadPaths]) -> set[int]:
     return pids
 
 
-def _parse_status(pid: int, status: str) -> HostProcess | None:
+def parse_status(pid: int, status: str) -> HostProcess | None:
+    """Parse `/proc/PID/status`; None if it has no name. Raises `HostError`."""
     lines = f"\n{status}\n"
 
     def find(key: str) -> str | None:
@@ -159,7 +160,7 @@ class ProcessTracker:
         for process in processes:
             with suppress(HostError, *PROCESS_ERRORS), open_process(self._proc, process.pid) as it:
                 uid, name = it.identify(self._boot_id)
-                status = _parse_status(process.pid, it.read("status"))
+                status = parse_status(process.pid, it.read("status"))
                 if uid == process.uid and status is not None:
                     usage = status.memory_bytes
                     measured.append(structs.replace(process, name=name, memory_bytes=usage))

@@ -26,6 +26,7 @@ from evictd.core.protocol.constants import (
     ResponderState,
 )
 from evictd.core.time import add_seconds
+from evictd.core.workload_processes import is_workload_process
 from evictd_schemas import (
     DeclaredResponder,
     EvictionStatus,
@@ -134,8 +135,11 @@ def is_chain_committed(status: EvictionStatus) -> bool:
 
 
 def handles_pod(registration: Registration, pod: Pod) -> bool:
-    """Return whether a responder is online and its namespaces and selector match the pod."""
-    if registration.status not in ONLINE_STATUSES:
+    """Return whether a responder is online and its namespaces and selector match the pod.
+
+    None handles a single process of a workload, because it would drain the whole workload.
+    """
+    if registration.status not in ONLINE_STATUSES or is_workload_process(pod):
         return False
     if registration.namespaces and pod.namespace not in registration.namespaces:
         return False

@@ -35,6 +35,7 @@ class UsageSample(Struct, frozen=True, kw_only=True):
     `free` and `used` include swap, as workload usage does, so that paging is not taken for growth.
     `unattributed_swap` is the swap in use if a workload's share of it is unknown, and otherwise 0.
     `processes` has the memory of the tracked host processes by UID, which is part of `outside`.
+    `members` has that of the listed processes inside workloads, which is part of `usage`.
     `endangered` has the UIDs of the workloads that, if they end next, have probably been killed or
     evicted. `take_sample` finds only those that are close to their own memory limit.
     """
@@ -46,15 +47,16 @@ class UsageSample(Struct, frozen=True, kw_only=True):
     usage: dict[str, int | None]
     unattributed_swap: int = 0
     processes: dict[str, int] = {}
+    members: dict[str, int] = {}
     endangered: frozenset[str] = frozenset()
 
     def has(self, uid: str) -> bool:
-        """Return whether this workload or host process was running."""
-        return uid in self.usage or uid in self.processes
+        """Return whether this workload or process was running."""
+        return uid in self.usage or uid in self.processes or uid in self.members
 
     def usage_by(self, uid: str) -> int | None:
-        """Return the usage of a workload or host process; None if it is unknown."""
-        return self.usage.get(uid, self.processes.get(uid))
+        """Return the usage of a workload or process; None if it is unknown."""
+        return self.usage.get(uid, self.processes.get(uid, self.members.get(uid)))
 
     @property
     def outside(self) -> int:
@@ -101,6 +103,7 @@ def take_sample(
         if any(memory is not None and memory.swap_bytes is None for memory in statistics):
             unattributed_swap = int(swap.capacity - free_swap)
     tracked = () if gauge == PID_AVAILABLE else observation.tracked_processes or ()
+    members = () if gauge == PID_AVAILABLE else observation.workload_processes or ()
     usage = {pod.uid: pods.usage_of(pod, gauge) for pod in active}
     limits = (
         {} if gauge == PID_AVAILABLE else {pod.uid: pod.limits.get(pods.MEMORY) for pod in active}
@@ -113,6 +116,7 @@ def take_sample(
         usage=usage,
         unattributed_swap=unattributed_swap,
         processes={process.uid: process.memory_bytes for process in tracked},
+        members={process.uid: process.memory_bytes for process in members},
         endangered=frozenset(
             uid
             for uid, limit in limits.items()

@@ -160,11 +160,16 @@ def _start_series(history: UsageHistory, pod: Pod, sample: UsageSample, seconds:
 
 
 def forget_growth(
-    history: UsageHistory, before: Measurement, uids: Collection[str], capacity: int
+    history: UsageHistory,
+    before: Measurement,
+    uids: Collection[str],
+    capacity: int,
+    relieved: Collection[str] = (),
 ) -> UsageHistory:
     """Keep the growth of `uids` out of later baselines, if they have just ended or released it.
 
     The workload keeps its baseline and none of the peaks, so that the same growth is found again.
+    For those that are `relieved` of one process, any decline counts as a release.
     """
     reset, notable = {}, capacity * RESERVE_FRACTION_MAX * NOTABLE_FRACTION
     for name, earlier in before.history.series.items():
@@ -176,7 +181,7 @@ def forget_growth(
         timeline = before.timeline_of(name)
         baseline, peak = timeline.baseline, timeline.final_peak
         has_released = peak - baseline >= notable and is_released(baseline, peak, usage)
-        if baseline < peak and (has_ended or has_released):
+        if baseline < peak and (has_ended or has_released or earlier.uid in relieved):
             since = before.history.times[-1] + SPACING_SECONDS_MIN / 2
             reset[name] = structs.replace(series, since_seconds=since, initial=baseline)
     return structs.replace(history, series=history.series | reset) if reset else history

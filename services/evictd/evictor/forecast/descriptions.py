@@ -59,7 +59,10 @@ def describe_forecast(
 
     def is_held(*, hard: bool) -> bool:
         running = {pod.uid: pod for pod in pods}
-        victims = (running.get(victim.uid) or qualified_name(victim) for victim in item.victims)
+        victims = (
+            running.get(victim.uid) or qualified_name(victim)
+            for victim in ((item.pod,) if item.process else item.victims)
+        )
         return any(find_hold(holds, pod, hard=hard, utc=item.expected_time) for pod in victims)
 
     when, notes = _format_time(seconds), [_describe_figures(item)]
@@ -118,6 +121,8 @@ def _describe_full(item: GrowthForecast) -> str:
 
 
 def _describe_eviction(item: GrowthForecast) -> str:
+    if item.process:
+        return f"end its runaway {item.process} process"
     is_victim = item.pod in item.victims
     text = "it" if is_victim else qualified_name(item.victims[0])
     if others := len(item.victims) - 1:
@@ -166,6 +171,9 @@ def _describe_figures(item: GrowthForecast) -> str:
 
 def _explain(item: GrowthForecast) -> Iterator[str]:
     """Yield the reasons that the summary has no room for."""
+    if item.process:
+        yield "The workload itself keeps running."
+        return
     is_spared = bool(item.victims) and item.pod not in item.victims
     if (is_spared or item.steered) and item.exemption in OBSTACLES:
         yield f"evictd cannot stop it because {OBSTACLES[item.exemption]}."

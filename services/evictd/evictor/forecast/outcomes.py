@@ -117,11 +117,13 @@ class _Breach:
     def describe(self, growers: Sequence[Grower]) -> GrowthForecast:
         """Build the forecast for the grower that is evicted, or else for the fastest."""
         context, state, threshold = self._context, self._state, self._threshold
-        unit = self.choice.unit
-        victims = {pod.uid: pod for pod in unit}
+        unit, process = self.choice.unit, self.choice.process
+        victims = {process.workload_uid if process else pod.uid: pod for pod in unit}
         grower = max(growers, key=lambda item: (item.pod.uid in victims, item.trend.per_second))
         pod, outcome, is_steered = grower.pod, Outcome.NONE, False
-        if unit:
+        if process:
+            outcome = Outcome.END_PROCESS
+        elif unit:
             planned = plan_restores(context, state, self.choice, threshold.signal)
             reason = build_request(context, planned, self.choice, threshold).request.spec.reason
             is_hard = is_hard_threshold(threshold)
@@ -148,6 +150,7 @@ class _Breach:
             hard=is_hard_threshold(threshold),
             dry_run=is_dry_run,
             steered=is_steered,
+            process=process.name if process and pod.uid in victims else "",
             reclaims_first=bool(reclaim.steps_for(context.rules, context.layout, threshold.signal)),
         )
 

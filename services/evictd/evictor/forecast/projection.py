@@ -8,13 +8,16 @@ from collections.abc import Mapping
 
 from msgspec import structs
 
-from evictd.core.signals.names import PID_AVAILABLE
+from evictd.core.pods import usage_of
+from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.time import Now, add_seconds, observation_moment
+from evictd.core.workload_processes import pair_with_workloads
 from evictd.evictor.inputs import PassContext, build_context
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.usage import SteeringState
 from evictd.evictor.usage import recording
 from evictd_schemas import Observation, Pod, ThresholdStatus
+from evictd_schemas.processes import WorkloadProcess
 
 
 def project(
@@ -74,11 +77,26 @@ def _add_usage(observation: Observation, signal: str, gains: Mapping[str, int]) 
             _grow(pod, signal, gains[pod.uid]) if pod.uid in gains else pod
             for pod in observation.pods or ()
         ),
+        workload_processes=tuple(
+            _grow_process(pod, process, gains.get(pod.uid, 0))
+            for pod, process in pair_with_workloads(observation)
+        ),
         tracked_processes=observation.tracked_processes
         and tuple(
             structs.replace(item, memory_bytes=item.memory_bytes + gains.get(item.uid, 0))
             for item in observation.tracked_processes
         ),
+    )
+
+
+def _grow_process(pod: Pod, process: WorkloadProcess, gain: int) -> WorkloadProcess:
+    """Let a process and its pool keep their shares of the workload's growth."""
+    growth = (usage_of(pod, MEMORY_AVAILABLE) or 0) - process.workload_before_bytes
+    factor = 1 + gain / max(1, growth, process.pool_growth_bytes)
+    return structs.replace(
+        process,
+        memory_bytes=process.before_bytes + int(process.growth_bytes * factor),
+        pool_growth_bytes=int(process.pool_growth_bytes * factor),
     )
 
 

@@ -65,6 +65,9 @@ def exclude(
     if view.tracked_processes:
         processes = tuple(item for item in view.tracked_processes if item.uid not in stale)
         running = structs.replace(running, tracked_processes=processes)
+    if view.workload_processes:
+        members = tuple(item for item in view.workload_processes if item.uid not in stale)
+        running = structs.replace(running, workload_processes=members)
     return (
         state.with_evictions(
             evicted_uids=tuple(uid for uid in state.evictions.evicted_uids if uid in stale)

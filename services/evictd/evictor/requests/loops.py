@@ -5,8 +5,9 @@ from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit
 from evictd.core.formatting import qualified_name
 from evictd.core.time import Now
-from evictd.evictor.events import eviction_loop
-from evictd.evictor.state.records import EVICTION_WINDOW_SECONDS, record_key
+from evictd.evictor.events import eviction_loop, process_loop
+from evictd.evictor.state.evictions import PROCESS_OWNER_PREFIX
+from evictd.evictor.state.records import EVICTION_WINDOW_SECONDS, WorkloadEvictions, record_key
 from evictd.evictor.state.restores import RestoreState
 from evictd_schemas import Pod
 
@@ -25,6 +26,8 @@ def detect_loop(
     earlier, record = before.record_of(key), restores.record_of(key)
     evictions, stops, ends = record.evictions, record.stops, record.list_evictions(now)
     count, first = 0, now.boot_seconds
+    if evictions and evictions.owner.startswith(PROCESS_OWNER_PREFIX):
+        return _detect_process_loop(rules, restores, key, evictions, now)
     if evictions and evictions != earlier.evictions:
         pod = evictions.pod
     elif stops and earlier.stops and stops.published.count > earlier.stops.published.count:
@@ -41,6 +44,21 @@ def detect_loop(
         return restores, ()  # Simulated nodes repeat on purpose.
     owner = evictions.owner if evictions else ""
     event = eviction_loop(rules, pod, count, now.boot_seconds - first, now, owner=owner)
+    return restores.with_parts(key, loop_uid=pod.uid), (event,)
+
+
+def _detect_process_loop(
+    rules: Rules, restores: RestoreState, key: str, evictions: WorkloadEvictions, now: Now
+) -> tuple[RestoreState, tuple[Emit, ...]]:
+    """Report a service once, until an hour has passed without the eviction of a process."""
+    ends, pod = evictions.ends, evictions.pod
+    if len(ends) == 1:
+        return restores.with_parts(key, loop_uid=""), ()
+    if len(ends) != LOOP_EVICTIONS or restores.record_of(key).loop_uid:
+        return restores, ()
+    service = f"{pod.namespace}/{evictions.owner.removeprefix(PROCESS_OWNER_PREFIX)}"
+    seconds = now.boot_seconds - ends[0].boot_seconds
+    event = process_loop(rules, pod, service, len(ends), seconds, now=now)
     return restores.with_parts(key, loop_uid=pod.uid), (event,)
 
 

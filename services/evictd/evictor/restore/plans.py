@@ -42,7 +42,7 @@ def plan_restores(
 ) -> EvictorState:
     """Plan the restore of each selected workload, unless its eviction is already requested."""
     rules = context.rules
-    is_planned = rules.profile.checks_relief or signal == RESTART_SIGNAL
+    is_planned = (rules.profile.checks_relief or signal == RESTART_SIGNAL) and not choice.process
     if not (is_planned and is_auto_restorable(signal)) or rules.mode is not Mode.ACT:
         return state
     restores, requested = state.restores, _list_requested(state)

@@ -40,7 +40,8 @@ def select_victim(
         context=context, state=state, threshold=threshold, described_max=described_max
     )
     selection = selector.select(subject)
-    if selection.unit and described_max and next_victim(selection.ranking[:described_max]) is None:
+    has_row = selection.unit and not selection.process
+    if has_row and described_max and next_victim(selection.ranking[:described_max]) is None:
         return selector.select(structs.replace(subject, described_max=None))
     return selection
 

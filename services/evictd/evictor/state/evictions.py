@@ -13,9 +13,12 @@ from evictd_schemas import (
     PodReference,
     Relief,
 )
+from evictd_schemas.relief import ProcessEviction
 
 OWNER_ANNOTATION = "owner"
 """Annotation of a request with the target's controller, under which its eviction is counted."""
+PROCESS_OWNER_PREFIX = "Process/"
+"""With a service's name, the owner under which the evictions of its processes are counted."""
 
 
 class TrackedRequest(Struct, frozen=True, kw_only=True):
@@ -134,3 +137,5 @@ class EvictionRecords(Struct, frozen=True, kw_only=True):
     last_victim_exit: Instant | None = None
     reliefs: tuple[Relief, ...] = ()
     """What the latest memory and PID evictions freed."""
+    processes: tuple[ProcessEviction, ...] = ()
+    """The evictions of single processes that are being checked, or have failed lately."""

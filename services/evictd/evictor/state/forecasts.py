@@ -26,6 +26,7 @@ class Outcome(StrEnum):
     WEBHOOK = "Webhook"
     KILL = "Kill"
     TRUNCATE = "Truncate"
+    END_PROCESS = "EndProcess"
     NONE = "None"
 
 

@@ -9,6 +9,7 @@ from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAIL
 from evictd.core.starvation import measure_starvation, starvation_limit
 from evictd.core.time import elapsed_seconds
 from evictd.core.usage_history import HOST_PROCESSES, UsageHistory
+from evictd.core.workload_processes import ProcessOutcome
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import GAUGES, UsageSample, gauge_of, take_sample
 from evictd.evictor.attribution.shortage import measure_shortage
@@ -45,8 +46,9 @@ def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> Evicto
             before = state.usage.growth.get(gauge) or Measurement(
                 history=state.usage.histories[gauge]
             )
+            relieved = _list_relieved(state) if gauge == MEMORY_AVAILABLE else ()
             capacity = usage[gauge].capacity if gauge in usage else 0
-            histories[gauge] = forget_growth(histories[gauge], before, uids, capacity)
+            histories[gauge] = forget_growth(histories[gauge], before, uids, capacity, relieved)
     for gauge in usage:
         if (history := histories.get(HISTORY_KEYS.get(gauge, gauge))) is not None:
             seconds = measure_shortage(thresholds[gauge], moment, _continue(state, gauge, moment))
@@ -105,6 +107,13 @@ def _list_cut_short(state: EvictorState, gauge: str) -> Iterator[str]:
                 yield item.cause.pod.uid
     if gauge in state.usage.samples:
         yield from state.usage.samples[gauge].endangered
+    yield from _list_relieved(state)
     yield from (relief.pod.uid for relief in state.evictions.reliefs)
     yield from (victim.pod.uid for victim in state.evictions.recent_victims.values())
     yield from (request.pod.uid for request in state.evictions.requests if not request.dry_run)
+
+
+def _list_relieved(state: EvictorState) -> list[str]:
+    """Return the workloads that have just lost a process to an eviction, or are about to."""
+    attempts = state.evictions.processes
+    return [item.pod.uid for item in attempts if item.outcome == ProcessOutcome.PENDING]

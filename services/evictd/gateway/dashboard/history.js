@@ -19,7 +19,7 @@ export const eventReason = ({ topic }) => topic.split("/").at(-1);
 export const isPressureEvent = (entry) => PRESSURE_REASONS.includes(eventReason(entry));
 
 export function describeOutcome(eviction) {
-  if (!isEvicted(eviction)) return eviction.result;
+  if (!isEvicted(eviction) || eviction.isProcess) return eviction.result;
   if (eviction.oomKilled) return "OOM-killed";
   return eviction.restarted ? "Restarted" : "Evicted";
 }

@@ -102,6 +102,7 @@ function describeRelief({ relief }) {
 }
 
 function describeRestore(eviction, { history = [], events = [], detail }, now) {
+  if (eviction.isProcess) return h("p", {}, "Only one process was ended, so there is nothing to restore.");
   if (eviction.restarted) return h("p", {}, "It was stopped for a restart, so it needs no restore.");
   const time = Date.parse(eviction.time);
   const later = history.findLast((entry) => entry.workload === eviction.workload && isEvicted(entry) && Date.parse(entry.time) > time);

@@ -38,6 +38,7 @@ EVENT_TYPES = (
     "StillStopped",
     "DiskFilling",
     "DiskFull",
+    "ProcessEvicted",
 )
 TEXT_LENGTH_MAX = 1_000
 

@@ -15,6 +15,7 @@ COUNTERS = {
 }
 OUTCOMES = {
     "Evicted": "evicted",
+    "ProcessEvicted": "process_evicted",
     "EvictionFailed": "failed",
     "EvictionCanceled": "canceled",
     "DryRunFinished": "dry_run",

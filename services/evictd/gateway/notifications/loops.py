@@ -29,7 +29,9 @@ class LoopFilter:
         self._loops: dict[int, _Loop] = {}
 
     def accept(self, node: str, event: Event, now_seconds: float) -> bool:
-        key, reason = hash((node, event.subject)), event.data.get("reason")
+        # Only events about single processes have a service. Their loop hides no workload's stop.
+        service, reason = event.data.get("service"), event.data.get("reason")
+        key = hash((node, str(service or event.subject), service is None))
         loop = self._loops.get(key)
         if loop is None or now_seconds >= loop.end_seconds:
             if reason != "EvictionLoop":
@@ -38,6 +40,9 @@ class LoopFilter:
         if reason == "EvictionLoop":
             loop.end_seconds = now_seconds + LOOP_SECONDS
             store_recent(self._loops, key, loop, LOOPS_MAX)
+        elif reason == "ProcessEvicted":
+            loop.end_seconds = now_seconds + LOOP_SECONDS
+            return False
         elif reason == "StillStopped":
             loop.is_stop_reported = True
         elif reason == "Evicted":

@@ -10,6 +10,7 @@ from evictd.core.log_advice import AFTER_TRUNCATION
 from evictd.core.orders import BUILD_CACHE
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import Resource, resource_of
+from evictd.core.workload_processes import ProcessOutcome
 from evictd_schemas import Event, StepOutcome
 from evictd_schemas.integrations import NotificationKind
 
@@ -52,7 +53,7 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
     subject = (event.subject or "a workload")[:TEXT_LENGTH_MAX]
     is_pressure_dry_run = signal is not None and event.data.get("dryRun") is True
     kind: NotificationKind
-    if reason in ("Evicted", "EvictionLoop", "StillStopped"):
+    if reason in ("Evicted", "ProcessEvicted", "EvictionLoop", "StillStopped"):
         return _notice_for_stop(node, event, subject, text)
     if reason in ("DiskFilling", "DiskFull", *RECLAIM_REASONS):
         return _notice_for_disk(node, event, text)
@@ -81,6 +82,14 @@ def _notice_for_fault(node: str, event: Event, subject: str, text: str) -> Notic
     if reason == "EvictionDidNotHelp":
         title = f"stopping other workloads did not help {subject}"
         return Notice(node=node, kind="unrelieved", key=event.id, title=title, text=text)
+    if reason == "ProcessEvictionFailed" and event.data.get("needsOperator") is True:
+        title = f"{subject} has lost a process, and may need a restart"
+        return Notice(node=node, kind="unrelieved", key=event.id, title=title, text=text)
+    if (
+        reason == "ProcessEvictionFailed"
+        and event.data.get("outcome") == ProcessOutcome.WORKLOAD_EXITED
+    ):
+        return _notice_for_stop(node, event, subject, text)
     if reason in ADDRESS_REASONS:
         return _notice_for_address(node, event, subject, text)
     if reason in DEGRADED_REASONS:
@@ -109,8 +118,12 @@ def _notice_for_stop(node: str, event: Event, subject: str, text: str) -> Notice
     key, title = event.id, f"{subject} was {verb}"
     if event.data.get("reason") == "StillStopped":
         title = f"{subject} is still stopped"
+    elif event.data.get("reason") == "ProcessEvicted":
+        title = f"a runaway process in {subject} was ended"
     elif event.data.get("reason") == "EvictionLoop":
         key, title = f"loop {event.data.get('owner', subject)}", f"{subject} keeps being evicted"
+        if "service" in event.data:
+            key, title = event.id, f"processes in {subject} keep running away"
         text += "; see `evictd history` for further evictions"
     return Notice(node=node, kind="evicted", key=key, title=title, text=text)
 

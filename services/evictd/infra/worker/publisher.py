@@ -49,6 +49,7 @@ EVENT_LOG_LEVELS = {
     "ObservationStale": logging.WARNING,
     "OOMKillLoop": logging.ERROR,
     "OOMScoreRaised": logging.WARNING,
+    "ProcessEvictionFailed": logging.WARNING,
     "ProtectionDegraded": logging.WARNING,
     "ProxyReloadFailed": logging.ERROR,
     "ResponderInterrupted": logging.WARNING,

@@ -231,7 +231,8 @@ class RuntimeTasks:
         deadline = self._context.clock.now().boot_seconds + grace
         identity = (key, uid, self._set_urgency(key))
         running = self._stopping.setdefault(identity, [])
-        if any(other <= deadline + SAME_DEADLINE_SECONDS for other in running):
+        tolerance = SAME_DEADLINE_SECONDS if grace else 0  # A cutoff must kill at once.
+        if any(other <= deadline + tolerance for other in running):
             return
         running.append(deadline)
         try:

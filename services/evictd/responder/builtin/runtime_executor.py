@@ -97,6 +97,10 @@ class RuntimeExecutor:
         for runtime in self._receivers:
             runtime.receive_observed(pods)
 
+    def assign(self, uid: str, runtime: Runtime) -> None:
+        """Record which runtime has an instance, so that its lookup queries no other."""
+        self._runtime_by_uid.put(uid, runtime)
+
     async def preload(self, pods: Sequence[Pod]) -> bool:
         """Let each runtime read its observed workloads ahead of a stop. Return False on failure."""
         succeeded = True

@@ -21,6 +21,7 @@ from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.time import Now
 from evictd.core.validation import fields
 from evictd.core.validation_problem import Problem
+from evictd.core.workload_processes import is_process
 from evictd.infra.bus import Delivery, RetainedSnapshot
 from evictd.infra.journal.interface import Row
 from evictd.infra.scheduling import Urgency
@@ -45,9 +46,9 @@ from evictd.responder.builtin.policy.state import (
     StopState,
 )
 from evictd.responder.builtin.policy.stop_state_machine import respond
+from evictd.responder.builtin.process_stops import ProcessStops
 from evictd.responder.builtin.runtime_executor import (
     NetworkReattacher,
-    RuntimeExecutor,
     is_reattach_key,
 )
 from evictd.responder.builtin.steering import Steering
@@ -83,7 +84,7 @@ class UnavailableWorkloads:
         Called after every state change, so that two concurrent evictions cannot each count the
         other's target as healthy.
         """
-        if state.going and state.pod is not None:
+        if state.going and state.pod is not None and not is_process(state.pod):
             self._stopping[key] = state
         else:
             self._stopping.pop(key, None)
@@ -203,7 +204,8 @@ class DefaultResponder:
         self.decoder = MessageDecoder(
             Role.RESPONDER, self.publisher, context.clock, validate_message
         )
-        self.executor = RuntimeExecutor(runtimes)
+        self._process_stops = ProcessStops(context, runtimes)
+        self.executor = self._process_stops.executor
         self.states: dict[str, StopState] = {}
         """The current state of each inbox key."""
         self._hold_file = HoldFile(hold_file, context.run_blocking, context.clock)
@@ -326,6 +328,9 @@ class DefaultResponder:
         elif kind is topics.DECISION:
             if not decoded.listed:  # a retained one may be from before a crash
                 self._steering.follow(decoded.message)
+                for record in self._process_stops.record_exits(decoded.message):
+                    self.publisher.publish(record.topic, record.message)
+                    self._record_addresses(record.topic, record.message)
         else:
             self._adopt_retained(delivery.topic, decoded)
 
@@ -372,6 +377,7 @@ class DefaultResponder:
                 pod.uid: pod.stats for pod in observation.pods if pod.stats is not None
             }
             self._steering.observe(observation)
+            self._process_stops.observe(observation)
             self._image_gc.layout = observation.layout or self._image_gc.layout
             self.order_tasks.boot_id = observation.boot_id
             if self._tasks is not None:
@@ -420,6 +426,7 @@ class DefaultResponder:
                 )
         after, effects = respond(rules, state, update, now)
         self.unavailable.track(key, after)
+        self._process_stops.track(after)
         if state.eviction is None and after.target and after.awaits_stop and not after.active:
             self._spawn(partial(self.runtime_tasks.note_running, key, after.target))
         if is_reattach_key(key):

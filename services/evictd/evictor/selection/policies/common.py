@@ -20,6 +20,7 @@ from evictd.evictor.selection.groups import EvictionUnit, Relations
 from evictd.evictor.selection.ranking import RankingEntry, rank
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Pod, RankedPod, Shortfall, ThresholdStatus
+from evictd_schemas.processes import WorkloadProcess
 
 MARGIN_FRACTION = 0.1
 """At least this fraction of the threshold is needed, since a new breach has almost no deficit."""
@@ -70,6 +71,11 @@ class Selection(Struct, frozen=True, kw_only=True):
     message: str = ""
     annotations: dict[str, str] = {}
     is_writer: bool = False
+
+    @property
+    def process(self) -> WorkloadProcess | None:
+        """The process that `unit` stands for, in which case the ranking has no victim."""
+        return self.shortfall.process if self.shortfall else None
 
     @property
     def chosen(self) -> Pod | None:

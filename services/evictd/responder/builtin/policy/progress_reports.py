@@ -12,7 +12,6 @@ from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Publish, Retract, StopOutcome, StopResult
 from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import is_host_process
 from evictd.core.pods import restore_memory_bytes, restore_process_count
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
@@ -24,6 +23,7 @@ from evictd.core.protocol.metadata import report_topic
 from evictd.core.time import Now, truncate_to_second
 from evictd.core.workload_kinds import is_replaced
 from evictd.core.workload_policy import RestorePolicy, allows_restore
+from evictd.core.workload_processes import is_process
 from evictd.responder.builtin.policy.kubernetes_default_responder import (
     PAUSE_BASE_SECONDS,
     PAUSE_MAX_SECONDS,
@@ -206,10 +206,10 @@ def report_waiting(state: StopState, message: str, now: Now, *, pause_seconds: f
 
 def record_stopped(
     rules: Rules, state: StopState, now: Now, *, attempts: int = 0
-) -> tuple[ResponderEffect, ...]:
+) -> tuple[Publish, ...]:
     """Publish the workload's `Stopped` record. `attempts` counts starts that already failed."""
     pod = state.pod
-    if state.eviction is None or pod is None or is_host_process(pod) or is_replaced(pod):
+    if state.eviction is None or pod is None or is_process(pod) or is_replaced(pod):
         return ()
     stopped = Stopped(
         uid=pod.uid,

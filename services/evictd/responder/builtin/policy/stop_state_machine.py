@@ -29,6 +29,7 @@ from evictd.core.pods import is_critical, is_never_evicted
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS, RESTART_ABOVE, RetryCause
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.time import Now, truncate_to_second
+from evictd.core.workload_processes import is_process, is_workload_process
 from evictd.responder.builtin.policy import (
     disruption_budgets,
     eviction_actions,
@@ -323,18 +324,7 @@ def _on_stop_result(rules: Rules, state: StopState, result: StopEnded, now: Now)
     if state.is_kubernetes_pod:
         return _on_pod_eviction_result(rules, state, outcome, now)
     if not outcome.ended:
-        if state.phase is not Phase.STOPPING:
-            return _reconcile(rules, state, now)
-        was_tried = outcome.result is StopResult.FAILED
-        cause = RetryCause.FAILED if was_tried else RetryCause.REFUSED
-        reason = f"{qualified_name(target)}: {outcome.why}"
-        state = structs.replace(state, signalled=state.signalled or was_tried)
-        state = progress_reports.report_failure(state, cause, reason, now)
-        if state.doubtful:
-            return _track_unconfirmed_stop(rules, state, now)
-        if state.dismissed:
-            return StopState(), progress_reports.retract_report(rules, state)
-        return _reconcile(rules, state, now)
+        return _on_stop_failure(rules, state, state.pod, outcome, now)
     message = (
         progress_reports.describe_oom_kill(target)
         if oom_killed
@@ -361,6 +351,26 @@ def _on_stop_result(rules: Rules, state: StopState, result: StopEnded, now: Now)
         now,
     )
     return state, (*effects, *record)
+
+
+def _on_stop_failure(
+    rules: Rules, state: StopState, pod: Pod, outcome: StopOutcome, now: Now
+) -> Step:
+    if state.phase is not Phase.STOPPING:
+        return _reconcile(rules, state, now)
+    was_tried = outcome.result is StopResult.FAILED
+    reason = f"{qualified_name(state.target or pod)}: {outcome.why}"
+    if was_tried and is_workload_process(pod):  # The evictor falls back, so there is no retry.
+        state = progress_reports.report_completion(state, reason, now, gone=False)
+        return _reconcile(rules, state, now)
+    cause = RetryCause.FAILED if was_tried else RetryCause.REFUSED
+    state = structs.replace(state, signalled=state.signalled or was_tried)
+    state = progress_reports.report_failure(state, cause, reason, now)
+    if state.doubtful:
+        return _track_unconfirmed_stop(rules, state, now)
+    if state.dismissed:
+        return StopState(), progress_reports.retract_report(rules, state)
+    return _reconcile(rules, state, now)
 
 
 def _on_pod_eviction_result(rules: Rules, state: StopState, outcome: StopOutcome, now: Now) -> Step:
@@ -507,9 +517,10 @@ def _protection_reason(eviction: Eviction, pod: Pod) -> str | None:
     This repeats the other workers' checks for critical and protected workloads as a safeguard.
     """
     name = qualified_name(pod)
-    if is_host_process(pod) and not disruption_budgets.is_for_node_pressure(eviction):
-        return f"{name}: a host process is stopped only for node pressure"
-    if is_host_process(pod) and pod.protected:
+    if is_process(pod) and not disruption_budgets.is_for_node_pressure(eviction):
+        kind = "host" if is_host_process(pod) else "single"
+        return f"{name}: a {kind} process is stopped only for node pressure"
+    if is_process(pod) and pod.protected:
         return f"{name}: {pod.protected_reason}"
     is_explicit = any(item.name not in PRESSURE_REQUESTERS for item in eviction.status.requesters)
     if is_never_evicted(pod) if is_explicit else is_critical(pod):

@@ -1,7 +1,7 @@
 """Evict the workload whose growth causes memory or PID pressure. See docs/relief.md.
 
 `attribution` measures the growth and finds the causes, `shortfall` picks the rule, and `rules`
-applies it to the ranking.
+applies it to the ranking, unless `processes` finds a single process to end.
 """
 
 from collections.abc import Mapping
@@ -25,6 +25,7 @@ from evictd.evictor.selection.candidates import mark_victim
 from evictd.evictor.selection.groups import EvictionUnit
 from evictd.evictor.selection.policies.cause.breach import Breach, find_breach
 from evictd.evictor.selection.policies.cause.last_resort import admit_causes
+from evictd.evictor.selection.policies.cause.processes import select_process
 from evictd.evictor.selection.policies.cause.rules import Units, choose_victim
 from evictd.evictor.selection.policies.cause.shortfall import assess, describe_excess
 from evictd.evictor.selection.policies.common import (
@@ -55,7 +56,21 @@ def select(subject: Subject) -> Selection:
     ):
         retried = _select(subject, breach, retry_failed=True)
         selection = retried if retried.unit else selection
+    if selection.process:
+        return selection
     return _name_cause(subject.threshold.signal, name_protected(subject, selection))
+
+
+def select_workload(subject: Subject, uid: str, cause: Cause) -> Selection:
+    """Select a known cause whether or not the threshold is still met, if it may be evicted."""
+    detach = partial(groups.detach_causes, cause_uids=(uid,))
+    ranking = build_ranking(subject, subject.context.active_pods, detach=detach, retry_failed=True)
+    units = ranking.list_units()
+    unit = units.get(uid, ())
+    shortfall = Shortfall(deficit=0, evictable=0, rule=Rule.CAUSE, cause=cause, growing=(uid,))
+    rows = _annotate(subject, ranking, units, unit, {})
+    selection = Selection(ranking=rows, unit=unit, shortfall=shortfall)
+    return _name_cause(subject.threshold.signal, selection)
 
 
 def explain(subject: Subject, selection: Selection) -> NoVictim:
@@ -88,6 +103,8 @@ def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> S
         unit = next(iter(units.values()), ())
         return Selection(ranking=_annotate(subject, ranking, units, unit, {}), unit=unit)
     shortfall = assess(breach, {row.pod.uid: row.verdict for row in ranking.rows})
+    if (selection := select_process(breach, shortfall, ranking.rows)) is not None:
+        return selection
     requested = {
         request.pod.uid for request in subject.state.evictions.requests if not request.withdrawn
     }

@@ -1,0 +1,1 @@
+"""Find the runaway process inside a workload, for `evictProcesses`."""

@@ -1,0 +1,120 @@
+"""Compare scans of a workload's processes, to find the one that holds its growth. No I/O.
+
+The evictor's history has only each workload's total. Reading every process in every sample would
+cost too much, so a workload is scanned when its total changes, and its lowest scans are kept.
+"""
+
+import math
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from statistics import median_low
+
+from msgspec import Struct
+
+from evictd.core.usage_history import DAY_SECONDS
+
+WINDOW_SECONDS = 4 * DAY_SECONDS
+WARM_UP_FRACTION = 0.2
+"""As for a workload's own baseline, the first fifth of the time is a warm-up."""
+SCANS_MAX = 8
+
+
+class Member(Struct, frozen=True, kw_only=True, gc=False):
+    """One process of a workload. It `is_fork` until it executes another program."""
+
+    pid: int
+    parent_pid: int
+    start_ticks: int
+    name: str
+    is_fork: bool
+    memory_bytes: int
+
+
+@dataclass(kw_only=True)
+class Scan:
+    """A workload's memory and its processes by PID, which stayed about the same `until_seconds`."""
+
+    usage: int
+    members: Mapping[int, Member]
+    until_seconds: float = math.inf
+
+    def find(self, member: Member) -> Member | None:
+        """Return the same process as it was in this scan."""
+        found = self.members.get(member.pid)
+        return found if found and found.start_ticks == member.start_ticks else None
+
+    def list_ancestors(self, member: Member) -> Iterator[Member]:
+        """Yield a process's ancestors within the workload, starting with its parent."""
+        for _ in self.members:  # A PID that is reused during the scan could form a cycle.
+            if (parent := self.members.get(member.parent_pid)) is None:
+                return
+            yield (member := parent)
+
+
+class ScanHistory:
+    """A workload's latest scan, and the earlier ones that are lower than all after them."""
+
+    def __init__(self, first: Scan, seconds: float) -> None:
+        self._scans = [first]
+        self._first_seconds = seconds
+
+    @property
+    def baseline(self) -> Scan:
+        """The lowest scan since the warm-up, within `WINDOW_SECONDS`."""
+        return self._scans[0]
+
+    @property
+    def latest(self) -> Scan:
+        return self._scans[-1]
+
+    def add(self, scan: Scan, seconds: float) -> None:
+        self.latest.until_seconds = seconds
+        scans = [earlier for earlier in self._scans if earlier.usage < scan.usage]
+        if len(scans) >= SCANS_MAX:
+            durations = {
+                index: scans[index].until_seconds - scans[index - 1].until_seconds
+                for index in range(1, len(scans))
+            }
+            del scans[min(durations, key=durations.__getitem__)]
+        self._scans = [*scans, scan]
+        while self.is_baseline_expired(seconds):
+            del self._scans[0]
+
+    def is_baseline_expired(self, seconds: float) -> bool:
+        window = min(WINDOW_SECONDS, (seconds - self._first_seconds) * (1 - WARM_UP_FRACTION))
+        return self.baseline.until_seconds < seconds - window
+
+    def renew_baseline(self, seconds: float) -> None:
+        """Keep growth that has caused an eviction from becoming the baseline."""
+        self.baseline.until_seconds = max(self.baseline.until_seconds, seconds)
+        del self._scans[1:-1]
+
+
+def measure_growth(baseline: Scan, latest: Scan) -> dict[int, int]:
+    """Return each running process's growth by PID.
+
+    A process grows only beyond the usual size of its siblings, so that the warm-up of a new worker
+    does not count. Neither do the pages that a new fork shares with its parent.
+    """
+    pools: dict[tuple[int, str], list[int]] = {}
+    for member in baseline.members.values():
+        pools.setdefault((member.parent_pid, member.name), []).append(member.memory_bytes)
+    usual = {key: median_low(sizes) for key, sizes in pools.items()}
+    growth = {}
+    for pid, member in latest.members.items():
+        parent = latest.members.get(member.parent_pid) if member.is_fork else None
+        origin = baseline.find(member) or parent
+        sibling_bytes = usual.get((member.parent_pid, member.name), 0)
+        before = max(origin.memory_bytes if origin else 0, sibling_bytes)
+        growth[pid] = max(0, member.memory_bytes - before)
+    return growth
+
+
+def sum_pool_growth(latest: Scan, growth: Mapping[int, int], member: Member) -> int:
+    """Add up the growth of a process and of those like it, other than its ancestors."""
+    ancestors = {item.pid for item in latest.list_ancestors(member)}
+    return sum(
+        growth[pid]
+        for pid, other in latest.members.items()
+        if (other.name, other.is_fork) == (member.name, member.is_fork) and pid not in ancestors
+    )

@@ -1,0 +1,109 @@
+"""Read what tells a worker from other processes. Everything here blocks.
+
+The links to another user's executable and descriptors need `CAP_SYS_PTRACE`.
+"""
+
+import os
+import re
+import stat
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from heapq import nsmallest
+from itertools import islice, takewhile
+from pathlib import Path
+
+from evictd.collector.sources.host_processes import parse_status
+from evictd.collector.workload_processes.growth import Member
+from evictd.core.errors import HostError
+from evictd.core.formatting import sanitize_text
+from evictd.runtimes.processes import (
+    FLAGS_FIELD,
+    PARENT_FIELD,
+    PROCESS_ERRORS,
+    START_FIELD,
+    open_process,
+)
+
+FORKED_WITHOUT_EXEC = 0x40
+"""The kernel's process flag `PF_FORKNOEXEC`."""
+DESCRIPTORS_MAX = 1_024
+"""Listening sockets and a pool's pipes are opened early, so they have low numbers."""
+STANDARD_STREAMS = 3
+SOCKETS_MAX = 10_000
+TCP_LISTEN, UNIX_LISTEN = "0A", "00010000"
+PROGRAM = re.compile(r"[\w.+-]+")
+"""The start of a process's name. A program that sets its title can put arguments after it."""
+CLIENT_ADDRESS = re.compile(r" (\[local\]|\S+\(\d+\))( |\0|$)")
+"""Follows the user and the database in the title of a PostgreSQL process with a connection."""
+
+
+class ProcessFiles:
+    """Reads a procfs. Except for `read_members`, methods raise one of `PROCESS_ERRORS`."""
+
+    def __init__(self, proc: Path) -> None:
+        self._proc = proc
+
+    def read_members(self, pids: Iterable[int]) -> dict[int, Member]:
+        """Describe those of the processes that still run."""
+        members = {}
+        for pid in pids:
+            with suppress(HostError, *PROCESS_ERRORS), open_process(self._proc, pid) as handle:
+                name, fields = handle.read_stat()
+                status, program = parse_status(pid, handle.read("status")), PROGRAM.search(name)
+                members[pid] = Member(
+                    pid=pid,
+                    parent_pid=int(fields[PARENT_FIELD]),
+                    start_ticks=int(fields[START_FIELD]),
+                    name=program[0] if program else "process",
+                    is_fork=bool(int(fields[FLAGS_FIELD]) & FORKED_WITHOUT_EXEC),
+                    memory_bytes=status.memory_bytes if status else 0,
+                )
+        return members
+
+    def read_executable(self, pid: int) -> str:
+        """Return the file name of a process's executable, even if an upgrade has replaced it."""
+        name = (self._proc / f"{pid}/exe").readlink().name.removesuffix(" (deleted)")
+        return sanitize_text(os.fsencode(name).decode(errors="replace"))
+
+    def is_client_backend(self, pid: int) -> bool:
+        """Return whether a PostgreSQL process serves a client, which only its title shows."""
+        with open_process(self._proc, pid) as handle:
+            title = handle.read("cmdline")
+        return CLIENT_ADDRESS.search(title) is not None and not re.search("wal ?sender", title)
+
+    def reads_pipe_from_parent(self, member: Member) -> bool:
+        """Return whether a process has only the read end of a pipe that its parent can write to."""
+        own = self._list_pipe_ends(member.pid)
+        lacking = {(pipe, True) for pipe, _ in own} - own
+        return bool(lacking and lacking & self._list_pipe_ends(member.parent_pid))
+
+    def _list_pipe_ends(self, pid: int) -> set[tuple[str, bool]]:
+        """Return each pipe other than the standard streams, and whether that end is writable."""
+        ends = set()
+        for link, target in self._list_descriptors(pid):
+            if target.startswith("pipe:") and int(link.name) >= STANDARD_STREAMS:
+                with suppress(FileNotFoundError):
+                    ends.add((target, bool(link.lstat().st_mode & stat.S_IWUSR)))
+        return ends
+
+    def list_listeners(self, pid: int) -> set[str]:
+        """Return the listening TCP and Unix sockets that a process has open."""
+        held = {target for _, target in self._list_descriptors(pid) if target.startswith("socket:")}
+        return held and held & {f"socket:[{inode}]" for inode in self._list_listening_inodes(pid)}
+
+    def _list_listening_inodes(self, pid: int) -> Iterator[str]:
+        for table in ("tcp", "tcp6"):  # The kernel lists the listening sockets first.
+            rows = takewhile(lambda row: row[3] == TCP_LISTEN, self._read_sockets(pid, table))
+            yield from (row[9] for row in rows)
+        yield from (row[6] for row in self._read_sockets(pid, "unix") if row[3:4] == [UNIX_LISTEN])
+
+    def _read_sockets(self, pid: int, table: str) -> Iterator[list[str]]:
+        path = self._proc / f"{pid}/net/{table}"
+        with suppress(FileNotFoundError), path.open(encoding="ascii", errors="replace") as file:
+            yield from (line.split() for line in islice(file, 1, SOCKETS_MAX))
+
+    def _list_descriptors(self, pid: int) -> Iterator[tuple[Path, str]]:
+        links = (self._proc / f"{pid}/fd").iterdir()
+        for link in nsmallest(DESCRIPTORS_MAX, links, key=lambda link: int(link.name)):
+            with suppress(FileNotFoundError):
+                yield link, str(link.readlink())

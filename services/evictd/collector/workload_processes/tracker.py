@@ -1,0 +1,146 @@
+"""Scan one workload's processes, and report the one that `evictProcesses` could end."""
+
+import math
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from msgspec import Struct, structs
+
+from evictd.collector.sources.workloads import list_pids
+from evictd.collector.workload_processes.growth import (
+    Member,
+    Scan,
+    ScanHistory,
+    measure_growth,
+    sum_pool_growth,
+)
+from evictd.collector.workload_processes.procfs import ProcessFiles
+from evictd.collector.workload_processes.roles import Position, find_long_lived, find_position
+from evictd.core.errors import HostError
+from evictd.core.workload_processes import Scope
+from evictd.runtimes import WorkloadPaths
+from evictd.runtimes.processes import PROCESS_ERRORS, TICKS_PER_SECOND, process_uid
+from evictd_schemas.processes import ProcessSlot, WorkloadProcess
+from evictd_schemas.relief import ProcessEviction
+
+MEMBERS_MAX = 2_000
+"""A workload with more processes is stopped as a whole."""
+GROWTH_BYTES_MIN = 1 << 20
+LEAD_FRACTION = 0.9
+"""A reported process keeps its place down to this fraction of the largest growth.
+
+Workers that leak evenly would otherwise take turns faster than a request can follow.
+"""
+BUSY_FRACTION = 0.05
+"""The largest share of a core for reading one workload's processes."""
+
+
+class ScanOrder(Struct, frozen=True, kw_only=True):
+    """What a sample knows about a workload. `evictions` are the recent ones of its processes."""
+
+    paths: WorkloadPaths
+    scope: Scope
+    usage: int
+    per_second: float
+    seconds: float
+    evictions: Sequence[ProcessEviction] = ()
+
+
+class WorkloadTracker:
+    """Holds the result of a workload's last scan, in the form of an Observation's fields."""
+
+    def __init__(self, proc: Path, boot_id: str, workload_uid: str) -> None:
+        self._proc, self._boot_id, self._workload_uid = proc, boot_id, workload_uid
+        self._files = ProcessFiles(proc)
+        self._classified: tuple[Member, Scope, Position | None] | None = None
+        self.history: ScanHistory | None = None
+        self.order: ScanOrder | None = None
+        self.rest_until_seconds = -math.inf
+        self.processes: tuple[WorkloadProcess, ...] = ()
+        self.replacements: dict[str, bool] = {}
+
+    def scan(self, order: ScanOrder) -> None:
+        """Read the workload's processes again. Blocking."""
+        started_seconds, pids = time.thread_time(), []
+        with suppress(HostError):
+            pids = list_pids(order.paths, self._proc)
+        members = self._files.read_members(pids if len(pids) <= MEMBERS_MAX else ())
+        cost_seconds = time.thread_time() - started_seconds
+        self.rest_until_seconds = order.seconds + cost_seconds / BUSY_FRACTION
+        scan = Scan(usage=order.usage, members=members)
+        history = self.history or ScanHistory(scan, order.seconds)
+        if order.evictions:
+            history.renew_baseline(order.seconds)
+        if self.history is not None:
+            history.add(scan, order.seconds)
+        found: list[WorkloadProcess] = []
+        with suppress(*PROCESS_ERRORS):
+            found += filter(None, [self._find_runaway(history, order)])
+        self.processes = self._add_targets(scan, found, order.evictions)
+        self.replacements = {
+            item.process.uid: self._is_slot_filled(scan, item) for item in order.evictions
+        }
+        self.history, self.order = history, order
+
+    def _find_runaway(self, history: ScanHistory, order: ScanOrder) -> WorkloadProcess | None:
+        baseline, latest = history.baseline, history.latest
+        growth = measure_growth(baseline, latest)
+        if (largest := max(growth.values(), default=0)) < GROWTH_BYTES_MIN:
+            return None
+        pid = self.processes[0].pid if self.processes else 0
+        if growth.get(pid, 0) < largest * LEAD_FRACTION:
+            pid = max(growth, key=growth.__getitem__)
+        member = latest.members[pid]
+        if (position := self._classify(latest, member, order.scope)) is None:
+            return None
+        slot = None
+        if kept := find_long_lived(baseline, latest, member, position):
+            executable = self._files.read_executable(kept.pid)
+            slot = ProcessSlot(pid=kept.pid, parent_pid=kept.parent_pid, executable=executable)
+        return WorkloadProcess(
+            workload_uid=self._workload_uid,
+            name=member.name,
+            pid=pid,
+            uid=process_uid(self._boot_id, pid, member.start_ticks),
+            parent_pid=member.parent_pid,
+            role=position.role,
+            before_bytes=member.memory_bytes - growth[pid],
+            memory_bytes=member.memory_bytes,
+            pool_growth_bytes=sum_pool_growth(latest, growth, member),
+            workload_before_bytes=baseline.usage,
+            workload_per_second=order.per_second,
+            slot=slot,
+        )
+
+    def _classify(self, scan: Scan, member: Member, scope: Scope) -> Position | None:
+        """Remember the last result, because the kernel's socket tables are slow to read."""
+        identity = structs.replace(member, memory_bytes=0)
+        if self._classified is None or self._classified[:2] != (identity, scope):
+            self._classified = identity, scope, find_position(self._files, scan, member, scope)
+        return self._classified[2]
+
+    def _add_targets(
+        self, scan: Scan, found: Sequence[WorkloadProcess], evictions: Sequence[ProcessEviction]
+    ) -> tuple[WorkloadProcess, ...]:
+        """Keep listing each process that a request may name: a missing one counts as exited."""
+        listed = {item.uid: item for item in found}
+        previous = [item for item in self.processes if item.uid not in listed][:1]
+        for item in (*previous, *(eviction.process for eviction in evictions)):
+            member = scan.members.get(item.pid)
+            if member and process_uid(self._boot_id, item.pid, member.start_ticks) == item.uid:
+                listed.setdefault(item.uid, structs.replace(item, pool_growth_bytes=0))
+        return tuple(listed.values())
+
+    def _is_slot_filled(self, scan: Scan, eviction: ProcessEviction) -> bool:
+        if (slot := eviction.process.slot) is None:
+            return True
+        since_ticks = int((eviction.requested.uptime_seconds or 0) * TICKS_PER_SECOND)
+        for member in scan.members.values():
+            is_eligible = member.pid == slot.pid or member.start_ticks >= since_ticks
+            if is_eligible and member.parent_pid == slot.parent_pid:
+                with suppress(*PROCESS_ERRORS):
+                    if self._files.read_executable(member.pid) == slot.executable:
+                        return True
+        return False

@@ -1,0 +1,138 @@
+"""End one process of a cause before any workload is stopped, if `evictProcesses` allows it."""
+
+from collections.abc import Sequence
+
+from msgspec import structs
+
+from evictd.core.causes import (
+    CAUSE_ANNOTATION,
+    GROWTH_ANNOTATION,
+    NOTE_ANNOTATION,
+    SECONDS_ANNOTATION,
+    Rule,
+)
+from evictd.core.formatting import qualified_name
+from evictd.core.identity import service_key
+from evictd.core.protocol.responders import handles_pod
+from evictd.core.signals.names import Resource, resource_of
+from evictd.core.workload_processes import (
+    PROGRAM_ANNOTATION,
+    SERVICE_ANNOTATION,
+    WORKLOAD_ANNOTATION,
+    ProcessOutcome,
+    ProcessRole,
+    Scope,
+    build_target,
+    describe_process_growth,
+    find_scope,
+    pair_with_workloads,
+)
+from evictd.evictor.attribution.causes import NOTABLE_FRACTION, Consumer, publish_cause
+from evictd.evictor.eligibility import Verdict
+from evictd.evictor.inputs import is_hard_threshold
+from evictd.evictor.selection.policies.cause.breach import Breach
+from evictd.evictor.selection.policies.common import Selection
+from evictd.evictor.state.evictions import OWNER_ANNOTATION, PROCESS_OWNER_PREFIX
+from evictd_schemas import Cause, Pod, RankedPod, Shortfall
+from evictd_schemas.processes import WorkloadProcess
+
+RELIEF_SECONDS = 2.0
+"""Ending a process must set a workload back by this long, for the result to be seen in time."""
+SOLE_FRACTION = 2 / 3
+"""With this share of its pool's growth, a process is alone. Of an even pair, one has over half."""
+GRACE_FRACTION = 0.25
+"""The share of the time until memory runs out that a process gets for exiting.
+
+A container's grace period ends at half of the threshold, so the fallback can still meet that.
+"""
+
+
+def select_process(
+    breach: Breach, shortfall: Shortfall, rows: Sequence[RankedPod]
+) -> Selection | None:
+    """Select a process of the Shortfall's cause, or of a heavier one; None if there is none."""
+    if resource_of(breach.signal) is not Resource.MEMORY or shortfall.cause is None:
+        return None
+    if shortfall.process is not None:  # The evictor has published it; see `Breach.published`.
+        uid, pods = shortfall.process.workload_uid, breach.context.active_pods
+        workload = next((pod for pod in pods if pod.uid == uid), None)
+        if workload is None:
+            return None
+        return _build_selection(
+            breach, shortfall, rows, (workload, shortfall.process), shortfall.cause
+        )
+    if shortfall.rule not in (Rule.CAUSE, Rule.EXEMPT, Rule.STARVED):
+        return None
+    pairs = pair_with_workloads(breach.context.update.observation)
+    listed = {pod.uid: (pod, process) for pod, process in pairs if process.pool_growth_bytes}
+    for cause in breach.named_causes if listed else ():
+        pair = listed.get(cause.uid)
+        if pair and _is_allowed(breach, pair[0], rows) and _holds_growth(breach, cause, pair[1]):
+            return _build_selection(breach, shortfall, rows, pair, publish_cause(cause))
+        if shortfall.cause.pod and shortfall.cause.pod.uid == cause.uid:
+            break
+    return None
+
+
+def _is_allowed(breach: Breach, pod: Pod, rows: Sequence[RankedPod]) -> bool:
+    state, context = breach.state, breach.context
+    verdict = next((row.verdict for row in rows if row.pod.uid == pod.uid), None)
+    is_held = state.hold(pod, hard=is_hard_threshold(breach.threshold), now=context.now)
+    has_failed = any(
+        item.service == service_key(pod) and item.outcome != ProcessOutcome.PENDING
+        for item in state.evictions.processes
+    )
+    if is_held or has_failed or verdict == Verdict.LEAVING:
+        return False
+    if (scope := find_scope(context.rules, pod)) is Scope.SERVERS:
+        has_responder = any(handles_pod(item, pod) for item in state.responders.values())
+        return verdict == Verdict.CANDIDATE and not has_responder
+    return scope is Scope.WORKERS
+
+
+def _holds_growth(breach: Breach, cause: Consumer, process: WorkloadProcess) -> bool:
+    """Return whether the process, or the pool that it leads, holds most of the cause's growth."""
+    # After a restart, the collector has seen only the end of a slow leak.
+    seen = cause.growth.levels[-1] - process.workload_before_bytes
+    half = min(cause.growth.amount, max(seen, breach.reserve * NOTABLE_FRACTION)) / 2
+    if process.growth_bytes >= max(half, process.pool_growth_bytes * SOLE_FRACTION):
+        return True
+    buys_time = process.growth_bytes >= process.workload_per_second * RELIEF_SECONDS
+    return process.role != ProcessRole.BACKEND and buys_time and process.pool_growth_bytes >= half
+
+
+def _build_selection(
+    breach: Breach,
+    shortfall: Shortfall,
+    rows: Sequence[RankedPod],
+    pair: tuple[Pod, WorkloadProcess],
+    cause: Cause,
+) -> Selection:
+    workload, process = pair
+    seconds_left = max(0, breach.sample.free) / max(1, process.workload_per_second)
+    grace_seconds = min(
+        breach.context.rules.profile.hard_grace_seconds, seconds_left * GRACE_FRACTION
+    )
+    target = structs.replace(
+        build_target(workload, process), termination_grace_period_seconds=int(grace_seconds)
+    )
+    name = qualified_name(workload)
+    growth = "; ".join(filter(None, (describe_process_growth(name, process), shortfall.starved)))
+    note = f"this affects only that process, and {name} keeps running"
+    return Selection(
+        ranking=tuple(rows),
+        unit=(target,),
+        shortfall=structs.replace(shortfall, rule=Rule.CAUSE, cause=cause, process=process),
+        cause=f"{growth}; {note}",
+        message=f"Cause: {growth}. ",
+        annotations={
+            GROWTH_ANNOTATION: growth,
+            SECONDS_ANNOTATION: f"{cause.seconds:.0f}",
+            NOTE_ANNOTATION: note,
+            CAUSE_ANNOTATION: name,
+            WORKLOAD_ANNOTATION: name,
+            SERVICE_ANNOTATION: service_key(workload),
+            PROGRAM_ANNOTATION: process.name,
+            OWNER_ANNOTATION: PROCESS_OWNER_PREFIX + service_key(workload).partition("/")[2],
+        },
+    )
