@@ -77,7 +77,7 @@ def test_protects_servers_by_their_image_and_says_why(offline_run: Run, pods: li
         "shop/edge": Workload(protect=True),
         "shop/job-queue": Workload(protect=True),
         "shop/stats": Workload(priority="normal"),
-        "shop/store": Workload(protect=True),
+        "shop/store": Workload(protect=True, evict_processes=True),
     }
     assert re.search("shop/store.*# .*runs postgres, a data store", FILE.read_text())
 
@@ -380,3 +380,61 @@ def test_reload_command_is_kept_on_one_line(
     assert next(iter(entries.values())) == structs.replace(written, protect=True)
     assert len(FILE.read_text().split("workloads:\n")[1].splitlines()) == len(entries)
     assert "add reloadCommand" not in FILE.read_text()
+
+
+def read_evict_processes(file: Path) -> tuple[bool, bool | None]:
+    """Return the top-level setting, and that of `shop/db`."""
+    configuration = load(file).configuration
+    return configuration.evict_processes, configuration.workloads["shop/db"].evict_processes
+
+
+@pytest.mark.parametrize("target", ["new.yaml", "evictd.local.yaml"])
+@pytest.mark.parametrize(
+    ("base", "expected"),
+    [
+        pytest.param(SHIPPED.read_text(), (True, True), id="shipped"),
+        ("# nothing yet", (True, True)),
+        ('{"mode": "observe"}', (True, True)),
+        ("---\r\nmode: observe\r\n...\r\n", (True, True)),
+        ("evictProcesses: true", (True, True)),
+        ("evictProcesses: false", (False, None)),
+        ("profile: kubelet", (False, None)),
+    ],
+)
+def test_new_file_evicts_processes_unless_its_base_decides(
+    offline_run: Run, pods: list[Pod], target: str, base: str, expected: tuple[bool, bool | None]
+) -> None:
+    pods.append(pod("db", image="postgres:16"))
+    FILE.write_text(base)
+    assert offline_run("init", target, "--update", "--config", FILE).exit_code == 0
+    assert read_evict_processes(Path(target)) == expected
+    assert load(Path(target)).warnings == ()
+
+
+@pytest.mark.parametrize(
+    ("target", "text", "expected"),
+    [
+        pytest.param("evictd.yaml", SHIPPED.read_text(), (False, None), id="shipped"),
+        ("evictd.yaml", "evictProcesses: false", (False, None)),
+        ("evictd.yaml", "evictProcesses: true", (True, True)),
+        ("evictd.local.yaml", "mode: act", (False, None)),
+        ("evictd.local.yaml", "workloads: {web: {}}", (False, None)),
+    ],
+)
+def test_update_never_turns_process_eviction_on(
+    offline_run: Run, pods: list[Pod], target: str, text: str, expected: tuple[bool, bool | None]
+) -> None:
+    pods.append(pod("db", image="postgres:16"))
+    FILE.write_text(text)
+    assert offline_run("init", target, "--update").exit_code == 0
+    assert read_evict_processes(Path(target)) == expected
+
+
+def test_only_postgresql_servers_get_their_own_setting(offline_run: Run, pods: list[Pod]) -> None:
+    servers = ("postgis/postgis:16-3.4", "timescale/timescaledb-ha:pg16", "pgvector/pgvector")
+    others = ("bitnami/postgres-exporter", "bitnami/pgbouncer", "dpage/pgadmin4", "mysql")
+    pods += [pod(f"db{index}", image=image) for index, image in enumerate(servers + others)]
+    pods += [pod("backup", image="postgres"), pod("off", image="postgres", evict_processes=False)]
+    offline_run("init")
+    assert tuple(item.image for item in pods if read_settings(item).evict_processes) == servers
+    assert FILE.read_text().count("a runaway query") == len(servers)

@@ -29,7 +29,11 @@ from evictd.core.errors import HostError
 from evictd.core.log_advice import ROTATION_ADVICE
 from evictd.doctor.checks.logs import describe_unrotated
 from evictd.doctor.probes.logs import probe_logs
-from evictd.views.starter_config import add_new_workloads, format_starter_config
+from evictd.views.starter_config import (
+    add_new_workloads,
+    format_starter_config,
+    with_new_file_defaults,
+)
 from evictd.views.suggested_entries import list_partly_protected
 from evictd.views.ties import tie_warnings
 from evictd_schemas import Observation
@@ -53,10 +57,10 @@ LIST_SECONDS = 15.0
 def init_command(target: Path, file: Path | None, *, force: bool) -> None:
     """List the running workloads in the configuration file FILE. evictd need not be running.
 
-    FILE defaults to evictd.yaml; `-` means stdout. A new file sets `mode: observe` and keeps the
-    other settings of --config. With --update, an existing file gains entries for new workloads and
-    keeps its mode, comments and everything else. A new evictd.local.yaml continues the evictd.yaml
-    that it replaces in the same way.
+    FILE defaults to evictd.yaml; `-` means stdout. A new file sets `mode: observe` and
+    `evictProcesses: true`, and keeps the other settings of --config. With --update, an existing
+    file gains entries for new workloads and keeps its mode, comments and everything else. A new
+    evictd.local.yaml continues the evictd.yaml that it replaces in the same way.
     """
     exists = target != STDOUT and os.path.lexists(target)
     if exists and not force:
@@ -69,6 +73,8 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
     node = node_name_for_checks(configuration)
     base, observation = load(file), _observe_workloads(configuration, node)
     pods = observation.pods or ()
+    if not exists and (continued is None or _is_unconfigured(configuration, node)):
+        base = with_new_file_defaults(base)
     if continued is None:
         text, summary = format_starter_config(base, pods), f"wrote {target}"
     else:
@@ -110,6 +116,11 @@ def _find_continued_file(target: Path, file: Path | None) -> Path | None:
         return None
     shipped = target.with_name(target.name.removesuffix(LOCAL_SUFFIX) + ".yaml")
     return file or (shipped if shipped.is_file() else None)
+
+
+def _is_unconfigured(configuration: Configuration, node: str) -> bool:
+    """Whether the settings only observe and list no workload, as the shipped ones do."""
+    return not configuration.workloads and rules_of(configuration, node).mode is Mode.OBSERVE
 
 
 def _print_warnings(text: str, target: Path, node: str, observation: Observation) -> bool:

@@ -39,6 +39,26 @@ def replace_settings(text: str, settings: Settings) -> str:
     return text
 
 
+def append_settings(text: str, block: str) -> str:
+    """Return the text with a `block` of commented top-level settings at its end.
+
+    JSON and flow style get the values without their comments. Raises `InputError` like
+    `replace_settings`.
+    """
+    if is_blank(text):
+        return _keep_comments(text + "\n") + block
+    added = _load(block)
+    edited = text + f"\n{block}".replace("\n", "\r\n" if "\r\n" in text else "\n")
+    with suppress(InputError):
+        if added.keys().isdisjoint(document := _load(text)) and _load(edited) == document | added:
+            return edited
+    return replace_settings(text, {(key,): value for key, value in added.items()})
+
+
+def _keep_comments(text: str) -> str:
+    return "".join(line for line in text.splitlines(keepends=True) if line.lstrip()[:1] == "#")
+
+
 def add_entries(
     text: str, section: str, lines: Sequence[str], comment: str = "", *, before: str | None = None
 ) -> str:
@@ -73,7 +93,7 @@ def _insert_lines(
 ) -> str:
     newline = "\r\n" if "\r\n" in text else "\n"
     if is_blank(text):
-        text = "".join(line for line in text.splitlines(keepends=True) if line.lstrip()[:1] == "#")
+        text = _keep_comments(text)
     text = text if text.endswith("\n") or not text else text + newline
     root = yaml.compose(text, Loader)
     entries = root.value if isinstance(root, yaml.MappingNode) else ()

@@ -2,10 +2,13 @@
 
 import re
 
+POSTGRESQL = (
+    "postgres(ql)?(-repmgr)?|postgis|pgvector|pgvecto-rs|vchord-postgres|pgautoupgrade|"
+    "timescaledb(-ha)?|spilo|citus|paradedb|pgrouting"
+)
 REPOSITORIES = {
     "a data store": (
-        "postgres(ql)?(-repmgr)?|postgis|pgvector|pgvecto-rs|vchord-postgres|pgautoupgrade|"
-        "timescaledb(-ha)?|spilo|citus|cockroach|mysql(-server)?|mariadb(-galera)?|"
+        f"{POSTGRESQL}|cockroach|mysql(-server)?|mariadb(-galera)?|"
         "percona(-server(-mongodb)?|-xtradb-cluster)?|mssql/server|"
         "mongo|mongodb(-(community|enterprise)-server)?|couchdb|couchbase(/server)?|"
         "(redis|valkey)(-cluster|-sentinel)?|redis-stack(-server)?|keydb|dragonfly|memcached|"
@@ -42,6 +45,12 @@ def describe_image(image: str) -> str | None:
     """
     found = _identify_image(image)
     return None if found is None else f"runs {found[0]}, {found[1]}"
+
+
+def is_postgresql(image: str) -> bool:
+    """Whether the image is the PostgreSQL server, with or without extensions."""
+    found = _identify_image(image)
+    return found is not None and re.fullmatch(POSTGRESQL, found[0]) is not None
 
 
 def guess_reload_command(image: str, name: str) -> str | None:

@@ -4,14 +4,17 @@ import glob
 import json
 import math
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 import msgspec
 import yaml
+from msgspec import structs
 
 from evictd.config import Loaded
+from evictd.config.compile import supports_last_resort
 from evictd.config.errors import KeyPath
-from evictd.config.file_editing import add_entries, replace_settings
+from evictd.config.file_editing import add_entries, append_settings, replace_settings
 from evictd.core.demo_node_detection import DEMO_PATTERN
 from evictd.core.formatting import sanitize_text
 from evictd.core.identity import format_workload_key
@@ -28,6 +31,11 @@ HEADER = """\
 # dry-run: also publish eviction requests and events, but stop nothing.
 # act:     evict workloads under pressure, and restore them afterwards.
 mode: observe
+"""
+EVICT_PROCESSES = """\
+# If one worker of a server such as gunicorn or php-fpm exhausts memory, end only that process.
+# The whole workload is evicted if that fails. A protected workload needs this in its own entry.
+evictProcesses: true
 """
 LAST_RESORT_COMMENT = """\
 # If a build, an unlisted container or a host process exhausts memory, act mode makes it the
@@ -56,6 +64,14 @@ WORKLOADS_COMMENT = """\
 # Suggestions are based on images, names and dependencies only. Review each one."""
 
 
+def with_new_file_defaults(base: Loaded) -> Loaded:
+    """Turn `evictProcesses` on, unless `base` sets it or it would have no effect."""
+    configuration = base.configuration
+    if ("evictProcesses",) in base.places or not supports_last_resort(configuration, configuration):
+        return base
+    return replace(base, configuration=structs.replace(configuration, evict_processes=True))
+
+
 def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
     """Return the YAML that `evictd init` writes: existing settings plus entries for new workloads.
 
@@ -64,6 +80,9 @@ def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
     kept = _keep_explicit(msgspec.to_builtins(base.configuration), base, ())
     kept.pop("mode", None)
     header = HEADER if "lastResort" in kept else f"{HEADER}\n{LAST_RESORT_COMMENT}"
+    if base.configuration.evict_processes:
+        kept.pop("evictProcesses", None)
+        header += f"\n{EVICT_PROCESSES}"
     if "reclaim" not in kept:
         header += f"\n{TRUNCATION_COMMENT}"
     existing = kept.pop("workloads", None) or {}
@@ -99,6 +118,8 @@ def _format_setting(key: str, value: Any) -> list[str]:
 def add_new_workloads(text: str, base: Loaded, pods: Sequence[Pod]) -> tuple[str, int]:
     """Return the text of `base` with entries for new workloads, and their number."""
     entries = [item for item in suggest_entries(base.configuration, pods) if item.keys]
+    if base.configuration.evict_processes and ("evictProcesses",) not in base.places:
+        text = append_settings(text, EVICT_PROCESSES)
     return _add(text, entries), len(entries)
 
 

@@ -20,7 +20,7 @@ from evictd.core.pods import is_active, is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.workload_kinds import is_build
-from evictd.views.image_roles import describe_image, guess_reload_command
+from evictd.views.image_roles import describe_image, guess_reload_command, is_postgresql
 from evictd.views.ranking import OWN_COMPONENTS
 from evictd.views.workloads import memory_used
 from evictd_schemas import Pod
@@ -54,6 +54,7 @@ NAME_HINTS: tuple[tuple[str, Keys, str], ...] = (
 """
 CLIENT_WORDS = frozenset({"backup", "backups", "cron", "exporter"})
 """A workload with such a name uses a server's image only for its client, such as `pg_dump`."""
+BACKEND_COMMENT = "evictProcesses ends only the connection of a runaway query"
 
 
 class SuggestedEntry(Struct, frozen=True, kw_only=True):
@@ -96,7 +97,7 @@ def suggest_entries(configuration: Configuration, pods: Sequence[Pod]) -> Iterat
                 yield SuggestedEntry(name=name, comment=comment)
                 continue
             keys, reason = _copy_keys(configuration, members, replicas) or _guess_keys(
-                name, members, dependencies
+                name, members, dependencies, evicts_processes=configuration.evict_processes
             )
             keys = json.loads(json.dumps(keys | written))  # with lists for tuples, as in the file
             comment = "; ".join(filter(None, (_describe_usage(members), reason)))
@@ -163,13 +164,19 @@ def _copy_keys(
     return keys, f"as for {sources[0]}"
 
 
-def _guess_keys(name: str, pods: Sequence[Pod], dependencies: Collection[str]) -> tuple[Keys, str]:
+def _guess_keys(
+    name: str, pods: Sequence[Pod], dependencies: Collection[str], *, evicts_processes: bool
+) -> tuple[Keys, str]:
     """Suggest a priority or protection for a service, based on its image, name and dependents.
 
     Returns the keys and the reason, which is empty if nothing special applies.
     """
     words = re.findall("[a-z]+", name.partition("/")[2].lower())
     if CLIENT_WORDS.isdisjoint(words) and (reason := describe_image(pods[0].image)):
+        # The entry would override the label `evictd.evict-processes=false`.
+        is_wanted = evicts_processes and all(pod.evict_processes is None for pod in pods)
+        if is_wanted and is_postgresql(pods[0].image):
+            return {"protect": True, "evictProcesses": True}, f"{reason}; {BACKEND_COMMENT}"
         return {"protect": True}, reason
     for pattern, keys, role in NAME_HINTS:
         if any(re.fullmatch(pattern, word) for word in words):
