@@ -5,6 +5,7 @@ import json
 import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
+from benchmarks.outcomes.docker.downtime.logs import add_log_counts
 from benchmarks.outcomes.docker.downtime.outages import Outage, Probe, find_outages, is_steady
 from benchmarks.outcomes.docker.downtime.report import format_run, format_table
 from benchmarks.outcomes.docker.downtime.scoring import score
@@ -79,6 +80,23 @@ def test_table_gives_ranges_and_marks_lasting_harm():
         "|---|---|---|---|",
         "| Node leaks | 1 to 3+ (0 to 2 misdirected) |  | 0 † |",
     ]
+
+
+def test_run_reports_ended_processes_and_crash_recoveries(tmp_path):
+    events = [{"reason": "ProcessEvicted", "program": "php-fpm"}] * 2 + [{"reason": "Evicted"}]
+    lines = ({"event": {"data": data}} for data in events)
+    (tmp_path / "events.jsonl").write_text("\n".join(map(json.dumps, lines)))
+    (tmp_path / "earlyoom.log").write_text(
+        'sending SIGTERM to process 9 uid 0 "node": badness 680, VmRSS 400 MiB\n'
+        'sending SIGKILL to process 9 uid 0 "node": badness 690, VmRSS 500 MiB\n'
+    )
+    (tmp_path / "services.log").write_text(
+        "LOG:  database system was not properly shut down; automatic recovery in progress"
+    )
+    assert format_run(add_log_counts(score(make_probes(".."), ["api"], 1, []), tmp_path)) == (
+        "0; failed: none; ended processes: php-fpm 2, node 1; stops: api 1; kernel kills: 1;"
+        " PostgreSQL crash recoveries: 1; 1 s"
+    )
 
 
 def test_stalled_client_is_reported_with_the_run_and_below_the_table():

@@ -12,6 +12,7 @@ from benchmarks.outcomes.docker.disk.host import raise_cpu_priority
 from benchmarks.outcomes.docker.disk.measurement import RESULT
 from benchmarks.outcomes.docker.downtime.client import run_client
 from benchmarks.outcomes.docker.downtime.incident import Incident
+from benchmarks.outcomes.docker.downtime.logs import add_log_counts
 from benchmarks.outcomes.docker.downtime.policies import POLICIES
 from benchmarks.outcomes.docker.downtime.project import run_project
 from benchmarks.outcomes.docker.downtime.scenarios import SCENARIOS, Scenario
@@ -68,7 +69,8 @@ def measure(run: Run) -> None:
         host.leave_available(scenario.available_mib)
         (MEMORY_CGROUPS / "cgroup.procs").write_text("0")  # so as not to stall with the host
         result = _play(host, scenario, Incident(engine, client, logs), daemon)
-        (logs / RESULT).write_bytes(msgspec.json.format(msgspec.json.encode(result)))
+    result = add_log_counts(result, logs)
+    (logs / RESULT).write_bytes(msgspec.json.format(msgspec.json.encode(result)))
 
 
 def _play(host: Host, scenario: Scenario, incident: Incident, daemon: int | None) -> Result:

@@ -7,6 +7,7 @@ from pathlib import Path
 import yaml
 from tests.lab.conftest import DockerEngine
 
+from benchmarks.outcomes.docker.downtime.logs import EARLYOOM_LOG
 from benchmarks.outcomes.docker.downtime.services import DATA_STORES, Service
 from benchmarks.outcomes.docker.single_container import CONFIGURATION, run_single_container
 from benchmarks.outcomes.runs import earlyoom_command, run_logged
@@ -55,12 +56,12 @@ class Earlyoom(Policy):
 
     @contextmanager
     def run_daemon(self, _engine: DockerEngine, logs: Path, /) -> Iterator[int | None]:
-        with run_logged(self._command, logs / "earlyoom.log") as earlyoom:
+        with run_logged(self._command, logs / EARLYOOM_LOG) as earlyoom:
             yield earlyoom.pid
 
 
 class Evictd(Policy):
-    """The shipped single container with empty state, and the settings of docs/first-host.md."""
+    """The shipped single container with a new file from `init`, edited as in docs/first-host.md."""
 
     daemon_mib = 70
     idle_seconds = 20
@@ -70,7 +71,8 @@ class Evictd(Policy):
         (logs / CONFIGURATION).parent.mkdir()
         (logs / CONFIGURATION).write_text(yaml.safe_dump(EVICTD_SETTINGS))
         with run_single_container(engine, logs) as stack:
-            engine.docker(*IN_SINGLE, "init", "--update")
+            new_file = yaml.safe_load(engine.docker(*IN_SINGLE, "init", "-"))
+            (logs / CONFIGURATION).write_text(yaml.safe_dump(new_file | EVICTD_SETTINGS))
             engine.docker(*IN_SINGLE, "reload")
             yield stack.inspect("evictd")["State"]["Pid"]
 

@@ -9,6 +9,7 @@ from tests.lab.compose_stack import ComposeStack
 from tests.lab.conftest import DockerEngine
 
 from benchmarks.outcomes.docker.container_events import CONTAINER_LOG, WATCH_CONTAINERS
+from benchmarks.outcomes.docker.downtime.logs import SERVICES_LOG
 from benchmarks.outcomes.docker.downtime.policies import Policy
 from benchmarks.outcomes.docker.downtime.services import NGINX, PROXY, Service
 from benchmarks.outcomes.docker.downtime.template import IMAGE
@@ -59,7 +60,7 @@ def run_project(
         with run_logged(WATCH_CONTAINERS, directory / CONTAINER_LOG, engine.environment):
             yield
     finally:
-        (directory / "services.log").write_text(stack.compose("logs", "--no-color", "--timestamps"))
+        (directory / SERVICES_LOG).write_text(stack.compose("logs", "--no-color", "--timestamps"))
 
 
 def _define(name: str, service: Service) -> dict[str, object]:

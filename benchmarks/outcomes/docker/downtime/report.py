@@ -15,8 +15,10 @@ def format_run(result: Result) -> str:
     details = (
         _format_cell([result]),
         f"failed: {_format_counts(result.failed)}",
+        f"ended processes: {_format_counts(result.ended_processes)}",
         f"stops: {_format_counts(result.stops)}",
         f"kernel kills: {result.oom_kills}",
+        f"PostgreSQL crash recoveries: {result.crash_recoveries}",
         f"{result.seconds:.0f} s",
     )
     return "; ".join((*details, *result.warnings))

@@ -9,7 +9,9 @@ from benchmarks.outcomes.docker.downtime.incident import Incident
 from benchmarks.outcomes.docker.downtime.services import (
     API,
     API_YIELDS_FIRST,
+    BLOG,
     LARGE_NEIGHBOR,
+    PHP,
     SERVICES,
     WEB,
     Service,
@@ -32,6 +34,11 @@ SCENARIOS = {
     ),
     "helper-grows": Scenario(
         "Its helper program grows", partial(faults.send_request, path=f"/{WEB}/convert?50")
+    ),
+    "php-grows": Scenario(
+        "One php-fpm worker grows",
+        partial(faults.send_request, path=f"/{BLOG}/?50"),
+        SERVICES | PHP,
     ),
     "workers-leak": Scenario(
         "All gunicorn workers leak",

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import pairwise
 
 from benchmarks.outcomes.docker.downtime.outages import Probe
@@ -22,6 +22,9 @@ class Result:
     seconds: float
     warnings: tuple[str, ...]
     """Why the run may not be comparable with others."""
+    ended_processes: dict[str, int] = field(default_factory=dict)
+    """By program. This and `crash_recoveries` are read from the logs, after the run."""
+    crash_recoveries: int = 0
 
 
 def score(

@@ -7,14 +7,19 @@ proxy, it must answer with its name, which it finds in the variable `SERVICE`.
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
+from benchmarks.outcomes.docker.downtime.template import POSTGRES_IMAGE
 from benchmarks.outcomes.docker.names import DB
 
-PROXY, WEB, API, SEARCH, REDIS = "proxy", "web", "api", "search", "redis"
+PROXY, WEB, API, BLOG, SEARCH, REDIS = "proxy", "web", "api", "blog", "search", "redis"
 PROXY_PORT, REDIS_PORT = 8080, 6379
 DATA_STORES = {DB: "postgres", REDIS: "redis-server"}
 """With their process names. `evictd init` protects these and the proxy."""
 PLAIN_PROXY = "proxy_pass http://{name}:8000/;"
 """nginx resolves such a name only when it loads its configuration."""
+FASTCGI_PROXY = (
+    "include fastcgi_params; fastcgi_param SCRIPT_FILENAME /programs/{name}.php;"
+    " fastcgi_pass {name}:9000;"
+)
 
 
 @dataclass(frozen=True)
@@ -30,7 +35,9 @@ class Service:
 
 SERVICES = {
     DB: Service(
-        "postgres -D /data -h 0.0.0.0", 400, keys={"user": "postgres", "stop_signal": "SIGINT"}
+        "postgres -D /data -h 0.0.0.0",
+        400,
+        keys={"image": POSTGRES_IMAGE, "user": "postgres", "stop_signal": "SIGINT"},
     ),
     REDIS: Service(
         "redis-server --save '' --protected-mode no",
@@ -45,6 +52,7 @@ SERVICES = {
     ),
 }
 """In start order, which is also the order of their addresses."""
+PHP = {BLOG: Service("php-fpm --fpm-config /programs/php-fpm.conf", 350, FASTCGI_PROXY)}
 LARGE_NEIGHBOR = {SEARCH: Service("node api.js 600", 750, PLAIN_PROXY)}
 """Holds more than `api` can reach before the host is full."""
 API_YIELDS_FIRST = {API: replace(SERVICES[API], keys={"labels": {"evictd.priority": "low"}})}

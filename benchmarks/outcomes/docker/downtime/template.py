@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.lab.conftest import PREPARATION_SECONDS, run_builder
+from tests.lab.conftest import PREPARATION_SECONDS, DockerEngine, run_builder
 
 from benchmarks.outcomes.docker.disk.host import DISK, enter_disk_host
 from benchmarks.outcomes.docker.engine import load_images, start_dockerd
@@ -21,6 +21,8 @@ from benchmarks.outcomes.docker.parallel import start_module
 from benchmarks.sandbox import make_mounts_private
 
 IMAGE = "benchmark-servers"
+POSTGRES_IMAGE = "benchmark/postgres"
+"""The same image, under a name that `evictd init` recognizes."""
 ARCHIVE, DATA_ROOT, ENGINE = "servers.tar", "docker", "bin"
 ENGINE_PROGRAMS = "docker dockerd docker-proxy containerd containerd-shim-runc-v2 runc"
 
@@ -30,7 +32,7 @@ def create_template() -> Iterator[str]:
     """Yield the template's directory, which only this process and its children see."""
     with tempfile.TemporaryDirectory() as temporary:
         template = Path(temporary, "template")
-        _build_servers(template.with_name(ARCHIVE))
+        _save_servers(template.with_name(ARCHIVE))
         make_mounts_private()
         subprocess.run(["mount", "--mkdir", "-t", "tmpfs", "tmpfs", template], check=True)
         try:
@@ -43,10 +45,14 @@ def create_template() -> Iterator[str]:
             subprocess.run(["umount", "--lazy", template], check=True)
 
 
-def _build_servers(archive: Path) -> None:
+def build_servers(builder: DockerEngine) -> None:
     context = str(Path(__file__).with_name("image"))
+    builder.docker("build", "--network=host", "-t", IMAGE, context, seconds=PREPARATION_SECONDS)
+
+
+def _save_servers(archive: Path) -> None:
     with run_builder() as builder:
-        builder.docker("build", "--network=host", "-t", IMAGE, context, seconds=PREPARATION_SECONDS)
+        build_servers(builder)
         builder.docker("save", f"--output={archive}", IMAGE, seconds=PREPARATION_SECONDS)
 
 
@@ -59,6 +65,7 @@ def _fill(template: Path) -> None:
     engine, dockerd = start_dockerd(cgroup, scratch, template / DATA_ROOT)
     load_images(engine, scratch)
     engine.docker("load", f"--input={template.with_name(ARCHIVE)}", seconds=PREPARATION_SECONDS)
+    engine.docker("tag", IMAGE, POSTGRES_IMAGE)
     dockerd.terminate()
     dockerd.wait(60)
     shutil.rmtree(template / DATA_ROOT / "volumes")  # holds a device node

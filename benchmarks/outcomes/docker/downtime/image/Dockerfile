@@ -1,9 +1,10 @@
 # Debian's servers in one image, because the lab has no registry.
 FROM python:3.12-slim
 RUN apt-get update && apt-get install --yes --no-install-recommends \
-      gunicorn nginx node-pg nodejs postgresql python3-psycopg2 redis-server \
+      gunicorn nginx node-pg nodejs php-fpm php-pgsql postgresql python3-psycopg2 redis-server \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb /var/lib/postgresql/*
 RUN ln -s /usr/lib/postgresql/*/bin/* /usr/local/bin/ \
+ && ln -s /usr/sbin/php-fpm* /usr/local/bin/php-fpm \
  && install -d --owner postgres /data \
  && setpriv --reuid postgres initdb --auth=trust --locale=C --no-sync /data \
  && echo 'host all all samenet trust' >>/data/pg_hba.conf
