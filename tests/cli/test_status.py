@@ -429,3 +429,18 @@ def test_hold_that_expires_beyond_the_last_utc_time_is_listed_once() -> None:
     answer = {"wish": "acme.io/ops/hold", "verb": "Hold", "until": "9999-12-31T23:59:59Z"}
     bus.decide(wishes=[{**answer, "state": "InForce", "message": "on hold"}])
     assert node_status(bus).holds == ("on hold, by acme.io/ops",)
+
+
+def test_workload_behind_a_protected_proxy_is_evictable_as_the_cause(host_root: Path) -> None:
+    needs = {"dependsOn": ["shop/web"], "inferredDependencies": ["shop/web"]}
+    pods = (pod("web"), pod("nginx", uid="nginx", protected=True, **needs))
+    configuration, bus = Configuration(candidates="all"), FakeBus()
+    bus.observe(*pods, memory_available=(3000 * MIB, 4096 * MIB))
+    bus.publish_pressure("False")
+    expected = "next:        only a workload that causes the pressure; see `evictd rank`"
+    for reported in (
+        build_status(bus.cache, rules_of(configuration, NODE), NODE, NOW),
+        offline_status.build_offline_status(configuration, sample(*pods), host_root / "none", NOW),
+    ):
+        assert reported.only_as_cause == ("shop/web",)
+        assert expected in status.format_status(reported, NOW)

@@ -138,6 +138,8 @@ def _format_next_victim(status: NodeStatus) -> str:
     if status.next is None:
         if status.shortfall and status.shortfall.evictable:
             return "next:        no further eviction would help; see `evictd rank`"
+        if status.only_as_cause:
+            return "next:        only a workload that causes the pressure; see `evictd rank`"
         return "next:        no evictable workload; see `evictd rank`"
     acts = status.mode == Mode.ACT
     word = "" if acts else f" (nothing is stopped in mode {status.mode})"

@@ -11,12 +11,13 @@ from msgspec import Struct
 
 from evictd.client import Cache
 from evictd.core.compiled_config import Rules
+from evictd.core.formatting import qualified_name
 from evictd.core.observations import all_conditions_unknown
 from evictd.core.protocol.constants import ConditionStatus, PresenceStatus
 from evictd.core.protocol.responders import active_responder
 from evictd.core.time import Now
 from evictd.evictor.disk.selection import stops_only_writer
-from evictd.evictor.eligibility import Verdict
+from evictd.evictor.eligibility import Verdict, VerdictCode
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.mode import find_configured_mode
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
@@ -138,6 +139,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `bridge`: the state of the bridge to the central broker, or None without one.
     - `journal`: why the journal could not be read, or empty.
     - `configured_mode`: the evictor's setting, if known. `mode` is lower without candidates.
+    - `only_as_cause`: the workloads that are evicted only if they cause the pressure.
     """
 
     node: str
@@ -172,6 +174,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     label_problems: dict[str, tuple[str, ...]] = {}
     disk: tuple[DiskExcerpt, ...] = ()
     configured_mode: str | None = None
+    only_as_cause: tuple[str, ...] = ()
 
 
 def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeStatus:
@@ -185,6 +188,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
     ready = [status.worker for status in statuses if status.status == PresenceStatus.READY]
     own_process = cache.get(topics.WORKER, node, worker=Role.GATEWAY)
     gateway = [own_process.worker] if own_process and is_gateway_working(own_process) else []
+    ranking = get_ranking(cache, rules, node, now)
     return NodeStatus(
         node=node,
         source="bus",
@@ -196,7 +200,8 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         leaving=running,
         down=tuple(_list_stopped(cache, node, now)),
         holds=tuple(describe_holds(cache, node, now)),
-        next=find_next_victim(get_ranking(cache, rules, node, now), running),
+        next=find_next_victim(ranking, running),
+        only_as_cause=list_only_as_cause(ranking),
         workers=tuple(sorted((*ready, *gateway))),
         served_by=() if statuses else tuple(list_serving_nodes(cache, node)),
         late=tuple(describe_worker_problems([*map(omit_file_error, statuses)])),
@@ -289,6 +294,11 @@ def find_next_victim(
     if row is None:
         return None
     return NextVictim(namespace=row.pod.namespace, name=row.pod.name, why=row.why)
+
+
+def list_only_as_cause(order: Iterable[RankedPod]) -> tuple[str, ...]:
+    """Return the workloads that only dependencies inferred from Compose shield."""
+    return tuple(qualified_name(row.pod) for row in order if row.code == VerdictCode.ONLY_AS_CAUSE)
 
 
 def get_ranking(cache: Cache, rules: Rules, node: str, now: datetime) -> tuple[RankedPod, ...]:
