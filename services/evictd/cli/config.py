@@ -27,10 +27,12 @@ from evictd.config.validation.settings import locate_problem
 from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.errors import HostError
+from evictd.core.reclaim_descriptions import list_names
 from evictd.infra import files, storage
 from evictd.infra.broker.acl import access_list, external_login_problem
 from evictd.views.config import host_warnings, list_settings, threshold_rows
 from evictd.views.formatting import EMPTY_CELL, STRUCTURED, Output, format_document, format_table
+from evictd.views.process_settings import list_covered
 from evictd.views.stopped_records import read_stopped_pods
 from evictd.views.ties import tie_warnings
 from evictd_schemas.configuration import Configuration
@@ -188,6 +190,9 @@ def format_host_report(config: Loaded, sample: HostSample) -> Iterator[str]:
     if rules.last_resort is not LastResort.NONE:
         exempt = "".join(f", except {pattern}" for pattern in rules.last_resort_exclude)
         yield f"last resort in act mode: {rules.last_resort}{exempt}"
+    if (covered := list_covered(rules, sample.observation)) or rules.evict_processes:
+        names = list_names(covered, len(covered)) or "no running workload"
+        yield f"evictProcesses applies to {names}"
     if config.configuration.responders:
         names = ", ".join(entry.name for entry in config.configuration.responders)
         yield f"responders that run before a workload is stopped: {names}"

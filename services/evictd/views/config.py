@@ -51,6 +51,7 @@ from evictd.evaluator.reading_plausibility import effective_readings
 from evictd.evaluator.state import EvaluatorState
 from evictd.evaluator.thresholds import comparator_for, effective_thresholds
 from evictd.evictor.mode import has_opted_in
+from evictd.views.process_settings import warn_about_uncovered
 from evictd.views.ties import tie_warnings
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings
@@ -119,6 +120,7 @@ def host_warnings(
     ]
     notes += _check_memory_requests(loaded, effective_readings(rules, observation))
     notes += match_warnings(configuration, observation, stopped)
+    notes += warn_about_uncovered(configuration, rules, observation)
     notes += tie_warnings(configuration, rules, observation.pods or ())
     return tuple(locate_problem(note, loaded.places) for note in notes)
 

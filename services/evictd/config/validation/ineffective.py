@@ -37,6 +37,7 @@ from evictd.core.signals.threshold_settings import (
     parse_threshold_value,
 )
 from evictd.core.signals.thresholds import Amount, Share, Value
+from evictd.core.workload_kinds import BUILD_NAMESPACE
 from evictd_schemas.configuration import Configuration, NodeSettings, Workload
 
 WILDCARD_SAMPLES = ("", "a", "a-longer.2")
@@ -49,6 +50,7 @@ INTERVAL_SECONDS_MAX = 60.0
 DERIVED_SIGNALS = (CONTAINERFS_AVAILABLE, CONTAINERFS_INODES_FREE)
 """Signals whose thresholds are copied from nodefs or imagefs."""
 NEVER_CLEARED = "once met, the threshold would never clear"
+HOST_ONLY_MESSAGE = "has no effect in profile kubelet or on Kubernetes; remove it"
 SHADOWED_MESSAGE = "never applies because the earlier pattern {!r} always matches first"
 HIDING_MESSAGE = (
     "sets only restartAbove or reloadCommand, but matches first, so the later entry {later!r} "
@@ -156,13 +158,27 @@ def warn_about_global_settings(configuration: Configuration) -> Iterator[Note]:
         )
     is_ignored = not supports_last_resort(configuration, configuration)
     if is_ignored and configuration.last_resort not in (None, LastResort.NONE):
-        yield ("lastResort",), "has no effect in profile kubelet or on Kubernetes; remove it"
+        yield ("lastResort",), HOST_ONLY_MESSAGE
+    yield from _check_process_eviction(configuration)
     directory = configuration.state_folder
     if directory is not None and not directory.startswith(("/", "~")):
         yield (
             ("stateFolder",),
             (f"{directory} is relative to each command's working directory; use an absolute path"),
         )
+
+
+def _check_process_eviction(configuration: Configuration) -> Iterator[Note]:
+    profiles = (configuration, *(entry for entry in configuration.nodes if entry.profile))
+    is_ignored = not any(supports_last_resort(configuration, settings) for settings in profiles)
+    if is_ignored and configuration.evict_processes:
+        yield ("evictProcesses",), HOST_ONLY_MESSAGE
+    for pattern, workload in configuration.workloads.items():
+        path = ("workloads", pattern, "evictProcesses")
+        if workload.evict_processes and is_ignored:
+            yield path, HOST_ONLY_MESSAGE
+        elif workload.evict_processes and pattern.startswith(f"{BUILD_NAMESPACE}/"):
+            yield path, "has no effect on builds, which are stopped as a whole; remove it"
 
 
 def _check_hiding_entries(entries: Mapping[str, Workload]) -> Iterator[Note]:
