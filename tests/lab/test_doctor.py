@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.lab.conftest import until
 
 PROXY_IMAGE = "wollomatic/socket-proxy:1.10.0"
 PROXY = "doctor-proxy"
@@ -25,6 +26,25 @@ HUNG_SECONDS_MAX = 40.0
 NAMES = ("doctor-mistaken", "doctor-healer", PROXY)
 EVICTD = f"{sys.executable} -m evictd"
 SLEEP = ("sh", "-c", "trap exit TERM; sleep 300 & wait")
+SERVER = """
+import signal, sys, time
+for number in (signal.SIGTERM, signal.SIGUSR1):
+    signal.signal(number, lambda *_: sys.exit(print("graceful")))
+print("ready")
+time.sleep(300)
+"""
+SERVE = 'python3 -uc "$SERVER"'
+TRAP = f"trap 'kill $!; wait' TERM; {SERVE} & wait"
+STARTS = {
+    "shell": ((), f"{SERVE}; true"),
+    "exec": ((), f"exec {SERVE}"),
+    "trap": ((), TRAP),
+    "other-signal": (("--stop-signal=SIGUSR1",), TRAP),
+    "init-shell": (("--init",), f"{SERVE}; true"),
+    "init-exec": (("--init",), f"exec {SERVE}"),
+    "init-trap": (("--init",), TRAP),
+}
+"""The options and the shell command of each container."""
 
 
 @pytest.fixture
@@ -152,3 +172,21 @@ def test_doctor_and_status_report_a_hung_engine_promptly(
     assert "is not responding: no response within 3 s" in findings
     assert "problem:     docker is not responding" in status
     assert "conditions:  " in status
+
+
+def test_note_names_exactly_the_containers_that_miss_their_stop_signal(
+    docker_engine: Any, tmp_path: Path
+) -> None:
+    docker = docker_engine.docker
+    run = ("run", "--detach", "--network=none", f"--env=SERVER={SERVER}")
+    try:
+        for name, (options, script) in STARTS.items():
+            docker(*run, f"--name={name}", *options, docker_engine.image, "sh", "-c", script)
+        until(lambda: all("ready" in docker("logs", name) for name in STARTS), seconds=60)
+        notes = run_doctor(docker_engine, tmp_path, docker_engine.host)["stop signal"]
+        docker("stop", "-t", "5", *STARTS)
+        killed = {name for name in STARTS if "graceful" not in docker("logs", name)}
+    finally:
+        docker("rm", "--force", *STARTS)
+    named = {name for name in STARTS if any(f"_/{name}" in note["text"] for note in notes)}
+    assert named == killed == {"shell", "other-signal", "init-shell"}

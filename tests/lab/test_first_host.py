@@ -110,6 +110,8 @@ def install_and_list_workloads(reader: Reader) -> None:
     assert written["workloads"] == reader.read_settings()["workloads"]
     host.configure(lastResort="none")
     reader.run("evictd rank")
+    report = host.attempt("docker", "exec", "evictd", "evictd", "doctor").stdout
+    assert re.search(r"^ok +process eviction ", report, re.MULTILINE), report
     host.until("worker is first", lambda: re.search(r"1\. +shop/worker", host.evictd("rank")))
 
 

@@ -25,7 +25,9 @@ from evictd.doctor.checks.kubernetes import KubernetesFacts, check_kubernetes
 from evictd.doctor.checks.last_resort import LastResortFacts, check_last_resort
 from evictd.doctor.checks.logs import LogFacts
 from evictd.doctor.checks.oom import OomKiller, ProtectionFacts
+from evictd.doctor.checks.process_eviction import ProcessEvictionFacts, check_process_eviction
 from evictd.doctor.checks.running_workers import StackFacts
+from evictd.doctor.checks.stop_signals import LostSignal, check_stop_signals
 from evictd.doctor.probes import config, host, processes
 from evictd.doctor.probes.bridge import probe_bridge
 from evictd.doctor.probes.broker import gather_broker_facts, read_broker_config, read_stack
@@ -40,6 +42,7 @@ from evictd.doctor.probes.engine import (
 from evictd.doctor.probes.kubernetes import probe_kubernetes
 from evictd.doctor.probes.logs import is_single_container, probe_logs
 from evictd.doctor.probes.processes import Process
+from evictd.doctor.probes.stop_signals import find_lost_signals
 from evictd.runtimes import Listing
 from evictd_schemas.configuration import Configuration
 
@@ -67,6 +70,8 @@ class InstallationFacts:
     clock: ClockFacts
     protection: ProtectionFacts
     last_resort: LastResortFacts
+    process_eviction: ProcessEvictionFacts
+    lost_signals: tuple[LostSignal, ...]
     killers: tuple[OomKiller, ...]
     instances: tuple[EvictdInstance, ...]
     stack: StackFacts | None = None
@@ -85,13 +90,12 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
     resolved = config.resolve_config(file, url, processes.read_process(INIT_PROCESS))
     configuration = resolved.loaded.configuration
     node, sources = node_name_for_checks(configuration), configuration.sources
+    rules = rules_of(configuration, node)
     proc, cgroup = Path(sources.proc_path), Path(sources.cgroup_path)
     running = processes.list_processes(proc)
     surroundings = host.probe_environment(sources)
     monitors_host = needs_host_access(configuration, surroundings.container)
-    engine_settings = locate_engine(
-        configuration, rules_of(configuration, node), surroundings.container
-    )
+    engine_settings = locate_engine(configuration, rules, surroundings.container)
     # In the single container, this process has the mounts and capabilities of every worker.
     collector, responder = (
         Path("/proc/self") if is_single_container() else processes.find_worker(running, proc, name)
@@ -104,14 +108,16 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
     layer = next(filter(None, (item.whereabouts.writable_layer for item in workloads)), None)
     stack = None
     if broker_facts.trial is not None and broker_facts.trial.failure is None:
-        mode = None if resolved.errors else rules_of(configuration, node).mode
+        mode = None if resolved.errors else rules.mode
         stack = asyncio.run(read_stack(configuration, node, mode))
     information = engine_facts.sight.information
     essential = tuple(processes.find_essential_processes(running, proc, cgroup))
+    config_probe = config.probe_config(resolved, node)
+    responder_rights = processes.read_rights(running, proc, "responder")
     return InstallationFacts(
         node=node,
         identity=host_identity(),
-        config=config.probe_config(resolved, node),
+        config=config_probe,
         surroundings=surroundings,
         cgroups=structs.replace(host.probe_cgroups(sources), watches=monitors_host),
         stalls=host.probe_psi(sources),
@@ -125,7 +131,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
             sources,
             None if information is None or not monitors_host else information.docker_root_dir,
             layer,
-            rules_of(configuration, node).enforced_disks,
+            rules.enforced_disks,
         ),
         clock=host.probe_clock(state_directory_of(configuration)),
         protection=ProtectionFacts(
@@ -135,9 +141,18 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
             on_bus=bool(stack and stack.running),
         ),
         last_resort=LastResortFacts(
-            setting=rules_of(configuration, node).last_resort,
+            setting=rules.last_resort,
             acts=engine_settings.acts,
-            responder=processes.read_responder_rights(running, proc),
+            responder=responder_rights,
+        ),
+        process_eviction=ProcessEvictionFacts(
+            is_enabled=rules.evict_processes and rules.profile.checks_relief,
+            covered=config_probe.process_workloads,
+            collector=processes.read_rights(running, proc, "collector"),
+            responder=responder_rights,
+        ),
+        lost_signals=tuple(
+            find_lost_signals(workloads, engine_facts.sight.containers, running, proc)
         ),
         killers=processes.find_oom_killers(running),
         instances=tuple(processes.find_evictd_instances(running)),
@@ -205,6 +220,8 @@ def _check_host(facts: InstallationFacts) -> Iterator[Finding]:
     yield from oom.check_oom_killers(facts.killers, facts.config.thresholds)
     yield from oom.check_oom_protection(facts.protection)
     yield from check_last_resort(facts.last_resort)
+    yield from check_process_eviction(facts.process_eviction)
+    yield from check_stop_signals(facts.lost_signals)
     if facts.logs is not None:
         yield from logs.check_logs(facts.logs)
     is_container = facts.surroundings.container in ("docker", "podman")

@@ -21,7 +21,7 @@ def diagnose(proc, setting, *, acts=True, caps=ALL, pids="7", profile="unconfine
     }
     for name, content in files.items():
         (directory / name).write_text(content)
-    rights = processes.read_responder_rights(processes.list_processes(proc), proc)
+    rights = processes.read_rights(processes.list_processes(proc), proc, "responder")
     facts = LastResortFacts(setting=LastResort(setting), acts=acts, responder=rights)
     return list(check_last_resort(facts))
 

@@ -7,8 +7,8 @@ from msgspec import Struct
 from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.core.reclaim_descriptions import list_names
 from evictd.doctor.checks.findings import Finding, note, ok, problem
+from evictd.doctor.checks.rights import CAP_SYS_PTRACE
 
-CAP_SYS_PTRACE = 19
 TRUNCATION = "log truncation"
 FLOOD_IMPACT = "a protected or unlisted container can fill the disk with its log"
 

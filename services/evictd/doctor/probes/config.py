@@ -24,6 +24,7 @@ from evictd.doctor.probes.processes import Process
 from evictd.evaluator.reading_plausibility import effective_readings
 from evictd.evaluator.thresholds import comparator_for
 from evictd.views.config import host_warnings, threshold_rows
+from evictd.views.process_settings import list_covered
 from evictd.views.stopped_records import read_stopped_pods
 
 ENGINES = frozenset({"docker", "podman"})
@@ -91,6 +92,8 @@ class ConfigProbe:
     filesystems: tuple[FileSystemFacts, ...] = ()
     unwatched_disks: Mapping[str, str] = field(default_factory=dict)
     excluded_disks: tuple[str, ...] = ()
+    process_workloads: tuple[str, ...] = ()
+    """The running workloads that `evictProcesses` covers."""
 
 
 def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
@@ -119,6 +122,7 @@ def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
         filesystems=tuple(filesystems),
         unwatched_disks=sample.unwatched_disks,
         excluded_disks=loaded.configuration.sources.file_systems.exclude,
+        process_workloads=list_covered(rules, sample.observation),
     )
 
 

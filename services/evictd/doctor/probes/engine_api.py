@@ -81,6 +81,7 @@ class ProbedConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     env: tuple[str, ...] | None = None
     cmd: tuple[str, ...] | None = None
     entrypoint: tuple[str, ...] | None = None
+    stop_signal: str | int | None = None
 
 
 class ProbedHostConfig(Struct, frozen=True, kw_only=True, rename="pascal"):

@@ -14,8 +14,8 @@ from msgspec import Struct
 from evictd.collector.sources import kernel_files
 from evictd.core.errors import HostError
 from evictd.doctor.checks.engine import EvictdInstance
-from evictd.doctor.checks.last_resort import ResponderRights
 from evictd.doctor.checks.oom import KILLER_CHECKS, EssentialProcess, OomKiller
+from evictd.doctor.checks.rights import WorkerRights
 from evictd.infra.files import PROCESS_ID_MAX, split_lines, try_parse_number
 from evictd.infra.kernel_values import read_kernel_value
 from evictd.runtimes.cgroup.mounts import exists, locate, try_read_text
@@ -178,12 +178,22 @@ def find_essential_processes(
 
 
 def find_worker(running: Iterable[Process], proc: Path, worker: str) -> Path | None:
-    """Return the `/proc` directory of the process that runs a worker; None if none is visible."""
-    for process in running:
-        command, path = process.evictd_command, proc / str(process.pid)
-        if (command[:1] == ("up",) or command[:2] == ("run", worker)) and exists(path):
-            return path
-    return None
+    """Return the `/proc` directory of the process that runs a worker; None if none is visible.
+
+    A guest, such as an LXC container, may run its own evictd. A worker in doctor's cgroup therefore
+    comes first, and one in a nested PID namespace last.
+    """
+    paths = (
+        proc / str(process.pid)
+        for process in running
+        if (command := process.evictd_command)[:1] == ("up",) or command[:2] == ("run", worker)
+    )
+    own = try_read_text(proc / "self/cgroup")
+    return min(
+        filter(exists, paths),
+        key=lambda path: (try_read_text(path / "cgroup") != own, _is_nested(path)),
+        default=None,
+    )
 
 
 def read_capabilities(process: Path | None) -> int | None:
@@ -193,12 +203,13 @@ def read_capabilities(process: Path | None) -> int | None:
     return None if found is None else int(found[1], 16)
 
 
-def read_responder_rights(running: Iterable[Process], proc: Path) -> ResponderRights | None:
-    """Return the rights of the process that runs the responder; None if none is visible."""
-    path = find_worker(running, proc, "responder")
+def read_rights(running: Iterable[Process], proc: Path, worker: str) -> WorkerRights | None:
+    """Return the rights of the process that runs a worker; None if none is visible."""
+    path = find_worker(running, proc, worker)
     if path is None or (capabilities := read_capabilities(path)) is None:
         return None
-    return ResponderRights(
+    return WorkerRights(
+        worker=worker,
         capabilities=capabilities,
         sees_host_processes=not _is_nested(path),
         apparmor_profile=read_apparmor_profile(path),

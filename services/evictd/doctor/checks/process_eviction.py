@@ -1,0 +1,45 @@
+"""Check that the collector and the responder have the rights that `evictProcesses` needs."""
+
+from collections.abc import Iterator
+
+from msgspec import Struct
+
+from evictd.core.reclaim_descriptions import list_names
+from evictd.doctor.checks import rights
+from evictd.doctor.checks.findings import Finding, note, ok
+
+CHECK = "process eviction"
+IMPACT = "evictProcesses may have no effect, so that whole workloads are evicted"
+
+
+class ProcessEvictionFacts(Struct, frozen=True, kw_only=True):
+    """The top-level setting, the running workloads that any setting covers, and the rights.
+
+    A worker's rights are None if its process is not visible.
+    """
+
+    is_enabled: bool = False
+    covered: tuple[str, ...] = ()
+    collector: rights.WorkerRights | None = None
+    responder: rights.WorkerRights | None = None
+
+
+def check_process_eviction(facts: ProcessEvictionFacts) -> Iterator[Finding]:
+    """Report missing rights as notes, because evictions still protect the host without them."""
+    if not (facts.is_enabled or facts.covered):
+        return
+    missing = list(_list_missing_rights(facts))
+    for text, remedy in missing:
+        yield note(CHECK, text, means=IMPACT, remedy=f"{remedy}; or remove `evictProcesses`")
+    if not missing and facts.collector and facts.responder:
+        names = list_names(facts.covered, len(facts.covered)) or "no running workload"
+        yield ok(CHECK, f"evictd has the rights for evictProcesses, which applies to {names}")
+
+
+def _list_missing_rights(facts: ProcessEvictionFacts) -> rights.MissingRights:
+    if facts.collector is not None:
+        yield from rights.list_missing_to_see(facts.collector)
+        yield from rights.list_missing_to_inspect(facts.collector)
+    if facts.responder is not None:
+        yield from rights.list_missing_to_see(facts.responder)
+        yield from rights.list_missing_to_signal(facts.responder)
