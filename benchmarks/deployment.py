@@ -7,6 +7,7 @@ import tempfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -15,18 +16,19 @@ from tests.integration.conftest import Mosquitto
 from tests.worker_processes import ROLES, TIMEOUT_SECONDS, WorkerProcesses, until
 
 from benchmarks.sandbox import enter_sandbox
-from benchmarks.workloads import CgroupLauncher, DockerLauncher, Launcher
+from benchmarks.workloads import CgroupLauncher, DockerLauncher, Launcher, build_idle_command
 
 THRESHOLD_MIB = 200
 NODE = "bench"
 CONCURRENT_STARTS = 4
+HOG_ENTRY = {"priority": -10, "restore": "never"}
 SETTINGS = {
     "mode": "act",
     "lastResort": "steer",  # the default, which the test harness would otherwise turn off
     "evictionHard": {"memory.available": f"{THRESHOLD_MIB}Mi"},
     # Otherwise each run would benefit from the faster sampling that the previous one caused.
     "evictionPressureTransitionPeriod": "1s",
-    "workloads": {"hog-*": {"priority": -10, "restore": "never"}},
+    "workloads": {"hog-*": HOG_ENTRY},
 }
 
 
@@ -38,6 +40,8 @@ def build_parser(description: str | None) -> argparse.ArgumentParser:
     add("--runtime", choices=("cgroup", "docker"), default="cgroup")
     add("--restart", choices=("no", "on-failure"), default="no", help="policy of the containers")
     add("--workloads", type=int, default=50, help="idle workloads (default %(default)s)")
+    add("--processes", type=int, default=1, metavar="N", help="per idle workload (default 1)")
+    add("--evict-processes", action="store_true", help="list them, and set evictProcesses")
     add("--separate", action="store_true", help="one process per worker instead of `evictd up`")
     add("--dashboards", type=int, metavar="N", help="enable the gateway and open N dashboards")
     add("--settings", type=yaml.safe_load, default={}, metavar="YAML", help="override settings")
@@ -50,8 +54,9 @@ def prepare_host(options: argparse.Namespace) -> Launcher:
     parent = enter_sandbox(options.memory)
     is_docker = options.runtime == "docker"
     launcher = DockerLauncher(parent, options.restart) if is_docker else CgroupLauncher(parent)
+    start = partial(launcher.start, command=build_idle_command(options.processes))
     with ThreadPoolExecutor(CONCURRENT_STARTS) as threads:
-        list(threads.map(launcher.start, (f"idle-{n}" for n in range(options.workloads))))
+        list(threads.map(start, (f"idle-{n}" for n in range(options.workloads))))
     return launcher
 
 
@@ -68,17 +73,33 @@ def run_in_background(*command: str, **options: Any) -> Iterator[subprocess.Pope
             process.kill()
 
 
+def _build_process_settings(*, is_baseline: bool) -> dict[str, Any]:
+    """Cover every workload. A baseline gets only the entries, since it may not know the setting."""
+    setting = {} if is_baseline else {"evictProcesses": True}
+    return {**setting, "workloads": {"hog-*": HOG_ENTRY | setting, "idle-*": {"priority": 0}}}
+
+
 @contextmanager
-def run_evictd(launcher: Launcher, options: argparse.Namespace) -> Iterator[WorkerProcesses]:
-    """Start evictd, wait for its first Decision and open the dashboards."""
+def run_evictd(
+    launcher: Launcher, options: argparse.Namespace, *, is_baseline: bool = False, **overrides: Any
+) -> Iterator[WorkerProcesses]:
+    """Start evictd, wait for its first Decision and open the dashboards.
+
+    With `is_baseline`, the code comes from `--baseline`, but its dependencies from this checkout.
+    """
     has_gateway = options.dashboards is not None
     settings = {
         **SETTINGS,
         "sources": {"runtimes": launcher.settings},
         "gateway": {"enabled": has_gateway},
+        **(_build_process_settings(is_baseline=is_baseline) if options.evict_processes else {}),
         **options.settings,
+        **overrides,
     }
     evictd = WorkerProcesses(directory=Path(tempfile.mkdtemp()), settings=settings, node=NODE)
+    if is_baseline:
+        root = options.baseline.resolve()
+        evictd.beside = ("env", f"PYTHONPATH={root}/services:{root}/schemas")
     workers = ["up"]
     with ExitStack() as stack:
         if options.separate:

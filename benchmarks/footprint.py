@@ -8,16 +8,18 @@ import ctypes
 import os
 import time
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from benchmarks.comparison import BASELINE, ORDER, print_ratio
 from benchmarks.deployment import build_parser, prepare_host, run_evictd
 from benchmarks.reaction import compose
 from benchmarks.workloads import Launcher
 
 SETTLE_SECONDS = 20.0
 """Delay that excludes start-up from the measurement."""
+FIRST_BROKER_PORT = 18830
 MEMORY_FIELDS = ("Pss", "Rss", "Anonymous", "Locked")
 DAEMONS = ("dockerd", "containerd")
 SHIM = "containerd-shim"
@@ -137,6 +139,21 @@ def measure_processes(launcher: Launcher, options: argparse.Namespace) -> dict[s
         return measure(groups, options.seconds)
 
 
+def compare_checkouts(launcher: Launcher, options: argparse.Namespace) -> None:
+    """Measure two instances of each checkout at the same time. Their difference shows the noise."""
+    with ExitStack() as stack:
+        groups = {}
+        for number, name in enumerate(ORDER):
+            broker = f"owned:{FIRST_BROKER_PORT + number}"
+            evictd = run_evictd(launcher, options, is_baseline=name == BASELINE, broker=broker)
+            groups[f"{number + 1}. {name}"] = [stack.enter_context(evictd).processes["up"].pid]
+        usage = measure(groups, options.seconds)
+    shares = dict.fromkeys(ORDER, 0.0)
+    for name, part in zip(ORDER, usage.values(), strict=True):
+        shares[name] += part.share
+    print_ratio(shares)
+
+
 def subtract_idle_engine(usage: Usage, seconds: float) -> Usage:
     """Return what the engine's daemons used beyond their usage now that evictd has stopped."""
     if not (daemons := find_pids(*DAEMONS)):
@@ -163,6 +180,9 @@ def main() -> None:
     options = compose.parse_options(parser)
     if options.restart_above and not options.compose:
         parser.error("--restart-above needs --compose")
+    if options.baseline:
+        compare_checkouts(prepare_host(options), options)
+        return
     measure_deployment = measure_stack if options.compose else measure_processes
     usage = measure_deployment(prepare_host(options), options)
     usage[ENGINE] = subtract_idle_engine(usage[ENGINE], options.seconds)

@@ -17,6 +17,17 @@ from benchmarks.sandbox import MEMORY_CGROUPS
 IDLE = ("sleep", "infinity")
 BUSY = ("/usr/bin/sh", "-c", "while :; do :; done")
 EMPTY_TAR = bytes(1024)
+PREFORK_SERVER = """
+my $socket = IO::Socket::INET->new(LocalAddr => "127.0.0.1", Listen => 1) or die $!;
+for (2 .. shift) { fork or last }
+sleep;
+"""
+
+
+def build_idle_command(processes: int) -> Sequence[str]:
+    """Return a command that sleeps. Several processes share a socket, like a server's workers."""
+    server = ("/usr/bin/perl", "-MIO::Socket::INET", "-e", PREFORK_SERVER, str(processes))
+    return server if processes > 1 else IDLE
 
 
 class Launcher(ABC):

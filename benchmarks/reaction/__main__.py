@@ -1,10 +1,12 @@
 """Compare evictd's reaction time with earlyoom's: `python -m benchmarks.reaction`, as root."""
 
+import argparse
 import math
 from contextlib import nullcontext
 from importlib import import_module
 from pathlib import Path
 
+from benchmarks.comparison import BASELINE, ORDER, print_ratio
 from benchmarks.deployment import SETTINGS, build_parser, prepare_host, run_evictd
 from benchmarks.reaction import compose
 from benchmarks.reaction.measurement import (
@@ -15,7 +17,19 @@ from benchmarks.reaction.measurement import (
     print_runs,
 )
 from benchmarks.reaction.stages import report_stages
-from benchmarks.workloads import BUSY
+from benchmarks.workloads import BUSY, Launcher
+
+
+def compare_checkouts(launcher: Launcher, options: argparse.Namespace) -> None:
+    """Let the checkouts take turns, each with half of its rounds at a time."""
+    runs: dict[str, list[Run]] = {name: [] for name in ORDER}
+    for name in ORDER:
+        rates = options.rates * math.ceil(options.rounds / ORDER.count(name))
+        with run_evictd(launcher, options, is_baseline=name == BASELINE):
+            runs[name] += (measure_run(launcher, rate) for rate in rates)
+    for name, measured in runs.items():
+        print_runs(name, measured)
+    print_ratio({name: median_ms(measured) for name, measured in runs.items()})
 
 
 def main() -> None:
@@ -29,7 +43,12 @@ def main() -> None:
     add("--stages", action="store_true", help="print when each message follows the breach")
     add("--plot", type=Path, metavar="FILE", help="plot every run")
     options = compose.parse_options(parser)
+    if options.baseline and (options.busy or options.stages or options.plot):
+        parser.error("--baseline compares only the medians; omit --busy, --stages and --plot")
     launcher = prepare_host(options)
+    if options.baseline:
+        compare_checkouts(launcher, options)
+        return
     rates = options.rates * options.rounds
     baseline_rounds = 0 if options.no_earlyoom else options.earlyoom_rounds or options.rounds
     baseline_rates = options.rates * baseline_rounds

@@ -19,6 +19,7 @@ from typing import Any
 from tests.lab.compose_stack import FULL, ROOT, SMALL, TOPICS, ComposeStack, build_image
 from tests.lab.conftest import ENGINE_CACHE, PREPARATION_SECONDS, DockerEngine, run_builder
 
+from benchmarks import comparison
 from benchmarks.deployment import NODE
 from benchmarks.workloads import Launcher
 
@@ -41,17 +42,21 @@ class ComposeDeployment:
 
 
 def parse_options(parser: argparse.ArgumentParser) -> argparse.Namespace:
-    """Parse the command line with `--compose` and `--images`, and build the images if needed."""
+    """Parse the command line with the options that select what runs, and build any images."""
     add = parser.add_argument
     files = (*FULL, *SMALL, SINGLE)
     add("--compose", nargs="?", const=FULL[0], choices=files, help="run a Compose file")
     add("--images", type=Path, metavar="FILE", help="keep the Compose images here for later runs")
+    add("--baseline", type=Path, metavar="CHECKOUT", help="compare with the evictd in CHECKOUT")
     options = parser.parse_args()
+    comparison.check_options(parser, options)
     if options.compose:
         parser.set_defaults(runtime="docker", memory=MEMORY_MIB)
         options = parser.parse_args()
         if options.runtime != "docker" or options.separate or options.dashboards is not None:
             parser.error("--compose determines the runtime, the processes and the gateway")
+        if options.evict_processes:
+            parser.error("with --compose, set evictProcesses through --settings")
         build_images(options.images)
     return options
 
