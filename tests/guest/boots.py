@@ -27,6 +27,8 @@ class Boot:
     script: str | None = None
     """Shell commands to run instead of the scenarios."""
     qemu_options: tuple[str, ...] = ()
+    counts_instructions: bool = False
+    """Whether it has one CPU, whose instructions drive the clock. Emulation then delays nothing."""
     has_images: bool = False
     """Whether a third disk holds the images of the Compose stack."""
     is_exclusive: bool = False
@@ -71,4 +73,11 @@ COMPOSE = Boot(
     is_exclusive=True,  # evictd races against leaks
 )
 SINGLE = replace(COMPOSE, name="single", scenarios=("tests/guest/scenario_single.py",))
-BOOTS = {boot.name: boot for boot in (PLAIN, SYSTEMD, COMPOSE, SINGLE)}
+PROCESSES = replace(
+    COMPOSE,
+    name="processes",
+    memory_mib=1280,
+    scenarios=("tests/guest/scenario_processes.py",),
+    counts_instructions=True,  # evictd gives a worker only seconds to exit and be replaced
+)
+BOOTS = {boot.name: boot for boot in (PLAIN, SYSTEMD, COMPOSE, SINGLE, PROCESSES)}

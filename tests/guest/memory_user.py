@@ -6,6 +6,7 @@
     thrash-file  allocate up to MIB, then read random pages of /data
     query        read all of /data, create /warm, then keep reading MIB of it at random
     work         allocate up to MIB, and keep all of it in use
+    prefork      answer requests in workers, which are replaced; the request `leak` makes one leak
 
 Each exits on SIGTERM, and waits until the file `START_FILE` exists if that variable is set. Only
 the standard library is imported.
@@ -15,6 +16,7 @@ import mmap
 import os
 import random
 import signal
+import socket
 import sys
 import time
 from pathlib import Path
@@ -26,6 +28,7 @@ LEAK_MIB_PER_SECOND = 4
 THRASH_MIB_PER_SECOND = 40
 THRASH_PROCESSES = 16
 SERVE_INTERVAL_SECONDS = 5
+PREFORK_PORT, PREFORK_WORKERS = 8000, 3
 CONTENT = (os.urandom(mmap.PAGESIZE // 4).ljust(mmap.PAGESIZE, b"x")) * (MIB // mmap.PAGESIZE)
 """One MiB whose pages compress to about a quarter in zram."""
 
@@ -106,11 +109,26 @@ def work(mebibytes: int) -> None:
         time.sleep(0.5)
 
 
+def prefork(mebibytes: int) -> None:
+    listener = socket.create_server(("127.0.0.1", PREFORK_PORT))
+    started = 0
+    while os.fork():
+        started += 1
+        if started >= PREFORK_WORKERS:
+            os.wait()
+    while True:
+        with listener.accept()[0] as connection:
+            request = connection.recv(64)
+            connection.sendall(b"ok\n")
+        if request.strip() == b"leak":
+            leak(mebibytes)
+
+
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     while not Path(os.environ.get("START_FILE", "/")).exists():
         time.sleep(0.2)
     if "START_FILE" in os.environ:
         Path(os.environ["START_FILE"]).unlink()  # so that a restored instance stays idle
-    programs = (serve, leak, thrash, thrash_file, query, work)
+    programs = (serve, leak, thrash, thrash_file, query, work, prefork)
     {item.__name__.replace("_", "-"): item for item in programs}[sys.argv[1]](int(sys.argv[2]))

@@ -40,6 +40,8 @@ KERNEL_ARGUMENTS = (
 )
 IMAGE_DISK_OPTIONS = "snapshot=on,cache=unsafe,throttling.iops-total=3000"
 """Limited like a small cloud volume, so that swapping and reading files cause real stalls."""
+PARALLEL_CPUS = ("-accel", "tcg,thread=multi", "-smp", "2")
+COUNTED_CPU = ("-accel", "tcg,thread=single", "-smp", "1", "-icount", "shift=0")
 CONSOLE_LINES = 60
 BOOT_MARKER = "guest: up"
 """Printed to the console by inside/job.sh once the guest has booted."""
@@ -142,7 +144,8 @@ class Guest:
         _write_job(scenarios, boot, job)
         command = [
             *("setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64"),  # never outlives the tests
-            *("-accel", "tcg,thread=multi", "-smp", "2", "-m", str(boot.memory_mib)),
+            *(COUNTED_CPU if boot.counts_instructions else PARALLEL_CPUS),
+            *("-m", str(boot.memory_mib)),
             # AVX and five-level paging are slow to emulate. QEMU 7.2 can corrupt the flags after
             # cmpxchg16b, which ends in a double fault.
             *("-cpu", "Westmere,-cx16"),
