@@ -58,6 +58,7 @@ ORDER_SEED = 1
 LONG_MODULES = (
     "lab/test_reclaim_during_deployments.py",
     "lab/test_proxies.py",
+    "lab/test_process_eviction.py",
     "lab/test_compose_acceptance.py",
     "lab/test_compose.py",
     "lab/test_single_container.py",

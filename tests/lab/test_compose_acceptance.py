@@ -15,6 +15,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.guest.machine import MEMORY_USER
+from tests.guest.memory_user import PREFORK_PORT
 from tests.lab.compose_checkout import (
     CANDIDATE,
     IDLE,
@@ -223,6 +225,34 @@ def test_unlabelled_leak_is_named_and_costs_at_most_one_eviction(
         assert len(events("EvictionRequested")) <= 1
         assert len(running_workloads(stack)) >= 6
         stack.engine.docker("kill", "unlabelled")
+
+
+def test_worker_of_another_user_is_ended_alone(stack: ComposeStack, tmp_path: Path) -> None:
+    """The collector and the responder each have only some of the single container's rights."""
+
+    def ask(word: str) -> str:
+        script = f"exec 3<>/dev/tcp/127.0.0.1/{PREFORK_PORT}; echo {word} >&3; head -n 1 <&3"
+        return stack.engine.docker("exec", "server", "bash", "-ec", script).strip()
+
+    def list_attempts() -> list[Any]:
+        return stack.retained(f"{TOPICS}/{observation['node']}/decision")["processEvictions"]
+
+    options = (CANDIDATE, "--user=1234", f"--volume={MEMORY_USER}:/server.py:ro")
+    start_workload(stack, "server", *options, script="exec python3 /server.py prefork 400")
+    wait_until_observed(stack, "server")
+    observation = host_observation(stack)
+    level = (observation["signals"]["memory.available"]["available"] >> 20) - 120
+    with (
+        reconfigured(stack, evictProcesses=True, evictionHard={"memory.available": f"{level}Mi"}),
+        subscribe(stack, tmp_path) as events,
+    ):
+        assert ask("leak") == "ok"
+        stack.until("something ends", lambda: events("ProcessEvicted") + events("Evicted"), 120)
+        stack.until("evictd has found the successor", lambda: not list_attempts())
+
+        assert [event["subject"] for event in events("ProcessEvicted")] == ["_/server"]
+        assert events("Evicted") == events("ProcessEvictionFailed") == []
+        assert ask("ping") == "ok"
 
 
 def test_cli_starts_no_other_service(stack: ComposeStack) -> None:

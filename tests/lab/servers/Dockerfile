@@ -1,0 +1,6 @@
+# The downtime benchmark's servers, and more from Debian.
+FROM benchmark-servers
+RUN apt-get update && apt-get install --yes --no-install-recommends -o Dpkg::Options::=--force-unsafe-io \
+      curl ffmpeg libfcgi-bin libnginx-mod-http-lua npm python3-celery python3-redis python3-uvicorn \
+      supervisor tini \
+ && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb
