@@ -1,5 +1,9 @@
 """Which process of a workload the collector reports for `evictProcesses`."""
 
+from msgspec import structs
+from evictd.runtimes.processes import TICKS_PER_SECOND
+from evictd.core.workload_processes import ProcessRole
+from evictd.collector.workload_processes.roles import Position, find_long_lived
 import os
 import signal
 import subprocess
@@ -130,3 +134,25 @@ def test_baseline_outlasts_a_long_rise_but_not_a_warm_up():
     assert history.baseline.usage == 400
     history.add(scan_of({1: 300}), 300)
     assert history.baseline.usage == 300
+
+
+@pytest.mark.parametrize(
+    ("role", "started", "now", "before", "expected"),
+    [
+        ("Worker", 1, 30, {}, 2),  # forked at startup
+        ("Worker", 900, 930, {}, None),  # forked for one connection
+        ("Worker", 900, 930, {9: 10}, 2),  # the successor of another
+        ("Helper", 900, 930, {2: 10}, 2),
+        ("Helper", 900, 930, {2: 10, 3: 10}, 3),
+        ("Helper", 900, 9_000, {2: 10}, 3),
+        ("Backend", 1, 9_000, {2: 10}, None),  # a pooled connection
+    ],
+)
+def test_process_that_must_run_afterwards(role, started, now, before, expected):
+    ticks = started * TICKS_PER_SECOND
+    baseline, latest = scan_of({1: 10, **before}, ticks), scan_of({1: 10, 2: 10, 3: 10}, ticks)
+    member = worker = latest.members[2]
+    if role == "Helper":
+        member = structs.replace(latest.members[3], parent_pid=2, is_fork=False)
+    kept = find_long_lived(baseline, latest, member, Position(ProcessRole(role), worker), now)
+    assert (kept and kept.pid) == expected

@@ -200,3 +200,26 @@ def test_address_change_in_a_loop_is_repeated_if_it_needs_an_operator(proxies, i
     assert loops.accept("edge-7", event("AddressChanged"), 2)
     assert repeats.accept(notice("AddressChanged", "1", proxies=proxies), 2)
     assert repeats.accept(notice("AddressChanged", "2", proxies=proxies), 3) is is_repeated
+
+
+def test_loop_of_single_processes_stays_quiet_but_hides_no_stop():
+    loops = LoopFilter()
+    ended = event("ProcessEvicted", subject="shop/web-2", service="shop/web")
+    assert notice_for_event("edge-7", ended).title == "a runaway process in shop/web-2 was ended"
+    assert loops.accept("edge-7", ended, 0)
+    assert loops.accept("edge-7", event("EvictionLoop", service="shop/web"), 0)
+    assert loops.accept("edge-7", event("Evicted"), 1)
+    assert not any(loops.accept("edge-7", ended, seconds) for seconds in range(2, 9_000, 1_000))
+    assert loops.accept("edge-7", ended, 13_000)
+
+
+@pytest.mark.parametrize(
+    ("data", "kind"),
+    [
+        ({"outcome": "NotReplaced"}, None),
+        ({"outcome": "NotReplaced", "needsOperator": True}, "unrelieved"),
+        ({"outcome": "WorkloadExited"}, "evicted"),
+    ],
+)
+def test_failed_process_eviction_notifies_unless_an_eviction_follows(data, kind):
+    assert getattr(notice("ProcessEvictionFailed", **data), "kind", None) == kind

@@ -16,6 +16,8 @@ from evictd.runtimes.processes import TICKS_PER_SECOND
 SHELLS = frozenset({"sh", "ash", "bash", "busybox", "dash", "fish", "ksh", "mksh", "zsh"})
 STARTUP_SECONDS = 60
 """A worker that was forked this soon after its parent's start is taken to be long-lived."""
+REQUEST_SECONDS_MAX = 600
+"""So is any older process, such as a browser that a worker has started on demand and then kept."""
 
 
 class Position(Struct, frozen=True):
@@ -74,13 +76,16 @@ def _is_worker(files: ProcessFiles, child: Member, scope: Scope) -> bool:
 
 
 def find_long_lived(
-    baseline: Scan, latest: Scan, member: Member, position: Position
+    baseline: Scan, latest: Scan, member: Member, position: Position, seconds: float
 ) -> Member | None:
-    """Return the process that must be running afterwards; None if it only served one client."""
+    """Return the process that must be running afterwards; None if it only served one client.
+
+    `seconds` is the time since boot.
+    """
     worker = position.worker
     if position.role is ProcessRole.BACKEND:
         return None
-    if baseline.find(member):
+    if baseline.find(member) or seconds - member.start_ticks / TICKS_PER_SECOND > REQUEST_SECONDS_MAX:
         return member
     for item in (member, worker) if member.is_fork else (worker,):
         parent = latest.members.get(item.parent_pid, item)

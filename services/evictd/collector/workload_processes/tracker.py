@@ -96,7 +96,7 @@ class WorkloadTracker:
         if (position := self._classify(latest, member, order.scope)) is None:
             return None
         slot = None
-        if kept := find_long_lived(baseline, latest, member, position):
+        if kept := find_long_lived(baseline, latest, member, position, order.seconds):
             executable = self._files.read_executable(kept.pid)
             slot = ProcessSlot(pid=kept.pid, parent_pid=kept.parent_pid, executable=executable)
         return WorkloadProcess(

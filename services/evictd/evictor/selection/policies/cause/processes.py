@@ -101,6 +101,17 @@ def _holds_growth(breach: Breach, cause: Consumer, process: WorkloadProcess) -> 
     return process.role != ProcessRole.BACKEND and buys_time and process.pool_growth_bytes >= half
 
 
+def _choose_grace_seconds(breach: Breach, process: WorkloadProcess) -> int:
+    """Wait only while memory lasts, and while the workload gains less than the exit will free."""
+    rate = max(1, process.workload_per_second)
+    limits = (
+        breach.context.rules.profile.hard_grace_seconds,
+        breach.sample.free / rate * GRACE_FRACTION,
+        process.growth_bytes / rate - RELIEF_SECONDS,
+    )
+    return max(0, int(min(limits)))
+
+
 def _build_selection(
     breach: Breach,
     shortfall: Shortfall,
@@ -109,12 +120,8 @@ def _build_selection(
     cause: Cause,
 ) -> Selection:
     workload, process = pair
-    seconds_left = max(0, breach.sample.free) / max(1, process.workload_per_second)
-    grace_seconds = min(
-        breach.context.rules.profile.hard_grace_seconds, seconds_left * GRACE_FRACTION
-    )
     target = structs.replace(
-        build_target(workload, process), termination_grace_period_seconds=int(grace_seconds)
+        build_target(workload, process), termination_grace_period_seconds=_choose_grace_seconds(breach, process)
     )
     name = qualified_name(workload)
     growth = "; ".join(filter(None, (describe_process_growth(name, process), shortfall.starved)))
