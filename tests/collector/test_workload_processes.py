@@ -1,9 +1,5 @@
 """Which process of a workload the collector reports for `evictProcesses`."""
 
-from msgspec import structs
-from evictd.runtimes.processes import TICKS_PER_SECOND
-from evictd.core.workload_processes import ProcessRole
-from evictd.collector.workload_processes.roles import Position, find_long_lived
 import os
 import signal
 import subprocess
@@ -11,6 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from msgspec import structs
 from tests.collector import process_trees
 
 from evictd.collector.workload_processes.growth import (
@@ -21,10 +18,11 @@ from evictd.collector.workload_processes.growth import (
     measure_growth,
 )
 from evictd.collector.workload_processes.procfs import ProcessFiles
-from evictd.collector.workload_processes.roles import find_position
+from evictd.collector.workload_processes.roles import Position, find_long_lived, find_position
 from evictd.collector.workload_processes.tracker import ScanOrder, WorkloadTracker
-from evictd.core.workload_processes import Scope
+from evictd.core.workload_processes import ProcessRole, Scope
 from evictd.runtimes import WorkloadPaths
+from evictd.runtimes.processes import TICKS_PER_SECOND
 
 
 @pytest.mark.parametrize(

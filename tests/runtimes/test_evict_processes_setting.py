@@ -36,6 +36,7 @@ def scope_of(entries, labels, image_labels):
         ("web: {}", {}, "Servers"),
         ("web: {evictProcesses: false}", ON, "None"),
         ("web: {}", {EVICT_PROCESSES: "maybe"}, "None"),
+        ("web: {}", {EVICT_PROCESSES: ""}, "None"),
         ("", ON, "Workers"),
         ("web: {action: stop}", {}, "None"),
         ("web: {}", {"evictd.restore": "auto"}, "None"),

@@ -85,7 +85,10 @@ def find_long_lived(
     worker = position.worker
     if position.role is ProcessRole.BACKEND:
         return None
-    if baseline.find(member) or seconds - member.start_ticks / TICKS_PER_SECOND > REQUEST_SECONDS_MAX:
+    if (
+        baseline.find(member)
+        or seconds - member.start_ticks / TICKS_PER_SECOND > REQUEST_SECONDS_MAX
+    ):
         return member
     for item in (member, worker) if member.is_fork else (worker,):
         parent = latest.members.get(item.parent_pid, item)

@@ -166,7 +166,8 @@ class _ValueParser:
         """Parse a boolean label. An invalid value is read as whichever protects the workload."""
         if (text := self._values.get(name)) is None:
             return None
-        if (value := BOOLEANS.get(text.lower())) is None:
+        # An unset Compose variable leaves an empty value, which must not expose a queue worker.
+        if (value := BOOLEANS.get(text.lower())) is None or (name == EVICT_PROCESSES and not text):
             value = name == PROTECT
             self._reject(name, f"expected true or false; using {'true' if value else 'false'}")
         return value

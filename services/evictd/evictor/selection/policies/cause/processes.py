@@ -121,7 +121,8 @@ def _build_selection(
 ) -> Selection:
     workload, process = pair
     target = structs.replace(
-        build_target(workload, process), termination_grace_period_seconds=_choose_grace_seconds(breach, process)
+        build_target(workload, process),
+        termination_grace_period_seconds=_choose_grace_seconds(breach, process),
     )
     name = qualified_name(workload)
     growth = "; ".join(filter(None, (describe_process_growth(name, process), shortfall.starved)))
