@@ -19,7 +19,7 @@ from evictd.collector.workload_processes.growth import (
 )
 from evictd.collector.workload_processes.procfs import ProcessFiles
 from evictd.collector.workload_processes.roles import Position, find_long_lived, find_position
-from evictd.collector.workload_processes.tracker import ScanOrder, WorkloadTracker
+from evictd.collector.workload_processes.tracker import WorkloadSample, WorkloadTracker
 from evictd.core.workload_processes import ProcessRole, Scope
 from evictd.runtimes import WorkloadPaths
 from evictd.runtimes.processes import TICKS_PER_SECOND
@@ -53,7 +53,9 @@ def test_role_of_a_real_process(shape, top_level, own):
 
         def scan(usage, scope):
             paths = WorkloadPaths(main_process_id=main.pid)
-            tracker.scan(ScanOrder(paths=paths, scope=scope, usage=usage, per_second=0, seconds=0))
+            tracker.scan(
+                WorkloadSample(paths=paths, scope=scope, usage=usage, per_second=0, seconds=0)
+            )
             return {item.pid: item.role for item in tracker.processes if item.pool_growth_bytes}
 
         try:

@@ -74,7 +74,7 @@ class PoolHost(DefaultHost):
         if web is None:
             return super()._observe(workload_processes=(), **fields)
         self._seconds = seconds = self.harness.seconds + fields["after"]
-        order = tracker.ScanOrder(
+        sample = tracker.WorkloadSample(
             paths=WorkloadPaths(),
             scope=Scope.SERVERS,
             usage=web.stats.memory.working_set_bytes,
@@ -85,7 +85,7 @@ class PoolHost(DefaultHost):
         if self._tracker is None:
             with patch.object(tracker, "ProcessFiles", lambda _proc: self):
                 self._tracker = tracker.WorkloadTracker(Path("/nonexistent"), "one", web.uid)
-        self._tracker.scan(order)
+        self._tracker.scan(sample)
         processes, replacements = self._tracker.processes, self._tracker.replacements
         return super()._observe(workload_processes=processes, replacements=replacements, **fields)
 

@@ -9,13 +9,14 @@ from pathlib import Path
 
 import pytest
 from msgspec import structs
+from tests.lab.conftest import until
 from tests.lab.pid_namespace import host
 
 from evictd.core.effects import StopResult
 from evictd.core.pods import pod_reference
 from evictd.core.workload_processes import build_target
 from evictd.infra.kernel_values import read_boot_id
-from evictd.runtimes.processes import OWN_PROC, open_process
+from evictd.runtimes.processes import OWN_PROC, TICKS_PER_SECOND, open_process
 from evictd.runtimes.workload_process_runtime import WorkloadProcessRuntime
 from evictd_schemas import Observation, Pod
 from evictd_schemas.processes import WorkloadProcess
@@ -80,9 +81,11 @@ def service(host):
 
 def test_worker_is_killed_and_a_successor_with_its_pid_is_not(service):
     worker, sibling = service.fork(), service.fork()
+    next_tick = time.monotonic() + 1 / TICKS_PER_SECOND
+    until(lambda: time.monotonic() > next_tick, seconds=30)  # the unit of start times
     outcome = service.stop(worker)
     assert (outcome.result, outcome.why) == (StopResult.GONE, "SIGKILL")
-    time.sleep(0.02)  # start times count in hundredths of a second
+    until(lambda: not (OWN_PROC / str(worker.pid)).exists(), seconds=30)
     Path("/proc/sys/kernel/ns_last_pid").write_text(str(worker.pid - 1))
     successor = service.fork()
     assert successor.pid == worker.pid

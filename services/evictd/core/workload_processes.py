@@ -29,6 +29,7 @@ PREFIX_BYTES_MAX = topics.SEGMENT_BYTES_MAX - 40
 """Leaves room for the program and the PID in a target's name."""
 EXIT_SECONDS = 5.0
 """How long a process may take to exit after its last signal."""
+SHELLS = frozenset({"sh", "ash", "bash", "busybox", "dash", "fish", "ksh", "mksh", "zsh"})
 POSTGRESQL_PROGRAMS = ("postgres", "postmaster")
 REDIS_PREFIXES = ("redis-", "valkey-", "keydb-")
 """After the loss of a save child, these servers refuse all writes."""

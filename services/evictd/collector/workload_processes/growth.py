@@ -11,11 +11,8 @@ from statistics import median_low
 
 from msgspec import Struct
 
-from evictd.core.usage_history import DAY_SECONDS
+from evictd.core.baseline import WINDOW_SECONDS, YOUNG_PERIODS
 
-WINDOW_SECONDS = 4 * DAY_SECONDS
-WARM_UP_FRACTION = 0.2
-"""As for a workload's own baseline, the first fifth of the time is a warm-up."""
 SCANS_MAX = 8
 
 
@@ -81,7 +78,7 @@ class ScanHistory:
             del self._scans[0]
 
     def is_baseline_expired(self, seconds: float) -> bool:
-        window = min(WINDOW_SECONDS, (seconds - self._first_seconds) * (1 - WARM_UP_FRACTION))
+        window = min(WINDOW_SECONDS, (seconds - self._first_seconds) * (1 - 1 / YOUNG_PERIODS))
         return self.baseline.until_seconds < seconds - window
 
     def renew_baseline(self, seconds: float) -> None:

@@ -10,10 +10,15 @@ from msgspec import Struct
 
 from evictd.collector.workload_processes.growth import Member, Scan
 from evictd.collector.workload_processes.procfs import ProcessFiles
-from evictd.core.workload_processes import POSTGRESQL_PROGRAMS, REDIS_PREFIXES, ProcessRole, Scope
+from evictd.core.workload_processes import (
+    POSTGRESQL_PROGRAMS,
+    REDIS_PREFIXES,
+    SHELLS,
+    ProcessRole,
+    Scope,
+)
 from evictd.runtimes.processes import TICKS_PER_SECOND
 
-SHELLS = frozenset({"sh", "ash", "bash", "busybox", "dash", "fish", "ksh", "mksh", "zsh"})
 STARTUP_SECONDS = 60
 """A worker that was forked this soon after its parent's start is taken to be long-lived."""
 REQUEST_SECONDS_MAX = 600
@@ -55,7 +60,7 @@ def _is_task_worker(files: ProcessFiles, child: Member) -> bool:
     """Return whether a child takes tasks from its parent, which would lose or await them.
 
     A fork has its parent's listening sockets even if it does not serve them, such as a metrics
-    port. A child that was executed anew has one only if it was passed on purpose.
+    port. Sockets normally close on exec, so any other child has one only if it is meant to serve.
     """
     return files.reads_pipe_from_parent(child) and (
         child.is_fork or not files.list_listeners(child.pid)

@@ -10,7 +10,7 @@ from anyio.abc import TaskGroup
 from evictd.collector.background_reader import Probe
 from evictd.collector.observation import Readings
 from evictd.collector.schedule import DROP_CAPACITY_FRACTION
-from evictd.collector.workload_processes.tracker import ScanOrder, WorkloadTracker
+from evictd.collector.workload_processes.tracker import WorkloadSample, WorkloadTracker
 from evictd.core.compiled_config import Rules
 from evictd.core.pods import usage_of
 from evictd.core.signals.names import MEMORY_AVAILABLE
@@ -42,7 +42,7 @@ class WorkloadProcessScanner:
         self._clock = clock
         self._probe = Probe("workload processes", lambda: run_blocking(self._scan), clock)
         self._trackers: dict[str, WorkloadTracker] = {}
-        self._due: list[tuple[WorkloadTracker, ScanOrder]] = []
+        self._due: list[tuple[WorkloadTracker, WorkloadSample]] = []
         self._samples: deque[tuple[float, dict[str, int]]] = deque()
         self._evictions: dict[str, list[ProcessEviction]] = {}
         self._has_tracked = False
@@ -66,7 +66,7 @@ class WorkloadProcessScanner:
         """Return whether each evicted process's slot is filled, if a fresh scan shows that."""
         since_seconds, replacements = self._clock.now().boot_seconds - FRESH_SECONDS, {}
         for tracker in filter(None, map(self._trackers.get, self._evictions)):
-            if tracker.order and tracker.order.seconds >= since_seconds:
+            if tracker.sample and tracker.sample.seconds >= since_seconds:
                 replacements.update(tracker.replacements)
         return replacements
 
@@ -98,12 +98,12 @@ class WorkloadProcessScanner:
 
         def is_due(uid: str) -> bool:
             tracker = self._trackers[uid]
-            if (history := tracker.history) is None or (last := tracker.order) is None:
+            if (history := tracker.history) is None or (last := tracker.sample) is None:
                 return not is_breach
             if is_breach:
                 growth = usage[uid] - history.baseline.usage
                 return usage[uid] - last.usage >= max(step, growth * UNSCANNED_FRACTION)
-            return seconds >= tracker.rest_until_seconds and (
+            return seconds >= tracker.next_scan_seconds and (
                 abs(usage[uid] - last.usage) >= step
                 or uid in self._evictions
                 or (uid in refreshed and seconds - last.seconds >= FRESH_SECONDS)
@@ -112,7 +112,7 @@ class WorkloadProcessScanner:
             )
 
         due = [
-            (self._trackers[uid], self._build_order(item, scopes[uid]))
+            (self._trackers[uid], self._build_sample(item, scopes[uid]))
             for item in workloads
             if (uid := item.pod.uid) in usage and is_due(uid)
         ]
@@ -145,11 +145,11 @@ class WorkloadProcessScanner:
             samples.popleft()
         return scopes, usage
 
-    def _build_order(self, workload: Workload, scope: Scope) -> ScanOrder:
+    def _build_sample(self, workload: Workload, scope: Scope) -> WorkloadSample:
         uid, (seconds, latest) = workload.pod.uid, self._samples[-1]
         # Measuring from the lowest sample ignores the drop that an eviction has just caused.
         lowest, since = min((usage[uid], time) for time, usage in self._samples if uid in usage)
-        return ScanOrder(
+        return WorkloadSample(
             paths=workload.whereabouts,
             scope=scope,
             usage=latest[uid],
@@ -159,5 +159,5 @@ class WorkloadProcessScanner:
         )
 
     def _scan(self) -> None:
-        for tracker, order in self._due:
-            tracker.scan(order)
+        for tracker, sample in self._due:
+            tracker.scan(sample)

@@ -37,7 +37,7 @@ BUSY_FRACTION = 0.05
 """The largest share of a core for reading one workload's processes."""
 
 
-class ScanOrder(Struct, frozen=True, kw_only=True):
+class WorkloadSample(Struct, frozen=True, kw_only=True):
     """What a sample knows about a workload. `evictions` are the recent ones of its processes."""
 
     paths: WorkloadPaths
@@ -56,35 +56,35 @@ class WorkloadTracker:
         self._files = ProcessFiles(proc)
         self._classified: tuple[Member, Scope, Position | None] | None = None
         self.history: ScanHistory | None = None
-        self.order: ScanOrder | None = None
-        self.rest_until_seconds = -math.inf
+        self.sample: WorkloadSample | None = None
+        self.next_scan_seconds = -math.inf
         self.processes: tuple[WorkloadProcess, ...] = ()
         self.replacements: dict[str, bool] = {}
 
-    def scan(self, order: ScanOrder) -> None:
+    def scan(self, sample: WorkloadSample) -> None:
         """Read the workload's processes again. Blocking."""
         started_seconds, pids = time.thread_time(), []
         with suppress(HostError):
-            pids = list_pids(order.paths, self._proc)
+            pids = list_pids(sample.paths, self._proc)
         members = self._files.read_members(pids if len(pids) <= MEMBERS_MAX else ())
         cost_seconds = time.thread_time() - started_seconds
-        self.rest_until_seconds = order.seconds + cost_seconds / BUSY_FRACTION
-        scan = Scan(usage=order.usage, members=members)
-        history = self.history or ScanHistory(scan, order.seconds)
-        if order.evictions:
-            history.renew_baseline(order.seconds)
+        self.next_scan_seconds = sample.seconds + cost_seconds / BUSY_FRACTION
+        scan = Scan(usage=sample.usage, members=members)
+        history = self.history or ScanHistory(scan, sample.seconds)
+        if sample.evictions:
+            history.renew_baseline(sample.seconds)
         if self.history is not None:
-            history.add(scan, order.seconds)
+            history.add(scan, sample.seconds)
         found: list[WorkloadProcess] = []
         with suppress(*PROCESS_ERRORS):
-            found += filter(None, [self._find_runaway(history, order)])
-        self.processes = self._add_targets(scan, found, order.evictions)
+            found += filter(None, [self._find_runaway(history, sample)])
+        self.processes = self._add_targets(scan, found, sample.evictions)
         self.replacements = {
-            item.process.uid: self._is_slot_filled(scan, item) for item in order.evictions
+            item.process.uid: self._is_slot_filled(scan, item) for item in sample.evictions
         }
-        self.history, self.order = history, order
+        self.history, self.sample = history, sample
 
-    def _find_runaway(self, history: ScanHistory, order: ScanOrder) -> WorkloadProcess | None:
+    def _find_runaway(self, history: ScanHistory, sample: WorkloadSample) -> WorkloadProcess | None:
         baseline, latest = history.baseline, history.latest
         growth = measure_growth(baseline, latest)
         if (largest := max(growth.values(), default=0)) < GROWTH_BYTES_MIN:
@@ -93,10 +93,10 @@ class WorkloadTracker:
         if growth.get(pid, 0) < largest * LEAD_FRACTION:
             pid = max(growth, key=growth.__getitem__)
         member = latest.members[pid]
-        if (position := self._classify(latest, member, order.scope)) is None:
+        if (position := self._classify(latest, member, sample.scope)) is None:
             return None
         slot = None
-        if kept := find_long_lived(baseline, latest, member, position, order.seconds):
+        if kept := find_long_lived(baseline, latest, member, position, sample.seconds):
             executable = self._files.read_executable(kept.pid)
             slot = ProcessSlot(pid=kept.pid, parent_pid=kept.parent_pid, executable=executable)
         return WorkloadProcess(
@@ -110,7 +110,7 @@ class WorkloadTracker:
             memory_bytes=member.memory_bytes,
             pool_growth_bytes=sum_pool_growth(latest, growth, member),
             workload_before_bytes=baseline.usage,
-            workload_per_second=order.per_second,
+            workload_per_second=sample.per_second,
             slot=slot,
         )
 

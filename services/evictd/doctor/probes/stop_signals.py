@@ -12,10 +12,10 @@ from signal import SIGKILL
 
 from msgspec import Struct
 
-from evictd.collector.workload_processes.roles import SHELLS
 from evictd.core.formatting import qualified_name
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.workload_kinds import is_build
+from evictd.core.workload_processes import SHELLS
 from evictd.doctor.checks.stop_signals import SCRIPT_RUNNERS, LostSignal
 from evictd.doctor.probes.engine_api import Container
 from evictd.doctor.probes.processes import INIT_WRAPPERS, Process
