@@ -2984,7 +2984,8 @@ components:
         `service` gets no attempt for a while.\n- `requested`, `ended`: the samples
         before the request and after the process's exit.\n- `timeoutSeconds`, `freeFloor`:
         the process must exit within this time, and before free\n  memory and swap
-        fall below this amount."
+        fall below this amount.\n- `fallbackGraceSeconds`: how long the workload would
+        have had to exit without the attempt."
       type: object
       properties:
         pod:
@@ -3003,6 +3004,11 @@ components:
           type: number
         freeFloor:
           type: integer
+        fallbackGraceSeconds:
+          anyOf:
+          - type: integer
+          - type: 'null'
+          default: null
         ended:
           anyOf:
           - $ref: '#/components/schemas/Moment'

@@ -132,6 +132,7 @@ class ProcessEviction(Struct, frozen=True, kw_only=True, rename="camel"):
     - `requested`, `ended`: the samples before the request and after the process's exit.
     - `timeout_seconds`, `free_floor`: the process must exit within this time, and before free
       memory and swap fall below this amount.
+    - `fallback_grace_seconds`: how long the workload would have had to exit without the attempt.
     """
 
     pod: PodReference
@@ -142,5 +143,6 @@ class ProcessEviction(Struct, frozen=True, kw_only=True, rename="camel"):
     requested: Moment
     timeout_seconds: float
     free_floor: int
+    fallback_grace_seconds: int | None = None
     ended: Moment | None = None
     outcome: str = "Pending"

@@ -6,6 +6,7 @@ from tests.evictor.default_host import DAY, HARD, HOUR, flat, leak, ramp
 from tests.evictor.pool_host import PoolHost
 
 from evictd.core.compiled_config import Mode
+from evictd.core.plain_words import describe_evicted
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.evictor.forecast.descriptions import describe_forecast
 from evictd.evictor.inputs import CommandUpdate, EvictionUpdate, PressureUpdate, RegistrationUpdate
@@ -138,7 +139,16 @@ def test_unreplaced_worker_gets_the_workload_evicted_without_pressure(restarts):
     assert host.run(112) == [WORKER, "web"]
     assert host.free > 3 * HARD
     assert host.harness.state.restores.plans["shop/web"].is_cause
-    assert "was ended, but not replaced" in host.requests[-1].spec.reason.annotations["note"]
+    message = describe_evicted("shop/web", host.requests[-1].spec.reason, is_restart=False)
+    assert message.endswith("was ended, but not replaced, so shop/web was evicted")
+
+
+@pytest.mark.parametrize(("rate", "grace_seconds"), [(10, 10), (200, 2)])
+def test_fallback_gets_the_grace_period_that_the_pressure_would_have_left(rate, grace_seconds):
+    host = PoolHost([flat(100), leak(100, rate, 60, 1)])
+    host.successor = None
+    assert host.run(300) == [WORKER, "web"]
+    assert host.requests[-1].spec.grace_period_seconds == grace_seconds
 
 
 def test_protected_workload_is_not_stopped_for_a_missing_worker_and_gets_no_second_attempt():
@@ -194,7 +204,7 @@ def test_refusal_stops_the_workload_without_another_sample():
         host, WORKER, host.requests[0].spec.target.pod.uid, responders=[entry]
     )
     assert (result.victims, result.withdrawn) == (["web"], [WORKER])
-    assert "could not be signalled (no rights)" in result.event_messages[-1]
+    assert "was not ended (no rights)" in result.event_messages[-1]
 
 
 @pytest.mark.parametrize("fields", [{}, PROTECTED])

@@ -16,6 +16,8 @@ SECONDS_ANNOTATION = "cause_seconds"
 """In a request's reason: how long that growth took."""
 NOTE_ANNOTATION = "note"
 """In a request's reason: a clause to add, such as why the victim is not the cause itself."""
+FALLBACK_ANNOTATION = "process_failure"
+"""In a request's reason: how the eviction of one of the cause's processes has failed."""
 OUTSIDE_NAME = "usage outside all workloads"
 _UNITS = ((86_400, "days"), (3_600, "h"), (60, "min"))
 

@@ -7,7 +7,12 @@ that only programs need, such as `WishAnswered` or `evictd.io/node-pressure`, ge
 import math
 from collections.abc import Iterable
 
-from evictd.core.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION, SECONDS_ANNOTATION
+from evictd.core.causes import (
+    FALLBACK_ANNOTATION,
+    GROWTH_ANNOTATION,
+    NOTE_ANNOTATION,
+    SECONDS_ANNOTATION,
+)
 from evictd.core.formatting import describe_comparison, threshold_kind
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
@@ -203,7 +208,8 @@ def describe_evicted(name: str, reason: Reason, *, is_restart: bool) -> str:
         return ""
     outcome = "is being restarted" if is_restart else "was evicted"
     shortage = "" if reason.signal == PSI_STARVED else f", and {SHORTAGES[resource]}"
-    return f"{growth}{shortage}; {name} {outcome}"
+    failure = reason.annotations.get(FALLBACK_ANNOTATION)
+    return f"{growth}{shortage}; {f'{failure}, so ' if failure else ''}{name} {outcome}"
 
 
 def growth_seconds(reason: Reason | None) -> float | None:

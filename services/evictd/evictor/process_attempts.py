@@ -1,10 +1,13 @@
 """Follow each eviction of a single process until its outcome is known."""
 
+from math import ceil
+
 from msgspec import structs
 
 from evictd.core.compiled_config import Mode
 from evictd.core.identity import service_key
 from evictd.core.pods import pod_reference
+from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
 from evictd.core.time import elapsed_seconds, has_rebooted
 from evictd.core.workload_processes import EXIT_SECONDS, ProcessOutcome, may_kill
 from evictd.evictor.attribution.samples import UsageSample, gauge_of
@@ -44,6 +47,7 @@ def record_attempt(
     floor, grace_seconds = FLOOR_WITHOUT_KILL, 0
     if may_kill(workload, process):
         floor, grace_seconds = FLOOR_WITH_KILL, choice.unit[0].termination_grace_period_seconds or 0
+    cutoff_seconds = sample.free * CUTOFF_THRESHOLD_FRACTION / max(1, process.workload_per_second)
     attempt = ProcessEviction(
         pod=pod_reference(workload),
         service=service_key(workload),
@@ -52,6 +56,7 @@ def record_attempt(
         threshold=threshold,
         requested=sample.moment,
         timeout_seconds=grace_seconds + EXIT_SECONDS,
+        fallback_grace_seconds=max(0, ceil(cutoff_seconds)),
         free_floor=int(sample.free * floor),
     )
     return store_attempt(state, process.uid, attempt)

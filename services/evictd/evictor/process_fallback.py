@@ -6,7 +6,7 @@ the service may be broken, so its workload is evicted and restored whatever the 
 
 from msgspec import structs
 
-from evictd.core.causes import NOTE_ANNOTATION
+from evictd.core.causes import FALLBACK_ANNOTATION, NOTE_ANNOTATION
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect
 from evictd.core.formatting import qualified_name
@@ -14,23 +14,25 @@ from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.time import Now
 from evictd.core.workload_processes import ProcessOutcome, describe_process
 from evictd.evictor import events, eviction_pass
-from evictd.evictor.inputs import EvictionUpdate, PassContext, build_context
+from evictd.evictor.inputs import EvictionUpdate, PassContext, build_context, is_hard_threshold
 from evictd.evictor.process_attempts import advance_attempt, store_attempt
 from evictd.evictor.requests.builder import mark_withdrawn, publish_request
+from evictd.evictor.requests.grace import pressure_grace_seconds
 from evictd.evictor.selection.policies.cause.policy import select_workload
 from evictd.evictor.selection.policies.common import Subject
 from evictd.evictor.state import EvictorState, Step
+from evictd_schemas import Pod
 from evictd_schemas.decision import RestorePlan
 from evictd_schemas.relief import ProcessEviction
 
 FAILURES: dict[str, str] = {
-    ProcessOutcome.REFUSED: "could not be signalled",
+    ProcessOutcome.REFUSED: "was not ended",
     ProcessOutcome.STILL_RUNNING: "did not exit in time",
     ProcessOutcome.STILL_GROWING: "was ended, but memory kept falling",
     ProcessOutcome.NOT_REPLACED: "was ended, but not replaced",
     ProcessOutcome.WORKLOAD_EXITED: "was ended, and the workload then exited",
 }
-USUAL_RULES = "the rules for whole workloads apply"
+USUAL_RULES = "evictd now looks for a whole workload to evict"
 
 
 def check_attempts(context: PassContext, state: EvictorState) -> Step:
@@ -76,7 +78,10 @@ def _fall_back(
     if attempt.ended is None:
         state, effects = _withdraw(state, attempt.process.uid)
     elif attempt.outcome == ProcessOutcome.WORKLOAD_EXITED:
-        state, sequel = _plan_restore(context, state, attempt), "it counts as evicted"
+        state, sequel = (
+            _plan_restore(context, state, attempt),
+            "it will be restored like an evicted workload",
+        )
     else:
         state, effects = _evict_workload(context, _stop_waiting(state, attempt), attempt, failure)
         if effects:
@@ -130,7 +135,16 @@ def _evict_workload(
         return state, ()
     choice = structs.replace(
         choice,
+        unit=tuple(_limit_grace_period(context.rules, pod, attempt) for pod in choice.unit),
         cause=f"{choice.cause}; {note}",
-        annotations={**choice.annotations, NOTE_ANNOTATION: note},
+        annotations={**choice.annotations, NOTE_ANNOTATION: note, FALLBACK_ANNOTATION: note},
     )
     return eviction_pass.evict(context, state, attempt.threshold, choice)
+
+
+def _limit_grace_period(rules: Rules, pod: Pod, attempt: ProcessEviction) -> Pod:
+    """Keep a broken service from waiting longer for SIGKILL than it would have under pressure."""
+    usual = pressure_grace_seconds(rules, pod, hard=is_hard_threshold(attempt.threshold))
+    if usual is None or (limit := attempt.fallback_grace_seconds) is None:
+        return pod
+    return structs.replace(pod, termination_grace_period_seconds=min(usual, limit))

@@ -126,7 +126,7 @@ def _build_selection(
     )
     name = qualified_name(workload)
     growth = "; ".join(filter(None, (describe_process_growth(name, process), shortfall.starved)))
-    note = f"this affects only that process, and {name} keeps running"
+    note = f"the eviction targets only that process, not all of {name}"
     return Selection(
         ranking=tuple(rows),
         unit=(target,),
