@@ -180,3 +180,9 @@ def test_compose_reads_the_controller_volume(
     (host_root / "state").rename(host_root / "controller")
     monkeypatch.setenv("EVICTD_WORKER_STATE", str(host_root))
     assert len(report(offline_run)["episodes"]) == 1
+
+
+def test_each_ended_process_of_one_episode_counts(offline_run: Run, host_root: Path) -> None:
+    record(host_root, pressure(4, "True"), *(event(age, "ProcessEvicted") for age in (3, 2, 1)))
+    summary = report(offline_run)["summary"]
+    assert (summary["processesEnded"], summary["evicted"]) == (3, 0)

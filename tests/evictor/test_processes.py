@@ -2,7 +2,7 @@
 
 import pytest
 from msgspec import convert, structs
-from tests.evictor.default_host import DAY, HARD, HOUR, flat, leak, ramp
+from tests.evictor.default_host import DAY, HARD, HOUR, DefaultHost, flat, leak, ramp
 from tests.evictor.pool_host import PoolHost
 
 from evictd.core.compiled_config import Mode
@@ -234,3 +234,11 @@ def test_observe_mode_names_the_process_once_and_so_do_the_forecast_and_rank():
     text = "\n".join(format_ranking(snapshot, explain_ranking(snapshot)))
     assert "process:     gunicorn (PID 12) in shop/web grew from 100Mi" in text
     assert "Next" not in text
+
+
+@pytest.mark.parametrize(("rate", "is_shared"), [(0.1, False), (40, True)])
+def test_only_replicas_that_share_the_growth_are_reported_with_it(rate, is_shared):
+    curves = {"web-1": RUNAWAY, "web-2": leak(100, rate, 60, 1)}
+    host = DefaultHost(3_000, curves, {name: {"service": "web"} for name in curves})
+    assert host.run(130, 1) == ["web-1"]
+    assert ("one of 2 replicas" in host.requests[0].spec.reason.message) is is_shared

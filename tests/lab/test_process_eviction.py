@@ -100,6 +100,7 @@ def test_service_works_after_its_incident(host: ServerHost, server: Server) -> N
 def test_repeated_incident_again_ends_one_process(host: ServerHost, server: Server) -> None:
     play_incident(host, server)
     play_incident(host, server)
+    assert host.node.call("history", server.name).stdout.count("Process ended") == 2
 
 
 @pytest.mark.parametrize("server", ["refused"], indirect=True)

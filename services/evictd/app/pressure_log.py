@@ -94,7 +94,7 @@ class Activity(Struct, frozen=True, kw_only=True, rename="camel", tag=True):
 
         None for actual evictions, cleanups and OOM kills, which are always logged.
         """
-        if self.freed_bytes or self.reason in {*OUTCOMES, REQUESTED, SYSTEM_OOM}:
+        if self.freed_bytes or self.reason in {*OUTCOMES, REQUESTED, PROCESS_EVICTED, SYSTEM_OOM}:
             return None
         return self.reason, self.signal, self.hard, self.workloads
 

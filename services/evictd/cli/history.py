@@ -58,7 +58,7 @@ def history_command(
     journal = history.find_node_journal(load_running_config(file, None), node)
     evictions = history.read_finished_evictions(journal)
     if (workload := workload or pod) is not None:
-        targets = ((history.qualified_target(eviction), None) for eviction in evictions)
+        targets = ((name, None) for item in evictions for name in history.list_target_names(item))
         workload = resolve_container(qualify(workload, namespace), targets)
     matches = [
         eviction
@@ -89,5 +89,5 @@ def _has_ended_within(eviction: Eviction, seconds: float) -> bool:
 
 
 def _has_target(eviction: Eviction, workload: str | None) -> bool:
-    name = history.qualified_target(eviction)
-    return workload is None or workload in (name, name.partition("/")[2])
+    names = history.list_target_names(eviction)
+    return workload is None or any(workload in (name, name.partition("/")[2]) for name in names)

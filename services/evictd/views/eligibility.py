@@ -6,8 +6,9 @@ from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active
 from evictd.core.restart_level import describe_ignored_level, has_restart_level
-from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, resource_of
+from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
+from evictd.core.workload_processes import Scope, find_scope
 from evictd.evictor.eligibility import Verdict, VerdictCode, find_last_resort, is_evictable
 from evictd.views.ranking import OWN_COMPONENTS
 from evictd_schemas import Decision, Observation, Pod, RankedPod
@@ -34,6 +35,12 @@ def describe_eligibility(rules: Rules, pod: Pod, row: RankedPod, signal: str) ->
         )
     if pod.protected and pod.managed_by in OWN_COMPONENTS:
         return NO, "part of evictd"
+    if (
+        pod.protected
+        and resource_of(signal) is Resource.MEMORY
+        and find_scope(rules, pod) is not Scope.NONE
+    ):
+        return NO, f"{reason}, but evictProcesses can end one of its processes"
     return NO, reason
 
 

@@ -38,7 +38,7 @@ def format_relief(
             yield f"cause:       {sanitize_text(describe_cause(signal, shortfall.cause))}"
         if shortfall.process and shortfall.cause and shortfall.cause.pod:
             growth = describe_process_growth(qualified_name(shortfall.cause.pod), shortfall.process)
-            yield f"process:     {sanitize_text(growth)}; only that process is ended"
+            yield f"process:     {sanitize_text(growth)}; only that process is selected"
         is_unsolved = shortfall.restriction or shortfall.evictable < shortfall.deficit
         if shortfall.rule != Rule.CAUSE and (is_unsolved or shortfall.exempt_growth_per_second):
             yield f"consumer:    {sanitize_text(shortfall.consumer)}"

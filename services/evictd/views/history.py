@@ -26,7 +26,7 @@ from evictd.core.plain_words import (
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
 from evictd.core.protocol.responders import failure_suffix
 from evictd.core.workload_policy import RestorePolicy
-from evictd.core.workload_processes import is_process
+from evictd.core.workload_processes import SERVICE_ANNOTATION, find_process_workload, is_process
 from evictd.infra.files import find_quarantined
 from evictd.infra.journal.store import read_events as read_journal_events
 from evictd.infra.journal.store import read_history, read_states
@@ -160,6 +160,14 @@ def read_eviction_events(journal: Path, name: str, node: str) -> list[Event]:
 def qualified_target(eviction: Eviction) -> str:
     """Return the `namespace/name` of an Eviction's target workload."""
     return format_target(eviction.metadata.namespace, eviction)
+
+
+def list_target_names(eviction: Eviction) -> tuple[str, ...]:
+    """Return the target's `namespace/name`, and for a process those of its workload and service."""
+    name, workload = qualified_target(eviction), find_process_workload(eviction)
+    if workload is None or (reason := eviction.status.reason) is None:
+        return (name,)
+    return name, workload, reason.annotations.get(SERVICE_ANNOTATION, workload)
 
 
 def format_outcome(eviction: Eviction) -> str:

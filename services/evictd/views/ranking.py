@@ -180,15 +180,17 @@ def _format_scopes(snapshot: NodeSnapshot, pods: Sequence[Pod]) -> Iterator[str]
         (qualified_name(pod), text) for pod in pods if (text := _describe_scope(snapshot, pod))
     ]
     if cells:
-        yield from ("", "If they cause the pressure, one process is ended first (evictProcesses):")
+        yield from ("", "If they cause the pressure, evictProcesses tries to end just one process:")
         yield from (f"    {line}" for line in format_table(("WORKLOAD", "PROCESS"), cells))
 
 
 def _describe_scope(snapshot: NodeSnapshot, pod: Pod) -> str:
     """Say which of a workload's processes can be ended; empty if none can."""
-    if (scope := find_scope(snapshot.rules, pod)) is Scope.NONE:
+    scope = find_scope(snapshot.rules, pod)
+    if scope is Scope.NONE or snapshot.state.hold(pod, hard=True, now=snapshot.now):
         return ""
-    text = "a runaway worker or helper" + (", if it is a server" if scope is Scope.SERVERS else "")
+    text = "a runaway worker, helper or query"
+    text += ", if it is a server" if scope is Scope.SERVERS else ""
     for process in snapshot.update.observation.workload_processes or ():
         if process.workload_uid == pod.uid and process.pool_growth_bytes:
             growth = format_rounded(MEMORY_AVAILABLE, process.growth_bytes)
@@ -445,7 +447,7 @@ def format_explanation(
 def _describe_settings(snapshot: NodeSnapshot, pod: Pod) -> Iterator[str]:
     yield from (f"  warning: {sanitize_text(text)}" for text in pod.label_problems)
     if process := _describe_scope(snapshot, pod):
-        yield f"  evictProcesses: if it causes memory pressure, one process goes first: {process}"
+        yield f"  evictProcesses: if it causes memory pressure, evictd tries one process: {process}"
     if pod.restart_above:
         why = describe_ignored_level(pod)
         outcome = f"ignored, because {why}" if why else "applies with or without pressure"

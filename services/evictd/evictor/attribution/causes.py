@@ -183,11 +183,14 @@ def _is_growing_together(consumers: Iterable[Consumer]) -> bool:
 
 
 def publish_cause(consumer: Consumer) -> Cause:
-    """Return a consumer's growth in its published form, with that of all of its replicas."""
+    """Return a consumer's growth in its published form, with that of the replicas that share it."""
+    least = consumer.growth.amount * NOTABLE_FRACTION
+    amounts = [item.amount for item in consumer.replicas if item.amount >= least]
+    shared = amounts if len(amounts) > 1 else []
     return structs.replace(
         build_cause(consumer.pod, consumer.growth),
-        replicas=len(consumer.replicas),
-        service_growth=round(sum(item.amount for item in consumer.replicas)),
+        replicas=len(shared),
+        service_growth=round(sum(shared)),
     )
 
 

@@ -57,7 +57,8 @@ function health(node, now) {
   const reported = status.conditions.filter((condition) => !unreported.includes(condition));
   const isRecovering = summary.health === "Pressure" && !thresholds.some(({ met }) => met);
   const hasLowDisk = summary.health === "Healthy" && listLowDataDisks(node).length > 0;
-  const warning = isRecovering ? "Recovering" : hasLowDisk && "Data disk low";
+  const recovery = summary.growing.length > 0 ? "At risk" : "Recovering";
+  const warning = isRecovering ? recovery : hasLowDisk && "Data disk low";
   return [
     warning ? headline(warning, "warning") : headline(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]),
     summary.health === "Healthy" && note(describeOutlook(node)),
