@@ -10,6 +10,7 @@ from datetime import datetime
 import msgspec
 
 from evictd.controller.state import ReceivedRequest, TargetState
+from evictd.core.advice import find_annotated_offender, offender_details
 from evictd.core.causes import (
     CAUSE_ANNOTATION,
     GROWTH_ANNOTATION,
@@ -205,6 +206,7 @@ def _requested_event(rules: ControllerRules, tracked: ReceivedRequest, now: Now)
             "type": spec.type,
             "dryRun": spec.dry_run,
             "signal": spec.reason.signal if spec.reason is not None else None,
+            **offender_details(find_annotated_offender(spec.reason) if spec.dry_run else None),
         },
     )
 
@@ -318,6 +320,7 @@ def _evicted_event(
             "pod": {"namespace": eviction.metadata.namespace, "name": pod.name, "uid": pod.uid},
             "signal": status.reason.signal if status.reason is not None else None,
             **({"cause": cause[:EXPLANATION_LENGTH_MAX]} if cause else {}),
+            **offender_details(find_annotated_offender(status.reason)),
             "requesters": requesters,
             "responder": responder,
             "failedResponders": [entry.name for entry in failed_responders(status)],
@@ -353,6 +356,7 @@ def _process_evicted_event(
             "signal": reason.signal,
             "service": annotations.get(SERVICE_ANNOTATION),
             "program": annotations.get(PROGRAM_ANNOTATION),
+            **offender_details(find_annotated_offender(reason)),
         },
     )
 

@@ -103,6 +103,7 @@ def would_evict(
     running: Sequence[Pod],
     cause: str,
     note: str,
+    details: EventDetails,
     now: Now,
 ) -> tuple[EvictorState, tuple[Emit, ...]]:
     """Emit `WouldEvict` for what `observe` mode leaves running, once while the condition lasts.
@@ -128,7 +129,11 @@ def would_evict(
         about=unit[0].uid,
         transition=f"{key}|{began.isoformat()}",
         subject=qualified_name(unit[0]),
-        details={**_threshold_details(threshold), "pod": to_builtins(pod_reference(unit[0]))},
+        details={
+            **_threshold_details(threshold),
+            "pod": to_builtins(pod_reference(unit[0])),
+            **details,
+        },
     )
     return state.with_breaches(announced={**state.breaches.announced, key: unit[0].uid}), (event,)
 

@@ -12,6 +12,7 @@ from itertools import filterfalse
 
 from msgspec import structs
 
+from evictd.core.advice import offender_annotations, offender_details
 from evictd.core.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import BusEffect, WakeAt
@@ -35,6 +36,7 @@ from evictd.evictor.inputs import (
     is_hard_threshold,
     sort_by_urgency,
 )
+from evictd.evictor.offenders import find_offender
 from evictd.evictor.process_attempts import record_attempt
 from evictd.evictor.requests.annotations import restore_annotations
 from evictd.evictor.requests.builder import (
@@ -280,6 +282,7 @@ def evict(
             ),
             cause=choice.annotations.get(GROWTH_ANNOTATION, ""),
             note=choice.annotations.get(NOTE_ANNOTATION, ""),
+            details=offender_details(find_offender(context, state, threshold.signal, choice)),
             now=context.now,
         )
         state, effects = _publish_decision(
@@ -456,6 +459,7 @@ def _report_nothing_left(
     )
     if not is_news:
         return state, effects
+    offender = find_offender(context, state, threshold.signal, choice, result.details.get("writer"))
     event = events.nothing_left_to_evict(
         context.rules,
         context.update,
@@ -463,7 +467,7 @@ def _report_nothing_left(
         choice.ranking,
         why=result.why,
         shortfall=choice.shortfall,
-        details=result.details,
+        details={**result.details, **offender_details(offender)},
         now=context.now,
     )
     return state, (event, *effects)
@@ -483,6 +487,7 @@ def build_request(
     annotations = {**reason.annotations, **choice.annotations}
     if context.rules.profile.plain_words or context.rules.simulated:
         annotations |= threshold_annotations(threshold)
+    annotations |= offender_annotations(find_offender(context, state, threshold.signal, choice))
     annotations |= restore_annotations(context.rules, state, pod, threshold.signal, context.now)
     reason = structs.replace(
         reason, message=reason.message + choice.message, annotations=annotations

@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from msgspec import structs, to_builtins
 
 from evictd.collector.oom_kills.limits import Limit
+from evictd.core.advice import Excess, build_offender, offender_details
 from evictd.core.bounded import store_recent
 from evictd.core.causes import format_amount, format_period
 from evictd.core.effects import Emit, emit
@@ -89,6 +90,9 @@ class KillReporter:
             "limitBytes": kill.limit_bytes,
             "repeated": series is not None and series.reports >= LOOP_REPORTS,
         }
+        if pod is not None and kill.limit == Limit.WORKLOAD:
+            offender = build_offender(pod, Excess.MEMORY, peak=kill.limit_bytes, at_limit=True)
+            details |= offender_details(offender)
         events = [self._build_event("SystemOOM", kill, kill.message, details)]
         if pod is not None and series is not None and series.reports == LOOP_REPORTS:
             period = format_period((series.end - series.start).total_seconds())

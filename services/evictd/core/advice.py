@@ -1,0 +1,187 @@
+"""Name the setting that would prevent an incident, for `evictd report` and notifications.
+
+The worker that sees an incident describes its cause as an `Offender` in the event's data. A
+workload that was evicted for another's growth is no offender, so no limit is suggested for it.
+"""
+
+import math
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta, Struct, structs
+
+from evictd.core.causes import format_amount
+from evictd.core.effects import EventDetails
+from evictd.core.host_processes import PROCESS_RUNTIME
+from evictd.core.identity import service_key
+from evictd.core.log_advice import ROTATION_LINE
+from evictd.core.orders import TRUNCATE_LOGS
+from evictd.core.pods import KUBERNETES_RUNTIME, MEMORY
+from evictd.core.restart_level import has_restart_level
+from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
+from evictd.core.signals.quantities import MEBIBYTE
+from evictd.core.workload_kinds import BUILD_RUNTIME, Kind, is_build
+from evictd.core.workload_policy import RestorePolicy
+from evictd_schemas import Pod, Reason, StepOutcome
+
+OFFENDER_KEY = "offender"
+"""The key of an `Offender` in an event's data, and of its JSON in a request's annotations."""
+GROWTH_FACTOR_MIN = 2
+"""A limit is suggested if the peak is this many times the normal usage. It would be tight below."""
+RESTART_PERCENT = 80
+
+Amount = Annotated[int, Meta(ge=0, le=2**63 - 1)]
+Name = Annotated[str, Meta(max_length=1_000)]
+
+
+class Excess(StrEnum):
+    """What an offender uses too much of."""
+
+    MEMORY = "memory"
+    PIDS = "pids"
+    LOGS = "logs"
+    FILES = "files"
+
+
+COMPOSE_LIMITS = {Excess.MEMORY: "mem_limit: {}m", Excess.PIDS: "pids_limit: {}"}
+LIMITS: Mapping[str, Mapping[Excess, str]] = {
+    "systemd": {Excess.MEMORY: "MemoryMax={}M", Excess.PIDS: "TasksMax={}"},
+    "cgroup": {Excess.MEMORY: "memory.max={}M", Excess.PIDS: "pids.max={}"},
+    KUBERNETES_RUNTIME: {
+        Excess.MEMORY: "resources.limits.memory: {}Mi",
+        Excess.PIDS: "podPidsLimit: {}",
+    },
+    Kind.SWARM_TASK: {
+        Excess.MEMORY: "deploy.resources.limits.memory: {}M",
+        Excess.PIDS: "deploy.resources.limits.pids: {}",
+    },
+}
+"""How the runtimes other than Docker and Podman spell a limit in mebibytes or PIDs."""
+
+
+class Offender(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
+    """The service that caused an incident. Amounts are bytes or PIDs, and None if unknown.
+
+    - `at_limit`: `peak` is its own limit, so the host was not short.
+    - `restartable`: it has no `restartAbove`, and that setting would work for it.
+    - `program`: the single process of the workload that grew, if any.
+    """
+
+    workload: Name
+    excess: Excess
+    normal: Amount | None = None
+    peak: Amount | None = None
+    at_limit: bool = False
+    runtime: Name = ""
+    restartable: bool = False
+    program: Name = ""
+
+
+def build_offender(
+    pod: Pod,
+    excess: Excess,
+    *,
+    normal: int | None = None,
+    peak: int | None = None,
+    at_limit: bool = False,
+) -> Offender:
+    """Describe a workload or host process as the cause of an incident."""
+    advised = structs.replace(pod, restart_above=f"{RESTART_PERCENT}%", limits={MEMORY: MEBIBYTE})
+    returns = pod.restore != RestorePolicy.NEVER or pod.kind == Kind.SWARM_TASK or bool(pod.owner)
+    return Offender(
+        workload=service_key(pod),
+        excess=excess,
+        normal=normal or None,
+        peak=peak,
+        at_limit=at_limit,
+        runtime=BUILD_RUNTIME if is_build(pod) else str(pod.kind or pod.runtime),
+        restartable=returns and not pod.restart_above and has_restart_level(advised),
+    )
+
+
+def offender_details(offender: Offender | None) -> EventDetails:
+    """Return the event data from which `read_offenders` reads the offender."""
+    return {} if offender is None else {OFFENDER_KEY: msgspec.to_builtins(offender)}
+
+
+def offender_annotations(offender: Offender | None) -> dict[str, str]:
+    """Return the annotations that carry the offender from a request to the controller's events."""
+    return {} if offender is None else {OFFENDER_KEY: msgspec.json.encode(offender).decode()}
+
+
+def find_annotated_offender(reason: Reason | None) -> Offender | None:
+    """Return the offender in a request's reason, or None. Any requester can write annotations."""
+    text = "" if reason is None else reason.annotations.get(OFFENDER_KEY, "")
+    try:
+        return msgspec.json.decode(text, type=Offender)
+    except (msgspec.DecodeError, RecursionError):
+        return None
+
+
+def read_offenders(data: Mapping[str, object]) -> tuple[Offender, ...]:
+    """Return the offenders in an event's data: the cause, or the owners of truncated logs."""
+    try:
+        if OFFENDER_KEY in data:
+            return (msgspec.convert(data[OFFENDER_KEY], Offender),)
+        return tuple(
+            msgspec.convert({"workload": name, "excess": Excess.LOGS}, Offender)
+            for step in msgspec.convert(data.get("steps", ()), tuple[StepOutcome, ...])
+            if step.step == TRUNCATE_LOGS and not data.get("dryRun")
+            for name in step.taken
+        )
+    except msgspec.ValidationError:  # Anything can be published as an event.
+        return ()
+
+
+def advise(offender: Offender) -> str:
+    """Give the usage and the remedy: "normally 61Mi, peak 450Mi; set `mem_limit: 260m`"."""
+    signal = PID_AVAILABLE if offender.excess is Excess.PIDS else MEMORY_AVAILABLE
+    peak = "at its limit of" if offender.at_limit else "peak"
+    usage = ", ".join(
+        f"{label} {format_amount(signal, amount)}"
+        for label, amount in (("normally", offender.normal), (peak, offender.peak))
+        if amount is not None
+    )
+    return "; ".join(filter(None, (usage, suggest_setting(offender))))
+
+
+def suggest_setting(offender: Offender) -> str:
+    """Say what to change, in the syntax of the offender's runtime."""
+    if offender.excess is Excess.LOGS:
+        return f"set `{ROTATION_LINE}`"
+    if offender.excess is Excess.FILES:
+        return "make it delete old files, or give it its own disk; see `evictd get disk`"
+    if offender.program:  # At a limit on the workload, the kernel could kill any of its processes.
+        return f"limit the memory per process in the settings of {offender.program}"
+    if offender.runtime == BUILD_RUNTIME:
+        return "run fewer build jobs in parallel, or build on another host"
+    return _suggest_limit(offender)
+
+
+def _suggest_limit(offender: Offender) -> str:
+    """Suggest a limit halfway to the usage that exhausted the host, or twice a reached limit."""
+    is_memory = offender.excess is Excess.MEMORY
+    normal, peak = offender.normal or 0, offender.peak or 0
+    if not offender.at_limit and peak < GROWTH_FACTOR_MIN * normal:
+        remedy = "add memory" if is_memory else "raise the host's PID limit"
+        return f"the host has too little headroom for it, so {remedy} or move a workload"
+    if not peak:
+        return f"{'raise its' if offender.at_limit else 'give it a'} {offender.excess} limit"
+    unit = MEBIBYTE if is_memory else 1
+    limit = math.ceil(2 * peak / unit) if offender.at_limit else _round((normal + peak) / 2 / unit)
+    if offender.runtime == PROCESS_RUNTIME:
+        return f"run it in a systemd unit with `{LIMITS['systemd'][offender.excess].format(limit)}`"
+    text = f"set `{LIMITS.get(offender.runtime, COMPOSE_LIMITS)[offender.excess].format(limit)}`"
+    if not (is_memory and offender.restartable):
+        return text
+    level = f"{RESTART_PERCENT}%"
+    if offender.runtime == KUBERNETES_RUNTIME:  # A pod needs a size.
+        level = f"{(peak // unit if offender.at_limit else limit) * RESTART_PERCENT // 100}Mi"
+    return f"{text}, {'or' if offender.at_limit else 'and'} `restartAbove: {level}` if it leaks"
+
+
+def _round(amount: float) -> int:
+    """Round to a positive whole number with at most two significant digits."""
+    return max(1, round(float(f"{amount:.2g}")))

@@ -1,0 +1,74 @@
+"""The setting that is suggested for the cause of an incident."""
+
+from typing import Any
+
+import pytest
+from msgspec import structs
+
+from evictd.core.advice import (
+    Excess,
+    advise,
+    build_offender,
+    find_annotated_offender,
+    offender_annotations,
+    offender_details,
+    read_offenders,
+)
+from evictd_schemas import Pod, Reason
+
+MI = 2**20
+APP = Pod(namespace="shop", name="app-2", service="app", uid="1", runtime="docker")
+RESTART = ", and `restartAbove: 80%` if it leaks"
+
+
+@pytest.mark.parametrize(
+    ("fields", "setting"),
+    [
+        ({}, f"set `mem_limit: 260m`{RESTART}"),
+        ({"restart_above": "1Gi"}, "set `mem_limit: 260m`"),
+        ({"restore": "never"}, "set `mem_limit: 260m`"),
+        ({"critical": True}, "set `mem_limit: 260m`"),
+        ({"runtime": "systemd"}, f"set `MemoryMax=260M`{RESTART}"),
+        ({"kind": "SwarmTask"}, f"set `deploy.resources.limits.memory: 260M`{RESTART}"),
+        (
+            {"runtime": "kubernetes"},
+            "set `resources.limits.memory: 260Mi`, and `restartAbove: 208Mi` if it leaks",
+        ),
+        ({"runtime": "process"}, "run it in a systemd unit with `MemoryMax=260M`"),
+        ({"kind": "Build"}, "run fewer build jobs in parallel, or build on another host"),
+    ],
+)
+def test_limit_lies_halfway_to_the_peak(fields: dict[str, Any], setting: str) -> None:
+    pod = structs.replace(APP, **fields)
+    offender = build_offender(pod, Excess.MEMORY, normal=61 * MI, peak=450 * MI)
+    assert advise(offender) == f"normally 61Mi, peak 450Mi; {setting}"
+
+
+def test_no_limit_is_suggested_close_to_the_normal_usage() -> None:
+    offender = build_offender(APP, Excess.MEMORY, normal=400 * MI, peak=500 * MI)
+    assert advise(offender).endswith("so add memory or move a workload")
+
+
+def test_reached_limit_is_doubled() -> None:
+    offender = build_offender(APP, Excess.PIDS, peak=64, at_limit=True)
+    assert advise(offender) == "at its limit of 64 PIDs; set `pids_limit: 128`"
+
+
+def test_offender_passes_through_a_request_and_an_event() -> None:
+    offender = build_offender(APP, Excess.MEMORY, normal=MI, peak=9 * MI)
+    found = find_annotated_offender(Reason(annotations=offender_annotations(offender)))
+    assert read_offenders(offender_details(found)) == (offender,)
+    assert offender.workload == "shop/app"
+
+
+def test_owner_of_a_truncated_log_is_an_offender() -> None:
+    steps = [{"step": "truncateLogs", "taken": ["shop/app"]}, {"step": "x", "taken": ["redis"]}]
+    (offender,) = read_offenders({"steps": steps})
+    assert "max-size: 10m" in advise(offender)
+    assert read_offenders({"steps": steps, "dryRun": True}) == ()
+
+
+@pytest.mark.parametrize("value", [1, "{", {"workload": "a", "excess": "pids", "peak": 10**400}])
+def test_malformed_offender_is_ignored(value: object) -> None:
+    assert read_offenders({"offender": value}) == read_offenders({"steps": value}) == ()
+    assert find_annotated_offender(Reason(annotations={"offender": str(value)})) is None
