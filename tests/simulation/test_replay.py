@@ -321,3 +321,15 @@ async def test_rejected_command_is_not_replayed(payload: bytes) -> None:
     recording = await record_run(configuration(), wishes=[(3.3, payload)])
     assert any(line.topic.endswith("/MessageRejected") for line in recording.lines)
     assert replay(recording).differences == ()
+
+
+@pytest.mark.looptime
+async def test_decision_may_arrive_before_its_stopped_record() -> None:
+    recording = await record_run(configuration("host"), seconds=60)
+    lines = recording.lines
+    end = 1 + next(index for index, line in enumerate(lines) if b'"absent":[{' in line.content)
+    early = sorted(lines[:end], key=lambda line: "/stopped/" in line.topic)
+    assert tuple(early) != lines[:end]
+    assert (
+        replay(msgspec.structs.replace(recording, lines=(*early, *lines[end:]))).differences == ()
+    )
