@@ -135,8 +135,8 @@ class NodeSettings(Section, frozen=True, kw_only=True):
     eviction_minimum_reclaim: Signals | None = None
     """How far above its threshold each signal must recover before evictions stop. Default: none."""
     eviction_pressure_transition_period: str | None = None
-    """How long a pressure condition stays set after its signals recover. Default `5m0s`; zero
-    selects the default, as in the kubelet.
+    """How long a pressure condition stays set after its signals recover. It is five minutes if
+    unset or zero, as in the kubelet. If it is set to any value, restores also wait for it.
     """
     eviction_max_pod_grace_period: int | None = None
     """The longest termination grace period in a soft eviction, in seconds. Default 0 (no grace

@@ -66,7 +66,10 @@ budgets:
         ),
         (
             "{name: a, minAvailable: 1, selector: {matchExpressions: []}}",
-            "f:1:49: budgets[0].selector.matchExpressions: unknown key",
+            (
+                "f:1:49: budgets[0].selector.matchExpressions: unknown key; "
+                "this section takes matchLabels"
+            ),
         ),
     ],
 )

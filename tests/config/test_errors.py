@@ -191,7 +191,7 @@ ERRORS = {
     ),
     "evictionSoftGracePeriod: {memory.available: 30mins}": (
         "f:1:45: evictionSoftGracePeriod.memory.available: '30mins' is not a valid "
-        "duration; use a value such as 1m30s"
+        "duration; did you mean 30m?"
     ),
 }
 

@@ -65,7 +65,7 @@ def test_steps_run_from_least_to_most_destructive() -> None:
             "reclaim: {unusedImages: {unusedFor: 7y}}",
             (
                 "f:1:37: reclaim.unusedImages.unusedFor: '7y' is not a valid duration; use a "
-                "value such as 1m30s"
+                "value such as 7d or 36h"
             ),
         ),
         (

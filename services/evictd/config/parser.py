@@ -7,7 +7,8 @@ collects all type errors with their locations.
 """
 
 import re
-from collections.abc import Iterator, Sequence
+import unicodedata
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
@@ -37,6 +38,8 @@ DEPTH_MAX = 32
 """Deeper than any valid configuration, and well below Python's recursion limit."""
 NEAR_MISS_SIMILARITY = 0.85
 """A key this similar to one of its own section is a typo, even if another section accepts it."""
+LISTED_KEYS_MAX = 10
+"""An error lists the keys of a section that has at most this many."""
 
 TOO_DEEP = "YAML is nested too deeply or expands to too many values"
 MERGE_KEY = "<<"
@@ -201,6 +204,8 @@ def _suggest_yaml_fix(error: yaml.MarkedYAMLError) -> str:
         return '; put a name or pattern that starts with * in quotes, such as "*-batch"'
     if "'\\t'" in (error.problem or ""):
         return "; indent YAML with spaces, not tabs"
+    if re.match(r"expected ',' or '.', but got '[?:\[{]'", error.problem or ""):
+        return "; check the commas and brackets, and put a URL or a value with ?, [ or { in quotes"
     return ""
 
 
@@ -350,9 +355,9 @@ class TreeReader:
         return None
 
     def _read_struct(self, node: Node, kind: inspect.StructType, path: KeyPath) -> Any:
-        if not isinstance(node, Mapping):
-            return self._reject_shape(node, path, "a mapping")
         fields = {item.encode_name: item for item in kind.fields}
+        if not isinstance(node, Mapping):
+            return self._reject_shape(node, path, "a mapping", _suggest_section(node, fields))
         values: dict[str, Any] = {}
         for key, value in self._unique_entries(node, path):
             if key.text.startswith(EXTENSION_PREFIX):
@@ -415,12 +420,12 @@ class TreeReader:
             node.place, path, f"{node.text!r} is {_describe_mismatch(kind, node.text)}"
         )
 
-    def _reject_shape(self, node: Node, path: KeyPath, expected: str) -> Any:
+    def _reject_shape(self, node: Node, path: KeyPath, expected: str, hint: str = "") -> Any:
         if _is_null(node):
             return self.reject(node.place, path, f"has no value; write {expected} or remove it")
         actual = {Scalar: "a single value", Mapping: "a mapping", Items: "a list"}[type(node)]
         is_threshold = len(path) > 1 and path[-2] in THRESHOLD_SECTIONS
-        hint = "; use 0% to disable the threshold" if is_threshold else ""
+        hint = "; use 0% to disable the threshold" if is_threshold else hint
         if isinstance(node, Scalar) and expected == "a list":
             hint = "; write a list as [a, b]"
         return self.reject(node.place, path, f"expected {expected}, got {actual}{hint}")
@@ -439,12 +444,37 @@ class TreeReader:
     def _reject_unknown_key(
         self, key: Scalar, path: KeyPath, fields: Sequence[str] | dict[str, Any]
     ) -> None:
-        is_near_miss = did_you_mean(key.text, fields, NEAR_MISS_SIMILARITY)
-        misplaced = None if is_near_miss else _describe_misplaced_key(key.text, path)
-        text = misplaced or f"unknown key{did_you_mean(key.text, fields)}"
-        if key.text.startswith(data_disks.PREFIX):
-            text = "a data disk's threshold goes under `thresholds`; `evictd doctor` prints it"
-        self.reject(key.place, (*path, key.text), text)
+        self.reject(key.place, (*path, key.text), _describe_unknown_key(key.text, path, fields))
+
+
+def _suggest_section(node: Node, keys: Collection[str]) -> str:
+    """Return a hint for a section that was given a single value, or an empty string."""
+    if not isinstance(node, Scalar):
+        return ""
+    switch = LEGACY_BOOLEANS.get(node.text.lower(), node.text.lower())
+    if "enabled" in keys and switch in BOOLEANS:
+        return f"; write {{enabled: {switch}}}"
+    return _list_keys(keys)
+
+
+def _list_keys(keys: Collection[str]) -> str:
+    return f"; this section takes {', '.join(keys)}" if 0 < len(keys) <= LISTED_KEYS_MAX else ""
+
+
+def _describe_unknown_key(name: str, path: KeyPath, keys: Collection[str]) -> str:
+    """Say what is wrong with a key that is not among its section's `keys`."""
+    if hidden := next((character for character in name if not character.isprintable()), None):
+        kind = unicodedata.name(hidden, "control character").lower()
+        return f"contains U+{ord(hidden):04X} ({kind}); retype the line with ordinary spaces"
+    if name.startswith(data_disks.PREFIX):
+        return "a data disk's threshold goes under `thresholds`; `evictd doctor` prints it"
+    first, _, rest = name.partition(".")
+    if first in keys and rest and name not in signal_names():
+        inner = [rest] if rest in signal_names() else rest.split(".")
+        return f"nest the keys, as in {': {'.join((first, *inner))}: ...{'}' * len(inner)}"
+    is_near_miss = did_you_mean(name, keys, NEAR_MISS_SIMILARITY)
+    misplaced = None if is_near_miss else _describe_misplaced_key(name, path)
+    return misplaced or f"unknown key{did_you_mean(name, keys) or _list_keys(keys)}"
 
 
 def _has_default(item: inspect.Field) -> bool:
@@ -520,6 +550,8 @@ def _describe_misplaced_key(name: str, path: KeyPath) -> str | None:
         return None
     if not sections[0]:
         return "belongs at the top level; is it indented too far?"
+    if len(sections) > 1 and path:  # A common key, such as `enabled`, could be meant for any.
+        return None
     section = path_text(sections[0])
     return f"belongs under {section}; did you mean {path_text((*sections[0], name))}?"
 

@@ -24,7 +24,12 @@ from evictd.config.profiles import (
     uses_default_thresholds,
     with_defaults,
 )
-from evictd.config.validation.ineffective import DERIVED_SIGNALS, NEVER_CLEARED
+from evictd.config.validation.ineffective import (
+    DERIVED_SIGNALS,
+    NEVER_CLEARED,
+    NOT_OBSERVED,
+    warn_about_absent_disks,
+)
 from evictd.config.validation.patterns import match_warnings
 from evictd.config.validation.settings import locate_problem, setting_path
 from evictd.config.validation.thresholds import PLAUSIBLE_COUNT_MAX, PLAUSIBLE_COUNT_MIN
@@ -58,7 +63,6 @@ from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettin
 
 MIN_USEFUL_FRACTION = Fraction(1, 10_000)
 """An inode or PID threshold below this fraction of capacity triggers too late to help."""
-NOT_OBSERVED = "is not observed on this host, so the threshold is never met"
 NO_FEATURE = "this host has no {}, so the threshold is never met"
 
 
@@ -142,6 +146,7 @@ def _check_node_settings(
             warning = _check_threshold(signal, value, minimum_reclaim, readings, comparator)
             if warning is not None and signal not in DERIVED_SIGNALS:
                 yield (name, signal), warning
+    yield from warn_about_absent_disks(settings, readings)
     yield from _check_data_disks(settings, readings, comparator)
     yield from _check_soft_thresholds(rules, settings, readings, comparator)
     if not stopped:
@@ -155,10 +160,9 @@ def _check_data_disks(
         point, value = mount_point_of(entry.signal), parse_host_threshold(entry.below)
         if point is None or value is None or isinstance(value, Fault):
             continue
-        if entry.signal not in readings:
-            hint = f"check that {point} is the mount point of a data disk in `evictd doctor`"
-            yield ("thresholds", index, "signal"), f"{NOT_OBSERVED}; {hint}"
-        elif warning := _check_threshold(entry.signal, value, None, readings, comparator):
+        if entry.signal in readings and (
+            warning := _check_threshold(entry.signal, value, None, readings, comparator)
+        ):
             yield ("thresholds", index, "below"), warning
 
 

@@ -1,6 +1,6 @@
 """Warn about valid settings that have no effect, or that contradict each other."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 
 from evictd.config.compile import supports_last_resort
@@ -24,6 +24,7 @@ from evictd.config.validation.thresholds import (
 from evictd.config.workload_entries import is_auxiliary, protects_container
 from evictd.core.compiled_config import LastResort
 from evictd.core.identity import is_pattern
+from evictd.core.signals.data_disks import mount_point_of
 from evictd.core.signals.names import (
     CONTAINERFS_AVAILABLE,
     CONTAINERFS_INODES_FREE,
@@ -33,6 +34,7 @@ from evictd.core.signals.names import (
 )
 from evictd.core.signals.threshold_settings import (
     Fault,
+    parse_host_threshold,
     parse_minimum_reclaim,
     parse_threshold_value,
 )
@@ -50,8 +52,13 @@ INTERVAL_SECONDS_MAX = 60.0
 DERIVED_SIGNALS = (CONTAINERFS_AVAILABLE, CONTAINERFS_INODES_FREE)
 """Signals whose thresholds are copied from nodefs or imagefs."""
 NEVER_CLEARED = "once met, the threshold would never clear"
+NOT_OBSERVED = "is not observed on this host, so the threshold is never met"
 HOST_ONLY_MESSAGE = "has no effect in profile kubelet or on Kubernetes; remove it"
 SHADOWED_MESSAGE = "never applies because the earlier pattern {!r} always matches first"
+SHADOWED_PROTECTION_MESSAGE = (
+    "only protects a container with exactly this name, because the earlier pattern {!r} matches "
+    "workloads first; move this entry above it"
+)
 HIDING_MESSAGE = (
     "sets only restartAbove or reloadCommand, but matches first, so the later entry {later!r} "
     "does not apply to {name}; repeat its keys here, or set `enable: false` to exempt it from "
@@ -108,6 +115,18 @@ def warn_about_node_settings(settings: NodeSettings) -> Iterator[Note]:
     yield from _check_transition_period(settings)
 
 
+def warn_about_absent_disks(settings: NodeSettings, observed: Container[str]) -> Iterator[Note]:
+    """Warn about the thresholds on data disks that are not among the `observed` signals."""
+    for index, entry in enumerate(settings.thresholds or ()):
+        point, is_enabled = (
+            mount_point_of(entry.signal),
+            parse_host_threshold(entry.below) is not None,
+        )
+        if point and is_enabled and entry.signal not in observed:
+            hint = f"check that {point} is the mount point of a data disk in `evictd doctor`"
+            yield ("thresholds", index, "signal"), f"{NOT_OBSERVED}; {hint}"
+
+
 def warn_about_disabled_defaults(
     settings: NodeSettings, *, kubelet: bool = False
 ) -> Iterator[Note]:
@@ -142,7 +161,7 @@ def warn_about_global_settings(configuration: Configuration) -> Iterator[Note]:
     for index, wider in find_shadowed_patterns(names):
         text = SHADOWED_MESSAGE.format(wider)
         if protects_container(configuration, names[index]):
-            text += ", except that it protects a container with exactly this name"
+            text = SHADOWED_PROTECTION_MESSAGE.format(wider)
         yield ("workloads", names[index]), text
     yield from _check_hiding_entries(configuration.workloads)
     for index, wider in find_shadowed_patterns([entry.match for entry in configuration.nodes]):

@@ -7,6 +7,7 @@ from evictd.core.signals.threshold_settings import Fault
 
 DISABLE_WORDS = frozenset({"false", "off", "no", "none", "never", "disabled"})
 """Invalid threshold values that users write when they want to disable a threshold."""
+UNIT_WORD = re.compile(r"(?:second|sec|minute|min|hour|hr|day|week|wk)s?|[dhw]", re.IGNORECASE)
 
 
 def describe_fault(code: Fault, text: str) -> str:
@@ -45,9 +46,19 @@ def describe_invalid_duration(text: str, hint: str = "") -> str:
     return f"{text!r} is not a valid duration{hint or suggest_duration(text)}"
 
 
-def suggest_duration(text: str) -> str:
-    """Return a hint to append to the error about an invalid duration."""
-    return f"; did you mean {text}s?" if text.isdigit() else "; use a value such as 1m30s"
+def suggest_duration(text: str, unit: str = "s") -> str:
+    """Return a hint to append to the error about an invalid duration.
+
+    `unit` is the one in which the setting is usually given.
+    """
+    compact = re.sub(r"(?<![0-9 ]) +| +(?![0-9 ])", "", text[:100])
+    meant = UNIT_WORD.sub(lambda word: word[0][0].lower(), compact)
+    meant += unit if re.fullmatch("[0-9.]+", meant) else ""
+    try:
+        parse_duration(meant)
+    except DurationError:
+        return f"; use a value such as {'7d or 36h' if unit == 'd' else '1m30s'}"
+    return f"; did you mean {meant}?"
 
 
 def suggest_quantity(text: str) -> str:

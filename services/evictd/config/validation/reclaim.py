@@ -7,7 +7,11 @@ import msgspec
 
 from evictd.config.errors import KeyPath, Note
 from evictd.config.profiles import bytes_of, profile_of, seconds_of
-from evictd.config.validation.quantities import describe_invalid_duration, suggest_quantity
+from evictd.config.validation.quantities import (
+    describe_invalid_duration,
+    suggest_duration,
+    suggest_quantity,
+)
 from evictd.core.orders import HOST_RECLAIM_STEPS
 from evictd.core.signals.quantities import fractional_bytes_problem
 from evictd_schemas.configuration import Configuration
@@ -43,12 +47,10 @@ def warn_about_reclaim(configuration: Configuration) -> Iterator[Note]:
     invalid = {path for path, _ in validate_reclaim(configuration)}
     for step in HOST_RECLAIM_STEPS:  # enabled by default, and what they remove can be rebuilt
         steps.pop(step, None)
+    yield from warn_about_disabled_steps(configuration)
     any_enabled = False
     for step, options in steps.items():
         if not options.get("enabled", False):
-            if options:
-                text = "has no effect unless you set enabled: true"
-                yield ("reclaim", step), text
             continue
         any_enabled = True
         yield from (
@@ -59,6 +61,13 @@ def warn_about_reclaim(configuration: Configuration) -> Iterator[Note]:
         scope = " under pressure" if configuration.reclaim.unused_images.enabled else ""
         text = f"has no effect{scope} in profile {name}, which uses its own reclaim steps"
         yield ("reclaim",), text
+
+
+def warn_about_disabled_steps(configuration: Configuration) -> Iterator[Note]:
+    """Warn about the opt-in steps that have options, but are not enabled."""
+    for step, options in msgspec.to_builtins(configuration.reclaim).items():
+        if step not in HOST_RECLAIM_STEPS and options and not options.get("enabled", False):
+            yield ("reclaim", step), "has no effect unless you set enabled: true"
 
 
 def _warn_about_aggressive_reclaim(step: str, options: dict[str, object]) -> Iterator[Note]:
@@ -77,7 +86,8 @@ def _warn_about_aggressive_reclaim(step: str, options: dict[str, object]) -> Ite
 def _validate_duration(path: KeyPath, text: str) -> Iterator[Note]:
     seconds = seconds_of(text)
     if seconds is None:
-        yield path, describe_invalid_duration(text)
+        unit = "d" if path[-1] in RECLAIM_DURATION_KEYS else "m"
+        yield path, describe_invalid_duration(text, suggest_duration(text, unit))
     elif seconds < 0:
         yield path, "must not be negative"
 
