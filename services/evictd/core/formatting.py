@@ -1,5 +1,7 @@
 """Format workload names, thresholds and untrusted text consistently across messages."""
 
+import shlex
+
 from evictd.core.signals.names import STALL_SIGNALS
 from evictd.core.signals.quantities import (
     QuantityError,
@@ -25,6 +27,19 @@ def sanitize_text(text: str) -> str:
         character if character.isprintable() else character.encode("unicode_escape").decode()
         for character in text
     )
+
+
+def quote_for_shell(text: str) -> str:
+    """Quote an argument with printable characters only, so that displaying it cannot alter it."""
+    if text.isprintable():
+        return shlex.quote(text)
+    escaped = (
+        character
+        if character.isprintable() and character not in "\\'!"
+        else "".join(f"\\{byte:03o}" for byte in character.encode(errors="surrogateescape"))
+        for character in text
+    )
+    return f"$'{''.join(escaped)}'"
 
 
 def format_kubelet_threshold(threshold: ThresholdStatus) -> str:

@@ -1,11 +1,11 @@
 """Say what frees each kind of item. Whatever reclaim would keep is only ever inspected."""
 
 from enum import StrEnum
-from shlex import quote
 
 from msgspec import structs
 
 from evictd.core.disk_items import ItemKind, ItemState
+from evictd.core.formatting import quote_for_shell
 from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.core.orders import (
     BUILD_CACHE,
@@ -37,7 +37,7 @@ def add_remedy(
     engine = runtime if runtime in tuple(Engine) else ""
     policy = CleanupPolicy() if storage is None else storage.cleanup
     kept = policy.retention.get(container, UNKNOWN)
-    container = quote(container) if engine and container else ""
+    container = quote_for_shell(container) if engine and container else ""
     if item.kind in (ItemKind.LAYER, ItemKind.LOGS) and item.state == ItemState.EXITED:
         remedy, command = _choose_for_exited(item, engine, container, policy, kept)
     elif item.kind == ItemKind.LOGS:
@@ -48,7 +48,7 @@ def add_remedy(
 
 
 def _choose(item: DiskItem, engine: str, container: str, policy: CleanupPolicy) -> tuple[str, str]:
-    inspect = item.path and f"sudo du -xhd1 {quote(item.path)}"
+    inspect = item.path and f"sudo du -xhd1 {quote_for_shell(item.path)}"
     remedies: dict[str, tuple[str, str]] = {
         ItemKind.LAYER: (
             "recreating the container deletes these files"
@@ -111,7 +111,7 @@ def _choose_for_logs(
         emergency = "reclaim.truncateLogs truncates it"
     return (
         f"{rotate}; if space runs out, {emergency}, which {TRUNCATION_EFFECTS}; to truncate it",
-        f"sudo truncate -s 0 {quote(item.path)}",
+        f"sudo truncate -s 0 {quote_for_shell(item.path)}",
     )
 
 
@@ -134,5 +134,5 @@ def _inspect_container(item: DiskItem, engine: str, container: str) -> str:
     if item.kind == ItemKind.LAYER:
         return container and f"{engine} diff {container}"
     if item.path.endswith(TEXT_LOGS):
-        return f"sudo tail {quote(item.path)}"
+        return f"sudo tail {quote_for_shell(item.path)}"
     return container and f"{engine} logs --tail 10 {container}"
