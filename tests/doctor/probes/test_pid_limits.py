@@ -11,6 +11,7 @@ from evictd_schemas.sources import PidSource, Sources
 LIMITS = {
     "kubepods": "1000\n",
     "kubepods/one": "50\n",
+    "init.scope": "1400\n",
     "docker": "max\n",
     "large": "4194304\n",
 }
@@ -26,6 +27,7 @@ def test_only_top_level_limits_are_reported(tmp_path: Path, *, watched: bool) ->
     for group, limit in LIMITS.items():
         (tmp_path / group).mkdir()
         (tmp_path / group / "pids.max").write_text(limit)
+        (tmp_path / group / "cgroup.procs").touch()
     pids = PidSource(cgroup="/kubepods" if watched else None)
     sources = Sources(proc_path=str(tmp_path), cgroup_path=str(tmp_path), pids=pids)
     limits = host.probe_cgroups(sources, tmp_path).thread_budgets

@@ -29,7 +29,7 @@ _REFAULTS = re.compile(r"\n(total_)?workingset_refault(?:_anon|_file)? ([0-9]{1,
 
 
 def count_refaults(memory_stat: str) -> int | None:
-    """Return how many reclaimed pages were read again; None on cgroup v1 before Linux 5.9.
+    """Return how many reclaimed pages were read again; None on cgroup v1 before Linux 6.1.
 
     On cgroup v1, only the `total_` counters include descendants.
     """

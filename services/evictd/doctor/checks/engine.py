@@ -46,6 +46,8 @@ EVICTD_IMAGE = re.compile(r"(^|/)evictd([:@]|$)")
 STOPPING_COMMANDS = frozenset({"up", "responder"})
 """Command-line arguments that identify an evictd process that stops workloads."""
 NAMES_MAX = 10
+UNCAPPED_SHARES_MAX = 4096
+"""The CPU weight of the Compose stack, which needs no quota."""
 
 UNTESTED_ENDPOINTS = ("POST /images/prune", "POST /build/prune", "GET /system/df")
 """The prune endpoints cannot be tested safely, and `/system/df` takes several seconds."""
@@ -193,6 +195,21 @@ def check_duplicate_instances(
             if instances
             else "no evictd instance is running",
         )
+
+
+def check_cpu_quota(probe: EngineProbe) -> Iterator[Finding]:
+    """Report a high CPU weight without a quota, which Docker drops if the kernel has no support."""
+    for container in filter(_stops_workloads, probe.containers):
+        settings, name = container.host_config, container.name.strip("/")
+        has_quota = (settings.cpu_quota or 0) > 0 or settings.nano_cpus
+        if (settings.cpu_shares or 0) > UNCAPPED_SHARES_MAX and not has_quota:
+            yield note(
+                "cpu quota",
+                f"container {name} has cpu_shares {settings.cpu_shares}, but no CPU quota",
+                means="on a host with one core, evictd's commands can freeze other containers",
+                remedy="set `cpu_quota: 80000`; if it is set, the kernel does not support it, so "
+                f"set `cpu_shares: {UNCAPPED_SHARES_MAX}`",
+            )
 
 
 def _stops_workloads(container: Container) -> bool:

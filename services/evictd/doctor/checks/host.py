@@ -319,7 +319,7 @@ def check_starvation(facts: PsiFacts) -> Iterator[Finding]:
         remedy = "boot with `psi=1`, on a host that mounts cgroup v2, alone or beside v1"
         yield note("starvation", "cgroups have no PSI", means=means, remedy=remedy)
     elif facts.has_refaults is False:
-        remedy = "enable the memory controller, and use cgroup v2 or Linux 5.9 or later"
+        remedy = "enable the memory controller, and use cgroup v2 or Linux 6.1 or later"
         yield note("starvation", "cgroups do not count refaults", means=means, remedy=remedy)
     elif facts.has_cgroup_psi:
         yield ok("starvation", "each workload's stalls and refaults can be measured")

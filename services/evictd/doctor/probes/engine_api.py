@@ -88,6 +88,9 @@ class ProbedHostConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     """The `HostConfig` section of an inspected container."""
 
     oom_score_adj: int | None = None
+    cpu_shares: int | None = None
+    cpu_quota: int | None = None
+    nano_cpus: int | None = None
     restart_policy: RestartPolicy = RestartPolicy()
 
 

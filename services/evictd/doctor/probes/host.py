@@ -248,13 +248,17 @@ def _has_swap_accounting(hierarchies: Hierarchies) -> bool | None:
 
 
 def _find_pid_limits(root: Path | None, sources: Sources) -> Iterator[CgroupPidLimit]:
-    """Yield the top-level cgroups whose `pids.max` is below the host's `pid_max`."""
+    """Yield the top-level cgroups whose `pids.max` is below the host's `pid_max`.
+
+    One without children, such as systemd's `init.scope`, has no workloads that share its limit.
+    """
     host_limit = _read_number(Path(sources.proc_path) / "sys/kernel/pid_max")
     for file in () if root is None else sorted(root.glob("*/pids.max")):
         threads, group = _read_number(file), f"/{file.parent.name}"
         if threads is not None and (host_limit is None or threads < host_limit):
             watched = (sources.pids.cgroup or "").rstrip("/") == group
-            yield CgroupPidLimit(group=group, threads=threads, watched=watched)
+            if watched or any(file.parent.glob("*/cgroup.procs")):
+                yield CgroupPidLimit(group=group, threads=threads, watched=watched)
 
 
 def _memory_children(group: Path) -> Iterator[Path]:

@@ -9,7 +9,7 @@ import stat
 from collections.abc import Iterable, Iterator
 from pathlib import Path, PurePath
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
 from evictd.collector.sources import kernel_files
 from evictd.core.errors import HostError
@@ -97,6 +97,18 @@ def list_processes(proc: Path) -> tuple[Process, ...]:
     """List all processes except kernel threads, which have no command line."""
     candidates = (read_process(directory) for directory in proc.glob("[0-9]*"))
     return tuple(entry for entry in candidates if entry is not None and entry.arguments)
+
+
+def mark_own_container(running: Iterable[Process], proc: Path) -> Iterator[Process]:
+    """Mark the processes of the container in which doctor runs.
+
+    On cgroup v2, their cgroup reads `/` from inside, and with `pid: host` they are not nested.
+    """
+    own = try_read_text(proc / "self/cgroup")
+    for process in running:
+        is_own = own and try_read_text(proc / f"{process.pid}/cgroup") == own
+        is_unmarked = is_own and not process.container
+        yield structs.replace(process, container=UNKNOWN_CONTAINER) if is_unmarked else process
 
 
 def read_process(directory: Path) -> Process | None:
