@@ -60,7 +60,7 @@ def test_list_has_sizes_growth_remedies_and_what_is_missing(run: Run) -> None:
     result = run("get", "disk")
     rows = [" ".join(line.split()[2:]) for line in result.stdout.splitlines()]
     assert rows[1] == "905Mi 3 - - volume shop_data (shop/db)"
-    assert rows[3] == "500Mi - - - images prune them: docker image prune"
+    assert rows[3] == "500Mi - - - images prune them docker image prune"
     assert rows[7] == "100Mi - +5Mi/s +90Mi in 2h logs of shop/web (stopped by evictd)"
     assert "\x1b" not in result.stdout
     assert f"{NODE}: nodefs uses 2.9Gi of 4Gi, 300Mi available" in result.stderr
@@ -135,3 +135,14 @@ def test_status_ranks_by_inodes_for_an_inode_forecast(bus: FakeBus) -> None:
         "disk: nodefs uses 9,003 of 100,000 inodes; `evictd get disk` says how to free it",
         "9,000 the rest",
     ]
+
+
+def test_name_output_has_one_line_per_item(run: Run, bus: FakeBus) -> None:
+    bus.publish_inventory(item("BindMount", 16, "/srv/a\nb"))
+    assert run("get", "disk", "-o", "name").stdout == "nodefs/bindmount/srv/a\\nb\n"
+
+
+def test_status_shows_what_is_available(bus: FakeBus) -> None:
+    disk = (300 * MIB, 4096 * MIB)
+    bus.observe(memory_available=(MIB, 2 * MIB), nodefs_available=disk, imagefs_available=disk)
+    assert "available:   memory 1Mi of 2Mi, disk 300Mi of 4Gi" in screen(bus)

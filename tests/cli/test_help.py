@@ -46,3 +46,9 @@ def test_options_are_documented(subcommand: str) -> None:
 
 def test_summaries_end_with_a_period() -> None:
     assert all(subcommand.summary.endswith(".") for subcommand in SUBCOMMANDS.values())
+
+
+def test_help_starts_with_the_everyday_commands_and_lists_each_once(run: Run) -> None:
+    names = re.findall(r"^  ([a-z][a-z-]+)  ", run("--help").stdout, re.MULTILINE)
+    assert names[:3] == ["status", "doctor", "init"]
+    assert sorted(names) == sorted(SUBCOMMANDS)

@@ -143,3 +143,20 @@ def test_unknown_disk_usage_is_reported_with_its_reason(show: Show) -> None:
 def test_own_components_match_the_docker_runtime() -> None:
     """Views may not import a runtime, so the ranking keeps its own copy of these values."""
     assert set(OWN_ROLES.values()) == OWN_COMPONENTS
+
+
+def test_unlisted_workload_is_shown_with_its_swap_and_last_resort(
+    run: Callable[..., Result], tmp_path: Path
+) -> None:
+    memory = {"workingSetBytes": "732Ki", "swapBytes": "130Mi"}
+    pods = [{"namespace": "shop", "name": "web", "stats": {"memory": memory}}]
+    file, config = tmp_path / "observation.json", tmp_path / "evictd.yaml"
+    file.write_text(json.dumps({"node": "edge-7", "signals": {}, "pods": pods}))
+    config.write_text("lastResort: evict")
+    text = run("rank", "--observation", file, "--config", config).stdout
+    assert "Only a workload that causes the pressure can be evicted." in text
+    assert text.endswith("shop/web  732Ki + 130Mi swap  not opted in, but lastResort is evict\n")
+
+
+def test_endless_observation_is_refused(run: Callable[..., Result]) -> None:
+    assert "is larger than 8 MiB" in str(run("rank", "--observation", "/dev/zero").exception)

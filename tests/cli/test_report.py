@@ -38,7 +38,9 @@ def pressure(hours_ago: float, status: str, node: str = NODE) -> Delivery:
     return Delivery(topic=topics.PRESSURE.at(node), payload=msgspec.json.encode(message))
 
 
-def event(hours_ago: float, reason: str, signal: object = "memory.available") -> Delivery:
+def event(
+    hours_ago: float, reason: str, signal: object = "memory.available", **details: object
+) -> Delivery:
     effect = emit(
         node=NODE,
         worker=topics.Role.EVICTOR,
@@ -48,7 +50,7 @@ def event(hours_ago: float, reason: str, signal: object = "memory.available") ->
         about=NODE,
         transition=str(hours_ago),
         subject="shop/web",
-        details={"signal": signal},
+        details={"signal": signal, **details},
     )
     return Delivery(topic=effect.topic, payload=msgspec.json.encode(effect.event))
 
@@ -186,3 +188,27 @@ def test_each_ended_process_of_one_episode_counts(offline_run: Run, host_root: P
     record(host_root, pressure(4, "True"), *(event(age, "ProcessEvicted") for age in (3, 2, 1)))
     summary = report(offline_run)["summary"]
     assert (summary["processesEnded"], summary["evicted"]) == (3, 0)
+
+
+def test_report_opens_with_the_causes_and_not_their_victims(
+    offline_run: Run, host_root: Path
+) -> None:
+    app = {"workload": "shop/app", "excess": "memory", "normal": 61 << 20, "peak": 450 << 20}
+    steps = [{"step": "truncateLogs", "taken": ["shop/proxy"]}]
+    record(
+        host_root,
+        event(500, "Evicted", offender=app),
+        event(9, "Evicted", offender={**app, "peak": 900 << 20}),
+        *(event(age, "Evicted", offender=app) for age in (8, 7)),
+        *(event(age, "ReclaimFinished", "nodefs.available", steps=steps) for age in (6, 5)),
+        *(event(age, "EvictionLoop", None) for age in (4, 3)),
+    )
+    text = offline_run("report").stdout
+    heading, first, second, end = text.splitlines()[:4]
+    assert (heading, end) == ("What to fix:", "")
+    assert (
+        first == "  shop/app caused 3 evictions: normally 61Mi, peak 450Mi; set `mem_limit: 260m`"
+    )
+    assert second.startswith("  shop/proxy caused 2 log truncations: set `logging: ")
+    assert text.count("Repeated evictions") == 1
+    assert report(offline_run)["offenders"][0]["incidents"] == {"Evicted": 3}

@@ -29,12 +29,13 @@ from tests.views.bus import (
 
 from evictd.app.host_sample import HostSample
 from evictd.cli import offline_status, status
-from evictd.config import rules_of
+from evictd.config import load_text, rules_of
 from evictd.core.errors import HostError, PeerError
 from evictd.infra.clock import SystemClock
 from evictd.infra.journal.store import Store
 from evictd.infra.worker.health import Liveness
 from evictd.responder.builtin.policy.state import StopState
+from evictd.views.running_configuration import describe_inactive_settings
 from evictd.views.status import NodeStatus, build_status, list_other_nodes
 from evictd_schemas import Observation, Pod, topics
 from evictd_schemas.configuration import Configuration, Signals
@@ -72,6 +73,7 @@ def test_pressure_shows_condition_eviction_and_next_victim() -> None:
         f"{NODE}: mode act, observed 10s ago",
         "conditions:  MemoryPressure",
         f"             MemoryPressure True for 5m: {PRESSURE_MESSAGE}",
+        "available:   memory 400Mi of 4Gi",
         f"evicting:    shop/web: {DRAIN} is active, deadline in 115s",
         "stopped:     none",
         "next:        shop/cache: uses least",
@@ -87,10 +89,11 @@ def test_forecast_replaces_the_next_victim_until_its_eviction_begins() -> None:
     detail = (
         "It uses 540Mi and adds 8Mi per second, which will leave the host with less than 100Mi."
     )
-    assert screen(bus)[1:5] == [
+    assert screen(bus)[1:6] == [
         "forecast:    shop/web is growing; evictd will stop it in about 20 s.",
         f"             {detail}",
         "conditions:  no pressure",
+        "available:   memory 400Mi of 4Gi",
         "stopped:     none",
     ]
     assert "batch" not in "".join(screen(bus))
@@ -405,7 +408,9 @@ def test_offline_status_obeys_stored_holds(host_root: Path) -> None:
     reported = offline_status.build_offline_status(
         configuration, sample(pod("cache")), host_root / "none", NOW
     )
-    assert reported.holds == ("every workload is on hold until released, by evictd.io/cli",)
+    assert reported.holds == (
+        "every workload is on hold until released, even for hard evictions, by evictd.io/cli",
+    )
     assert reported.next is None
 
 
@@ -418,7 +423,9 @@ def test_reported_file_hold_is_shown_and_its_workload_is_not_next() -> None:
     worker = {"worker": "all", "status": "ready", "fileHolds": [hold]}
     bus.publish(topics.WORKER, worker, worker="all")
     reported = node_status(bus)
-    assert reported.holds == ("shop/web is on hold until released, by the node's hold file",)
+    assert reported.holds == (
+        "shop/web is on hold until released, even for hard evictions, by the node's hold file",
+    )
     assert reported.next is None
 
 
@@ -444,3 +451,23 @@ def test_workload_behind_a_protected_proxy_is_evictable_as_the_cause(host_root: 
     ):
         assert reported.only_as_cause == ("shop/web",)
         assert expected in status.format_status(reported, NOW)
+
+
+@pytest.mark.parametrize(("setting", "names"), [("evict", ("shop/web",)), ("steer", ())])
+def test_last_resort_reaches_an_unlisted_workload(setting: str, names: tuple[str, ...]) -> None:
+    bus = FakeBus()
+    bus.observe({**pod("web"), "labelled": False}, memory_available=(400 * MIB, 4096 * MIB))
+    bus.publish_pressure("False")
+    rules = rules_of(load_text(f"lastResort: {setting}", "f").configuration, NODE)
+    assert build_status(bus.cache, rules, NODE, NOW).only_as_cause == names
+
+
+def test_settings_that_cannot_act_are_named() -> None:
+    text = """
+    thresholds: [{name: data, signal: "disk:mnt:dtaa.available", below: 5%}]
+    reclaim: {truncateLogs: {above: 50Mi}}
+    """
+    observation = Observation(node=NODE, time=NOW, signals={})
+    step, disk = describe_inactive_settings(load_text(text, "f").configuration, observation)
+    assert step == "reclaim.truncateLogs: has no effect unless you set enabled: true"
+    assert "never met; check that /mnt/dtaa is the mount point" in disk

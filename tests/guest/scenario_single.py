@@ -5,6 +5,7 @@ The tests share one container and run in order, beside the neighbors of `scenari
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -26,6 +27,7 @@ from tests.guest.stock_host import (
     container,
     run_stock_host,
 )
+from tests.lab.compose_stack import ROOT
 
 pytestmark = pytest.mark.timeout(900, func_only=True)
 
@@ -36,10 +38,31 @@ SQUEEZED_MIB = 420
 """What the job leaves available: over a fifth of memory, and with all swap less than the tables."""
 
 
+class ExaminedHost(SingleContainerHost):
+    """Runs the guide's `doctor` after the installation, before the database takes the memory."""
+
+    diagnosis = ""
+
+    def install(self) -> None:
+        super().install()
+        guide = (ROOT / "docs/first-host.md").read_text()
+        (doctor,) = re.findall(r"^docker exec .* doctor$", guide, re.MULTILINE)
+        self.shell("docker exec evictd evictd wait")
+        self.diagnosis = self.shell(f"{doctor} -o wide 2>&1 || echo exit code $?")
+
+
 @pytest.fixture(scope="module")
 def stock_host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StockHost]:
-    with run_stock_host(SingleContainerHost(checkout=tmp_path_factory.mktemp("shop"))) as started:
+    with run_stock_host(ExaminedHost(checkout=tmp_path_factory.mktemp("shop"))) as started:
         yield started
+
+
+def test_doctor_finds_no_problem_after_the_installation(host: ExaminedHost) -> None:
+    text = host.diagnosis
+    assert text.splitlines()[-1].startswith("0 problems, "), text
+    assert "v2 at /host/sys/fs/cgroup" in text, text
+    assert "container evictd is the only instance" in text, text
+    assert not re.search("cgroup PID limit|CPU quota", text), text
 
 
 def test_broker_runs_outside_the_enforced_apparmor_profile(host: StockHost) -> None:

@@ -155,13 +155,17 @@ class SingleContainerHost(StockHost):
     Like Ubuntu 26.04, it enforces an AppArmor profile for /usr/sbin/mosquitto.
     """
 
-    def start(self) -> None:
+    def install(self) -> None:
+        """Start the container without a configuration, as docs/first-host.md does."""
         run("apparmor_parser", "--replace", BROKER_PROFILE)
         shutil.copy(ROOT / "deploy/compose.single.yml", self.checkout / "compose.yml")
         self.shell("docker compose up -d")
         until(
             "evictd has started", lambda: "connected" in self.logs(), WAIT_SECONDS, STATUS_SECONDS
         )
+
+    def start(self) -> None:
+        self.install()
         self.configure()
         self.shell("docker exec evictd evictd reload")
         self.shell("docker exec evictd evictd client-config -o script | sh")

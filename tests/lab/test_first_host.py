@@ -99,7 +99,8 @@ def install_and_list_workloads(reader: Reader) -> None:
     host = reader.host
     # Other modules run their own evictd on this machine, which `doctor` rightly reports.
     report = reader.run("evictd doctor", suffix=" || [ $? = 1 ]")
-    assert re.search(r"^ *ok ", report, re.MULTILINE), report
+    assert re.search(r"\d+ ok \(-o wide lists them\)", report), report
+    assert not re.search(r"^ok |CPU quota", report, re.MULTILINE), report
     problems = re.findall(r"^ *problem +(.+?)  ", report, re.MULTILINE)
     assert set(problems) <= {"evictd instances"}, report
     assert "mode observe" in host.evictd("status")
@@ -111,6 +112,8 @@ def install_and_list_workloads(reader: Reader) -> None:
     host.configure(lastResort="none")
     reader.run("evictd rank")
     report = host.attempt("docker", "exec", "evictd", "evictd", "doctor").stdout
+    states = re.findall(r"^(problem|note|ok) ", report, re.MULTILINE)
+    assert states == sorted(states, key=["problem", "note", "ok"].index)
     assert re.search(r"^ok +process eviction ", report, re.MULTILINE), report
     host.until("worker is first", lambda: re.search(r"1\. +shop/worker", host.evictd("rank")))
 

@@ -19,6 +19,7 @@ import msgspec
 from msgspec import Struct, structs
 
 from evictd.app.event_log import RotatingLog, read_records, rotated_path
+from evictd.core.advice import Offender, read_offenders
 from evictd.core.bounded import store_recent
 from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name
@@ -34,6 +35,7 @@ CONDITIONS, ACTIONS, OOM_KILLS, OTHER_NODES = FILES = tuple(
     f"report-{name}.jsonl" for name in ("conditions", "actions", "oom-kills", "other-nodes")
 )
 MESSAGE_LENGTH_MAX = 1_000
+OFFENDERS_MAX = 20
 CONDITIONS_MAX = 10_000
 """Number of node conditions whose status is kept in memory."""
 FINDINGS_MAX = 100
@@ -43,7 +45,8 @@ pressure.
 
 WOULD_EVICT, SYSTEM_OOM = "WouldEvict", "SystemOOM"
 REQUESTED, EVICTED, RESTORED = "EvictionRequested", "Evicted", "Restored"
-PROCESS_EVICTED = "ProcessEvicted"
+PROCESS_EVICTED, LOOP = "ProcessEvicted", "EvictionLoop"
+RECLAIMED = "ReclaimFinished"
 REMOVED = "Removed"
 """The status that is logged for the conditions of a node whose Pressure message was deleted."""
 OUTCOMES = frozenset({EVICTED, "EvictionFailed", "EvictionCanceled", RESTORED, "Forgotten"})
@@ -77,6 +80,7 @@ class Activity(Struct, frozen=True, kw_only=True, rename="camel", tag=True):
     freed_bytes: int = 0
     killed: int = 0
     at_own_limit: bool = False
+    offenders: tuple[Offender, ...] = ()
 
     @property
     def condition(self) -> str | None:
@@ -84,17 +88,21 @@ class Activity(Struct, frozen=True, kw_only=True, rename="camel", tag=True):
 
         None if the cause was a workload exceeding its own storage or memory limit.
         """
+        if self.at_own_limit:
+            return None
         if self.reason == SYSTEM_OOM:
-            return None if self.at_own_limit else ConditionType.MEMORY
+            return ConditionType.MEMORY
         return condition_of(self.signal or "")
 
     @property
     def finding(self) -> Hashable | None:
         """A key for deduplicating repeated informational log entries, such as "would evict".
 
-        None for actual evictions, cleanups and OOM kills, which are always logged.
+        None for actual evictions, cleanups, OOM kills and reached limits, which are always logged.
         """
-        if self.freed_bytes or self.reason in {*OUTCOMES, REQUESTED, PROCESS_EVICTED, SYSTEM_OOM}:
+        is_action = self.reason in {*OUTCOMES, REQUESTED, PROCESS_EVICTED, LOOP, SYSTEM_OOM}
+        has_truncated = self.reason == RECLAIMED and bool(self.offenders)
+        if is_action or self.freed_bytes or has_truncated or self.at_own_limit:
             return None
         return self.reason, self.signal, self.hard, self.workloads
 
@@ -218,9 +226,10 @@ class PressureLog:
         )
 
     def _record_event(self, node: str, event: Event) -> None:
-        """Log an event if it reports an OOM kill or names an eviction signal."""
+        """Log an event if it reports an OOM kill or a loop, or names a signal or an offender."""
         data = msgspec.convert(event.data, _EventData)
-        if data.signal is None and data.reason != SYSTEM_OOM:
+        offenders = read_offenders(event.data)[:OFFENDERS_MAX]
+        if data.signal is None and not offenders and data.reason not in (SYSTEM_OOM, LOOP):
             return
         if data.dry_run and event.subject and data.reason != REQUESTED:
             return  # The outcome of a dry-run eviction adds nothing to its request.
@@ -236,7 +245,8 @@ class PressureLog:
                 hard=data.hard,
                 freed_bytes=data.freed_bytes,
                 killed=data.killed,
-                at_own_limit=data.limit == "workload",
+                at_own_limit=data.limit == "workload" or any(item.at_limit for item in offenders),
+                offenders=offenders,
             )
         )
 

@@ -57,7 +57,7 @@ GROUPS = {
         "describe": Subcommand(module="describe", summary="Show the details of a resource."),
         "watch": Subcommand(module="watch", summary="Stream changes to resources."),
         "history": Subcommand(module="history", summary="List finished evictions."),
-        "report": Subcommand(module="report", summary="List past pressure episodes and OOM kills."),
+        "report": Subcommand(module="report", summary="Say what to fix, and list past incidents."),
         "admit": Subcommand(module="admit", summary="Exit 0 if a new job may start."),
     },
     "Preview evictions": {
@@ -130,6 +130,8 @@ GROUPS = {
     },
 }
 SUBCOMMANDS = {name: subcommand for group in GROUPS.values() for name, subcommand in group.items()}
+EVERYDAY = ("status", "doctor", "init", "reload", "rank", "report", "get")
+"""The commands that the help lists first, instead of in their groups."""
 
 
 def _split_leading_options(args: list[str]) -> tuple[list[str], list[str]]:
@@ -162,10 +164,14 @@ class LazyGroup(click.Group):
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002 - click's signature
         width = max(map(len, SUBCOMMANDS))
-        for title, group in GROUPS.items():
+        sections = {"Everyday commands": list(EVERYDAY)} | {
+            title: [name for name in group if name not in EVERYDAY]
+            for title, group in GROUPS.items()
+        }
+        for title, names in sections.items():
             with formatter.section(title):
                 formatter.write_dl(
-                    [(name.ljust(width), entry.summary) for name, entry in group.items()]
+                    [(name.ljust(width), SUBCOMMANDS[name].summary) for name in names]
                 )
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:

@@ -151,4 +151,4 @@ def _format_node_section(kind: str, items: Sequence[Item]) -> Iterator[str]:
         table = (KINDS[kind].columns, *(item.cells for item in items))
         head, *rows = (cells[:column] + cells[column + 1 :] for cells in table)
         yield from ("", f"{kind.capitalize()}:")
-        yield from (f"  {text}" for text in format_table(head, rows))
+        yield from format_table(head, rows, indent=2)

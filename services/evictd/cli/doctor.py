@@ -23,7 +23,7 @@ from evictd.cli.output import output_option, print_notice
 from evictd.doctor.checks.findings import Finding, Severity
 from evictd.doctor.run import gather_facts, run_checks
 from evictd.infra import logs
-from evictd.views.formatting import STRUCTURED, Output, format_document
+from evictd.views.formatting import STRUCTURED, Output, format_document, is_terminal
 
 STATE_WIDTH = max(map(len, Severity)) + 2
 CHECK_WIDTH = 28
@@ -33,7 +33,7 @@ SEVERITY_NOUNS = {
     Severity.NOTE: ("note", "notes"),
     Severity.OK: ("ok", "ok"),
 }
-"""The singular and plural of each severity, for the summary line."""
+"""The singular and plural of each severity, in the order of the output."""
 CHECK_LABELS = {
     "broker apparmor": "broker AppArmor profile",
     "broker file": "broker configuration",
@@ -41,6 +41,7 @@ CHECK_LABELS = {
     "broker place": "broker location",
     "broker strangers": "broker anonymous access",
     "broker way": "broker encryption",
+    "cpu quota": "CPU quota",
     "engine prunes": "engine prune access",
     "engine speed": "engine latency",
     "healer": "restart tool",
@@ -67,14 +68,14 @@ CHECK_LABELS = {
     type=click.Path(exists=True, dir_okay=False, readable=True, path_type=Path),
     help="Mosquitto configuration file to check. Default: that of the local Mosquitto.",
 )
-@output_option(Output.TABLE, *STRUCTURED)
+@output_option(Output.TABLE, Output.WIDE, *STRUCTURED)
 def doctor_command(
     file: Path | None, broker: str | None, broker_file: Path | None, output: str
 ) -> None:
     """Check the host, container engine, broker and configuration without changing anything.
 
-    Each finding is ok, a note or a problem. Problems include their impact and a fix. Exits with
-    code 1 if there is a problem.
+    Problems come first, with their impact and a fix, and then notes. On a terminal, the checks that
+    passed are only counted, unless you use -o wide. Exits with code 1 if there is a problem.
     """
     logs.configure(worker="doctor", node="", level=logging.CRITICAL)  # failures become findings
     findings = [
@@ -83,9 +84,11 @@ def doctor_command(
     if output in STRUCTURED:
         click.echo(format_document(findings, output))
     else:
-        for one in findings:
-            click.echo("\n".join(format_finding(one)))
-        print_notice(summarize(findings))
+        is_brief = output == Output.TABLE and is_terminal()
+        for one in sorted(findings, key=lambda one: list(SEVERITY_NOUNS).index(one.state)):
+            if not (is_brief and one.state is Severity.OK):
+                click.echo("\n".join(format_finding(one)))
+        print_notice(summarize(findings) + (" (-o wide lists them)" if is_brief else ""))
     if any(one.state is Severity.PROBLEM for one in findings):
         sys.exit(1)
 

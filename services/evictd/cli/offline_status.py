@@ -38,6 +38,7 @@ from evictd.views.status import (
     is_pressure_known,
     list_notable_conditions,
     list_only_as_cause,
+    list_resources,
     summarize_running_eviction,
 )
 from evictd_schemas import Eviction, Observation
@@ -120,7 +121,10 @@ def build_offline_status(
             f"{describe_hold(hold)}, by {name.rpartition('/')[0]}" for name, hold in stored.items()
         ),
         next=find_next_victim(filter_eligible(order.ranking, spared=order.spared), running),
-        only_as_cause=list_only_as_cause(order.ranking),
+        only_as_cause=list_only_as_cause(
+            snapshot.rules, snapshot.update.observation, order.ranking, order.signal
+        ),
+        resources=list_resources(snapshot.rules, observation),
         workers=tuple(list_live_workers()),
         late=(*describe_stalled_workers(), *failing, *sample.silent),
         evicted=tuple(

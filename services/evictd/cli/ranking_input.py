@@ -42,6 +42,8 @@ from evictd_schemas.topics import segment_problem
 
 DEFAULT_FILE_NODE = "demo-1"
 """The node of an observation file that names none."""
+OBSERVATION_BYTES_MAX = 8 * topics.PAYLOAD_BYTES_MAX
+"""Allows for the indentation of the largest message that a worker accepts."""
 SNAPSHOT_TIMEOUT_SECONDS = 3.0
 """Time allowed to receive the retained messages. Short, because the user is waiting."""
 
@@ -101,9 +103,15 @@ def read_observation(file: Path, node: str | None = None) -> Observation:
     Raises `InputError` listing all errors.
     """
     try:
-        payload = file.read_bytes()
+        with file.open("rb") as stream:
+            payload = stream.read(OBSERVATION_BYTES_MAX + 1)
     except OSError as error:
         raise InputError(f"{file}: cannot be read: {error.strerror}") from error
+    if len(payload) > OBSERVATION_BYTES_MAX:
+        raise InputError(
+            f"{file}: is larger than {OBSERVATION_BYTES_MAX >> 20} MiB; give a file with one "
+            "observation, or use `evictd replay` for a recording"
+        )
     decoded = decode(Observation, payload, node or DEFAULT_FILE_NODE, SystemClock().now().utc)
     observation: Observation | None = decoded.message
     errors = list(decoded.problems)

@@ -30,7 +30,7 @@ from evictd.views.spelling_suggestions import suggest
 @click.option("--node", help="Only this node. Default: every node that was recorded here.")
 @output_option(Output.TABLE, *STRUCTURED)
 def report_command(file: Path | None, since: float, node: str | None, output: str) -> None:
-    """List pressure episodes, what evictd did or would have done, and what the kernel killed.
+    """Say which workloads to fix and how, then list the pressure episodes and kernel kills.
 
     Works in every mode, including observe, and needs neither a broker nor running workers.
     """

@@ -27,13 +27,21 @@ from evictd.core.identity import identify_stopped
 from evictd.core.plain_words import name_participant
 from evictd.core.protocol.constants import CENTRAL_NODE, ConditionStatus
 from evictd.core.restart_level import describe_stop_signal
-from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.signals.data_disks import describe_file_system
+from evictd.core.signals.names import IMAGEFS_AVAILABLE, MEMORY_AVAILABLE, NODEFS_AVAILABLE
 from evictd.evictor.mode import format_mode
 from evictd.infra.concurrency import in_thread
 from evictd.infra.runtime_directory import runtime_directory
 from evictd.views import workloads
 from evictd.views.disk_inventory import format_excerpt, list_low_disks
-from evictd.views.formatting import STRUCTURED, Output, format_age, format_deadline, format_list
+from evictd.views.formatting import (
+    STRUCTURED,
+    Output,
+    format_age,
+    format_amount,
+    format_deadline,
+    format_list,
+)
 from evictd.views.freed_resources import format_relief
 from evictd.views.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
 from evictd.views.history import find_controller_journal
@@ -42,6 +50,7 @@ from evictd.views.node_health import BridgeState, rule_out_clock_skew
 from evictd.views.responders import responder_warnings
 from evictd.views.running_configuration import (
     describe_file_state,
+    describe_inactive_settings,
     describe_missed_workloads,
     describe_unapplied_changes,
     list_file_errors,
@@ -52,6 +61,8 @@ from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ALL
 
 OTHER_NODES_MAX = 20
+LABEL_WIDTH = 13
+DISK_NAMES = {NODEFS_AVAILABLE: "disk", IMAGEFS_AVAILABLE: "image disk"}
 
 CONNECT_SECONDS = 3.0
 """A short broker timeout, because the user is waiting and there is an offline fallback."""
@@ -68,10 +79,11 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
         yield f"forecast:    {sanitize_text(item.summary)}"
         yield f"             {sanitize_text(item.detail)}"
     yield from _format_conditions(status, now)
+    yield from _format_resources(status)
     for excerpt in status.disk:
-        head, *rows = format_excerpt(excerpt)
+        head, *rows = format_excerpt(excerpt, LABEL_WIDTH)
         yield f"disk:        {head}"
-        yield from (f"             {row}" for row in rows)
+        yield from rows
     yield from format_relief(status.signal, status.shortfall, status.reliefs, now)
     yield from (f"leak:        {describe_leak(leak, now)}" for leak in status.leaks)
     for cause in status.steered:
@@ -112,6 +124,17 @@ def _format_conditions(status: NodeStatus, now: datetime) -> Iterator[str]:
     for entry in status.conditions:
         since = "" if entry.since is None else f" for {format_age(entry.since, now)}"
         yield f"             {entry.type} {entry.status}{since}: {entry.message}"
+
+
+def _format_resources(status: NodeStatus) -> Iterator[str]:
+    amounts = [
+        f"{DISK_NAMES.get(item.signal) or describe_file_system(item.signal)} "
+        f"{format_amount(item.signal, item.available)} of "
+        f"{format_amount(item.signal, item.capacity)}"
+        for item in status.resources
+    ]
+    if amounts and not status.unreachable:
+        yield f"available:   {', '.join(amounts)}"
 
 
 def _format_running_eviction(entry: RunningEviction, now: datetime) -> str:
@@ -271,8 +294,9 @@ async def _fetch_status(
             ]
             observation = cache.get(topics.OBSERVATION, node)
             missed = describe_missed_workloads(configuration, observation, stopped)
+            inactive = describe_inactive_settings(configuration, observation)
             responders = responder_warnings(cache, configuration, node)
-            warnings = (*unapplied, *gateway, *responders, *missed)
+            warnings = (*unapplied, *gateway, *responders, *missed, *inactive)
             status = _with_file_holds(structs.replace(status, warnings=warnings), configuration)
         else:
             warnings = (*list_file_errors(cache, node), *_diagnose_gateway(cache, node, None))

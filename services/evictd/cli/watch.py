@@ -18,17 +18,18 @@ from evictd.cli.resource_selection import (
     select_events,
 )
 from evictd.client import Cache, Change
+from evictd.core.formatting import sanitize_text
 from evictd.views.evictions import EVICTIONS, build_eviction_item
 from evictd.views.formatting import (
     EMPTY_CELL,
     STRUCTURED,
     Item,
     Output,
-    format_row,
     format_stream_document,
     sanitize_cells,
 )
 from evictd.views.history import build_event_item
+from evictd.views.table_layout import format_row
 from evictd_schemas import topics
 from evictd_schemas.topics import Topic
 
@@ -119,7 +120,7 @@ def format_change(item: Item, kind: str, output: str) -> str:
     if output in STRUCTURED:
         return format_stream_document(item.document, output)
     if output == Output.NAME:
-        return item.name
+        return sanitize_text(item.name)
     cells = (*item.cells, *item.wide) if output == Output.WIDE else item.cells
     widths = (*COLUMN_WIDTHS.get(kind, ()), *[DEFAULT_WIDTH] * len(cells))
     return format_row(sanitize_cells(cells), widths[: len(cells)])

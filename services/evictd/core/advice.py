@@ -89,9 +89,10 @@ def build_offender(
 ) -> Offender:
     """Describe a workload or host process as the cause of an incident."""
     advised = structs.replace(pod, restart_above=f"{RESTART_PERCENT}%", limits={MEMORY: MEBIBYTE})
+    name = service_key(pod)  # That of a host process ends in its PID.
     returns = pod.restore != RestorePolicy.NEVER or pod.kind == Kind.SWARM_TASK or bool(pod.owner)
     return Offender(
-        workload=service_key(pod),
+        workload=name.rpartition("-")[0] if pod.runtime == PROCESS_RUNTIME else name,
         excess=excess,
         normal=normal or None,
         peak=peak,

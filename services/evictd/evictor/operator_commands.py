@@ -251,7 +251,7 @@ def _explain_unstartable(state: EvictorState, stopped: dict[str, StoppedWorkload
 def describe_hold(command: OperatorCommand) -> str:
     """Describe a hold: its target, expiry and effect on hard evictions."""
     target = command.target or "every workload"
-    kind = "" if command.include_hard else ", except for hard evictions"
+    kind = ", even for hard evictions" if command.include_hard else ", except for hard evictions"
     return f"{target} is on hold {format_hold_expiry(command)}{kind}"
 
 

@@ -105,8 +105,8 @@ def _take_top(system: FileSystemInventory, signal: str) -> FileSystemInventory:
     return structs.replace(system, items=tuple(top))
 
 
-def format_excerpt(excerpt: DiskExcerpt) -> Iterator[str]:
-    """Yield a heading, and a line for each item."""
+def format_excerpt(excerpt: DiskExcerpt, indent: int = 0) -> Iterator[str]:
+    """Yield a heading, and an indented row for each item."""
     signal, system = excerpt.signal, excerpt.file_system
     yield f"{_describe_usage(system, signal)}; `evictd get disk` says how to free it"
     rows = [
@@ -117,7 +117,7 @@ def format_excerpt(excerpt: DiskExcerpt) -> Iterator[str]:
         )
         for item in system.items
     ]
-    yield from list(format_table(("", "", ""), rows))[1:]
+    yield from list(format_table(("", "", ""), rows, indent))[1:]
 
 
 def describe_disks(cache: Cache, now: datetime) -> Iterator[str]:
@@ -159,7 +159,8 @@ def _build_row(node: str, system: FileSystemInventory, item: DiskItem, now: date
             rate or EMPTY_CELL,
             _format_trend(item),
             _describe_item(item),
-            f"{item.remedy}: {item.command}" if item.command else item.remedy,
+            item.remedy,
+            item.command,
         ),
         wide=(format_age(item.time, now), format_list(item.workloads), item.path or EMPTY_CELL),
         document={"node": node, "fileSystem": file_system, **msgspec.to_builtins(item)},
@@ -212,7 +213,7 @@ def _format_trend(item: DiskItem) -> str:
 
 
 DISK = ResourceTable(
-    columns=("NODE", "DISK", "SIZE", "INODES", "RATE", "TREND", "ITEM", "REMEDY"),
+    columns=("NODE", "DISK", "SIZE", "INODES", "RATE", "TREND", "ITEM", "REMEDY", "COMMAND"),
     wide_columns=("MEASURED", "WORKLOADS", "PATH"),
     items=_list_items,
 )

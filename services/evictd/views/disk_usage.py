@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 
 from evictd.core.formatting import sanitize_text
+from evictd.core.orders import DANGLING_IMAGES, UNUSED_IMAGES
 from evictd.core.reclaim_descriptions import advise_on_logs, format_kept, format_reclaimed, unit_of
 from evictd.core.signals.names import DISK_RESOURCES, NODEFS_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit
@@ -156,6 +157,9 @@ def _describe_reclaim(explanation: Explanation, now: datetime) -> Iterator[str]:
         yield f"  {step.step.ljust(width)}  {_format_step(explanation.signal, outcome, step)}"
         for kept in step.kept:
             yield f"  {''.ljust(width)}  kept {format_kept(kept)}"
+    images = (step for step in outcome.steps if step.step in (DANGLING_IMAGES, UNUSED_IMAGES))
+    if sum(kept.count for step in images for kept in step.kept) > 1:
+        yield "a shared layer counts once for each image; `evictd get disk` shows their real total"
     yield from advise_on_logs(outcome.steps)
 
 

@@ -2,15 +2,15 @@
 
 from collections.abc import Iterator
 
-from evictd.core.compiled_config import LastResort, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active
 from evictd.core.restart_level import describe_ignored_level, has_restart_level
-from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, Resource, resource_of
+from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.workload_processes import Scope, find_scope
-from evictd.evictor.eligibility import Verdict, VerdictCode, find_last_resort, is_evictable
-from evictd.views.ranking import OWN_COMPONENTS
+from evictd.evictor.eligibility import Verdict, VerdictCode, is_evictable
+from evictd.views.ranking import OWN_COMPONENTS, explain_only_as_cause
 from evictd_schemas import Decision, Observation, Pod, RankedPod
 
 YES, NO, AS_CAUSE = "Yes", "No", "Only as the cause"
@@ -26,13 +26,8 @@ def describe_eligibility(rules: Rules, pod: Pod, row: RankedPod, signal: str) ->
     if row.code == VerdictCode.ONLY_AS_CAUSE:
         return AS_CAUSE, reason
     if row.verdict == Verdict.PROTECTED and not (pod.protected or is_evictable(rules, pod)):
-        is_disk = resource_of(signal) in DISK_RESOURCES
-        is_reached = not is_disk and find_last_resort(rules, pod) is LastResort.EVICT
-        return (
-            (AS_CAUSE, "not opted in, but lastResort is evict")
-            if is_reached
-            else (NO, "not opted in")
-        )
+        why = explain_only_as_cause(rules, pod, row, signal)
+        return (AS_CAUSE, why) if why else (NO, "not opted in")
     if pod.protected and pod.managed_by in OWN_COMPONENTS:
         return NO, "part of evictd"
     if (

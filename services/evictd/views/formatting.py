@@ -1,8 +1,10 @@
 """Format tables, durations, JSON and YAML.
 
-Output is never coloured, so a pipe receives the same text as a terminal.
+Output is never coloured. Tables are fitted to a terminal, whereas a pipe gets one line per row.
 """
 
+import shutil
+import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -14,13 +16,13 @@ import msgspec.yaml
 
 from evictd.core.formatting import sanitize_text
 from evictd.core.signals.quantities import format_reading
+from evictd.views.table_layout import lay_out
 from evictd_schemas import Number
 
 if TYPE_CHECKING:
     from evictd.client import Cache
 
 EMPTY_CELL = "-"
-GAP = "  "
 MINUTE, HOUR, DAY = 60, 3_600, 86_400
 UNITS = {1: "s", MINUTE: "m", HOUR: "h", DAY: "d"}
 SCALES = ((HOUR, MINUTE, 1), (DAY, HOUR, MINUTE))
@@ -64,7 +66,7 @@ def format_items(
         case Output.YAML:
             yield format_yaml([dict(item.document) for item in items])
         case Output.NAME:
-            yield from (item.name for item in items)
+            yield from (sanitize_text(item.name) for item in items)
         case Output.WIDE:
             rows = [(*item.cells, *item.wide) for item in items]
             yield from format_table((*columns, *wide_columns), rows)
@@ -98,24 +100,29 @@ def format_yaml(document: object) -> str:
     return msgspec.yaml.encode(document).decode().rstrip("\n")
 
 
-def format_table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> Iterator[str]:
-    """Yield a header and rows in aligned columns, or nothing if there are no rows."""
+def format_table(
+    columns: Sequence[str], rows: Iterable[Sequence[str]], indent: int = 0
+) -> Iterator[str]:
+    """Yield a header and rows in aligned columns, or nothing if there are no rows.
+
+    On a terminal that is too narrow for it, a row contains line breaks.
+    """
     table = [sanitize_cells(row) for row in (columns, *rows)]
     if len(table) == 1:
         return
-    widths = [max(len(row[column]) for row in table) for column in range(len(columns))]
-    for row in table:
-        yield format_row(row, widths)
+    limit = shutil.get_terminal_size().columns - indent if is_terminal() else None
+    for lines in lay_out(table, limit):
+        yield "\n".join(" " * indent + line for line in lines)
+
+
+def is_terminal() -> bool:
+    """Return whether results go to a terminal. `sys.stdout` is None if it was closed."""
+    return sys.stdout is not None and sys.stdout.isatty()
 
 
 def sanitize_cells(cells: Sequence[str]) -> tuple[str, ...]:
     """Neutralize control characters in table cells, which may contain untrusted text."""
     return tuple(map(sanitize_text, cells))
-
-
-def format_row(cells: Sequence[str], widths: Sequence[int]) -> str:
-    """Pad cells to fixed widths. An oversized cell shifts the following cells to the right."""
-    return GAP.join(cell.ljust(width) for cell, width in zip(cells, widths, strict=True)).rstrip()
 
 
 def format_duration(seconds: float) -> str:

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from evictd.app.pressure_log import (
     EVICTED,
+    LOOP,
     OUTCOMES,
     PROCESS_EVICTED,
     REMOVED,
@@ -24,6 +25,7 @@ from evictd.core.formatting import sanitize_text
 from evictd.core.plain_words import event_title
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.views.formatting import format_duration, format_list, format_table, format_timestamp
+from evictd.views.offenders import OffenderSummary, format_offenders, summarize_offenders
 
 COLUMNS = ("TIME", "EVENT", "WORKLOAD", "MESSAGE")
 
@@ -69,6 +71,7 @@ class PressureReport(Struct, frozen=True, kw_only=True, rename="camel"):
     summary: Summary
     episodes: list[Episode]
     outside_episodes: list[Activity]
+    offenders: list[OffenderSummary] = []
 
 
 def build_report(
@@ -102,6 +105,7 @@ def build_report(
         ),
         episodes=episodes,
         outside_episodes=outside,
+        offenders=summarize_offenders(groups),
     )
 
 
@@ -169,7 +173,10 @@ def _episode_at(timeline: Sequence[Episode], time: datetime) -> Episode | None:
 
 
 def format_report(report: PressureReport) -> Iterator[str]:
-    """Yield the text of `evictd report`: totals, each episode's events, then other events."""
+    """Yield the text of `evictd report`: what to fix, totals, episodes, then other events."""
+    nodes = {episode.node for episode in report.episodes}
+    has_several = len(nodes | {event.node for event in report.outside_episodes}) > 1
+    yield from format_offenders(report.offenders, names_node=has_several)
     summary = report.summary
     yield f"Pressure episodes since {format_timestamp(report.since)}: {summary.episodes}"
     yield (
@@ -181,7 +188,6 @@ def format_report(report: PressureReport) -> Iterator[str]:
             else ""
         )
     )
-    nodes = {episode.node for episode in report.episodes}
     if demos := sorted(node for node in nodes if node_kind(node) is NodeKind.DEMO):
         names = sanitize_text(format_list(demos))
         yield f"The totals include the demo activity of {names}; --node selects one node."
@@ -190,6 +196,7 @@ def format_report(report: PressureReport) -> Iterator[str]:
     for episode in report.episodes:
         yield ""
         yield from map(sanitize_text, _format_episode(episode))
+        yield from _format_events(episode.events)
     for node in sorted({event.node for event in report.outside_episodes}):
         yield from ("", f"Outside pressure episodes on {sanitize_text(node)}")
         yield from _format_events(item for item in report.outside_episodes if item.node == node)
@@ -206,14 +213,19 @@ def _format_episode(episode: Episode) -> Iterator[str]:
     yield f"  {episode.cause}"
     if episode.interrupted:
         yield "  Monitoring was interrupted; events may be missing and the duration too long."
-    yield from _format_events(episode.events) if episode.events else ("  No action was recorded.",)
+    if not episode.events:
+        yield "  No action was recorded."
 
 
 def _format_events(events: Iterable[Activity]) -> Iterator[str]:
-    """Yield a table in which repeated OOM kills of a workload share one row."""
+    """Yield a table in which a workload's OOM kills share one row, and so do its loops."""
     groups: dict[Hashable, list[Activity]] = defaultdict(list)
     for event in events:
-        groups[event.message if event.killed else event].append(event)
+        if event.reason == LOOP:  # Each one updates the count in the one before.
+            groups.pop(event.workloads, None)
+            groups[event.workloads] = [event]
+        else:
+            groups[event.message if event.killed else event].append(event)
     rows = []
     for first, *repeats in groups.values():
         message = first.message
@@ -221,4 +233,4 @@ def _format_events(events: Iterable[Activity]) -> Iterator[str]:
             message += f" ({len(repeats) + 1} times until {format_timestamp(repeats[-1].time)})"
         time = format_timestamp(first.time)
         rows.append((time, event_title(first.reason), format_list(first.workloads), message))
-    return (f"  {line}" for line in format_table(COLUMNS, rows))
+    return format_table(COLUMNS, rows, indent=2)

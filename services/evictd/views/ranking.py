@@ -1,13 +1,13 @@
 """Present the eviction order as a table, a JSON document or a configuration block."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import filterfalse, islice, pairwise
+from itertools import islice, pairwise
 from typing import Any
 
 import msgspec
 
 from evictd.core.causes import describe_cause, format_amount
-from evictd.core.compiled_config import LastResort
+from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.identity import format_workload_key, name_entry
 from evictd.core.restart_level import describe_ignored_level
@@ -15,7 +15,13 @@ from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, Resource
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.workload_kinds import BUILD_ENTRY, is_build
 from evictd.core.workload_processes import Scope, find_scope
-from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode, find_last_resort
+from evictd.evictor.eligibility import (
+    ELIGIBLE_VERDICTS,
+    Verdict,
+    VerdictCode,
+    find_last_resort,
+    is_evictable,
+)
 from evictd.evictor.mode import find_configured_mode, format_mode
 from evictd.evictor.operator_commands import describe_hold
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
@@ -25,7 +31,7 @@ from evictd.views import disk_usage
 from evictd.views.formatting import EMPTY_CELL, format_table
 from evictd.views.freed_resources import format_relief
 from evictd.views.workloads import format_verdict
-from evictd_schemas import Number, Pod, RankedPod
+from evictd_schemas import Pod, RankedPod
 
 CANDIDATE_COLUMNS = ("", "WORKLOAD", "STATUS", "PRIORITY", "USAGE", "REQUEST")
 EXEMPT_COLUMNS = ("WORKLOAD", "STATUS", "USAGE", "REASON")
@@ -153,22 +159,33 @@ def format_ranking(
         number_candidates(explanation),
         filter_namespace(explanation.ranking, namespace),
     )
+    pods = _index_pods(explanation)
+    as_cause = {
+        row.pod.uid: reason
+        for row in shown
+        if (
+            reason := explain_only_as_cause(
+                snapshot.rules, pods.get(row.pod.uid), row, explanation.signal
+            )
+        )
+    }
     if not shown:
         yield f"No workloads in namespace {namespace}."
     elif rows := filter_namespace(list_candidates(explanation), namespace):
         yield from format_candidates(snapshot, explanation, rows)
-    elif any(map(_is_shielded, shown)):
+    elif as_cause:
         yield "Only a workload that causes the pressure can be evicted."
     else:
         yield (
             "No workload can be evicted. "
             "`evictd rank -o config` prints settings to opt workloads in."
         )
-    others = [row for row in shown if row.pod.uid not in numbers]
-    yield from _format_shielded(explanation.signal, list(filter(_is_shielded, others)))
-    yield from format_exempt(explanation, list(filterfalse(_is_shielded, others)), wide=wide)
+    listed = numbers.keys() | as_cause.keys()
+    yield from _format_only_as_cause(explanation, as_cause)
+    yield from format_exempt(
+        explanation, [row for row in shown if row.pod.uid not in listed], wide=wide
+    )
     if resource_of(explanation.signal) is Resource.MEMORY:
-        pods = _index_pods(explanation)
         yield from _format_scopes(
             snapshot, [pods[row.pod.uid] for row in shown if row.pod.uid in pods]
         )
@@ -181,7 +198,7 @@ def _format_scopes(snapshot: NodeSnapshot, pods: Sequence[Pod]) -> Iterator[str]
     ]
     if cells:
         yield from ("", "If they cause the pressure, evictProcesses tries to end just one process:")
-        yield from (f"    {line}" for line in format_table(("WORKLOAD", "PROCESS"), cells))
+        yield from format_table(("WORKLOAD", "PROCESS"), cells, indent=4)
 
 
 def _describe_scope(snapshot: NodeSnapshot, pod: Pod) -> str:
@@ -198,24 +215,26 @@ def _describe_scope(snapshot: NodeSnapshot, pod: Pod) -> str:
     return sanitize_text(text) + ("; SIGTERM only" if pod.protected else "")
 
 
-def _is_shielded(row: RankedPod) -> bool:
-    """Return whether only dependencies inferred from Compose keep it from being a candidate."""
-    return row.code == VerdictCode.ONLY_AS_CAUSE
+def explain_only_as_cause(rules: Rules, pod: Pod | None, row: RankedPod, signal: str) -> str:
+    """Say why a workload is evicted only if it causes the pressure; empty if that is not so."""
+    if row.code == VerdictCode.ONLY_AS_CAUSE:
+        return row.obstacle or row.why
+    if pod is None or row.verdict != Verdict.PROTECTED or resource_of(signal) in DISK_RESOURCES:
+        return ""
+    is_reached = not is_evictable(rules, pod) and find_last_resort(rules, pod) is LastResort.EVICT
+    return "not opted in, but lastResort is evict" if is_reached else ""
 
 
-def _format_shielded(signal: str, rows: Sequence[RankedPod]) -> Iterator[str]:
-    if not rows:
-        return
+def _format_only_as_cause(explanation: Explanation, reasons: Mapping[str, str]) -> Iterator[str]:
+    pods = _index_pods(explanation)
     cells = [
-        (
-            qualified_name(row.pod),
-            _format_usage(signal, row.usage, UNKNOWN),
-            row.obstacle,
-        )
-        for row in rows
+        (qualified_name(row.pod), _format_used(explanation.signal, pods[row.pod.uid], row), reason)
+        for row in explanation.ranking
+        if (reason := reasons.get(row.pod.uid))
     ]
-    yield from ("", "Evicted only if they cause the pressure:")
-    yield from (f"    {line}" for line in format_table(SHIELDED_COLUMNS, cells))
+    if cells:
+        yield from ("", "Evicted only if they cause the pressure:")
+        yield from format_table(SHIELDED_COLUMNS, cells, indent=4)
 
 
 def format_candidates(
@@ -233,8 +252,8 @@ def format_candidates(
             qualified_name(row.pod),
             format_rank_status(explanation, pods[row.pod.uid], row),
             str(row.priority),
-            _format_usage(signal, row.usage, UNKNOWN),
-            _format_usage(signal, row.request or None, EMPTY_CELL),
+            _format_used(signal, pods[row.pod.uid], row),
+            format_rounded(signal, row.request) if row.request else EMPTY_CELL,
             disk_usage.format_write_rate(explanation, row.pod.uid) if explanation.spared else "",
         )
         for row in rows
@@ -262,14 +281,14 @@ def format_exempt(
         (
             qualified_name(row.pod),
             format_rank_status(explanation, pod, row),
-            _format_usage(explanation.signal, row.usage, UNKNOWN),
+            _format_used(explanation.signal, pod, row),
             _describe_exemption(pod, row),
         )
         for row in rows
         if (pod := pods[row.pod.uid]).managed_by not in OWN_COMPONENTS or wide
     ]
     yield from ("", "Exempt from pressure evictions:")
-    yield from (f"    {line}" for line in format_table(EXEMPT_COLUMNS, cells))
+    yield from format_table(EXEMPT_COLUMNS, cells, indent=4)
     if hidden := len(rows) - len(cells):
         yield f"    evictd's own containers: {hidden} (-o wide lists them)"
 
@@ -364,8 +383,14 @@ def _is_protected(snapshot: NodeSnapshot, row: RankedPod) -> bool:
     return any(pod.protected for pod in pods if pod.uid == row.pod.uid)
 
 
-def _format_usage(signal: str, amount: Number | None, missing: str) -> str:
-    return missing if amount is None else format_rounded(signal, amount)
+def _format_used(signal: str, pod: Pod, row: RankedPod) -> str:
+    """Format a workload's usage. Swap is not part of it, but a stop frees that too."""
+    if row.usage is None:
+        return UNKNOWN
+    usage, memory = format_rounded(signal, row.usage), pod.stats and pod.stats.memory
+    if resource_of(signal) is Resource.MEMORY and memory and memory.swap_bytes:
+        return f"{usage} + {format_rounded(signal, memory.swap_bytes)} swap"
+    return usage
 
 
 def build_explanation_document(
@@ -388,8 +413,6 @@ def summarize_position(explanation: Explanation, index: int) -> str:
     """State in one sentence when the workload would be evicted."""
     row, numbers = explanation.ranking[index], number_candidates(explanation)
     name, signal = qualified_name(row.pod), explanation.signal
-    if _is_shielded(row):
-        return f"{name} is {ONLY_AS_CAUSE}."
     if row.pod.uid not in numbers:
         status = format_rank_status(explanation, explanation.entries[index].pod, row)
         return f"{name} is exempt from pressure evictions: {status.lower()}."
@@ -418,13 +441,16 @@ def format_explanation(
         explanation.signal, explanation.shortfall, explanation.reliefs, snapshot.now.utc
     )
     yield ""
-    yield summarize_position(explanation, index)
+    pod = _index_pods(explanation)[row.pod.uid]
+    if explain_only_as_cause(snapshot.rules, pod, row, explanation.signal):
+        yield f"{qualified_name(pod)} is {ONLY_AS_CAUSE}."
+    else:
+        yield summarize_position(explanation, index)
     yield "  " + row.why.removeprefix(f"{ONLY_AS_CAUSE}: ")
     if row.code == VerdictCode.NOT_OPTED_IN:
-        setting = find_last_resort(snapshot.rules, _index_pods(explanation)[row.pod.uid])
+        setting = find_last_resort(snapshot.rules, pod)
         if setting is not LastResort.NONE:
             yield f"  lastResort: if it causes memory pressure in act mode, {LAST_RESORTS[setting]}"
-    pod = _index_pods(explanation)[row.pod.uid]
     if (hold := snapshot.state.hold(pod, hard=False, now=snapshot.now)) and not hold.include_hard:
         yield f"  {sanitize_text(describe_hold(hold))}"
     yield from _describe_settings(snapshot, pod)

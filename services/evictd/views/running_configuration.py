@@ -9,9 +9,12 @@ from evictd.app.config_examination import AcceptedConfig, RejectedConfig
 from evictd.app.config_files import read_version, select_file
 from evictd.client import Cache
 from evictd.config import ConfigurationError
+from evictd.config.compile import settings_of
 from evictd.config.errors import path_text
 from evictd.config.validation.container_names import container_name_warnings
+from evictd.config.validation.ineffective import warn_about_absent_disks
 from evictd.config.validation.patterns import coverage_warnings, protection_warnings
+from evictd.config.validation.reclaim import warn_about_disabled_steps
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.redaction import redact
@@ -75,6 +78,17 @@ def describe_missed_workloads(
     for path, text in notes:
         place = f"the entry {path[-1]!r}" if path[:-1] == ("workloads",) else f"{path_text(path)}:"
         yield sanitize_text(f"{place} {text}")
+
+
+def describe_inactive_settings(
+    configuration: Configuration, observation: Observation | None
+) -> Iterator[str]:
+    """Yield a warning for each disk threshold or reclaim step that is set up, but cannot act."""
+    notes = [*warn_about_disabled_steps(configuration)]
+    if observation is not None:
+        settings = settings_of(configuration, observation.node)
+        notes += warn_about_absent_disks(settings, observation.signals)
+    return (sanitize_text(f"{path_text(path)}: {text}") for path, text in notes)
 
 
 def describe_unapplied_changes(

@@ -15,9 +15,17 @@ from evictd.core.formatting import qualified_name
 from evictd.core.observations import all_conditions_unknown
 from evictd.core.protocol.constants import ConditionStatus, PresenceStatus
 from evictd.core.protocol.responders import active_responder
+from evictd.core.signals.data_disks import signals_of
+from evictd.core.signals.names import (
+    IMAGEFS_AVAILABLE,
+    MEMORY_AVAILABLE,
+    NODEFS_AVAILABLE,
+    SWAP_AVAILABLE,
+)
 from evictd.core.time import Now
+from evictd.evaluator.reading_plausibility import effective_readings
 from evictd.evictor.disk.selection import stops_only_writer
-from evictd.evictor.eligibility import Verdict, VerdictCode
+from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.mode import find_configured_mode
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
@@ -38,10 +46,13 @@ from evictd.views.node_health import (
     list_protecting_workers,
 )
 from evictd.views.nodes import list_node_names, summarize_conditions
+from evictd.views.ranking import explain_only_as_cause
 from evictd.views.running_configuration import omit_file_error
 from evictd_schemas import (
     Cause,
     Eviction,
+    Layout,
+    Observation,
     OomKill,
     Pressure,
     RankedPod,
@@ -116,6 +127,14 @@ class OtherNode(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults
     conditions: tuple[str, ...] = ()
 
 
+class Availability(Struct, frozen=True, kw_only=True):
+    """The available and total bytes of memory, swap or a file system."""
+
+    signal: str
+    available: int
+    capacity: int
+
+
 class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     """Everything that `evictd status` reports about a node.
 
@@ -128,6 +147,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `workers`, `late`, `missing`: ready workers, worker problems and absent workers.
     - `served_by`: the nodes whose workers manage this one, if it has none of its own.
     - `shortfall`, `reliefs`: what evictions must free for `signal`, and what recent ones freed.
+    - `resources`: the available memory, swap and disk space.
     - `leaks`: the suspected leaks.
     - `forecasts`: what the present growth will lead to, soonest first. `next` ignores growth.
     - `ignored_restarts`: a message for each `restartAbove` that has no effect.
@@ -166,6 +186,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     unreachable: str = ""
     bridge: BridgeState | None = None
     leaks: tuple[SuspectedLeak, ...] = ()
+    resources: tuple[Availability, ...] = ()
     steered: tuple[Cause, ...] = ()
     oom_kills: tuple[OomKill, ...] = ()
     forecasts: tuple[DescribedForecast, ...] = ()
@@ -201,7 +222,10 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         down=tuple(_list_stopped(cache, node, now)),
         holds=tuple(describe_holds(cache, node, now)),
         next=find_next_victim(ranking, running),
-        only_as_cause=list_only_as_cause(ranking),
+        only_as_cause=list_only_as_cause(
+            rules, observation, ranking, None if decision is None else decision.signal
+        ),
+        resources=list_resources(rules, observation),
         workers=tuple(sorted((*ready, *gateway))),
         served_by=() if statuses else tuple(list_serving_nodes(cache, node)),
         late=tuple(describe_worker_problems([*map(omit_file_error, statuses)])),
@@ -296,9 +320,33 @@ def find_next_victim(
     return NextVictim(namespace=row.pod.namespace, name=row.pod.name, why=row.why)
 
 
-def list_only_as_cause(order: Iterable[RankedPod]) -> tuple[str, ...]:
-    """Return the workloads that only dependencies inferred from Compose shield."""
-    return tuple(qualified_name(row.pod) for row in order if row.code == VerdictCode.ONLY_AS_CAUSE)
+def list_only_as_cause(
+    rules: Rules, observation: Observation | None, order: Iterable[RankedPod], signal: str | None
+) -> tuple[str, ...]:
+    """Return the workloads that are evicted only if they cause the pressure."""
+    pods = {pod.uid: pod for pod in (observation and observation.pods) or ()}
+    return tuple(
+        qualified_name(row.pod)
+        for row in order
+        if explain_only_as_cause(rules, pods.get(row.pod.uid), row, signal or MEMORY_AVAILABLE)
+    )
+
+
+def list_resources(rules: Rules, observation: Observation | None) -> tuple[Availability, ...]:
+    """Return the readings of memory, swap and each distinct file system."""
+    if observation is None:
+        return ()
+    readings, layout = effective_readings(rules, observation), observation.layout or Layout()
+    signals = [MEMORY_AVAILABLE, SWAP_AVAILABLE, NODEFS_AVAILABLE]
+    signals += [IMAGEFS_AVAILABLE] if layout.dedicated_image_fs else []
+    signals += [signals_of(name)[0] for name in layout.data_disks]
+    return tuple(
+        Availability(
+            signal=signal, available=int(reading.available), capacity=int(reading.capacity)
+        )
+        for signal in signals
+        if (reading := readings.get(signal)) and reading.capacity
+    )
 
 
 def get_ranking(cache: Cache, rules: Rules, node: str, now: datetime) -> tuple[RankedPod, ...]:

@@ -1,0 +1,83 @@
+"""Total the incidents of each offender, for the opening lines of `evictd report`."""
+
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+
+from msgspec import Struct
+
+from evictd.app.pressure_log import (
+    EVICTED,
+    PROCESS_EVICTED,
+    RECLAIMED,
+    SYSTEM_OOM,
+    WOULD_EVICT,
+    Activity,
+)
+from evictd.core.advice import Offender, advise
+from evictd.core.formatting import sanitize_text
+
+INCIDENT_NOUNS = {
+    EVICTED: ("eviction", "evictions"),
+    WOULD_EVICT: ("would-be eviction", "would-be evictions"),
+    PROCESS_EVICTED: ("ended process", "ended processes"),
+    SYSTEM_OOM: ("kernel kill", "kernel kills"),
+    "NothingLeftToEvict": ("unrelieved shortage", "unrelieved shortages"),
+    RECLAIMED: ("log truncation", "log truncations"),
+}
+OTHER_NOUNS = ("warning", "warnings")
+
+
+class OffenderSummary(Struct, frozen=True, kw_only=True, rename="camel"):
+    """The `incidents` that a service caused, by event reason, and the figures of the latest."""
+
+    node: str
+    workload: str
+    excess: str
+    incidents: dict[str, int]
+    normal: int | None
+    peak: int | None
+    advice: str
+
+
+def summarize_offenders(episodes: Iterable[Sequence[Activity]]) -> list[OffenderSummary]:
+    """Summarize the events of each episode by offender and resource, most incidents first.
+
+    A finding, such as "would evict", counts once per episode, however many thresholds led to it.
+    """
+    found: dict[Hashable, dict[Hashable, tuple[Activity, Offender]]] = defaultdict(dict)
+    for number, events in enumerate(episodes):
+        for event in events:
+            incident = event if event.finding is None else (number, event.reason)
+            for offender in event.offenders:
+                found[event.node, offender.workload, offender.excess][incident] = event, offender
+    summaries = (_summarize([*incidents.values()]) for incidents in found.values())
+    return sorted(summaries, key=lambda item: (-sum(item.incidents.values()), item.workload))
+
+
+def _summarize(incidents: Sequence[tuple[Activity, Offender]]) -> OffenderSummary:
+    """Advise from the latest incident, since the operator may have acted on the earlier ones."""
+    latest, offender = max(incidents, key=lambda pair: pair[0].time)
+    return OffenderSummary(
+        node=latest.node,
+        workload=offender.workload,
+        excess=str(offender.excess),
+        incidents=dict(Counter(event.reason for event, _ in incidents).most_common()),
+        normal=offender.normal,
+        peak=offender.peak,
+        advice=advise(offender),
+    )
+
+
+def format_offenders(summaries: Sequence[OffenderSummary], *, names_node: bool) -> Iterator[str]:
+    """Yield a heading and one line per offender, or nothing if there is none."""
+    if not summaries:
+        return
+    yield "What to fix:"
+    for item in summaries:
+        counts = ", ".join(
+            f"{count} {INCIDENT_NOUNS.get(reason, OTHER_NOUNS)[count != 1]}"
+            for reason, count in item.incidents.items()
+        )
+        place = f" on {item.node}" if names_node else ""
+        yield sanitize_text(f"  {item.workload}{place} caused {counts}: {item.advice}")
+    yield ""

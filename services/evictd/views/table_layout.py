@@ -1,0 +1,78 @@
+"""Lay out a table within a width. Cells are wrapped or moved below their row, but never cut."""
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+
+GAP = "  "
+DETAIL_INDENT = "    "
+WRAPPED_WIDTH_MIN = 30
+"""Text is easier to read below its row than in a column narrower than this."""
+VERBATIM_COLUMNS = frozenset({"COMMAND", "PATH"})
+"""These are copied into a shell, where a line break would change their meaning."""
+WORD = re.compile(r" *(?:`[^`]*`|[^ ])+")
+"""A word with the spaces before it. Code in backticks counts as one word."""
+
+
+def lay_out(table: Sequence[Sequence[str]], limit: int | None) -> Iterator[list[str]]:
+    """Yield the lines of each row, starting with the header. Without a `limit`, each has one."""
+    header = table[0]
+    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+    if limit is None:
+        yield from ([format_row(row, widths)] for row in table)
+        return
+    widths = _fit_columns(table, widths, limit)
+    last = len(widths) - 1
+    margin = " " * sum(width + len(GAP) for width in widths[:last])
+    yield [format_row(header[: last + 1], widths)]
+    for row in table[1:]:
+        first, *rest = _fill(_split(header[last], row[last]), widths[last]) or [""]
+        moved = zip(header[last + 1 :], row[last + 1 :], strict=True)
+        yield [
+            format_row((*row[:last], first), widths),
+            *(margin + line for line in rest),
+            *(DETAIL_INDENT + line for line in _label(moved, limit - len(DETAIL_INDENT))),
+        ]
+
+
+def format_row(cells: Sequence[str], widths: Sequence[int]) -> str:
+    """Pad cells to fixed widths. An oversized cell shifts the following cells to the right."""
+    return GAP.join(cell.ljust(width) for cell, width in zip(cells, widths, strict=True)).rstrip()
+
+
+def _fit_columns(table: Sequence[Sequence[str]], widths: list[int], limit: int) -> list[int]:
+    """Return the widths of the leading columns that fit. The last of them may need wrapping."""
+    for index, (name, width) in enumerate(zip(table[0], widths, strict=True)):
+        if index and width > limit:
+            words = (word.lstrip() for row in table for word in _split(name, row[index]))
+            can_wrap = limit >= max([WRAPPED_WIDTH_MIN, *map(len, words)])
+            return [*widths[:index], limit] if can_wrap else widths[:index]
+        limit -= width + len(GAP)
+    return widths
+
+
+def _label(cells: Iterable[tuple[str, str]], limit: int) -> list[str]:
+    """Format cells as `column: value`. Short ones share a line."""
+    lines: list[str] = []
+    for name, cell in cells:
+        if not cell:
+            continue
+        words = _split(name, f"{name.lower()}: {cell}" if name else cell)
+        if lines and len(joined := lines[-1] + GAP + "".join(words)) <= limit:
+            lines[-1] = joined
+        else:
+            lines += _fill(words, limit)
+    return lines
+
+
+def _split(column: str, text: str) -> list[str]:
+    return [text] if column in VERBATIM_COLUMNS else WORD.findall(text.rstrip())
+
+
+def _fill(words: Sequence[str], limit: int) -> list[str]:
+    lines = list(words[:1])
+    for word in words[1:]:
+        if len(lines[-1]) + len(word) <= limit:
+            lines[-1] += word
+        else:
+            lines.append(word.lstrip())
+    return lines
