@@ -64,6 +64,7 @@ LONG_MODULES = (
     "lab/test_single_container.py",
     "lab/test_fresh_clone.py",
     "lab/test_first_host.py",
+    "lab/test_example_projects.py",
     "lab/test_smoke.py",
     "lab/test_last_resort.py",
     "lab/test_compose_full_disk.py",
