@@ -207,3 +207,15 @@ def test_forecast_leads_with_the_disk_before_any_pressure(
     expect(panel(page, "Cause")).to_be_hidden()
     expect_first_chart(page, "Disk")
     page.unroute_all(behavior="ignoreErrors")
+
+
+def test_paths_keep_their_spaces(page: Page, evictd: WorkerProcesses) -> None:
+    path = "/srv/two  spaces\tand\u2003more"
+    command = f"du -sh '{path}'"
+    publish(evictd, 300, make_item("BindMount", 900, "shop/db", name=path, command=command))
+    visit(page, evictd, f"node={NODE}")
+
+    list_items(page).locator("code").click()
+    assert page.evaluate("getSelection().toString()").strip() == command
+    assert path in list_items(page).locator("strong").inner_text()
+    assert path in panel(page, "Cause").inner_text()

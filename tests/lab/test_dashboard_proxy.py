@@ -156,7 +156,7 @@ def test_find_evict_and_restore_a_leaking_container(
         until("the container has stopped", lambda: not is_running())
 
         page.set_viewport_size({"width": 360, "height": 740})
-        expect(page.locator("main > section").first).to_have_accessible_name("Stopped workloads")
+        expect(page.locator(".summary + section")).to_have_accessible_name("Stopped workloads")
         assert page.evaluate("document.documentElement.scrollWidth") == 360
         click(page, "Restore home/indexer")
         expect(panel(page, "Stopped workloads")).to_be_hidden()

@@ -64,7 +64,8 @@ def test_trend_ignores_the_usage_before_a_stop(page: Page, evictd: WorkerProcess
     expect(panel(page, "Signals")).to_be_visible()
     script = """async (series) => {
         const { describeTrend } = await import("./dashboard/usage.js");
-        return series.map((values) => describeTrend({ values, latest: values.at(-1) }));
+        const steps = { start: 0, stepSeconds: 15 };
+        return series.map((values) => describeTrend(steps, { values, latest: values.at(-1) }));
     }"""
     series = [[value and value << 20 for value in mebibytes] for mebibytes in trends]
     assert page.evaluate(script, series) == list(trends.values())

@@ -55,6 +55,13 @@ class Probe(Output, frozen=True, kw_only=True):
     status: Literal["ok"] = "ok"
 
 
+class LastEviction(Output, frozen=True, kw_only=True):
+    """The workload that a node evicted most recently, and when."""
+
+    workload: str
+    time: Timestamp
+
+
 class NodeSummary(Output, frozen=True, kw_only=True):
     """A node's health, with the reason in `message` if it is Unknown or Degraded.
 
@@ -76,6 +83,7 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     stopped: int
     evictions: int
     growing: tuple[str, ...] = ()
+    last_eviction: LastEviction | None = None
 
 
 class NodeList(Output, frozen=True, kw_only=True):
@@ -125,7 +133,7 @@ class RankingRow(RankedPod, frozen=True, kw_only=True, rename="camel"):
 
     `beforeNext` explains why it is evicted before the next candidate. `limit` is its own limit of
     the ranked resource. `evictable` is `Yes`, `No` or `Only as the cause`, with any `reason`.
-    `restart` describes its `restartAbove`.
+    `restart` describes its `restartAbove`. `startTime` is when this instance started, if known.
     """
 
     status: str
@@ -136,6 +144,7 @@ class RankingRow(RankedPod, frozen=True, kw_only=True, rename="camel"):
     reason: str = ""
     restart: str = ""
     part_of_evictd: bool = False
+    start_time: Timestamp | None = None
 
 
 class Ranking(Output, frozen=True, kw_only=True):
@@ -151,7 +160,8 @@ class NodeDetail(Output, frozen=True, kw_only=True):
     `evictions` has the running and recently finished Evictions. If `causeGoesFirst`, a workload
     whose growth causes memory pressure is evicted before those that rank ahead of it.
     `evictionReasons` says in words why each of `evictions` was requested, by its UID, and
-    `interruptionReasons` what each `interruptedReason` of a responder means.
+    `evictionRequesters` by whom. `interruptionReasons` says what each `interruptedReason` of a
+    responder means.
     """
 
     summary: NodeSummary
@@ -163,6 +173,7 @@ class NodeDetail(Output, frozen=True, kw_only=True):
     cause_goes_first: bool
     eviction_reasons: dict[str, str]
     interruption_reasons: dict[str, str]
+    eviction_requesters: dict[str, str] = {}
 
 
 class EvictionList(Output, frozen=True, kw_only=True):

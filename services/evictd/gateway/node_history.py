@@ -23,7 +23,7 @@ from evictd.core.plain_words import (
 from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import RequestConditionType
 from evictd.core.workload_processes import find_process_workload
-from evictd.gateway.models import FinishedEviction, NodeEvent, ResponderResult
+from evictd.gateway.models import FinishedEviction, LastEviction, NodeEvent, ResponderResult
 from evictd.gateway.signal_history import SignalHistory
 from evictd.infra.concurrency import in_thread
 from evictd.infra.journal.store import read_history
@@ -57,6 +57,7 @@ class NodeHistory:
         self._events: dict[str, bytes] = {}
         self._reliefs: dict[str, Relief] = {}
         self.signals = SignalHistory()
+        self.last_eviction: LastEviction | None = None
         self.evicted_uids: set[str] = set()
         """The workloads that were evicted after the latest observation, which still lists them."""
 
@@ -94,6 +95,9 @@ class NodeHistory:
             )
             if pod is not None and is_evicted and len(self.evicted_uids) < self._items_max:
                 self.evicted_uids.add(pod.uid)
+            is_latest = self.last_eviction is None or self.last_eviction.time <= ended
+            if is_latest and row.outcome == "Evicted" and not row.is_process:
+                self.last_eviction = LastEviction(workload=row.workload, time=ended)
 
     def add_reliefs(self, reliefs: Iterable[Relief]) -> None:
         """Record what evictions freed. A Decision lists that only for a short time."""

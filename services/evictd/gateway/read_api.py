@@ -6,7 +6,7 @@ from itertools import pairwise
 
 from msgspec import structs
 
-from evictd.core.plain_words import INTERRUPTIONS, describe_reason
+from evictd.core.plain_words import INTERRUPTIONS, describe_reason, name_participants
 from evictd.core.signals.names import SIGNALS, resource_of
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.explanation import explain_ranking
@@ -30,6 +30,7 @@ from evictd.gateway.routing import NODE_PATH, Access, ApiError, Call, Route, fie
 from evictd.gateway.state import GatewayState
 from evictd.infra.clock import SystemClock
 from evictd.views.eligibility import describe_eligibility, describe_restart
+from evictd.views.history import list_requesters
 from evictd.views.node_snapshot import (
     SIGNAL_ALIASES,
     parse_signal,
@@ -96,6 +97,9 @@ async def get_node(call: Call) -> NodeDetail:
         interruption_reasons=INTERRUPTIONS,
         eviction_reasons={
             item.metadata.uid: describe_reason(item.status.reason) for item in evictions
+        },
+        eviction_requesters={
+            item.metadata.uid: name_participants(list_requesters(item)) for item in evictions
         },
         cause_goes_first=state.get_rules(node).profile.checks_relief,
     )
@@ -181,6 +185,7 @@ def _build_ranking(state: GatewayState, node: str, signal: str | None) -> Rankin
             reason=reason,
             restart=describe_restart(pod, snapshot.state.decision),
             part_of_evictd=pod.managed_by in OWN_COMPONENTS,
+            start_time=pod.start_time,
         )
 
     return Ranking(signal=explanation.signal, items=tuple(map(build_row, (*candidates, *exempt))))

@@ -129,6 +129,7 @@ class GatewayState:
             stopped=len(cache.objects(topics.STOPPED, node)),
             evictions=len(find_evicting_uids(cache, node)),
             growing=tuple(dict.fromkeys(qualified_name(item.pod) for item in growing)),
+            last_eviction=self.nodes[node].last_eviction if node in self.nodes else None,
         )
 
     def list_nodes(self, names: Iterable[str] | None = None) -> NodeList:

@@ -3,7 +3,7 @@
 // Positions are percentages of the plot, so a chart resizes without being drawn again.
 
 import { h, svg } from "./dom.js";
-import { formatDate, formatMinute, formatSecond } from "./format.js";
+import { formatAxisValue, formatDate, formatInUnit, formatMinute, formatSecond } from "./format.js";
 
 /** The shortest period of a chart that starts with its first record. */
 export const SPAN_MS_MIN = 120_000;
@@ -18,15 +18,15 @@ const CURSOR_KEYS = { ArrowLeft: -2, ArrowRight: 2, Home: -100, End: 100 };
  * Build a chart.
  *
  * - `points`: `{time, value}`, oldest first. Points more than `gap` apart are not connected.
- * - `thresholds`: `{value, tone, label, description}`. `markers`: `{time, label}`.
- * - `start`, `end`, `maximum`: the extent of the axes. `format` formats a value.
+ * - `thresholds`: `{value, tone, label, description}`. `markers`: `{time, kind, label}`.
+ * - `start`, `end`, `maximum`: the extent of the axes. `unit` is that of the values, as in signal-table.js.
  * - `reading`: the caption, which is replaced while `cursor` (0 to 100) is not null.
  */
 export function chart(options) {
   const { key, title, status, points, thresholds, markers, cursor } = options;
   const point = findAtCursor(points, options);
   const marker = cursor === null ? null : findAtCursor(markers, options);
-  const inspected = point ? `${options.format(point.value)} at ${formatPointTime(point, options)}` : "No data";
+  const inspected = point ? `${formatInUnit(options.unit, point.value)} at ${formatPointTime(point, options)}` : "No data";
   const reading = cursor === null ? options.reading : inspected;
 
   return h("figure", { class: "chart", "data-key": key },
@@ -36,7 +36,7 @@ export function chart(options) {
     plot(`${title}: ${reading}`, [{ points }], options),
     h("ul", { class: "legend row" },
       thresholds.map(({ tone, label, description }) => h("li", { class: tone, title: description }, label)),
-      markers.length > 0 && h("li", { class: "marker" }, marker?.label ?? "eviction"),
+      markers.length > 0 && h("li", { class: "marker" }, marker?.label ?? [...new Set(markers.map(({ kind }) => kind))].sort().join(" or ")),
     ),
   );
 }
@@ -47,9 +47,13 @@ export function plot(label, lines, options) {
   const { x, y } = buildScales(options);
   const formatTick = end - start > 2 * DAY_MS ? formatDate : formatMinute;
   return svg("svg", { "data-chart": "", tabindex: 0, role: "img", "aria-label": label },
-    [0, 50, 100].map((position) => horizontalLine(position, "grid")),
-    svg("text", { dy: -4 }, options.format(options.maximum)),
-    listTicks(start, end).map((time) =>
+    listValueTicks(options).map((value) =>
+      svg("g", { class: "value-tick" },
+        horizontalLine(y(value), "grid"),
+        svg("text", { y: `${y(value)}%`, dx: -6, dy: 4, "text-anchor": "end" }, formatAxisValue(options.unit, value)),
+      ),
+    ),
+    listTimeTicks(start, end).map((time) =>
       svg("text", { x: `${x(time)}%`, y: "100%", dy: 15, "text-anchor": "middle" }, formatTick(time)),
     ),
     lines.map(({ points, className }) => {
@@ -93,10 +97,12 @@ export function formatPointTime({ time }, { start, end }) {
   return end - start > DAY_MS ? `${formatDate(time)}, ${formatMinute(time)}` : formatSecond(time);
 }
 
-function buildScales({ start, end, maximum }) {
+function buildScales(options) {
+  const { start, end } = options;
+  const top = listValueTicks(options).at(-1);
   return {
     x: (time) => clamp((100 * (time - start)) / (end - start)),
-    y: (value) => clamp(100 - (100 * value) / (maximum || 1)),
+    y: (value) => clamp(100 - (100 * value) / top),
   };
 }
 
@@ -125,8 +131,17 @@ function clamp(percentage) {
   return Math.round(100 * Math.min(100, Math.max(0, percentage))) / 100;
 }
 
+/** Return round values from zero to at least `maximum`. For bytes, their step is a power of two. */
+function listValueTicks({ maximum, unit }) {
+  const [base, factors, stepsMax] = unit === "bytes" ? [2, [1, 2], 4] : [10, [1, 2, 5, 10], 5];
+  const smallestStep = Math.max(maximum / stepsMax, unit === "percent" ? 0.1 : 1);
+  const magnitude = base ** Math.floor(Math.log2(smallestStep) / Math.log2(base));
+  const step = magnitude * factors.find((factor) => factor === base || factor * magnitude >= smallestStep);
+  return Array.from({ length: Math.ceil(maximum / step) + 1 }, (_, index) => index * step);
+}
+
 /** Return round local times between `start` and `end`, leaving room for labels at both edges. */
-function listTicks(start, end) {
+function listTimeTicks(start, end) {
   const span = end - start;
   const step = 60e3 * TICK_MINUTES.find((minutes) => span <= minutes * 60e3 * TICKS_MAX);
   const ticks = [];

@@ -1,7 +1,7 @@
 // Elements that several panels use. A tone is "good", "warning", "critical", "info" or "neutral".
 
 import { h } from "./dom.js";
-import { formatDuration } from "./format.js";
+import { formatCount, formatDuration } from "./format.js";
 
 /** Build a titled region. `aside` is placed opposite the title. */
 export function panel(title, aside, ...content) {
@@ -27,6 +27,19 @@ export function placeholder(...content) {
 export function disclosure(id, summary, buildContent) {
   const isOpen = document.getElementById(id)?.open;
   return h("details", { id, "data-key": id }, h("summary", {}, summary), isOpen && buildContent());
+}
+
+/** Show `build(items)` for the first `limit` items, and fold the rest. `key` must be unique on the page. */
+export function cappedList(noun, items, limit, build, key = noun) {
+  const further = items.slice(limit);
+  return [
+    build(items.slice(0, limit)),
+    further.length > 0 && disclosure(`further-${encodeURIComponent(key)}`, formatCount(further.length, `more ${noun}`), () => build(further)),
+  ];
+}
+
+export function searchBox(label, action, value) {
+  return h("input", { type: "search", "data-action": action, "aria-label": label, placeholder: label, value });
 }
 
 /** Build a button that calls the named entry of `actions` in main.js with `value`. */

@@ -1,9 +1,9 @@
 // List what uses a node's disks. During an incident, also name the cause and chart the disk.
 
-import { age, badge, disclosure, note, panel, placeholder, table } from "./components.js";
+import { age, badge, cappedList, note, panel, placeholder, table } from "./components.js";
 import { findCause, findFileSystem, isInodeSignal, measureItems, sumByWorkload } from "./disks.js";
 import { h } from "./dom.js";
-import { formatAmount, formatBytes, formatCount, formatDuration } from "./format.js";
+import { formatAmount, formatBytes, formatDuration } from "./format.js";
 import { signalTitle } from "./signal-table.js";
 import { leadChart, signalRangeButtons } from "./signals.js";
 
@@ -121,15 +121,13 @@ function itemList(fileSystem, incident) {
   const ordered = cause ? [cause.item, ...items.filter((item) => item !== cause.item)] : items;
   const columns = { Item: "name", [isInodeSignal(signal) ? "Inodes" : "Size"]: "number size", Growth: "number growth", "How to free it": "remedy" };
   const rows = (selection) => table(columns, selection.map((item) => itemRow(item, signal, cause)));
-  const further = ordered.slice(VISIBLE_ITEMS);
   const title = diskTitle(names[0]);
   return h("div", { class: "disk-items", role: "group", "aria-label": title, "data-key": names[0] },
     h("div", { class: "row" },
       h("h3", { title: names.join(", ") }, `What uses the ${diskNoun(names[0])}`),
       h("span", { class: "note end" }, `${formatBytes(usedBytes)} used, ${formatBytes(availableBytes)} left`),
     ),
-    rows(ordered.slice(0, VISIBLE_ITEMS)),
-    further.length > 0 && disclosure(`further-${names[0]}`, formatCount(further.length, "more item"), () => rows(further)),
+    cappedList("item", ordered, VISIBLE_ITEMS, rows, names[0]),
   );
 }
 

@@ -1,27 +1,32 @@
 // Show running evictions with their responder chains, and the workloads that evictd has stopped.
 
-import { age, badge, button, countdown, note, panel } from "./components.js";
+import { age, badge, button, cappedList, countdown, note, panel } from "./components.js";
 import { GATEWAY } from "./commands.js";
 import { h } from "./dom.js";
 import { qualifiedName } from "./format.js";
 import { state as pageState } from "./store.js";
 
 const BUILT_IN_RESPONDER = "imperative-eviction.k8s.io/evictor";
+const VISIBLE_ENTRIES = 5;
 const FINAL_CONDITIONS = ["TargetEvicted", "Failed"];
 const STATE_TONES = { Active: "info", Completed: "good", Interrupted: "warning", Failed: "critical" };
 
-export function runningPanel({ evictions, evictionReasons }, canWrite, now) {
-  const running = evictions.filter(isRunning);
+export function runningPanel(detail, canWrite, now) {
+  const running = detail.evictions.filter(isRunning);
   return running.length > 0 && panel("Running evictions", null,
-    h("ul", { class: "entries" }, running.map((eviction) => runningEviction(eviction, evictionReasons, canWrite, now))),
+    entryList("running eviction", running, (eviction) => runningEviction(eviction, detail, canWrite, now)),
   );
+}
+
+function entryList(noun, items, buildEntry) {
+  return cappedList(noun, items, VISIBLE_ENTRIES, (part) => h("ul", { class: "entries" }, part.map(buildEntry)));
 }
 
 export function isRunning({ status: { conditions = [] } = {} }) {
   return !conditions.some(({ type, status }) => status === "True" && FINAL_CONDITIONS.includes(type));
 }
 
-function runningEviction({ metadata = {}, spec, status = {} }, reasons, canWrite, now) {
+function runningEviction({ metadata = {}, spec, status = {} }, { evictionReasons, evictionRequesters }, canWrite, now) {
   const { type, requesters = [] } = status;
   const name = qualifiedName({ ...metadata, ...spec?.target?.pod });
   const active = requesters.filter(({ intent }) => intent === "Eviction").map(({ name }) => name);
@@ -36,7 +41,8 @@ function runningEviction({ metadata = {}, spec, status = {} }, reasons, canWrite
       ),
       canWrite && active.includes(GATEWAY) && button("Withdraw", "withdraw", name, { class: "small" }),
     ),
-    note(reasons[metadata.uid] || (active.length > 0 && `Requested by ${active.join(", ")}.`)),
+    note(evictionReasons[metadata.uid]),
+    active.length > 0 && note(`Requested by: ${evictionRequesters[metadata.uid]}.`),
     responderChain(listResponders(status), now),
   );
 }
@@ -70,7 +76,7 @@ function responderStep(responder, now) {
 
 export function stoppedPanel(workloads, canRestore, now) {
   return workloads.length > 0 && panel("Stopped workloads", null,
-    h("ul", { class: "entries" }, workloads.map((workload) =>
+    entryList("stopped workload", workloads, (workload) =>
       h("li", { "data-key": qualifiedName(workload) },
         h("div", { class: "row" },
           h("strong", {}, qualifiedName(workload)),
@@ -83,6 +89,6 @@ export function stoppedPanel(workloads, canRestore, now) {
           }),
         ),
       ),
-    )),
+    ),
   );
 }

@@ -1,9 +1,11 @@
 // Show what a node's present growth will lead to. The gateway supplies the text.
 
 import { workloadButtons } from "./commands.js";
-import { note } from "./components.js";
+import { cappedList, note } from "./components.js";
 import { h } from "./dom.js";
 import { qualifiedName } from "./format.js";
+
+const VISIBLE_FORECASTS = 2;
 
 export function findForecast({ status }, name, isWanted = () => true) {
   return status.forecasts.find(({ forecast }) => qualifiedName(forecast.pod) === name && isWanted(forecast.signal));
@@ -12,12 +14,16 @@ export function findForecast({ status }, name, isWanted = () => true) {
 export function forecastBanner(detail, canWrite) {
   const { forecasts } = detail.status;
   return forecasts.length > 0 && h("section", { class: "forecasts warning", "aria-label": "Forecast", "data-key": "Forecast" },
-    forecasts.map(({ forecast: { pod, signal }, summary, detail: reasons }) => {
-      const isWorkload = detail.ranking.items.some((row) => row.pod.uid === pod.uid);
-      return h("div", { class: "forecast", "data-key": `${pod.uid} ${signal}` },
-        h("div", {}, h("p", { class: "headline" }, summary), note(reasons)),
-        canWrite && isWorkload && workloadButtons(qualifiedName(pod), detail),
-      );
-    }),
+    cappedList("forecast", forecasts, VISIBLE_FORECASTS, (part) =>
+      h("div", { class: "stack" }, part.map((entry) => forecastEntry(entry, detail, canWrite))),
+    ),
+  );
+}
+
+function forecastEntry({ forecast: { pod, signal }, summary, detail: reasons }, detail, canWrite) {
+  const isWorkload = detail.ranking.items.some((row) => row.pod.uid === pod.uid);
+  return h("div", { class: "forecast", "data-key": `${pod.uid} ${signal}` },
+    h("div", {}, h("p", { class: "headline" }, summary), note(reasons)),
+    canWrite && isWorkload && workloadButtons(qualifiedName(pod), detail),
   );
 }

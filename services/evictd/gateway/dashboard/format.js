@@ -7,11 +7,13 @@ const BYTE_UNITS = [" bytes", "Ki", "Mi", "Gi", "Ti", "Pi"];
 const decimal = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
 const scaled = new Intl.NumberFormat("en", { maximumFractionDigits: 1, roundingMode: "halfEven", useGrouping: false });
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0, roundingMode: "halfEven" });
+const compact = new Intl.NumberFormat("en", { notation: "compact" });
 const minutes = new Intl.DateTimeFormat([], { timeStyle: "short", hourCycle: "h23" });
 const seconds = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23" });
 const day = new Intl.DateTimeFormat("en", { weekday: "long", month: "short", day: "numeric" });
 const date = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
 
+export const compareNames = new Intl.Collator("en", { numeric: true }).compare;
 export const formatDate = date.format;
 export const formatMinute = minutes.format;
 export const formatSecond = seconds.format;
@@ -26,12 +28,18 @@ export function formatBytes(amount) {
 }
 
 /** Gives the same text as `format_rounded` in Python, which writes the amounts in messages. */
-function formatInUnit(unit, amount) {
+export function formatInUnit(unit, amount) {
   if (amount === null || amount === undefined) return "–";
   if (unit === "percent") return `${decimal.format(amount)}%`;
   if (unit !== "bytes") return whole.format(amount);
   const power = Math.min(Math.floor(Math.log2(Math.max(Math.abs(amount), 1)) / 10), BYTE_UNITS.length - 1);
   return `${scaled.format(amount / 1024 ** power)}${BYTE_UNITS[power]}`;
+}
+
+/** Format a round amount in the few characters that fit beside a chart. */
+export function formatAxisValue(unit, amount) {
+  const hasSuffix = unit === "percent" || (unit === "bytes" && amount >= 1024);
+  return hasSuffix ? formatInUnit(unit, amount) : compact.format(amount);
 }
 
 export function formatDuration(milliseconds) {
@@ -49,8 +57,8 @@ export function formatDay(time, now) {
   return ["Today", "Yesterday"][daysAgo] ?? day.format(time);
 }
 
-export function formatCount(count, noun) {
-  return `${decimal.format(count)} ${noun}${count === 1 ? "" : "s"}`;
+export function formatCount(count, noun, plural = `${noun}s`) {
+  return `${decimal.format(count)} ${count === 1 ? noun : plural}`;
 }
 
 export function qualifiedName({ namespace, name }) {

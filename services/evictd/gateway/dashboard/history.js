@@ -15,6 +15,8 @@ export const PREVIEW_REASON = "Preview from the dashboard.";
 
 export const isEvicted = ({ outcome }) => outcome.startsWith("Evicted");
 export const isFailed = ({ outcome }) => outcome.startsWith("Failed");
+/** Return the evicted workload, or the one whose process was ended. */
+export const affectedWorkload = ({ workload, isProcess, cause }) => (isProcess && cause) || workload;
 export const eventReason = ({ topic }) => topic.split("/").at(-1);
 export const isPressureEvent = (entry) => PRESSURE_REASONS.includes(eventReason(entry));
 
@@ -33,7 +35,9 @@ export function outcomeBadges(eviction) {
 
 export function evictionMarker(eviction) {
   const time = Date.parse(eviction.time);
-  return { time, label: `${eviction.workload} ${eviction.restarted ? "restarted" : "evicted"} at ${formatMinute(time)}` };
+  const outcome = describeOutcome(eviction).replace(/^[A-Z](?=[a-z])/, (letter) => letter.toLowerCase());
+  const kind = eviction.isProcess ? "ended process" : "eviction";
+  return { time, kind, label: `${affectedWorkload(eviction)} ${outcome} at ${formatMinute(time)}` };
 }
 
 export function historyPanel(entries, now) {

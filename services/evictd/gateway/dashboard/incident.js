@@ -56,7 +56,7 @@ async function loadSignalChart(path, eviction, end) {
     title: signalTitle(eviction.signal),
     reading: `lowest ${format(Math.min(...values.filter((value) => value !== null)))} left`,
     gap: 60_000 + series.stepSeconds * 1000,
-    format,
+    unit: describeSignal(eviction.signal).unit,
   });
 }
 

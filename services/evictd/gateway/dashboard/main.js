@@ -35,6 +35,8 @@ const actions = {
   publishExample,
   toggleTryIt,
   filterNodes: (nodeFilter) => setState({ nodeFilter, nodePage: 0 }),
+  filterWorkloads: (workloadFilter) => setState({ workloadFilter }),
+  sortWorkloads: (workloadOrder) => setState({ workloadOrder }),
   showNodePage: (page) => setState({ nodePage: Number(page) }),
   setRange: (seconds) => changeQuery({ rangeSeconds: Number(seconds) }),
   setUsageRange: (seconds) => changeQuery({ usageSeconds: Number(seconds) }),
@@ -84,7 +86,7 @@ function scheduleRender() {
   pendingFrame = requestAnimationFrame(render);
 }
 
-for (const [type, tag] of [["click", "button"], ["input", "input"]]) {
+for (const [type, tag] of [["click", "button"], ["input", "input"], ["change", "select"]]) {
   document.addEventListener(type, ({ target }) => {
     const control = target.closest(`${tag}[data-action]`);
     if (control) actions[control.dataset.action](control.value);

@@ -1,6 +1,6 @@
 // Lay out the page of one node.
 
-import { age, badge, button, placeholder } from "./components.js";
+import { age, badge, button, nodeLink, placeholder } from "./components.js";
 import { hasOwnHold } from "./commands.js";
 import { isStale } from "./connection.js";
 import { diskBanner, diskPanel } from "./disk-usage.js";
@@ -10,11 +10,14 @@ import { runningPanel, stoppedPanel } from "./evictions.js";
 import { forecastBanner } from "./forecasts.js";
 import { formatCount } from "./format.js";
 import { eventsPanel, historyPanel } from "./history.js";
+import { resourcesPanel } from "./resources.js";
 import { canWrite } from "./session.js";
 import { signalsPanel } from "./signals.js";
 import { summaryPanels } from "./summary.js";
 import { usagePanel } from "./usage.js";
 import { workloadsPanel } from "./workloads.js";
+
+const DEMO_NOTICE_MS = 3600e3;
 
 function describeMode({ mode, configuredMode }) {
   return mode === configuredMode ? `${mode} mode` : `${configuredMode} mode, no candidates`;
@@ -22,6 +25,18 @@ function describeMode({ mode, configuredMode }) {
 
 function countApplications(summary, detail) {
   return detail ? detail.ranking.items.filter((row) => !row.partOfEvictd).length : summary.workloads;
+}
+
+/** Link to the latest eviction on a demo node, because the dashboard opens on the real host. */
+function demoNotice(nodes, now) {
+  const ageOf = ({ lastEviction }) => now - Date.parse(lastEviction.time);
+  const [latest] = [...nodes.values()]
+    .filter((summary) => summary.demo && summary.lastEviction && ageOf(summary) < DEMO_NOTICE_MS)
+    .sort((a, b) => ageOf(a) - ageOf(b));
+  return latest && h("p", { class: "notice info", "data-key": "demo" },
+    `The demo node ${latest.node} evicted ${latest.lastEviction.workload} `, age(latest.lastEviction.time, now), ". ",
+    nodeLink(latest.node, "Show the demo node"),
+  );
 }
 
 export function nodePage(state, name, now) {
@@ -51,6 +66,8 @@ export function nodePage(state, name, now) {
     staleReason !== null && state.connection === "live" &&
       h("p", { class: "notice warning" }, h("strong", {}, "Stale data: "), staleReason),
     !isStale(state, name) && [diskBanner(node, incident), forecastBanner(node.detail, isWritable)],
+    !summary.demo && demoNotice(state.nodes, now),
+    resourcesPanel(node),
     summaryPanels(summary, node, incident, isStale(state, name), now),
     runningPanel(node.detail, isWritable, now),
     stoppedPanel(node.detail.status.down, isWritable && summary.configuredMode === "act", now),

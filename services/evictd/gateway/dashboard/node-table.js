@@ -1,8 +1,8 @@
 // List all nodes, a page at a time, starting with those that need attention.
 
-import { age, badge, button, nodeLink, note, panel, placeholder, table } from "./components.js";
+import { age, badge, button, nodeLink, note, panel, placeholder, searchBox, table } from "./components.js";
 import { h } from "./dom.js";
-import { formatCount } from "./format.js";
+import { compareNames, formatCount } from "./format.js";
 import { describeHealth, displayedHealth, HEALTH_TONES } from "./summary.js";
 
 const PAGE_SIZE = 50;
@@ -16,7 +16,6 @@ const COLUMNS = {
   Stopped: "number",
   Sampled: "number optional",
 };
-const collator = new Intl.Collator("en", { numeric: true });
 
 export function nodeTableLink(nodes) {
   const unhealthy = [...nodes.values()].filter((summary) => displayedHealth(summary) !== "Healthy" && !summary.demo).length;
@@ -46,9 +45,8 @@ export function nodeTable({ nodes, localNode, nodeFilter, nodePage }, now) {
   const rows = matching
     .slice(page * PAGE_SIZE, (page + 1) * PAGE_SIZE)
     .map((summary) => nodeRow(summary, localNode, now));
-  const label = "Filter by name or health";
   const controls = h("div", { class: "row" },
-    h("input", { type: "search", "data-action": "filterNodes", "aria-label": label, placeholder: label, value: nodeFilter }),
+    searchBox("Filter by name or health", "filterNodes", nodeFilter),
     lastPage > 0 && h("div", { class: "row" },
       button("Previous", "showNodePage", page - 1, { "aria-disabled": String(page === 0) }),
       note(`Page ${page + 1} of ${lastPage + 1}`),
@@ -61,7 +59,7 @@ export function nodeTable({ nodes, localNode, nodeFilter, nodePage }, now) {
 function compareNodes(a, b) {
   return a.demo - b.demo
     || HEALTH_ORDER.indexOf(displayedHealth(a)) - HEALTH_ORDER.indexOf(displayedHealth(b))
-    || collator.compare(a.node, b.node);
+    || compareNames(a.node, b.node);
 }
 
 function nodeRow(summary, localNode, now) {

@@ -84,7 +84,7 @@ function signalChart(node, { signal, available, capacity }, options) {
     markers: listEvictions(node, options.start).map(evictionMarker),
     points,
     thresholds,
-    format,
+    unit: describeSignal(signal).unit,
   });
 }
 

@@ -38,6 +38,9 @@ export const state = {
   /** The only workload in the usage chart, or "" for those that grew most. */
   chartedWorkload: "",
   rankingSignal: "",
+  workloadFilter: "",
+  /** The name of an order in workloads.js, or "" for the first. */
+  workloadOrder: "",
   cursor: null,
   nodeFilter: "",
   nodePage: 0,

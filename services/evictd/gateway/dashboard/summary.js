@@ -1,14 +1,16 @@
 // The top of a node's page: its health, the next workload to be evicted, and the last 24 hours.
 
-import { age, note, panel } from "./components.js";
+import { age, cappedList, note, panel } from "./components.js";
 import { findCause, findFileSystem, listLowDataDisks, measureItems } from "./disks.js";
 import { h } from "./dom.js";
 import { formatAmount, formatCount, formatDay, formatMinute, qualifiedName } from "./format.js";
-import { isEvicted, isFailed, isPressureEvent } from "./history.js";
+import { affectedWorkload, isEvicted, isFailed, isPressureEvent } from "./history.js";
 import { describeSignal, isDiskSignal, isStallSignal } from "./signal-table.js";
 import { RECORDS_MAX } from "./store.js";
 
 const DAY_MS = 86400e3;
+/** The panels share a row, so one long list would stretch all of them. */
+const VISIBLE_NOTES = 2;
 const RESOURCES = { MemoryPressure: "Memory", DiskPressure: "Disk", PIDPressure: "PID" };
 
 /** The tone of each health value, most urgent first. */
@@ -36,6 +38,10 @@ function headline(text, tone = "") {
   return h("p", { class: `headline ${tone}` }, text);
 }
 
+function noteList(noun, items, buildNote) {
+  return cappedList(noun, items, VISIBLE_NOTES, (part) => part.map(buildNote));
+}
+
 function staleHealth({ observed }, now) {
   return [
     headline("Unknown"),
@@ -47,6 +53,11 @@ function describeOutlook(node) {
   const [[first], [low]] = [node.detail.status.forecasts, listLowDataDisks(node)];
   if (first) return `No pressure yet, but ${nameGrower(first.forecast)} keeps growing.`;
   return low ? `${describeSignal(low).label}: low, but without a threshold.` : "No memory, disk or PID pressure.";
+}
+
+function describeRecovery({ summary, status: { forecasts: [first] } }) {
+  const outlook = first ? `, but ${nameGrower(first.forecast)} keeps growing` : ". The condition clears after its transition period";
+  return `${describeHealth(summary)} has ended${outlook}.`;
 }
 
 function health(node, now) {
@@ -62,12 +73,13 @@ function health(node, now) {
   return [
     warning ? headline(warning, "warning") : headline(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]),
     summary.health === "Healthy" && note(describeOutlook(node)),
-    status.leaks.filter((leak) => !isForecast(leak)).map((leak) => leakNote(leak, now)),
+    noteList("suspected leak", status.leaks.filter((leak) => !isForecast(leak)), (leak) => leakNote(leak, now)),
     isRecovering
-      ? note(`${describeHealth(summary)} has ended. The condition clears after its transition period.`)
+      ? note(describeRecovery(node.detail))
       : reported.map(({ message, since }) => note(message, since && [" · began ", age(since, now)])),
     unreported.length > 0 && note(`Not reported by this node: ${unreported.map(({ type }) => RESOURCES[type] ?? type).join(" and ")} signals.`),
-    [summary.message, isUnrelieved && status.shortfall?.consumer, ...status.warnings].filter(Boolean).map((text) => note(text)),
+    [summary.message, isUnrelieved && status.shortfall?.consumer].filter(Boolean).map((text) => note(text)),
+    noteList("warning", status.warnings, (text) => note(text)),
     labelNote(Object.keys(status.labelProblems)),
   ];
 }
@@ -94,14 +106,13 @@ function leakNote({ pod, signal, before, usage, limit, expectedTime }, now) {
 function nextVictim(node, diskIncident) {
   const { summary, status: { next, leaving, mode, holds, forecasts }, ranking, thresholds, causeGoesFirst } = node.detail;
   const running = leaving.find(({ dryRun }) => !dryRun);
-  const holdNotes = holds.map((hold) => note(h("strong", {}, "Hold: "), hold));
+  const holdNotes = noteList("hold", holds, (hold) => note(h("strong", {}, "Hold: "), hold));
   if (running) {
-    const name = qualifiedName(running);
-    const row = ranking.items.find(({ pod }) => qualifiedName(pod) === name);
     const progress = note("Its eviction is running.", next && ` After it: ${qualifiedName(next)}.`);
-    return [headline(name), note(row?.why), progress, holdNotes];
+    return [headline(qualifiedName(running)), progress, holdNotes];
   }
-  if (forecasts.length > 0) return [forecastVictim(forecasts, mode), holdNotes];
+  const forecast = findDecisiveForecast(forecasts.map((entry) => entry.forecast), ranking.signal);
+  if (forecast) return [forecastVictim(forecast, mode), holdNotes];
   const isDiskLow = diskIncident?.isLow && isDiskSignal(ranking.signal);
   return [
     isDiskLow && !next && causeGoesFirst ? diskVictim(node, diskIncident) : [
@@ -139,16 +150,24 @@ function describeCandidate(next, { signal, items }, diskIncident) {
   return `It has priority ${row.priority} and uses ${formatAmount(signal, row.usage)}${resource}.`;
 }
 
-function forecastVictim(forecasts, mode) {
-  const { pod, victims } = forecasts.find(({ forecast }) => forecast.victims)?.forecast ?? {};
+/** Without victims, a forecast for another resource or for a workload's own limit does not overrule the ranking. */
+function findDecisiveForecast(forecasts, rankedSignal) {
+  const concernsRanking = ({ signal, boundary }) =>
+    ["Threshold", "Full"].includes(boundary) && describeSignal(signal).resource === describeSignal(rankedSignal).resource;
+  return forecasts.find(({ victims }) => victims) ?? forecasts.find(concernsRanking);
+}
+
+function forecastVictim(forecast, mode) {
+  const { pod, victims, outcome } = forecast;
   if (!victims) {
-    const isTruncated = forecasts.some(({ forecast }) => forecast.outcome === "Truncate");
-    return [headline("None"), note(isTruncated ? "Truncating the log makes an eviction unnecessary." : "The present growth leads to no eviction.")];
+    const text = outcome === "Truncate" ? "Truncating the log makes an eviction unnecessary." : `The growth of ${nameGrower(forecast)} leads to no eviction.`;
+    return [headline("None"), note(text)];
   }
   const isVictim = victims.some(({ uid }) => uid === pod.uid);
   return [
     headline(qualifiedName(isVictim ? pod : victims[0])),
     note(`If ${isVictim ? "it" : qualifiedName(pod)} keeps growing at this rate.`),
+    outcome === "EndProcess" && note("Only this process is ended."),
     victims.length > 1 && note(`Evicted together: ${victims.map(qualifiedName).join(", ")}.`),
     mode !== "act" && note(`Nothing is stopped in ${mode} mode.`),
   ];
@@ -165,19 +184,25 @@ function lastDay({ history, events, detail }, now) {
   const when = ({ time }) =>
     `${formatDay(Date.parse(time), now).toLowerCase()} at ${formatMinute(Date.parse(time))}`;
   const recent = history.filter(isRecent);
-  const evicted = recent.filter(isEvicted);
+  const evicted = recent.filter((entry) => isEvicted(entry) && !entry.isProcess);
+  const processes = recent.filter((entry) => isEvicted(entry) && entry.isProcess);
   const failed = recent.filter(isFailed);
   const pressure = events.find((entry) => isRecent(entry.event) && isPressureEvent(entry));
+  const kills = [...(detail.status.oomKills ?? [])].reverse();
   const stopped = detail.status.down.length;
   const count = `${recent.length === RECORDS_MAX ? "At least " : ""}${formatCount(evicted.length, "eviction")}`;
   return [
     headline(evicted.length > 0 ? count : "No evictions"),
-    evicted.length > 0
-      ? note(`Latest: ${evicted[0].workload}, ${when(evicted[0])}.`)
-      : note(pressure ? `Latest pressure event: ${pressure.title}, ${when(pressure.event)}.` : "No pressure events are on record."),
+    evicted.length > 0 && note(`Latest: ${evicted[0].workload}, ${when(evicted[0])}.`),
+    processes.length > 0 && note(
+      h("strong", {}, `${formatCount(processes.length, "process", "processes")} ended. `),
+      `Latest: in ${affectedWorkload(processes[0])}, ${when(processes[0])}.`,
+    ),
+    !recent.some(isEvicted) && kills.length === 0 &&
+      note(pressure ? `Latest pressure event: ${pressure.title}, ${when(pressure.event)}.` : "No pressure events are on record."),
     failed.length > 0 && note(h("strong", {}, `${formatCount(failed.length, "attempt")} failed.`)),
     stopped > 0 && note(`${formatCount(stopped, "workload")} still stopped.`),
-    [...(detail.status.oomKills ?? [])].reverse().map((kill) => killNote(kill, now)),
+    noteList("OOM kill", kills, (kill) => killNote(kill, now)),
   ];
 }
 

@@ -4,8 +4,8 @@ import { drawLine, findAtCursor, formatPointTime, plot, SPAN_MS_MIN } from "./ch
 import { workloadButtons } from "./commands.js";
 import { badge, button, note, panel, placeholder, rangeButtons, table } from "./components.js";
 import { h } from "./dom.js";
-import { formatBytes, formatCount, formatDate, formatMinute, qualifiedName } from "./format.js";
-import { evictionMarker, isEvicted } from "./history.js";
+import { formatBytes, formatCount, formatDate, formatDuration, formatMinute, qualifiedName } from "./format.js";
+import { affectedWorkload, evictionMarker, isEvicted } from "./history.js";
 import { canWrite } from "./session.js";
 
 export const USAGE_SECONDS_MAX = 14 * 86_400;
@@ -15,6 +15,9 @@ const LINES_MAX = 6;
 /** Smaller growth is noise, so such workloads are ordered by size. */
 const GROWTH_BYTES_MIN = 8 << 20;
 const STEADY_FRACTION = 0.05;
+/** Records this soon after a start can still contain the peak of the previous instance. */
+const START_MARGIN_SECONDS = 15;
+const TREND_STEPS_MIN = 3;
 
 export function usagePanel({ name, usage, history, detail }, state, now) {
   const ranges = rangeButtons("Usage period", RANGES, "setUsageRange", state.usageSeconds);
@@ -25,7 +28,7 @@ export function usagePanel({ name, usage, history, detail }, state, now) {
   const lines = (selected ? [selected] : pickNotable(usage.items)).map((item, index) => (
     { item, points: listPoints(usage, item), className: `line-${index}` }
   ));
-  const evictions = history.filter(({ workload }) => lines.some(({ item }) => item.workload === workload));
+  const evictions = history.filter((entry) => lines.some(({ item }) => item.workload === affectedWorkload(entry)));
   const options = chartOptions(usage, lines.flatMap(({ points }) => points), evictions, state, now);
   const inspected = state.cursor !== null && lines.map(({ points }) => findAtCursor(points, options)).find(Boolean);
   const columns = { Workload: null, Growth: "number", [inspected ? formatPointTime(inspected, options) : "Latest"]: "number" };
@@ -75,9 +78,16 @@ function measureGrowth({ values }) {
   return Math.max(...values) - values.find(Boolean);
 }
 
-/** Compare the latest usage with the median since the last stop. A start-up does not move a median. */
-export function describeTrend({ values, latest }) {
-  const sorted = values.slice(values.lastIndexOf(0) + 1).filter(Boolean).sort((a, b) => a - b);
+/**
+ * Compare the latest usage with the median since the last start. A start-up does not move a median.
+ *
+ * A quick restart leaves no zero among the values, so only `startTime`, which may be null, reveals it.
+ */
+export function describeTrend({ start, stepSeconds }, { values, latest }, startTime, now) {
+  const started = startTime ? Date.parse(startTime) : -Infinity;
+  const firstStep = Math.ceil((started / 1000 + START_MARGIN_SECONDS - start) / stepSeconds);
+  if (values.length - firstStep < TREND_STEPS_MIN) return `up ${formatDuration(now - started)}`;
+  const sorted = values.slice(Math.max(firstStep, values.lastIndexOf(0) + 1)).filter(Boolean).sort((a, b) => a - b);
   const median = sorted[Math.floor(sorted.length / 2)] ?? latest;
   if (latest === 0 || Math.abs(latest - median) < Math.max(GROWTH_BYTES_MIN, median * STEADY_FRACTION)) return "steady";
   return latest > median ? "rising" : "falling";
@@ -110,15 +120,13 @@ export function listPoints({ start, stepSeconds }, { values }) {
 export function chartOptions(usage, points, history, { cursor }, end) {
   // Leave out the time before the records begin, so that a new installation's lines are readable.
   const start = Math.max(usage.start * 1000, Math.min(((usage.since ?? 0) - usage.stepSeconds) * 1000, end - SPAN_MS_MIN));
-  const peak = Math.max(1, ...points.map(({ value }) => value));
-  const unit = 2 ** (Math.floor(Math.log2(peak)) - 2);
   return {
     start,
     end,
     cursor,
-    maximum: (Math.floor(peak / unit) + 1) * unit,
+    maximum: Math.max(1, ...points.map(({ value }) => value)),
     gap: 1500 * usage.stepSeconds,
-    format: formatBytes,
+    unit: "bytes",
     thresholds: [],
     markers: history.filter((entry) => isEvicted(entry) && Date.parse(entry.time) >= start).map(evictionMarker),
   };

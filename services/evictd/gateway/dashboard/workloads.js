@@ -1,19 +1,27 @@
 // List a node's workloads: usage, limit, trend and whether each may be evicted.
 
 import { workloadButtons } from "./commands.js";
-import { badge, button, disclosure, note, panel, placeholder, table } from "./components.js";
+import { badge, button, cappedList, disclosure, note, panel, placeholder, searchBox, table } from "./components.js";
 import { formatRate } from "./disk-usage.js";
 import { findFileSystem, listAliases, measureItems, sumByWorkload } from "./disks.js";
 import { h } from "./dom.js";
 import { findForecast } from "./forecasts.js";
-import { formatAmount, formatBytes, formatCount, qualifiedName } from "./format.js";
+import { compareNames, formatAmount, formatBytes, qualifiedName } from "./format.js";
 import { isDiskSignal, isStallSignal, listMainSignals, signalTitle } from "./signal-table.js";
 import { describeTrend, leakBadge, sparkline } from "./usage.js";
 
 const TITLE = "Workloads";
-/** Further rows are folded, because the page is rebuilt every second. */
-const VISIBLE_ROWS = 200;
+const VISIBLE_ROWS = 25;
 const ANSWERS = ["Yes", "Only as the cause", "No"];
+const shareOfLimit = ({ usage, limit }) => (limit ? usage / limit : -1);
+/** Rows that compare as equal stay in eviction order. */
+const ORDERS = {
+  "Eviction order": () => 0,
+  Name: (a, b) => compareNames(qualifiedName(a.pod), qualifiedName(b.pod)),
+  "Highest usage": (a, b) => b.usage - a.usage,
+  "Closest to limit": (a, b) => shareOfLimit(b) - shareOfLimit(a),
+  "Lowest priority": (a, b) => a.priority - b.priority,
+};
 
 export function workloadsPanel(node, canWrite, state, now) {
   const { ranking: { signal, items }, detail, usage } = node;
@@ -29,8 +37,12 @@ export function workloadsPanel(node, canWrite, state, now) {
   const writeRate = (name) => writes && formatRate(signal, writes.get(name)?.perSecond);
   const isGrowing = (name) => findForecast(detail, name) || writeRate(name);
   const urgency = (row) => isGrowing(qualifiedName(row.pod)) ? -1 : ANSWERS.indexOf(row.evictable);
-  const applications = items.filter((row) => !row.partOfEvictd).sort((a, b) => urgency(a) - urgency(b));
-  const own = items.filter((row) => row.partOfEvictd);
+  const query = state.workloadFilter.trim().toLowerCase();
+  const matching = items
+    .filter(({ pod }) => qualifiedName(pod).toLowerCase().includes(query))
+    .sort((a, b) => ORDERS[state.workloadOrder]?.(a, b) || urgency(a) - urgency(b));
+  const applications = matching.filter((row) => !row.partOfEvictd);
+  const own = matching.filter((row) => row.partOfEvictd);
   const usageByName = new Map(usage.items.map((item) => [item.workload, item]));
   const rows = (selection, hasButtons) => h("div", { class: "workloads" },
     table(hasButtons ? { ...columns, Actions: "number actions" } : columns, selection.map((row) => {
@@ -42,7 +54,7 @@ export function workloadsPanel(node, canWrite, state, now) {
         isStallSignal(signal) ? formatBytes(row.usage) : formatAmount(signal, row.usage),
         row.limit === null ? h("span", { class: "note" }, "none") : formatAmount(signal, row.limit),
         h("div", { class: "row" },
-          writes ? writeRate(name) ?? note("–") : memoryTrend(node, name, item, state, now),
+          writes ? writeRate(name) ?? note("–") : memoryTrend(node, row, item, state, now),
         ),
         row.priority,
         eligibility(row, detail.status),
@@ -50,21 +62,30 @@ export function workloadsPanel(node, canWrite, state, now) {
       return { key: row.pod.uid, cells: hasButtons ? [...cells, workloadButtons(name, detail)] : cells };
     })),
   );
-  const further = applications.slice(VISIBLE_ROWS);
   return panel(TITLE, items.length > 0 && signalButtons(node, signal),
-    applications.length > 0
-      ? rows(applications.slice(0, VISIBLE_ROWS), canWrite)
-      : placeholder("No workloads found. ", h("code", {}, "evictd doctor"), " checks the container engine."),
-    further.length > 0 && disclosure("further-workloads", formatCount(further.length, "more workload"), () => rows(further, canWrite)),
+    items.length > 0 && listControls(state),
+    applications.length > 0 && cappedList("workload", applications, VISIBLE_ROWS, (part) => rows(part, canWrite)),
+    items.every((row) => row.partOfEvictd)
+      ? placeholder("No workloads found. ", h("code", {}, "evictd doctor"), " checks the container engine.")
+      : matching.length === 0 && placeholder("No workload matches."),
     own.length > 0 && disclosure("own-containers", `evictd's own containers (${own.length})`, () => rows(own, false)),
   );
 }
 
-function memoryTrend({ detail, usage }, name, item, state, now) {
-  const forecast = findForecast(detail, name, (signal) => !isDiskSignal(signal));
+function listControls({ workloadFilter, workloadOrder }) {
+  return h("div", { class: "list-controls", "data-key": "controls" },
+    searchBox("Filter by name", "filterWorkloads", workloadFilter),
+    h("select", { "data-action": "sortWorkloads", "aria-label": "Sort by" },
+      Object.keys(ORDERS).map((name) => h("option", { selected: name === workloadOrder && "" }, name)),
+    ),
+  );
+}
+
+function memoryTrend({ detail, usage }, { pod, startTime }, item, state, now) {
+  const forecast = findForecast(detail, qualifiedName(pod), (signal) => !isDiskSignal(signal));
   return [
     item && sparkline(usage, item, state, now, Boolean(forecast)),
-    note(forecast ? `+${forecast.rate}` : item && describeTrend(item)),
+    note(forecast ? `+${forecast.rate}` : item && describeTrend(usage, item, startTime, now)),
   ];
 }
 
