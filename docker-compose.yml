@@ -329,6 +329,7 @@ services:
       EVICTD_BROKERUSER: gateway
       EVICTD_BROKERPASSWORD_FILE: /logins/gateway
       EVICTD_GATEWAY: *gateway-address
+      EVICTD_PORT: ${EVICTD_PORT:-18830}
     volumes:
       - *config
       - *local-config
@@ -343,13 +344,17 @@ services:
     depends_on:
       config-check: {condition: service_completed_successfully}
 
-  # Does nothing, but `docker compose up` reports a failed service only if another depends on it.
+  # Ends the output of `docker compose up` with the ready line, and then sleeps. `up` reports a
+  # failed service only if another depends on it.
   ready:
-    <<: *evictd
-    restart: "no"
-    entrypoint: ["setpriv", "--nnp", "sleep", "infinity"]
-    command: []
-    network_mode: none
+    <<: *check
+    labels: {evictd.protect: "true"}
+    entrypoint: ["setpriv", "--nnp", "/bin/sh", "-c"]
+    command:
+      - >-
+        line=$$(evictd wait 2>/dev/null) &&
+        echo "$$line; next, run: docker compose run --rm cli status";
+        exec sleep infinity
     stop_signal: SIGKILL
     depends_on:
       startup-check: {condition: service_completed_successfully}

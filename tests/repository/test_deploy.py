@@ -49,7 +49,7 @@ def test_services_are_unprivileged_and_resource_limited(service: dict[str, Any])
     assert service["mem_limit"]
     assert service["oom_score_adj"] == "${EVICTD_OOM_SCORE_ADJ:-0}"
     assert {"max-size", "max-file"} <= set(service["logging"]["options"])
-    is_command = service["restart"] == "no" and "sleep" not in service.get("entrypoint", ())
+    is_command = service["restart"] == "no" and "sleep" not in str(service["command"])
     role = {"evictd.role": "command"} if is_command else {}
     assert service["labels"] == {"evictd.protect": "true", **role}
 
@@ -80,7 +80,7 @@ def test_only_setup_cli_and_engine_clients_run_as_root() -> None:
     for file in (SYSTEM, SMALL):
         users = {name: service.get("user") for name, service in services(file).items()}
         root = {"bus-acl", "bus-init", "cli"}
-        state_readers = {"config-check", "startup-check"} if file == SMALL else set()
+        state_readers = {"config-check", "startup-check", "ready"} if file == SMALL else set()
         holders = (engine_users(file) | state_readers) - root
         assert {name for name, user in users.items() if user == "0:0"} == root
         assert {users[name] for name in holders} == {"${EVICTD_ENGINE_USER:-0:0}"}
@@ -173,7 +173,7 @@ def test_broker_user_matches_the_password_file(file: str) -> None:
     logins = [
         environment for environment in environments if "EVICTD_BROKERPASSWORD_FILE" in environment
     ]
-    assert len(logins) == (10 if file == SYSTEM else 4)
+    assert len(logins) == (11 if file == SYSTEM else 5)
     for environment in logins:
         assert (
             Path(environment["EVICTD_BROKERPASSWORD_FILE"]).stem == environment["EVICTD_BROKERUSER"]
@@ -224,7 +224,7 @@ def test_both_compose_files_have_the_same_broker() -> None:
     full, small = services(SYSTEM), services(SMALL)
     for init in (full["bus-init"], small["bus-init"]):
         init["volumes"] = [volume for volume in init["volumes"] if "state/" not in volume]
-    for name in ("bus", "oom-guard", "ready", *ONE_SHOT):
+    for name in ("bus", "oom-guard", *ONE_SHOT):
         assert full[name] == small[name]
 
 

@@ -13,6 +13,7 @@ from evictd.app.config_examination import RejectedConfig, examine_config
 from evictd.app.credentials import broker_address
 from evictd.app.host_discovery import local_node_name
 from evictd.app.liveness_files import has_exited, liveness_files, read_reason
+from evictd.cli.client_config import find_published_address
 from evictd.cli.config_loading import find_active_file
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.output import print_notice
@@ -65,7 +66,18 @@ def wait_command(bus: BusOptions, *, config_only: bool) -> None:
         return
     for warning in examined.file_warnings:
         print_notice(f"warning: {warning}")
-    click.echo(f"evictd is ready {_wait(bus, examined.loaded.configuration, warns=True)}")
+    configuration = examined.loaded.configuration
+    state = _wait(bus, configuration, warns=True)
+    click.echo(f"evictd is ready {state}{_describe_published_broker(configuration)}")
+
+
+def _describe_published_broker(configuration: Configuration) -> str:
+    """Say where the host reaches the Compose stack's broker; empty for any other broker."""
+    try:
+        address = find_published_address(broker_address(configuration))
+    except InputError:  # The engine chose the port.
+        return "; `docker compose ps` shows the MQTT port"
+    return "" if address is None else f"; MQTT is at {address.host}:{address.port}"
 
 
 def _describe_fallback(bus: BusOptions, examined: RejectedConfig) -> str:
