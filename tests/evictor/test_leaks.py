@@ -139,3 +139,15 @@ def test_leaking_host_process_is_reported_until_it_ends(name, steps):
     assert host.harness.state.decision.leaks == ()
     ((_, data),) = warnings_of(host)
     assert data["message"].startswith(f"host/{name}-100 grew from ")
+
+
+@pytest.mark.parametrize("days", [28, 45, 90])
+@pytest.mark.parametrize("fields", [{}, {"protected": True}, {"limits": {"memory": 4200 * MIB}}])
+def test_leak_that_outlasts_the_history_is_reported_days_ahead(days, fields):
+    free = 8000 if "limits" in fields else HARD + 3900
+    host = DefaultHost(free, {"app": leak(300, 3900, 0, days * DAY)}, {"app": fields})
+    assert host.run(days * DAY - 12 * HOUR, step=6 * HOUR) == []
+    ((seconds, data),) = warnings_of(host)
+    assert 1 <= days - seconds / DAY <= 2.1
+    expected = (datetime.fromisoformat(data["expectedTime"]) - START).total_seconds()
+    assert expected / DAY == pytest.approx(days, abs=0.2)

@@ -180,6 +180,15 @@ class Timeline:
             start = first
         return self._trace(start, before, seconds, self._fitted_until)
 
+    def measure_drift(self) -> Growth | None:
+        """Return the growth since the history's first day, which the baseline follows if slow."""
+        end = self.times[0] + DAY_SECONDS
+        before = self._find_peak(-inf, end)
+        if self.usage[-1] <= before:
+            return None
+        start = bisect_right(list(accumulate(self.usage, max)), before) - 1
+        return self._trace(start, before, self.times[-1] - self.times[start], self._fitted_until)
+
     def measure_build(self) -> Growth | None:
         """Return a build's growth. That earlier builds have fitted makes none of it usual."""
         times, usage = self.times, self.usage

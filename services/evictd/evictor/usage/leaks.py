@@ -8,6 +8,7 @@ from functools import cache
 
 from msgspec import Struct, structs
 
+from evictd.core.baseline import WINDOW_SECONDS
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
@@ -95,14 +96,14 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
         ):
             continue
         growth = headroom.measurement.growth_of(qualified_name(headroom.pod))
-        if growth is not None and _is_suspect(growth, headroom.amount):
+        if growth is not None and (whole := _find_suspect_growth(headroom, growth)):
             # The host's headroom may be going to another consumer, which is then the one to name.
             if (
                 key in known
                 or headroom.limit
                 or key[0] in find_cause_uids(signal, headroom.reserve)
             ):
-                leaks[key] = _describe(headroom, growth, now)
+                leaks[key] = _describe(headroom, growth, whole, now)
         elif key in known and _has_ended(growth, known[key]):
             del leaks[key]
     kept = list(leaks.items())[:LEAKS_MAX]
@@ -197,25 +198,36 @@ def _divide_among_replicas(
     return shares
 
 
-def _is_suspect(growth: Growth, headroom: int) -> bool:
-    """Return whether the growth that is not settled, recent or a single step rivals the headroom.
+def _find_suspect_growth(headroom: _Headroom, growth: Growth) -> Growth | None:
+    """Return the growth to report, if it rivals the headroom. An even leak does so halfway.
 
-    An even leak does so halfway. Growth that is slight for the workload does not count.
+    Growth that is slight for the workload counts only as the end of a longer rise that is not.
     """
+    evidence, seconds = _measure_evidence(growth), growth.seconds * headroom.amount / growth.amount
+    if evidence < headroom.amount * (1 - SETTLED_FRACTION) or not 0 < seconds <= NOTICE_SECONDS_MAX:
+        return None
+    least = growth.levels[-1] * (1 - SIMILAR_FRACTION)
+    if evidence >= least:
+        return growth
+    drift = headroom.measurement.timeline_of(qualified_name(headroom.pod)).measure_drift()
+    is_long = drift is not None and drift.seconds > WINDOW_SECONDS
+    return drift if drift and is_long and _measure_evidence(drift) >= least else None
+
+
+def _measure_evidence(growth: Growth) -> float:
+    """Return the growth that is not settled, recent or a single step."""
     recent = growth.rise_within(EVIDENCE_SECONDS)
-    evidence = min(growth.unsettled - recent, growth.amount - growth.largest_step)
-    least = max(headroom * (1 - SETTLED_FRACTION), growth.levels[-1] * (1 - SIMILAR_FRACTION))
-    return evidence >= least and 0 < growth.seconds * headroom / growth.amount <= NOTICE_SECONDS_MAX
+    return min(growth.unsettled - recent, growth.amount - growth.largest_step)
 
 
-def _describe(headroom: _Headroom, growth: Growth, now: Now) -> SuspectedLeak:
+def _describe(headroom: _Headroom, growth: Growth, whole: Growth, now: Now) -> SuspectedLeak:
     seconds = growth.seconds
     return SuspectedLeak(
         pod=pod_reference(headroom.pod),
         signal=headroom.signal,
-        before=round(growth.levels[0]),
+        before=round(whole.levels[0]),
         usage=round(growth.levels[-1]),
-        seconds=round(seconds),
+        seconds=round(whole.seconds),
         expected_time=add_seconds(now.utc, round(seconds * headroom.amount / growth.amount)),
         limit=headroom.limit,
     )
@@ -223,4 +235,5 @@ def _describe(headroom: _Headroom, growth: Growth, now: Now) -> SuspectedLeak:
 
 def _has_ended(growth: Growth | None, leak: SuspectedLeak) -> bool:
     """Return whether most of the reported growth has settled or was freed."""
-    return growth is None or growth.unsettled < (leak.usage - leak.before) * NOTABLE_FRACTION
+    above_baseline = (leak.usage - leak.before) * WINDOW_SECONDS / max(WINDOW_SECONDS, leak.seconds)
+    return growth is None or growth.unsettled < above_baseline * NOTABLE_FRACTION
