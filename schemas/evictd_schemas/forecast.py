@@ -25,6 +25,9 @@ class GrowthForecast(Struct, frozen=True, kw_only=True, rename="camel", omit_def
     - `reclaims_first`: disk space is reclaimed first, which may avoid the eviction.
     - `full_time`: when the disk will be full if nothing is done. Null for other resources.
     - `process`: the program, if the victim is one of its own processes, `WORKLOAD.PROGRAM-PID`.
+    - `service`: set if several replicas fill a disk. `usage` and `per_second` are their totals.
+    - `step_seconds`: the time between the steps in which a disk fills; 0 if it fills evenly.
+    - `logging`: the workload fills the disk with its log.
     """
 
     pod: PodReference
@@ -43,3 +46,6 @@ class GrowthForecast(Struct, frozen=True, kw_only=True, rename="camel", omit_def
     reclaims_first: bool = False
     full_time: Timestamp | None = None
     process: str = ""
+    service: str = ""
+    step_seconds: float = 0
+    logging: bool = False

@@ -8,7 +8,7 @@ EvictionRequests published here.
 
 from collections.abc import Callable, Sequence
 from functools import cache, partial
-from itertools import filterfalse
+from itertools import chain, filterfalse
 
 from msgspec import structs
 
@@ -178,7 +178,7 @@ def _pick_threshold(
 
     Thresholds waiting for an earlier eviction are skipped; the reason is None unless all are
     waiting. A soft eviction never blocks a hard threshold. If the profile allows it, a threshold
-    that no cleanup or eviction can help yields to the next.
+    that no cleanup or eviction can help yields to the next, or to a disk that is not reported yet.
     """
     waits = [
         (
@@ -197,7 +197,18 @@ def _pick_threshold(
     if len(unblocked) == 1 or not context.rules.profile.goes_on_to_next_shortage:
         return unblocked[0], None
     relievable = (item for item in unblocked if _can_be_relieved(context, state, item, select))
-    return next(relievable, unblocked[0]), None
+    unreported_disks = (
+        item
+        for item in unblocked
+        if disk_selection.stops_only_writer(context.rules, item.signal)
+        and _is_unreported(
+            state, item.signal, explain_no_victim(context, state, item, select(item))
+        )
+    )
+    is_reported = unblocked[0].signal in state.breaches.no_victim_boot_seconds
+    is_disk = disk_selection.stops_only_writer(context.rules, unblocked[0].signal)
+    others = unreported_disks if is_reported or is_disk else ()
+    return next(chain(relievable, others, unblocked)), None
 
 
 def _can_be_relieved(

@@ -29,11 +29,9 @@ def update_losses(rules: Rules, state: EvictorState) -> EvictorState:
     return state.with_disk(declines=losses)
 
 
-def find_truncation_size(rules: Rules, state: EvictorState, signal: str, uid: str) -> int | None:
-    """Return the size above which a writer's log is truncated, if that limits its growth."""
-    settings, tracker = rules.log_truncation, state.disk.growth_tracker
-    track = tracker.tracks.get(uid) if tracker else None
-    if settings is None or track is None or not is_log_flood(state, signal, uid):
+def find_truncation_size(rules: Rules, state: EvictorState, track: GrowthWindow) -> int | None:
+    """Return the size above which a workload's log is truncated, or None if it never is."""
+    if (settings := rules.log_truncation) is None:
         return None
     pod = _find_pod(state, track)
     is_kept = pod.has_log_rotation or any(keeps_container(entry, pod) for entry in settings.keep)
@@ -41,12 +39,11 @@ def find_truncation_size(rules: Rules, state: EvictorState, signal: str, uid: st
     return None if is_kept or has_failed else settings.above_bytes
 
 
-def is_log_flood(state: EvictorState, signal: str, uid: str) -> bool:
-    """Return whether the workload is using up disk space with its log."""
+def find_log_track(state: EvictorState, signal: str, uid: str) -> GrowthWindow | None:
+    """Return a workload's scans, if it has any and a log can use up what the signal measures."""
     tracker = state.disk.growth_tracker
-    track = tracker.tracks.get(uid) if tracker else None
     is_space = resource_of(signal) is not Resource.INODES
-    return is_space and track is not None and track.is_logging(signal)
+    return tracker.tracks.get(uid) if tracker and is_space else None
 
 
 def _find_pod(state: EvictorState, track: GrowthWindow) -> Pod:
@@ -61,10 +58,11 @@ def _limit_log(rules: Rules, state: EvictorState, signal: str, growth: DiskGrowt
     A log that has passed that size is an ordinary writer until a reclaim has truncated it. Since a
     reclaim precedes every stop, only a log that cannot be truncated gets its workload stopped.
     """
-    size = find_truncation_size(rules, state, signal, growth.pod.uid)
-    if size is None or not growth.logs or state.disk.growth_tracker is None:
+    track = find_log_track(state, signal, growth.pod.uid)
+    if track is None or not growth.logs or not track.is_logging(signal):
         return growth
-    track = state.disk.growth_tracker.tracks[growth.pod.uid]
+    if (size := find_truncation_size(rules, state, track)) is None:
+        return growth
     usage = 0 if _was_truncated(state, track) else track.log_usage(signal)
     remaining = size + growth.latest_per_second * rules.profile.reclaim_pause_seconds - usage
     if not 0 <= remaining <= FITTING_SHARE * (growth.left + track.log_usage(signal) - usage):

@@ -95,7 +95,7 @@ def describe_forecast(
 
 def describe_grower(item: GrowthForecast) -> str:
     """Say what is growing, such as "shop/web is filling the disk"."""
-    name, resource = qualified_name(item.pod), resource_of(item.signal)
+    name, resource = item.service or qualified_name(item.pod), resource_of(item.signal)
     if item.exemption == Obstacle.UNATTRIBUTED:
         name = "Something other than a measured workload"
     place = describe_place(item.signal)
@@ -110,6 +110,8 @@ def _describe_plan(item: GrowthForecast, verb: str, when: str) -> str:
     spare = item.full_time and (item.full_time - item.expected_time).total_seconds()
     if item.boundary == Boundary.FULL:
         return f"{_describe_boundary(item)} {when}, and {eviction} before then"
+    if item.step_seconds:
+        return f"{_describe_boundary(item)} {when}, and from then on {eviction} during a step"
     if spare and spare > HORIZON_SECONDS:
         return f"{_describe_boundary(item)} {when}, and {eviction} a day before none is left"
     return f"{eviction} {when}"
@@ -124,7 +126,7 @@ def _describe_eviction(item: GrowthForecast) -> str:
     if item.process:
         return f"end its runaway {item.process} process"
     is_victim = item.pod in item.victims
-    text = "it" if is_victim else qualified_name(item.victims[0])
+    text = "it" if is_victim and not item.service else qualified_name(item.victims[0])
     if others := len(item.victims) - 1:
         text += f" and {others} other workload{'s' if others > 1 else ''}"
     verb = VERBS.get(item.outcome, "evict")
@@ -177,6 +179,8 @@ def _explain(item: GrowthForecast) -> Iterator[str]:
     is_spared = bool(item.victims) and item.pod not in item.victims
     if (is_spared or item.steered) and item.exemption in OBSTACLES:
         yield f"evictd cannot stop it because {OBSTACLES[item.exemption]}."
+    elif is_spared and resource_of(item.signal) in DISK_RESOURCES:
+        yield f"{qualified_name(item.victims[0])} is filling the disk too."
     elif is_spared:
         yield f"{qualified_name(item.victims[0])} ranks ahead of it and frees enough."
     if is_spared and item.steered:
@@ -191,6 +195,9 @@ def _format_time(seconds: float) -> str:
 
 def _format_rate(item: GrowthForecast) -> str:
     """Format the rate in the shortest unit of time in which it is at least 1Mi, or 2 of a count."""
+    if item.step_seconds:
+        amount = _format(item, item.per_second * item.step_seconds)
+        return f"{amount} in one step every {format_period(item.step_seconds)}"
     least = 2 if resource_of(item.signal) in (Resource.PIDS, Resource.INODES) else 1 << 20
     seconds, unit = next(
         (entry for entry in RATE_UNITS if item.per_second * entry[0] >= least), RATE_UNITS[-1]

@@ -24,7 +24,6 @@ from evictd.evictor.attribution.disk.forecast import HORIZON_SECONDS
 from evictd.evictor.attribution.disk.growth import EXPLAINED_SHARE
 from evictd.evictor.attribution.disk.trend import DiskTrend
 from evictd.evictor.disk.descriptions import INSPECT_ADVICE, format_writes, suggest_entry
-from evictd.evictor.disk.losses import is_log_flood
 from evictd.evictor.disk.selection import find_loss
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.forecast.descriptions import describe_forecast
@@ -100,15 +99,14 @@ def _warn(
     warning = DiskWarning(
         urgency=urgency, writers=writers, recovered=recovered, until_boot_seconds=until
     )
-    is_log = is_log_flood(state, disk.key, item.pod.uid)
-    return warning, _report_filling(context, item, urgency, is_log=is_log) if is_news else None
+    return warning, _report_filling(context, state, item, urgency) if is_news else None
 
 
 def _remember_seconds(item: GrowthForecast, trend: DiskTrend) -> float:
     """Return how long a warning outlasts its growth, which may only have paused for the night."""
     if item.outcome == Outcome.TRUNCATE:
         return DAY_SECONDS
-    return max(MEMORY_SECONDS_MIN, min(3 * trend.seconds, 2 * DAY_SECONDS))
+    return max(MEMORY_SECONDS_MIN, 2 * item.step_seconds, min(3 * trend.seconds, 2 * DAY_SECONDS))
 
 
 def _find_urgency(item: GrowthForecast, now: Now) -> Urgency:
@@ -118,20 +116,27 @@ def _find_urgency(item: GrowthForecast, now: Now) -> Urgency:
     if item.victims and not item.dry_run:
         is_above = item.boundary == Boundary.THRESHOLD
         to_threshold = (item.expected_time - now.utc).total_seconds() if is_above else 0
-        seconds = max(to_threshold, seconds - HORIZON_SECONDS)
+        is_sudden = is_above and item.step_seconds
+        seconds = to_threshold if is_sudden else max(to_threshold, seconds - HORIZON_SECONDS)
     if seconds <= URGENT_SECONDS:
         return Urgency.WITHIN_HOURS
     return Urgency.WITHIN_A_DAY if seconds <= DAY_SECONDS else Urgency.LATER
 
 
 def _report_filling(
-    context: PassContext, item: GrowthForecast, urgency: Urgency, *, is_log: bool
+    context: PassContext, state: EvictorState, item: GrowthForecast, urgency: Urgency
 ) -> Emit:
     seconds = (item.expected_time - context.now.utc).total_seconds()
-    described = describe_forecast(item, seconds)
+    holds = state.commands.received.values()
+    described = describe_forecast(item, seconds, holds, pods=context.active_pods)
     sentences = [described.summary, described.detail]
     writer = next((pod for pod in context.active_pods if pod.uid == item.pod.uid), None)
-    if writer and is_log and not writer.has_log_rotation and writer.runtime != KUBERNETES_RUNTIME:
+    if (
+        writer
+        and item.logging
+        and not writer.has_log_rotation
+        and writer.runtime != KUBERNETES_RUNTIME
+    ):
         sentences.append(f"To rotate its log, {ROTATION_ADVICE}.")
     if item.outcome == Outcome.TRUNCATE:
         sentences.append(f"Truncation {TRUNCATION_EFFECTS}.")
@@ -140,7 +145,11 @@ def _report_filling(
     if writer and item.exemption == Obstacle.NO_THRESHOLD and is_evictable(context.rules, writer):
         sentences.append("`evictd doctor` prints the threshold to add.")
     message = " ".join((*sentences, f"{INSPECT_ADVICE}."))
-    subject = None if item.exemption == Obstacle.UNATTRIBUTED else qualified_name(item.pod)
+    subject = (
+        None
+        if item.exemption == Obstacle.UNATTRIBUTED
+        else item.service or qualified_name(item.pod)
+    )
     is_urgent = urgency >= Urgency.WITHIN_HOURS
     return events.disk_filling(
         context.rules, item, context.now, message=message, subject=subject, is_urgent=is_urgent

@@ -1,47 +1,35 @@
-"""Record each disk's usage in the history, and forecast what its steady growth will lead to."""
+"""Record each disk's usage in the history, and find the disks that are filling."""
 
 import math
 from collections.abc import Iterator
-from datetime import datetime
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import PROCESS_NAMESPACE
-from evictd.core.pods import pod_reference
 from evictd.core.signals.data_disks import DISKS_MAX, mount_point_of
 from evictd.core.signals.disk_levels import find_low_level
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.signals.names import Resource, resource_of
-from evictd.core.time import add_seconds, elapsed_seconds
-from evictd.core.usage_history import DAY_SECONDS, UsageHistory
+from evictd.core.time import elapsed_seconds
+from evictd.core.usage_history import UsageHistory
 from evictd.evictor.attribution.disk import forecast as stop_rule
 from evictd.evictor.attribution.disk.growth import INTERVAL_SECONDS_MIN, WINDOW_SECONDS
 from evictd.evictor.attribution.disk.locations import measure_usage, read_file_systems
-from evictd.evictor.attribution.disk.peaks import FITTING_SHARE
 from evictd.evictor.attribution.disk.trend import (
     LASTING_SECONDS,
     TOTAL,
     DiskTrend,
-    find_writer,
     list_trends,
 )
 from evictd.evictor.attribution.samples import UsageSample
 from evictd.evictor.attribution.tracking import record_disk
-from evictd.evictor.attribution.trend import Trend
-from evictd.evictor.disk.losses import find_truncation_size
-from evictd.evictor.forecast.growers import EVIDENCE_FRACTION, Grower
-from evictd.evictor.forecast.outcomes import SECONDS_MAX, forecast_threshold
+from evictd.evictor.forecast.growers import EVIDENCE_FRACTION
+from evictd.evictor.forecast.outcomes import SECONDS_MAX
 from evictd.evictor.forecast.thresholds import measure_headroom
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.state import EvictorState
-from evictd.evictor.state.forecasts import Boundary, Obstacle, Outcome
 from evictd.evictor.usage.leaks import NOTICE_SECONDS_MAX
-from evictd_schemas import DiskDecline, DiskGrowth, GrowthForecast, Moment, Number, Pod
+from evictd_schemas import Moment, Number
 
-UNATTRIBUTED = Pod(namespace=PROCESS_NAMESPACE, name="unattributed", uid="unattributed")
-"""Stands in a forecast for growth that no workload explains."""
-YEAR_SECONDS = 365 * DAY_SECONDS
 RECOVERY_FRACTION = 0.01
 """Freeing this fraction of a disk is a cleanup, and not noise."""
 FULL_FRACTION = 0.001
@@ -81,7 +69,8 @@ class Disk(Struct, frozen=True, kw_only=True):
         """
         if trend.seconds >= LASTING_SECONDS:
             horizon_seconds = NOTICE_SECONDS_MAX if self.headroom else SECONDS_MAX
-            return self.left <= trend.per_second * horizon_seconds
+            period_seconds = trend.steps.period_seconds if trend.steps else 0
+            return trend.find_seconds(self.left) <= max(horizon_seconds, period_seconds)
         least = self.available / stop_rule.EXTRAPOLATION_MAX
         return trend.amount >= max(evidence * self.left, least)
 
@@ -121,7 +110,11 @@ def update_disk_trends(context: PassContext, state: EvictorState) -> EvictorStat
         if _is_record_due(history, disk, moment, pause):
             sample = _take_sample(context, disk, moment)
             histories[disk.key] = record_disk(history, sample, context.update.observation)
-            found = tuple(list_trends(histories[disk.key], disk.left))
+            found = tuple(list_trends(histories[disk.key], disk.left, disk.available))
+        elif found and history.moment is not None:
+            seconds = elapsed_seconds(history.moment, moment)
+            grown = disk.capacity - disk.available - history.series[TOTAL].usage[-1]
+            found = tuple(trend for trend in found if not trend.has_ended(seconds, grown))
         if found:
             trends[disk.key] = found
     return state.with_usage(histories=_drop_former_disks(histories)).with_disk(trends=trends)
@@ -173,88 +166,3 @@ def list_filling_disks(context: PassContext, state: EvictorState) -> list[tuple[
         for disk in (list_disks(context) if state.disk.trends else ())
         if not disk.is_full and (trend := find_trend(state, disk, EVIDENCE_FRACTION))
     ]
-
-
-def find_grower(
-    context: PassContext, state: EvictorState, disk: Disk, trend: DiskTrend
-) -> Grower | None:
-    """Return the main writer, which may be `UNATTRIBUTED`, or None if it has stopped running."""
-    history, tracker = state.usage.histories.get(disk.key), state.disk.growth_tracker
-    if history is None or not history.series:
-        return None
-    tracks = tracker.tracks if tracker else {}
-    shares = {uid: track.own_share(disk.key) for uid, track in tracks.items()}
-    pod, usage, rate = UNATTRIBUTED, int(disk.capacity - disk.available), trend.per_second
-    if (writer := find_writer(history, trend, shares)) is not None:
-        name, rate = writer
-        running = (item for item in context.active_pods if qualified_name(item) == name)
-        if (found := next(running, None)) is None:
-            return None
-        pod, usage = found, int(history.series[name].usage[-1])
-    return Grower(
-        pod=pod,
-        usage=usage,
-        growth=rate * trend.seconds,
-        trend=Trend(rate, trend.seconds),
-        is_known=False,
-    )
-
-
-def forecast_disk(
-    context: PassContext, state: EvictorState, disk: Disk, trend: DiskTrend
-) -> GrowthForecast | None:
-    """Forecast when the disk meets its threshold or is full, and what evictd does about it."""
-    if (grower := find_grower(context, state, disk, trend)) is None:
-        return None
-    full_time = add_seconds(context.now.utc, min(disk.available / trend.per_second, YEAR_SECONDS))
-    if not disk.has_threshold:
-        return _forecast_inaction(disk, grower, full_time)
-    projected = state.with_disk(declines=(_project_loss(disk, trend, grower),))
-    item = forecast_threshold(context, projected, disk.signal, [grower], trend.per_second)
-    if item is None:
-        return None
-    item = structs.replace(item, full_time=full_time)
-    if not disk.headroom:
-        item = structs.replace(item, boundary=Boundary.FULL, level=0, expected_time=full_time)
-    if grower.pod is UNATTRIBUTED:
-        return structs.replace(item, exemption=Obstacle.UNATTRIBUTED)
-    size = find_truncation_size(context.rules, state, disk.key, grower.pod.uid)
-    if size is not None and size <= FITTING_SHARE * disk.available + grower.usage:
-        return structs.replace(item, outcome=Outcome.TRUNCATE, victims=(), exemption="")
-    return item
-
-
-def _forecast_inaction(disk: Disk, grower: Grower, full_time: datetime) -> GrowthForecast:
-    return GrowthForecast(
-        pod=pod_reference(grower.pod),
-        signal=disk.signal,
-        usage=grower.usage,
-        per_second=grower.trend.per_second,
-        boundary=Boundary.FULL,
-        level=0,
-        expected_time=full_time,
-        full_time=full_time,
-        outcome=Outcome.NONE,
-        exemption=Obstacle.UNATTRIBUTED if grower.pod is UNATTRIBUTED else Obstacle.NO_THRESHOLD,
-    )
-
-
-def _project_loss(disk: Disk, trend: DiskTrend, grower: Grower) -> DiskDecline:
-    """Return the growth as the stop rule will see it once it is confirmed and urgent."""
-    rate = grower.trend.per_second
-    left = min(disk.available - disk.headroom, trend.per_second * stop_rule.HORIZON_SECONDS / 2)
-    growth = DiskGrowth(
-        pod=pod_reference(grower.pod),
-        grown=round(grower.growth),
-        seconds=trend.seconds,
-        per_second=rate,
-        lost=trend.amount,
-        left=left,
-        sustained=math.ceil(left),
-        latest_seconds=WINDOW_SECONDS,
-        latest_per_second=rate,
-        latest_lost_per_second=trend.per_second,
-    )
-    return DiskDecline(
-        signal=disk.key, lost=trend.amount, seconds=trend.seconds, unattributed=0, growing=(growth,)
-    )

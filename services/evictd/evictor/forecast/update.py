@@ -2,7 +2,7 @@
 
 `growers` finds steady growth, `thresholds` the time that it leaves, and `outcomes` runs the victim
 selection on a `projection` of the node at that time. Only the first step runs on an idle host.
-`disks` does the same for each file system.
+`disks` and `disk_outcomes` do the same for each file system.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -12,7 +12,8 @@ from msgspec import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.signals.names import MEMORY_AVAILABLE, resource_of
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS
-from evictd.evictor.forecast.disks import forecast_disk, list_filling_disks
+from evictd.evictor.forecast.disk_outcomes import forecast_disk
+from evictd.evictor.forecast.disks import list_filling_disks
 from evictd.evictor.forecast.growers import Grower, find_growers, is_heading_for
 from evictd.evictor.forecast.outcomes import forecast_own_boundary, forecast_threshold
 from evictd.evictor.forecast.thresholds import measure_headroom

@@ -128,6 +128,13 @@ class GrowthWindow(Struct, frozen=True, kw_only=True):
         parts = _growth_by_part(previous, self.last, signal)
         return 0 < LOGGING_SHARE * sum(parts.values()) <= parts[DiskPart.LOGS]
 
+    def has_logged(self, signal: str, amount: float, seconds: float) -> bool:
+        """Like `is_logging`, for growth that has lasted. During a pause, the log's size decides."""
+        previous = _find_sample_before(self.samples, self.last, INTERVAL_SECONDS_MIN)
+        if _growth_rate(previous, self.last, signal) * STEADY_RATIO >= amount / seconds:
+            return self.is_logging(signal)
+        return self.log_usage(signal) >= EXPLAINED_SHARE * amount
+
 
 class GrowthTracker(Struct, frozen=True, kw_only=True):
     """Disk usage samples of every measured pod, by UID.

@@ -58,7 +58,7 @@ def measure_trend(
     Steady growth takes three rises. Two are enough if scans are far apart, unless the writes had
     paused before the last scan, which may then have split one burst in two.
     """
-    usage = since_oversized_peak(history.series[uid].usage, left)
+    usage = _since_oversized_peak(history.series[uid].usage, left)
     levels = list(accumulate(usage, max))
     is_at_peak = usage[-1] == levels[-1]
     times = history.times[-len(levels) :]
@@ -75,7 +75,7 @@ def measure_trend(
     return Trend(sustained=sustained, until_peak=until_peak)
 
 
-def since_oversized_peak(usage: Sequence[float], left: float) -> Sequence[float]:
+def _since_oversized_peak(usage: Sequence[float], left: float) -> Sequence[float]:
     """Drop the samples up to the last peak that no longer fits, and the decline from that peak."""
     limit = usage[-1] + FITTING_SHARE * max(0, left)
     if max(usage) <= limit:

@@ -1,4 +1,7 @@
-"""Tell a steady rise of disk usage from a burst, given the peak (`levels`) at each of `times`."""
+"""Tell a steady rise of disk usage from a burst, given its rising `levels` at each of `times`.
+
+The stop rule applies this to a workload's peaks, and the forecast to what has stayed on a disk.
+"""
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
@@ -20,11 +23,19 @@ def find_steady_start(times: Sequence[float], levels: Sequence[float], parts: in
         rise = times[start:], levels[start:]
         if times[-1] - times[start] > seconds_max or not _rises_in_each_part(*rise, parts):
             continue
-        *earlier, latest = _measure_slices(*rise)
+        *earlier, latest = _measure_slices(*rise, PAUSE_SLICES)
         if latest <= PAUSE_RATIO * max(earlier):
             return start
         seconds_max = min(seconds_max, latest)
     return None
+
+
+def is_steady(times: Sequence[float], levels: Sequence[float], parts: int, slices: int) -> bool:
+    """Return whether a whole rise is steady and under way. More `slices` show its end sooner."""
+    if not (_rises_in_each_part(times, levels, parts) and 0 in _list_starts(levels, parts)):
+        return False
+    *earlier, latest = _measure_slices(times, levels, slices)
+    return latest <= PAUSE_RATIO * max(earlier)
 
 
 def _list_starts(levels: Sequence[float], parts: int) -> Iterator[int]:
@@ -52,11 +63,11 @@ def _rises_in_each_part(times: Sequence[float], levels: Sequence[float], parts: 
     return all(later - earlier >= least for earlier, later in pairwise((*bounds, levels[-1])))
 
 
-def _measure_slices(times: Sequence[float], levels: Sequence[float]) -> list[float]:
-    """Return the seconds that each tenth of a rise took, except the first, up to now."""
+def _measure_slices(times: Sequence[float], levels: Sequence[float], slices: int) -> list[float]:
+    """Return the seconds that each equal slice of a rise took, from its first tenth up to now."""
     reached = []
-    for number in range(1, PAUSE_SLICES):
-        level = levels[0] + (levels[-1] - levels[0]) * number / PAUSE_SLICES
+    for number in range(slices // PAUSE_SLICES, slices):
+        level = levels[0] + (levels[-1] - levels[0]) * number / slices
         index = max(1, bisect_left(levels, level))
         fraction = (level - levels[index - 1]) / (levels[index] - levels[index - 1] or 1)
         reached.append(times[index - 1] + (times[index] - times[index - 1]) * fraction)

@@ -4,6 +4,8 @@ from msgspec import structs
 
 from evictd.core.causes import GROWTH_ANNOTATION, format_period
 from evictd.core.formatting import qualified_name
+from evictd.core.signals.filesystems import signals_on_same_disk
+from evictd.evictor.attribution.disk.cycles import find_remaining, list_cycles
 from evictd.evictor.attribution.disk.forecast import DiskForecast
 from evictd.evictor.disk import descriptions
 from evictd.evictor.disk import selection as writers
@@ -64,6 +66,11 @@ def explain(subject: Subject, selection: Selection) -> NoVictim:
         return waiting
     diagnosis = descriptions.diagnose(context, state, signal, selection.ranking)
     is_filling = writers.is_disk_filling(context, state, signal)
+    if _is_known_dip(subject):
+        why = "this much was written and deleted again before, and its peak fits"
+        return NoVictim(
+            why=diagnosis.text if diagnosis.writer and not is_filling else why, is_waiting=True
+        )
     if not is_filling and (why := _explain_wait(subject, diagnosis)):
         return NoVictim(why=why, is_waiting=True)
     writer = diagnosis.writer
@@ -76,6 +83,16 @@ def explain(subject: Subject, selection: Selection) -> NoVictim:
         details=details,
         is_cause_known=is_filling,
     )
+
+
+def _is_known_dip(subject: Subject) -> bool:
+    """Return whether the disk is below its threshold only for a cycle that fits."""
+    threshold, available = subject.threshold, subject.threshold.available or 0
+    key = signals_on_same_disk(subject.context.layout, threshold.signal)[0]
+    if (history := subject.state.usage.histories.get(key)) is None or not history.series:
+        return False
+    deficit = max(1, (threshold.quantity or 0) - available)
+    return find_remaining(list_cycles(history, available), amount=deficit) is not None
 
 
 def _explain_wait(subject: Subject, diagnosis: descriptions.Diagnosis) -> str:
