@@ -127,7 +127,8 @@ async def test_each_restart_at_the_limit_is_explained_and_counted(harness, kerne
             killed, pod = pod, kernel.start("app", 200, 400)
         await asyncio.sleep(25)
     assert messages(watcher) == [AT_OWN_LIMIT] * 5
-    assert len({event.id for event in watcher.events}) == 5
+    assert len(messages(watcher, "OOMKillLoop")) == 1
+    assert len({event.id for event in watcher.events}) == 6
     data = watcher.events[-1].data
     assert (data["limit"], data["limitBytes"]) == ("workload", 400 * MIB)
     assert data["victims"] == [{"namespace": "shop", "name": "app", "uid": killed.uid}]
@@ -253,13 +254,15 @@ async def test_kills_from_before_the_start_and_earlier_exits_are_ignored(harness
 async def test_system_container_reports_only_its_own_kills(harness, host, kernel, is_inside):
     host.write("cgroup/cgroup.events", "populated 1\n")
     host.write("cgroup/slice/cgroup.procs", "")
-    host.memory(20 if is_inside else 3000)
-    kernel.start("app", 100)
+    host.memory(20)
+    kernel.start("app", 900)
     kernel._count(".", 0, 0)
     async with harness.running() as watcher:
         await asyncio.sleep(25)
         kernel.kill()
-        kernel._count(".", 0, is_inside)
+        kernel._count("." if kernel.version == 2 else "slice/cron", 0, is_inside)
+        if not is_inside:
+            kernel.end("app")
         await asyncio.sleep(25)
     assert messages(watcher) == [f"{HOST} {UNIDENTIFIED}"] * is_inside
 
@@ -300,6 +303,24 @@ async def test_repeated_kills_of_children_give_the_remedy_once(harness, kernel, 
     (message,) = messages(watcher, "OOMKillLoop")
     assert "in shop/app" in message
     assert remedy in message
+
+
+@pytest.mark.parametrize(
+    ("restarts", "pause"),
+    [(False, 12), (True, 12), pytest.param(True, 150, marks=pytest.mark.slow)],
+)
+async def test_loop_at_the_own_limit_is_reported_once(harness, kernel, restarts, pause):
+    kernel.start("app", 390, 400)
+    async with harness.running() as watcher:
+        for _ in range(5):
+            await asyncio.sleep(pause)
+            kernel.kill("app", at_own_limit=True)
+            await asyncio.sleep(11)
+            if restarts:
+                kernel.start("app", 390, 400)
+    (message,) = messages(watcher, "OOMKillLoop")
+    assert message.startswith("the kernel has killed 3 processes in shop/app in ")
+    assert "at its limit of 400Mi; set `mem_limit: 800m`" in message
 
 
 def start_process(host, name, pid, usage_mib):

@@ -74,13 +74,19 @@ def read_counts(directories: Iterable[Path]) -> dict[Path, AncestorCounts]:
     return counts
 
 
-def is_outside_nested_host(host: HostMemory, root: Path) -> bool:
-    """Return whether a kill without a known victim happened outside a system container.
+def read_local_kills(root: Path) -> dict[str, int]:
+    """Return the kills that the cgroups of a system container have counted, by file. Blocks.
 
-    The kernel's counter covers the whole machine. `root` is the container's root cgroup.
+    On cgroup v2, its root counts all of them. On v1, a kill is counted only where it happened.
     """
-    rises = host.rises.get(root)
-    return find_limit(host) is Limit.UNKNOWN if rises is None else rises.kills <= 0
+    files = [f"{root}/memory.events"]
+    if kernel_files.read_optional(files[0]) is None:
+        files = [f"{item}/memory.oom_control" for item in kernel_files.list_cgroup_tree(str(root))]
+    texts = {file: kernel_files.read_optional(file) or "" for file in files}
+    return {
+        file: kernel_files.parse_counters(text, file).get("oom_kill", 0)
+        for file, text in texts.items()
+    }
 
 
 def find_limit(

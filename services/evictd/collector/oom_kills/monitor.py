@@ -13,8 +13,8 @@ import anyio
 from evictd.collector.oom_kills.limits import (
     AncestorCounts,
     HostMemory,
-    is_outside_nested_host,
     read_counts,
+    read_local_kills,
 )
 from evictd.collector.oom_kills.reports import KillReporter
 from evictd.collector.oom_kills.victims import Instance, RecentPeak, VictimFinder
@@ -60,6 +60,7 @@ class OomKillMonitor:
         self._capacity = 0.0
         self._parents: set[str] = set()
         self._baselines: dict[Path, AncestorCounts] = {}
+        self._local_kills: dict[str, int] = {}
 
     def observe(
         self, sample: Sample, listed: Sequence[Workload], tracked: Sequence[TrackedProcess] | None
@@ -99,6 +100,7 @@ class OomKillMonitor:
         self, publish: Callable[[Emit], None], request_sample: Callable[[], None]
     ) -> None:
         """Report kills until cancelled."""
+        self._local_kills = await self._read_local_kills() or {}
         while True:
             await self._sampled.wait()
             self._sampled = anyio.Event()
@@ -106,15 +108,19 @@ class OomKillMonitor:
             self._baselines = {path: self._baselines.get(path, counts[path]) for path in counts}
             if not self._finder.has_kills:
                 continue
-            for event in await self._explain(counts):
+            local = await self._read_local_kills()
+            is_foreign = local is not None and all(
+                kills <= self._local_kills.get(file, 0) for file, kills in local.items()
+            )
+            for event in await self._explain(counts, is_foreign=is_foreign):
                 publish(event)
             if self._finder.has_kills:
                 await anyio.sleep(POLL_SECONDS)
             else:
-                self._baselines = counts
+                self._baselines, self._local_kills = counts, local or {}
             request_sample()
 
-    async def _explain(self, counts: dict[Path, AncestorCounts]) -> list[Emit]:
+    async def _explain(self, counts: dict[Path, AncestorCounts], *, is_foreign: bool) -> list[Emit]:
         finder, sample = self._finder, self._sample
         assert sample is not None  # noqa: S101 - a sample has shown the kill
         confirmed, has_answers = await self._ask_runtimes(finder.list_suspects())
@@ -126,27 +132,28 @@ class OomKillMonitor:
             rises={path: counts[path].subtract(self._baselines[path]) for path in counts},
         )
         is_informed = has_answers and sample.readings.pods_complete
-        is_foreign = is_outside_nested_host(host, self._root) and await self._is_nested()
         events = []
         for kill in finder.take_kills(
             host, confirmed, sample.readings.now, is_informed=is_informed
         ):
-            if kill.pod is None and is_foreign:
+            if is_foreign and (kill.pod is None or kill.likely):
                 continue
             pod = None if kill.pod is None else finder.instances[kill.pod.uid].pod
             events += self.reporter.report(kill, pod)
         return events
 
-    async def _is_nested(self) -> bool:
-        """Return whether the host is a system container, which shares the machine's kernel."""
+    async def _read_local_kills(self) -> dict[str, int] | None:
+        """Return None, unless the host is a system container that sees its neighbors' kills too."""
 
-        def check() -> bool:
+        def read() -> dict[str, int] | None:
             root = locate(self._root).memory
-            return is_meminfo_virtualized(self._proc) or (root is not None and is_nested_host(root))
+            if is_meminfo_virtualized(self._proc) or (root is not None and is_nested_host(root)):
+                return {} if root is None else read_local_kills(root)
+            return None
 
         with suppress(HostError, OSError):
-            return await self._run_blocking(check)
-        return False
+            return await self._run_blocking(read)
+        return None
 
     def _list_parents(self) -> set[str]:
         cgroups = (item.cgroup for item in self._finder.instances.values())

@@ -7,11 +7,12 @@ from datetime import datetime, timedelta
 from msgspec import structs, to_builtins
 
 from evictd.collector.oom_kills.limits import Limit
-from evictd.core.advice import Excess, build_offender, offender_details
+from evictd.core.advice import Excess, advise, build_offender, offender_details
 from evictd.core.bounded import store_recent
 from evictd.core.causes import format_amount, format_period
 from evictd.core.effects import Emit, emit
 from evictd.core.formatting import qualified_name
+from evictd.core.identity import service_key
 from evictd.core.pods import is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd_schemas import OomKill, Pod
@@ -20,9 +21,12 @@ from evictd_schemas.topics import Role
 RECENT_MAX = 10
 RECENT_TIME = timedelta(days=1)
 LOOP_REPORTS = 3
-"""A workload is in a loop once it has survived kills at the host's limit this many times."""
-LOOP_PAUSE = timedelta(minutes=2)
-"""A longer time between two kills ends a loop."""
+"""A loop has this many kills at a service's own limit, or survived ones at the host's."""
+LOOP_PAUSES: dict[str, timedelta] = {
+    Limit.HOST: timedelta(minutes=2),
+    Limit.WORKLOAD: timedelta(hours=1),
+}
+"""A longer time between two kills ends a loop. One that lasts is reported again every day."""
 
 
 def describe_kill(kill: OomKill) -> str:
@@ -47,7 +51,7 @@ def describe_kill(kill: OomKill) -> str:
 
 @dataclass(kw_only=True)
 class _Series:
-    """Kills at the host's limit that one instance has survived."""
+    """Successive kills of one workload at one limit."""
 
     start: datetime
     end: datetime
@@ -79,7 +83,7 @@ class KillReporter:
         times = earlier.times if earlier and kill.time - earlier.time < RECENT_TIME else 0
         kill = structs.replace(kill, message=describe_kill(kill), times=times + 1)
         store_recent(self._recent, _key_of(kill), kill, RECENT_MAX)
-        series = self._extend_series(kill)
+        series = None if pod is None else self._extend_series(kill, pod)
         details = {
             "killed": kill.killed,
             "victims": [] if kill.pod is None or kill.likely else [to_builtins(kill.pod)],
@@ -98,7 +102,7 @@ class KillReporter:
             period = format_period((series.end - series.start).total_seconds())
             message = (
                 f"the kernel has killed {series.killed} processes in {qualified_name(pod)} in "
-                f"{period}, and the host keeps running out of memory; {_suggest_remedy(pod)}"
+                f"{period}, {_describe_loop(kill, pod)}"
             )
             details = {
                 "pod": details["pod"],
@@ -108,16 +112,18 @@ class KillReporter:
             events.append(self._build_event("OOMKillLoop", kill, message, details))
         return events
 
-    def _extend_series(self, kill: OomKill) -> _Series | None:
-        if kill.pod is None or kill.ended or kill.limit != Limit.HOST:
+    def _extend_series(self, kill: OomKill, pod: Pod) -> _Series | None:
+        pause, is_own = LOOP_PAUSES.get(kill.limit), kill.limit == Limit.WORKLOAD
+        if pause is None or (kill.ended and not is_own):
             return None
-        series = self._series.get(kill.pod.uid)
-        if series is None or kill.time - series.end > LOOP_PAUSE:
+        key = service_key(pod) if is_own else pod.uid
+        series = self._series.get(key)
+        if series is None or kill.time > min(series.end + pause, series.start + RECENT_TIME):
             series = _Series(start=kill.time, end=kill.time)
         series.end = kill.time
         series.reports += 1
         series.killed += kill.killed
-        store_recent(self._series, kill.pod.uid, series, RECENT_MAX)
+        store_recent(self._series, key, series, RECENT_MAX)
         return series
 
     def _build_event(
@@ -138,6 +144,12 @@ class KillReporter:
 
 def _key_of(kill: OomKill) -> tuple[str, str]:
     return "" if kill.pod is None else qualified_name(kill.pod), kill.limit
+
+
+def _describe_loop(kill: OomKill, pod: Pod) -> str:
+    if kill.limit == Limit.HOST:
+        return f"and the host keeps running out of memory; {_suggest_remedy(pod)}"
+    return advise(build_offender(pod, Excess.MEMORY, peak=kill.limit_bytes, at_limit=True))
 
 
 def _suggest_remedy(pod: Pod) -> str:
