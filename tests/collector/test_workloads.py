@@ -106,6 +106,8 @@ async def test_incomplete_listing_is_published_as_incomplete(harness: Any, runti
     runtime.problems = ("shop/web: unknown label evictd.protct",)
     async with harness.running() as watcher:
         await asyncio.sleep(25)
+        assert watcher.reasons == [], "an engine that is briefly slow raises no alarm"
+        await asyncio.sleep(30)
     assert not watcher.last.pods_complete
     assert watcher.reasons == ["ProtectionDegraded"]
 

@@ -140,3 +140,14 @@ def test_lasting_starvation_raises_no_score_and_does_not_hide_a_leak():
     assert (calm.run(300, 5), calm.harness.state.decision.steered) == ([], ())
     assert [host.run_past_onset(800) for host in hosts] == [["job"], ["job"]]
     assert len({(host.harness.seconds, host.requests[0].spec.reason.signal) for host in hosts}) == 1
+
+
+@pytest.mark.parametrize(("seconds", "reports"), [(30, 0), (200, 1)])
+def test_refilling_after_the_return_of_a_victim_is_reported_only_if_it_lasts(seconds, reports):
+    host = StarvingHost({"job": leak(10, 100, 600, 1)}, period=(0, 0), free=HARD + 2_000)
+    assert host.run_past_onset() == ["job"]
+    stopped = host.harness.seconds
+    host.run(stopped + 4, 1)
+    host.redeploy("job", flat(10))
+    host._period = (stopped, stopped + seconds)
+    assert (host.run(stopped + 120, 2), len(host.reports())) == (["job"], reports)

@@ -22,6 +22,8 @@ ENDED_RETENTION_SECONDS = 600.0
 """How long an exited workload stays in observations, so that reconnecting readers still see it."""
 ENDED_MAX = 200
 """Maximum number of exited workloads reported. Many can exit while a runtime fails for days."""
+SLOW_RUNTIME_SECONDS = 30.0
+"""An incomplete listing's problems are reported after this long. Pressure slows every engine."""
 
 
 class Coverage(Struct, frozen=True, kw_only=True):
@@ -48,6 +50,8 @@ class Listings:
         self, runtimes: Sequence[Runtime], clock: Clock, answered: Callable[[str], None]
     ) -> None:
         self._runtimes = {runtime.name: runtime for runtime in runtimes}
+        self._clock = clock
+        self._report_seconds: dict[str, float] = {}
         self._probes = {
             runtime.name: Probe(runtime.name, _list_with_timeout(runtime), clock, answered)
             for runtime in runtimes
@@ -80,7 +84,7 @@ class Listings:
         """Store the newly fetched workload lists; return how complete they are and any warnings."""
         complete = True
         unread: dict[str, frozenset[tuple[str, str]]] = {}
-        problems: list[str] = []
+        now, due = self._clock.now().boot_seconds, {}
         for name, probe in self._probes.items():
             listing = probe.value if probe.consume() else None
             complete &= listing is not None and listing.complete
@@ -89,8 +93,12 @@ class Listings:
                 if listing.complete or listing.unread is not None:
                     # The Docker runtime changes its name once it has detected Podman.
                     unread[self._runtimes[name].name] = listing.unread or frozenset()
-            problems += [] if probe.value is None else probe.value.problems
-        return Coverage(complete=complete, unread=unread), tuple(problems)
+            if probe.value is not None:
+                time = now + (0 if probe.value.complete else SLOW_RUNTIME_SECONDS)
+                due |= {text: self._report_seconds.get(text, time) for text in probe.value.problems}
+        self._report_seconds = due
+        problems = tuple(text for text, time in due.items() if time <= now)
+        return Coverage(complete=complete, unread=unread), problems
 
 
 def _keep_unread(known: Sequence[Workload], listing: Listing) -> tuple[Workload, ...]:

@@ -18,6 +18,7 @@ from evictd.core.causes import (
     describe_cause,
 )
 from evictd.core.formatting import qualified_name
+from evictd.core.time import elapsed_seconds
 from evictd.evictor.attribution.samples import expected_relief
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.selection import groups
@@ -27,7 +28,11 @@ from evictd.evictor.selection.policies.cause.breach import Breach, find_breach
 from evictd.evictor.selection.policies.cause.last_resort import admit_causes
 from evictd.evictor.selection.policies.cause.processes import select_process
 from evictd.evictor.selection.policies.cause.rules import Units, choose_victim
-from evictd.evictor.selection.policies.cause.shortfall import assess, describe_excess
+from evictd.evictor.selection.policies.cause.shortfall import (
+    REFILL_SECONDS,
+    assess,
+    describe_excess,
+)
 from evictd.evictor.selection.policies.common import (
     NoVictim,
     Ranking,
@@ -38,6 +43,7 @@ from evictd.evictor.selection.policies.common import (
     name_protected,
     wait_for_list,
 )
+from evictd.evictor.usage.verification import completed_stops
 from evictd_schemas import Cause, RankedPod, Shortfall
 
 
@@ -82,13 +88,22 @@ def explain(subject: Subject, selection: Selection) -> NoVictim:
         advice = f"; {shortfall.consumer}" if shortfall.cause else ""
         return NoVictim(
             why=why + advice,
-            is_waiting=shortfall.rule == Rule.SETTLED,
+            is_waiting=shortfall.rule == Rule.SETTLED or _is_refilling(subject),
             is_cause_known=shortfall.cause is not None,
         )
     reason = next((row.unhelpful for row in selection.ranking if row.unhelpful), "")
     needs_operator = shortfall is not None and shortfall.rule not in (Rule.HELD, Rule.SETTLED)
     advice = shortfall.consumer if shortfall and needs_operator else ""
     return wait_for_list(subject) or explain_shortfall(subject, selection, reason, advice)
+
+
+def _is_refilling(subject: Subject) -> bool:
+    """Return whether a stop is so recent that workloads are still reading their pages back in."""
+    state, now = subject.state, subject.state.last_pass.observed
+    return now is not None and any(
+        elapsed_seconds(stop.observed, now) < REFILL_SECONDS
+        for stop in completed_stops(state, subject.threshold.signal)
+    )
 
 
 def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> Selection:
