@@ -7,6 +7,7 @@ from evictd.app.keep_checks import find_keep_warnings
 from evictd.cli.config_loading import print_warnings
 from evictd.config import Loaded, rules_of
 from evictd.views.config import host_warnings, requires_opt_in
+from evictd.views.stopped_records import read_stopped_pods
 
 
 def print_host_warnings(loaded: Loaded, node: str) -> None:
@@ -18,7 +19,8 @@ def print_host_warnings(loaded: Loaded, node: str) -> None:
     kept = configuration.reclaim.truncate_logs.keep
     needed = bool(configuration.workloads or kept or configuration.last_resort_exclude) or opt_in
     observation = sample_host(configuration, node, with_workloads=needed).observation
-    print_warnings(host_warnings(loaded, observation) + find_keep_warnings(loaded))
-    if opt_in:
+    stopped = read_stopped_pods(configuration) if needed else []
+    print_warnings(host_warnings(loaded, observation, stopped) + find_keep_warnings(loaded))
+    if opt_in and not stopped:
         # A late import keeps the ranking code out of memory when it is not needed.
         import_module("evictd.cli.rank").print_opt_in_block(configuration, observation)

@@ -7,10 +7,11 @@ journal and then performs the effects.
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeVar
 
-from evictd.core.effects import Tick
+from evictd.core.effects import Emit, Tick
 from evictd.core.time import Now
 from evictd.infra.journal.interface import Row
 from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.publisher import IS_REPLAYING
 
 G = TypeVar("G")
 
@@ -44,7 +45,9 @@ async def run_steps(
         if row.state is not None:
             states[row.key] = row.state
         for effect in row.effects:  # A crash may have prevented these from running.
+            token = IS_REPLAYING.set(isinstance(effect, Emit))
             await perform(row.key, effect)
+            IS_REPLAYING.reset(token)
     async for batch in context.inbox:
         effects_by_key = _apply_batch(step, start, context.clock.now(), states, batch)
         rows = [

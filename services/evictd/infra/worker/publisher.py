@@ -5,6 +5,7 @@
 
 import logging
 from collections.abc import Callable
+from contextvars import ContextVar
 
 import msgspec
 
@@ -28,6 +29,9 @@ from evictd_schemas import Decision, Event, Observation, topics
 LOGGER = logging.getLogger("evictd.events")
 # Stay silent in processes that do not configure logging, such as simulations.
 LOGGER.addHandler(logging.NullHandler())
+
+IS_REPLAYING = ContextVar("is_replaying", default=False)
+"""True while a worker repeats the events in its journal, which its predecessor has logged."""
 
 EVENT_LOG_LEVELS = {
     "AddressChanged": logging.WARNING,
@@ -56,6 +60,7 @@ EVENT_LOG_LEVELS = {
     "ResponderStale": logging.WARNING,
     "RestartAboveIgnored": logging.WARNING,
     "EvictionDidNotHelp": logging.WARNING,
+    "StuckAtLimit": logging.ERROR,
     "StillStopped": logging.WARNING,
 }
 """The log level of each event reason that reports a problem."""
@@ -133,7 +138,8 @@ class Publisher:
         node = parsed_topic.node if parsed_topic is not None else event.source
         text = f"{event.data.get('reason')} on {node}: {event.data.get('message')}"
         extra = {"evictd_event": event, "evictd_node": node}  # for the text format
-        LOGGER.log(_log_level(event), "%s", sanitize_text(text), extra=extra)
+        level = logging.DEBUG if IS_REPLAYING.get() else _log_level(event)
+        LOGGER.log(level, "%s", sanitize_text(text), extra=extra)
         sequence = self._sequences.get(event.source, self._epoch.epoch) + 1
         self._sequences[event.source] = sequence
         numbered = msgspec.structs.replace(event, sequence=sequence)
