@@ -1281,11 +1281,16 @@ components:
       required: []
     ProcessStatistics:
       title: ProcessStatistics
-      description: A pod's process count. The field is in snake case, as in the kubelet
-        Summary API.
+      description: A pod's process count. The fields are in snake case, as in the
+        kubelet Summary API.
       type: object
       properties:
         process_count:
+          anyOf:
+          - type: integer
+          - type: 'null'
+          default: null
+        reached_limit:
           anyOf:
           - type: integer
           - type: 'null'
@@ -1853,10 +1858,11 @@ components:
         latest 100 of each.\n- `losses`: how fast each file system is filling, if
         that affects the decision.\n- `shortfall`, `reliefs`: what memory or PID evictions
         must free, and what recent ones freed.\n- `leaks`: the workloads that are
-        on course to exhaust the host or their limit.\n- `forecasts`: what the present
-        growth will lead to, soonest first; at most 10.\n- `raisedRestartLevels`:
-        by UID, the level that replaces a `restartAbove` which is too low.\n- `steered`:
-        the causes whose OOM score is raised. Empty unless `mode` is set to `act`.\n-
+        on course to exhaust the host or their limit.\n- `stuck`: the workloads that
+        hang at their own memory or PID limit.\n- `forecasts`: what the present growth
+        will lead to, soonest first; at most 10.\n- `raisedRestartLevels`: by UID,
+        the level that replaces a `restartAbove` which is too low.\n- `steered`: the
+        causes whose OOM score is raised. Empty unless `mode` is set to `act`.\n-
         `restorePlans`: when evicted workloads start again; kept for ten minutes after
         that.\n- `beneficiaries`: the workloads that others were just stopped for,
         or were stopped for in vain.\n- `processEvictions`: the evictions of single
@@ -2020,6 +2026,11 @@ components:
         evictProcesses:
           type: boolean
           default: false
+        stuck:
+          type: array
+          items:
+            $ref: '#/components/schemas/StuckWorkload'
+          default: []
         epoch:
           type: integer
           default: 0
@@ -2859,7 +2870,10 @@ components:
         `reclaimsFirst`: disk space is reclaimed first, which may avoid the eviction.\n-
         `fullTime`: when the disk will be full if nothing is done. Null for other
         resources.\n- `process`: the program, if the victim is one of its own processes,
-        `WORKLOAD.PROGRAM-PID`."
+        `WORKLOAD.PROGRAM-PID`.\n- `service`: set if several replicas fill a disk.
+        `usage` and `perSecond` are their totals.\n- `stepSeconds`: the time between
+        the steps in which a disk fills; 0 if it fills evenly.\n- `logging`: the workload
+        fills the disk with its log."
       type: object
       properties:
         pod:
@@ -2908,6 +2922,15 @@ components:
         process:
           type: string
           default: ''
+        service:
+          type: string
+          default: ''
+        stepSeconds:
+          type: number
+          default: 0
+        logging:
+          type: boolean
+          default: false
       required:
       - pod
       - signal
@@ -3026,6 +3049,25 @@ components:
       - requested
       - timeoutSeconds
       - freeFloor
+    StuckWorkload:
+      title: StuckWorkload
+      description: A workload that its own `limit` of memory or PIDs, as `signal`
+        says, keeps from working.
+      type: object
+      properties:
+        pod:
+          $ref: '#/components/schemas/PodReference'
+        signal:
+          type: string
+        limit:
+          type: integer
+        message:
+          type: string
+      required:
+      - pod
+      - signal
+      - limit
+      - message
     EvictionRequest:
       title: EvictionRequest
       description: A request to evict one workload. `apiVersion`, `kind` and `metadata`

@@ -11,6 +11,7 @@ from evictd_schemas.relief import (
     ProcessEviction,
     Relief,
     Shortfall,
+    StuckWorkload,
     SuspectedLeak,
 )
 
@@ -182,6 +183,7 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     - `losses`: how fast each file system is filling, if that affects the decision.
     - `shortfall`, `reliefs`: what memory or PID evictions must free, and what recent ones freed.
     - `leaks`: the workloads that are on course to exhaust the host or their limit.
+    - `stuck`: the workloads that hang at their own memory or PID limit.
     - `forecasts`: what the present growth will lead to, soonest first; at most 10.
     - `raised_restart_levels`: by UID, the level that replaces a `restartAbove` which is too low.
     - `steered`: the causes whose OOM score is raised. Empty unless `mode` is set to `act`.
@@ -231,5 +233,6 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     beneficiaries: dict[str, Beneficiary] = {}
     process_evictions: tuple[ProcessEviction, ...] = ()
     evict_processes: bool = False
+    stuck: tuple[StuckWorkload, ...] = ()
     epoch: int = 0
     rev: int = 0

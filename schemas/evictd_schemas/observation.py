@@ -81,9 +81,11 @@ class ContainerStatistics(Struct, frozen=True, kw_only=True, rename="camel", omi
 
 
 class ProcessStatistics(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A pod's process count. The field is in snake case, as in the kubelet Summary API."""
+    """A pod's process count. The fields are in snake case, as in the kubelet Summary API."""
 
     process_count: int | None = None
+    reached_limit: int | None = None
+    """The pod's own PID limit, while that keeps it from starting processes."""
 
 
 class PodStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -41,6 +41,15 @@ class SuspectedLeak(Struct, frozen=True, kw_only=True, rename="camel"):
     limit: int | None = None
 
 
+class StuckWorkload(Struct, frozen=True, kw_only=True, rename="camel"):
+    """A workload that its own `limit` of memory or PIDs, as `signal` says, keeps from working."""
+
+    pod: PodReference
+    signal: str
+    limit: int
+    message: str
+
+
 class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """What evictions must free to end one threshold breach, and the rule that selects the victim.
 

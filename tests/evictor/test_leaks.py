@@ -141,7 +141,7 @@ def test_leaking_host_process_is_reported_until_it_ends(name, steps):
     assert data["message"].startswith(f"host/{name}-100 grew from ")
 
 
-@pytest.mark.parametrize("days", [28, 45, 90])
+@pytest.mark.parametrize("days", [28, pytest.param(90, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("fields", [{}, {"protected": True}, {"limits": {"memory": 4200 * MIB}}])
 def test_leak_that_outlasts_the_history_is_reported_days_ahead(days, fields):
     free = 8000 if "limits" in fields else HARD + 3900

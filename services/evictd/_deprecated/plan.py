@@ -58,6 +58,7 @@ PATHS = {
     "excesses": "restart_excesses",
     "workloads": "last_pass.workloads",
     "restart_turns": "restart_turns",
+    "own_limits": "own_limits",
     "steering": "steering",
     "forecasts": "forecasts",
     "responders": "responders",

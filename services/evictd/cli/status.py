@@ -86,6 +86,7 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
         yield from rows
     yield from format_relief(status.signal, status.shortfall, status.reliefs, now)
     yield from (f"leak:        {describe_leak(leak, now)}" for leak in status.leaks)
+    yield from (f"stuck:       {sanitize_text(item.message)}" for item in status.stuck)
     for cause in status.steered:
         growth = sanitize_text(describe_cause(MEMORY_AVAILABLE, cause))
         yield f"steered:     {growth}; the kernel kills it first if memory runs out"

@@ -64,6 +64,21 @@ def describe_breach(threshold: ThresholdStatus) -> str:
     return f"{threshold.signal} is {available}, {comparison} the {limit}"
 
 
+def describe_conditions(threshold: ThresholdStatus) -> str:
+    """Describe the other signals that make a threshold met, such as stalls; empty if none does."""
+    return " and ".join(
+        f"tasks stalled {100 - term.available:.3g}% of the time"
+        if term.signal in STALL_SIGNALS
+        else f"{term.signal} was down to {format_reading(term.signal, term.available)}"
+        for term in {
+            term.signal: term
+            for term in (*(threshold.all_of or ()), *(threshold.any_of or ()))
+            if term.met and term.signal != threshold.signal
+        }.values()
+        if term.available is not None
+    )
+
+
 def describe_comparison(signal: str, available: Number, threshold: Number) -> str:
     """Say how a reading relates to a met threshold, so that rounded amounts make sense.
 

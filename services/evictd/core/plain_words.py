@@ -13,7 +13,7 @@ from evictd.core.causes import (
     NOTE_ANNOTATION,
     SECONDS_ANNOTATION,
 )
-from evictd.core.formatting import describe_comparison, threshold_kind
+from evictd.core.formatting import describe_comparison, describe_conditions, threshold_kind
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     LOCAL_STORAGE,
@@ -33,6 +33,8 @@ AVAILABLE_ANNOTATION, THRESHOLD_ANNOTATION, KIND_ANNOTATION = (
     "threshold_kind",
 )
 """In a request's reason: the signal's reading, the threshold's amount, and `hard` or `soft`."""
+CONDITION_ANNOTATION = "threshold_condition"
+"""In a request's reason: the readings of other signals that the threshold needed, in words."""
 KUBELET_OPENING = "The node was low on resource: "
 FOLLOWER_OPENING = "Evicted together with "
 
@@ -78,6 +80,7 @@ EVENT_TITLES = {
     "Restored": "Restored",
     "SourceFailed": "Reading failed",
     "StillStopped": "Still stopped",
+    "StuckAtLimit": "Stuck at its limit",
     "SystemOOM": "Killed by the kernel",
     "WishAnswered": "Operator command",
     "WouldEvict": "Would evict",
@@ -149,7 +152,7 @@ def threshold_annotations(threshold: ThresholdStatus) -> dict[str, str]:
         AVAILABLE_ANNOTATION: str(threshold.available),
         THRESHOLD_ANNOTATION: str(threshold.quantity),
         KIND_ANNOTATION: threshold_kind(threshold),
-    }
+    } | ({CONDITION_ANNOTATION: text} if (text := describe_conditions(threshold)) else {})
 
 
 def describe_reason(reason: Reason | None) -> str:
@@ -184,7 +187,7 @@ def describe_pressure(reason: Reason) -> str:
     )
     if available is not None and threshold is not None:
         kind = "soft" if annotations.get(KIND_ANNOTATION) == "soft" else "hard"
-        state = _describe_level(signal, available, threshold, kind)
+        state = _describe_level(signal, available, threshold, kind) + _read_conditions(reason)
     elif note or (growth and reason.message.startswith(KUBELET_OPENING)):
         state = SHORTAGES[resource]
     else:
@@ -198,7 +201,8 @@ def describe_cause_first(cause: str, threshold: ThresholdStatus) -> str:
     signal, available, quantity = threshold.signal, threshold.available, threshold.quantity
     if available is None or quantity is None:
         return cause
-    return f"{cause}, and {_describe_level(signal, available, quantity, threshold_kind(threshold))}"
+    level = _describe_level(signal, available, quantity, threshold_kind(threshold))
+    return ", while ".join(filter(None, (f"{cause}, and {level}", describe_conditions(threshold))))
 
 
 def describe_evicted(name: str, reason: Reason, *, is_restart: bool) -> str:
@@ -208,6 +212,7 @@ def describe_evicted(name: str, reason: Reason, *, is_restart: bool) -> str:
         return ""
     outcome = "is being restarted" if is_restart else "was evicted"
     shortage = "" if reason.signal == PSI_STARVED else f", and {SHORTAGES[resource]}"
+    shortage += _read_conditions(reason)
     failure = reason.annotations.get(FALLBACK_ANNOTATION)
     return f"{growth}{shortage}; {f'{failure}, so ' if failure else ''}{name} {outcome}"
 
@@ -231,6 +236,10 @@ def _describe_level(signal: str, available: Number, threshold: Number, kind: str
     return (
         f"available {label}{place} fell to {amount}, {comparison} the {kind} threshold of {limit}"
     )
+
+
+def _read_conditions(reason: Reason) -> str:
+    return f", while {text}" if (text := reason.annotations.get(CONDITION_ANNOTATION)) else ""
 
 
 def _read_number(reason: Reason, key: str) -> float | None:

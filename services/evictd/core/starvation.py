@@ -20,6 +20,8 @@ CACHE_LOST_FRACTION = 0.1
 """A workload lacks needed pages if its cache is this much smaller than when it last sufficed."""
 WAITING_PERCENT = 25.0
 """A workload that waits for I/O for this share of the time may lack cache, even without rereads."""
+SQUEEZED_FRACTION = 0.25
+"""A workload at its limit is short of cache if less than this fraction of the limit is cache."""
 AT_LIMIT_FRACTION = 0.95
 """Reclaim keeps a full cgroup's usage slightly below its limit."""
 

@@ -6,6 +6,7 @@ from enum import StrEnum
 from msgspec import to_builtins
 
 from evictd.core.addresses import AddressChanges, build_event_details, summarize_changes
+from evictd.core.advice import Offender, offender_details
 from evictd.core.causes import Rule, describe_cause, describe_leak, format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Emit, EventDetails, emit
@@ -18,6 +19,7 @@ from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.restore_outlook import suggest_restore
 from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, PSI_STARVED, resource_of
 from evictd.core.time import Now
+from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.mode import describe_mode
 from evictd.evictor.state import EvictorState
@@ -36,7 +38,7 @@ from evictd_schemas import (
     ThresholdStatus,
     topics,
 )
-from evictd_schemas.relief import Beneficiary, ProcessEviction
+from evictd_schemas.relief import Beneficiary, ProcessEviction, StuckWorkload
 
 CONSUMERS_MAX = 5
 """Number of workloads listed in a `NothingLeftToEvict` or `WouldEvict` event."""
@@ -53,6 +55,7 @@ class EventReason(StrEnum):
     DID_NOT_HELP = "EvictionDidNotHelp"
     PROCESS_FAILED = "ProcessEvictionFailed"
     LEAK_SUSPECTED = "LeakSuspected"
+    STUCK_AT_LIMIT = "StuckAtLimit"
     DISK_FILLING = "DiskFilling"
     DISK_FULL = "DiskFull"
     RESTART_IGNORED = "RestartAboveIgnored"
@@ -224,6 +227,9 @@ def nothing_left_to_evict(
         rules.profile.plain_words and resource_of(threshold.signal) in DISK_RESOURCES
     ):
         message = f"{why}; {describe_breach(threshold)}"
+    held = [qualified_name(row.pod) for row in ranking if row.verdict == Verdict.HELD]
+    if held and rules.profile.plain_words:
+        message += f". A hold covers {', '.join(held[:CONSUMERS_MAX])}; see `evictd status`"
     return _build_event(
         rules,
         now,
@@ -331,6 +337,21 @@ def leak_suspected(rules: Rules, leak: SuspectedLeak, now: Now, *, advice: str =
         transition=f"{leak.signal}|{leak.before}",
         subject=qualified_name(leak.pod),
         details=to_builtins(leak),
+    )
+
+
+def stuck_at_limit(rules: Rules, stuck: StuckWorkload, offender: Offender, now: Now) -> Emit:
+    """Build the `StuckAtLimit` event for a workload that its own limit keeps from working."""
+    details = {"pod": to_builtins(stuck.pod), "signal": stuck.signal, "limit": stuck.limit}
+    return _build_event(
+        rules,
+        now,
+        reason=EventReason.STUCK_AT_LIMIT,
+        message=stuck.message,
+        about=stuck.pod.uid,
+        transition=f"{stuck.signal}|{now.utc.isoformat()}",
+        subject=qualified_name(stuck.pod),
+        details=details | offender_details(offender),
     )
 
 

@@ -27,6 +27,7 @@ from evictd.evictor.state import EvictorState, Step, apply_restore_step, pressur
 from evictd.evictor.steering import update_steering
 from evictd.evictor.usage import recording, verification
 from evictd.evictor.usage.leaks import check_for_leaks
+from evictd.evictor.usage.own_limits import check_own_limits
 from evictd_schemas import Layout, Moment
 
 
@@ -45,8 +46,9 @@ def run_phases(
     state, evictions = _select(context, state)
     state = _steer(context, state, before)
     state, disk_warnings = warn_of_disks(context, state)
+    state, limit_warnings = check_own_limits(context, state)
     state, restores = _restore(context, state)
-    warnings = (*futile_stops, *leak_warnings, *disk_warnings)
+    warnings = (*futile_stops, *leak_warnings, *disk_warnings, *limit_warnings)
     return state, (*withdrawals, *evictions, *restores, *warnings)
 
 

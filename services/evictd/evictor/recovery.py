@@ -31,6 +31,7 @@ from evictd.evictor.state.failures import export_failures, recover_failures, rec
 from evictd.evictor.state.records import export_records, import_records
 from evictd.evictor.state.restores import RestoreState, instance_reference
 from evictd.evictor.usage.leaks import LEAKS_MAX
+from evictd.evictor.usage.own_limits import recover_own_limits
 from evictd.evictor.usage.verification import RELIEFS_MAX
 from evictd_schemas import Decision, PendingRestore, PodReference
 
@@ -90,6 +91,9 @@ def _with_persistent_state(
         next_observation_seconds=next_observation_seconds(state, now),
         process_evictions=state.evictions.processes,
         forecasts=state.forecasts.published,
+        stuck=tuple(item.reported for item in state.own_limits.values() if item.reported)[
+            :ROWS_MAX
+        ],
         raised_restart_levels=keep_newest(
             {
                 uid: item.raised_level
@@ -143,6 +147,7 @@ def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, n
         return state, unwanted
     if state.decision is None:
         state = _resume_pass(state, decision, now)
+    state = recover_own_limits(state, decision.stuck[:ROWS_MAX], now)
     state = operator_commands.recover_answers(state, decision.wishes, decision.node)
     state, effects = _recover_records(rules, _merge_histories(state, decision, now), decision, now)
     if rules.profile.failed_victim_moves_on:

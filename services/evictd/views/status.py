@@ -62,6 +62,7 @@ from evictd_schemas import (
     WorkerStatus,
     topics,
 )
+from evictd_schemas.relief import StuckWorkload
 from evictd_schemas.topics import ALL, Role
 
 LAG_WARNING_SECONDS = 1.0
@@ -149,6 +150,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `shortfall`, `reliefs`: what evictions must free for `signal`, and what recent ones freed.
     - `resources`: the available memory, swap and disk space.
     - `leaks`: the suspected leaks.
+    - `stuck`: the workloads that hang at a limit of their own.
     - `forecasts`: what the present growth will lead to, soonest first. `next` ignores growth.
     - `ignored_restarts`: a message for each `restartAbove` that has no effect.
     - `label_problems`: the rejected labels and annotations of each workload that has any.
@@ -187,6 +189,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     bridge: BridgeState | None = None
     leaks: tuple[SuspectedLeak, ...] = ()
     resources: tuple[Availability, ...] = ()
+    stuck: tuple[StuckWorkload, ...] = ()
     steered: tuple[Cause, ...] = ()
     oom_kills: tuple[OomKill, ...] = ()
     forecasts: tuple[DescribedForecast, ...] = ()
@@ -239,6 +242,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         shortfall=None if decision is None else decision.shortfall,
         reliefs=() if decision is None else decision.reliefs,
         leaks=() if decision is None else decision.leaks,
+        stuck=() if decision is None else decision.stuck,
         steered=() if decision is None else decision.steered,
         oom_kills=() if observation is None else observation.oom_kills,
         forecasts=tuple(describe_forecasts(cache, node, now)),

@@ -13,6 +13,8 @@ from evictd.runtimes.cgroup.mounts import Hierarchies, try_read_text
 from evictd_schemas import SignalReading
 
 PIDS = "pid.available"
+NEAR_LIMIT_FRACTION = 0.9
+"""A process whose fork is refused often exits, which leaves the count just below the limit."""
 NAMESPACED_PID_MAX_SINCE = (6, 14)
 """From this Linux version on, `pid_max` is that of the reader's PID namespace in any procfs."""
 
@@ -71,6 +73,15 @@ def read_cgroup_pids(hierarchies: Hierarchies, scope: str) -> list[SignalReading
         raise HostError(f"sources.pids.cgroup: pids cgroup {scope} does not exist")
     limit = kernel_files.read_limit(cgroup / "pids.max")
     return [] if not limit else [_build_reading(limit, used)]
+
+
+def read_reached_limit(cgroup: str, count: int) -> int | None:
+    """Return a cgroup's PID limit if `count` is at it, or near it after a refused fork."""
+    limit = kernel_files.read_amount(f"{cgroup}/pids.max")
+    if not limit or count < NEAR_LIMIT_FRACTION * limit:
+        return None
+    events = kernel_files.read_optional(path := f"{cgroup}/pids.events") or ""
+    return limit if count >= limit or kernel_files.parse_counters(events, path).get("max") else None
 
 
 def _build_reading(capacity: int, used: int) -> SignalReading:

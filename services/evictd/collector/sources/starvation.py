@@ -60,8 +60,13 @@ class StarvationMeter:
         """Whether the kernel provides the counters."""
         return bool(self._history)
 
-    def measure(self, refaults: int, cache_bytes: int, seconds: float) -> float | None:
-        """Return the percentage of time for which the workload is starved, or None. Blocking."""
+    def measure(
+        self, refaults: int, cache_bytes: int, seconds: float, *, is_squeezed: bool = False
+    ) -> float | None:
+        """Return the percentage of time for which the workload is starved, or None. Blocking.
+
+        If its own limit leaves little cache (`is_squeezed`), rereads count at any rate.
+        """
         if (io_seconds := psi.read_cgroup_io_seconds(self._cgroup)) is None:
             self._history, self.is_rereading = [], False
             return None
@@ -79,7 +84,7 @@ class StarvationMeter:
             self._sufficient_bytes = first.cache_bytes
         self.is_rereading = reread >= REREAD_BYTES_MIN and self._has_lost_needed_pages(cache_bytes)
         is_starved = self.is_rereading and reread / elapsed >= REFAULT_BYTES_PER_SECOND_MIN
-        return round(waiting, 1) if is_starved else None
+        return round(waiting, 1) if is_starved or (is_squeezed and reread > 0) else None
 
     def _has_lost_needed_pages(self, cache_bytes: int) -> bool:
         lost = self._sufficient_bytes - cache_bytes

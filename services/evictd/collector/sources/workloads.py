@@ -12,13 +12,14 @@ from msgspec import Struct, structs
 
 from evictd.collector.sources import kernel_files, psi
 from evictd.collector.sources.memory import KIBIBYTE, MEMORY_MAX_BYTES, read_cgroup_usage
+from evictd.collector.sources.pids import read_reached_limit
 from evictd.collector.sources.starvation import StarvationMeter, count_refaults
 from evictd.collector.sources.swap_limit import read_swap_limit
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX
 from evictd.core.pods import MEMORY
-from evictd.core.starvation import is_at_own_limit
+from evictd.core.starvation import SQUEEZED_FRACTION, is_at_own_limit
 from evictd.infra.files import parse_number, parse_pid, split_lines
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd_schemas import (
@@ -111,7 +112,8 @@ class WorkloadMeter:
         meter = self._meters.setdefault(workload.pod.uid, StarvationMeter(cgroup))
         pod, memory = result.pod, statistics.memory
         cache = (memory.usage_bytes or 0) - (memory.rss_bytes or 0) - (memory.shmem_bytes or 0)
-        if percent := meter.measure(refaults, cache, self._seconds()):
+        is_squeezed = is_at_own_limit(pod) and cache < SQUEEZED_FRACTION * pod.limits[MEMORY]
+        if percent := meter.measure(refaults, cache, self._seconds(), is_squeezed=is_squeezed):
             memory = structs.replace(memory, starved_percent=percent)
             pod = structs.replace(pod, stats=structs.replace(statistics, memory=memory))
         is_rereading = meter.is_rereading and not is_at_own_limit(pod)
@@ -137,12 +139,11 @@ def _read_activity(paths: WorkloadPaths) -> tuple[int | None, int | None]:
 
 
 def _is_reusable(result: MeasuredWorkload | None) -> bool:
-    """Return whether the result is complete and has no stall average, which decays by itself."""
-    memory = None if result is None or result.pod.stats is None else result.pod.stats.memory
-    is_stalling = result is not None and result.is_rereading
-    return memory is not None and not (
-        memory.stall_percent or memory.starved_percent or is_stalling
-    )
+    """Return whether the result is complete, and has nothing that can end without activity."""
+    if result is None or (stats := result.pod.stats) is None or (memory := stats.memory) is None:
+        return False
+    is_limited = stats.process_stats and stats.process_stats.reached_limit
+    return not (memory.stall_percent or memory.starved_percent or result.is_rereading or is_limited)
 
 
 def has_exited(paths: WorkloadPaths, proc: Path) -> bool:
@@ -288,7 +289,7 @@ def _measure(workload: Workload, proc: Path) -> MeasuredWorkload | None:
         memory = read_memory_statistics(paths, proc)
         if (memory is None or memory.estimated) and has_exited(paths, proc):
             return None
-        count = count_processes(paths, proc)
+        processes = _read_process_statistics(paths, proc)
         kills, breaches = (None, None) if group is None else read_cgroup_oom_counts(group)
         swap_limit = None
         if memory is not None and pod.restart_above and MEMORY in pod.limits:
@@ -298,15 +299,26 @@ def _measure(workload: Workload, proc: Path) -> MeasuredWorkload | None:
             pod=pod, problem=f"cannot read the statistics of {qualified_name(pod)}: {error}"
         )
     return MeasuredWorkload(
-        pod=_with_statistics(pod, memory, count, swap_limit),
+        pod=_with_statistics(pod, memory, processes, swap_limit),
         kill_count=kills,
         breach_count=breaches,
         memory_cgroup=None if kills is None else group,
     )
 
 
+def _read_process_statistics(paths: WorkloadPaths, proc: Path) -> ProcessStatistics | None:
+    if (count := count_processes(paths, proc)) is None:
+        return None
+    cgroup = paths.pids_cgroup or paths.unified_cgroup
+    limit = read_reached_limit(cgroup, count) if cgroup else None
+    return ProcessStatistics(process_count=count, reached_limit=limit)
+
+
 def _with_statistics(
-    pod: Pod, memory: MemoryStatistics | None, processes: int | None, swap_limit: int | None
+    pod: Pod,
+    memory: MemoryStatistics | None,
+    processes: ProcessStatistics | None,
+    swap_limit: int | None,
 ) -> Pod:
     """Add statistics to a pod. Unknown values stay None instead of becoming zero."""
     if memory is None and processes is None:
@@ -314,7 +326,7 @@ def _with_statistics(
     statistics = structs.replace(
         pod.stats or PodStatistics(),
         memory=memory,
-        process_stats=None if processes is None else ProcessStatistics(process_count=processes),
+        process_stats=processes,
         swap_limit_bytes=swap_limit,
     )
     if not statistics.containers and len(pod.containers) <= 1:

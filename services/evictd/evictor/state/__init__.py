@@ -23,7 +23,7 @@ from evictd.evictor.state.evictions import (
 from evictd.evictor.state.excess import Excess
 from evictd.evictor.state.forecasts import ForecastState
 from evictd.evictor.state.restores import RestoreState
-from evictd.evictor.state.usage import LeakRecords, SteeringState, UsageRecords
+from evictd.evictor.state.usage import LeakRecords, LimitRecord, SteeringState, UsageRecords
 from evictd_schemas import (
     Decision,
     Layout,
@@ -87,6 +87,8 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     breaches: BreachRecords = BreachRecords()
     usage: UsageRecords = UsageRecords()
     leaks: LeakRecords = LeakRecords()
+    own_limits: dict[tuple[str, str], LimitRecord] = {}
+    """The instances that are at a limit of their own, by UID and signal."""
     disk: DiskRecords = DiskRecords()
     evictions: EvictionRecords = EvictionRecords()
     restores: RestoreState = RestoreState()

@@ -9,6 +9,7 @@ from evictd.evictor.attribution.causes import Consumer
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import UsageSample
 from evictd_schemas import Moment, SuspectedLeak
+from evictd_schemas.relief import StuckWorkload
 
 
 class SteeringState(Struct, frozen=True, kw_only=True):
@@ -44,3 +45,14 @@ class LeakRecords(Struct, frozen=True, kw_only=True):
     next_check_boot_seconds: float = 0.0
     reported_boot_seconds: dict[tuple[str, str], float] = {}
     """The reports of the last day, by UID and signal."""
+
+
+class LimitRecord(Struct, frozen=True, kw_only=True):
+    """The `seconds` that a workload has been stuck at a limit, less those that it has not.
+
+    They were last counted at `boot_seconds`. `reported` is set once they have sufficed.
+    """
+
+    seconds: float
+    boot_seconds: float
+    reported: StuckWorkload | None = None
