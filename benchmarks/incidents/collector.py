@@ -1,5 +1,6 @@
 """Present a modeled host to evictd with the real collector's statistics and sampling times."""
 
+from collections.abc import Callable
 from datetime import timedelta
 from uuid import NAMESPACE_OID, uuid5
 
@@ -36,9 +37,9 @@ VOLUME_KINDS = {"volume": "persistentVolumeClaim", "bind": "hostPath"}
 class HostPods(PodRegistry):
     """Applies the simulator's stops and restores to the host, and reads usage back from it."""
 
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: Host, on_stop: Callable[[Pod], None]) -> None:
         super().__init__(lambda _namespace, _name: None)
-        self._host = host
+        self._host, self._on_stop = host, on_stop
         self._specs: dict[tuple[Name, float], Pod] = {}
         self._scans: dict[str, PodStatistics] = {}
         for consumer in host.incident.consumers:
@@ -61,6 +62,8 @@ class HostPods(PodRegistry):
             )
 
     def stop(self, pod: PodReference) -> bool:
+        if (running := self.find_pod(pod)) is not None:
+            self._on_stop(running)
         if stopped := super().stop(pod):
             self._host.stop(pod.name)
             self._scans.pop(pod.name, None)

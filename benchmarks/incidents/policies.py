@@ -14,6 +14,7 @@ from functools import cache
 from math import inf
 
 from benchmarks.incidents.collector import INTERVALS, NODE, Collector, HostPods
+from benchmarks.incidents.controller import report_stop
 from benchmarks.incidents.generator import SYSTEM, Resource
 from benchmarks.incidents.host import STEP_SECONDS, Host
 from benchmarks.incidents.patterns import MIB
@@ -29,7 +30,15 @@ from evictd.evictor.inputs import is_hard_threshold
 from evictd.simulation.clock import VirtualTime
 from evictd.simulation.report import Timeline
 from evictd.simulation.runner import SimulatedExecutor
-from evictd_schemas import Decision, EvictionRequest, Order, Pressure
+from evictd_schemas import (
+    Decision,
+    Event,
+    EvictionRequest,
+    EvictionRequestSpec,
+    Order,
+    Pod,
+    Pressure,
+)
 from evictd_schemas.topics import Role
 
 POLICIES = ("host", "kubelet", "largest")
@@ -52,7 +61,7 @@ def run_policy(
     if policy == "largest":
         kill_largest(host)
         return Outcome()
-    return ProfileRunner(_default_rules(policy), host, trace, interval_max).run()
+    return ProfileRunner(default_rules(policy), host, trace, interval_max).run()
 
 
 def kill_largest(host: Host) -> None:
@@ -77,7 +86,7 @@ def kill_largest(host: Host) -> None:
 
 
 @cache
-def _default_rules(profile: str) -> Rules:
+def default_rules(profile: str) -> Rules:
     loaded = load_text(f"{{profile: {profile}, mode: act, candidates: labelled}}", "benchmark")
     return rules_of(loaded.configuration, NODE)
 
@@ -98,7 +107,9 @@ class ProfileRunner:
         self._lowest_free = inf
         self._interval = INTERVALS.interval_seconds
         self._time = VirtualTime()
-        pods = HostPods(host)
+        self.events: list[Event] = []
+        self._requests: dict[str, EvictionRequestSpec] = {}
+        pods = HostPods(host, self._report_stop)
         self._collector = Collector(host, pods, self._time)
         self._pipeline = RestartablePipeline(rules, self._perform)
         self._executor = SimulatedExecutor(self._pipeline, pods, Timeline(), self._time)
@@ -224,10 +235,12 @@ class ProfileRunner:
             case Publish(topic=topic, message=EvictionRequest(spec=spec) as request):
                 if spec.target.pod and spec.reason and "fs." in (spec.reason.signal or ""):
                     self._stopped_for_disk.add(spec.target.pod.name)
+                self._requests |= {spec.target.pod.uid: spec} if spec.target.pod else {}
                 self._executor.request(topic, request)
             case Publish(message=Order() as order):
                 self._executor.order(order, lambda _signal: 0, self._sample)
             case Emit(event=event):
+                self.events.append(event)
                 if event.data["reason"] == "LeakSuspected":
                     pod = event.data["pod"]
                     name = SYSTEM if pod["namespace"] == PROCESS_NAMESPACE else pod["name"]
@@ -237,6 +250,10 @@ class ProfileRunner:
                 self._wakes[role] = self._time.seconds_of(due)
             case _:
                 pass
+
+    def _report_stop(self, pod: Pod) -> None:
+        spec = self._requests.pop(pod.uid)
+        self.events += report_stop(self._pipeline.rules, spec, pod, self._time.now)
 
     def _log(self, message: str) -> None:
         """Trace a message, unless it differs from the previous one only in its numbers."""

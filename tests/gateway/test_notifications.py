@@ -77,7 +77,8 @@ async def running_outbox(failures=0):
         ("EvictionFailed", {"signal": None}, None),
         ("ProtectionDegraded", {}, "degraded"),
         ("RestartAboveIgnored", {}, "degraded"),
-        ("SourceFailed", {"source": ["not", "text"]}, "degraded"),
+        ("SourceFailed", {}, None),
+        ("StuckAtLimit", {"signal": ["not", "text"]}, "unrelieved"),
         ("ResponderActive", {}, None),
     ],
 )

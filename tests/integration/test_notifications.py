@@ -1,7 +1,12 @@
 """Notifications through real Apprise to a local webhook."""
 
+from datetime import UTC, datetime
+
+import msgspec
 from tests.integration.deployment import LOCAL_NODE, until
 from tests.integration.monitored_node import run_monitored_node, run_webhook
+
+from evictd_schemas import Event
 
 
 def test_eviction_is_delivered_although_another_url_fails(tmp_path):
@@ -48,8 +53,39 @@ def test_restart_does_not_repeat_a_notification(tmp_path):
         later = {**event, "id": "later", "subject": "pods/other"}
         deployment.publish(f"{deployment.root}/events/controller/Evicted", later)
         until("the next notification arrives", lambda: len(messages) > 1, seconds=60)
+        assert deployment.log("up").count("pods/job was evicted") == 1
 
     assert [item["title"] for item in messages] == [
         "evictd on edge-7: pods/job was stopped",
         "evictd on edge-7: pods/other was stopped",
     ]
+
+
+def test_permanent_limitation_is_reported_once_despite_a_restart(tmp_path):
+    with (
+        run_webhook() as (url, messages),
+        run_monitored_node(tmp_path, notifications={"urls": [url]}) as node,
+    ):
+        deployment = node.deployment
+
+        def report(event_id, text):
+            data = {"reason": "ProtectionDegraded", "message": text, "permanent": True}
+            event = Event(id=event_id, source="test", type="t", time=datetime.now(UTC), data=data)
+            topic = f"{deployment.root}/events/collector/ProtectionDegraded"
+            deployment.publish(topic, msgspec.to_builtins(event))
+
+        def count(text):
+            return sum(item["message"].count(text) for item in messages)
+
+        report("1", "first limitation")
+        until("the notification arrives", lambda: count("first limitation"), seconds=60)
+        epoch = deployment.status("up")["epoch"]
+        deployment.processes["up"].terminate()
+        deployment.processes["up"].wait()
+        deployment.start("up")
+        deployment.await_ready("up", after_epoch=epoch)
+        report("2", "first limitation")
+        report("3", "second limitation")
+        until("the next notification arrives", lambda: count("second limitation"), seconds=60)
+
+    assert count("first limitation") == 1

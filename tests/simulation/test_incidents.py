@@ -1,6 +1,7 @@
 """Test the incident benchmark's ground truth, and hold the host profile to a subset of it."""
 
 from dataclasses import replace
+from math import inf
 
 import pytest
 from benchmarks.incidents.generator import (
@@ -14,8 +15,11 @@ from benchmarks.incidents.generator import (
 )
 from benchmarks.incidents.host import Host
 from benchmarks.incidents.patterns import DAY, GIB, HOUR, MIB
-from benchmarks.incidents.policies import run_policy
+from benchmarks.incidents.policies import ProfileRunner, default_rules, run_policy
 from benchmarks.incidents.scoring import FirstVictim, GroundTruth, Outcome
+from tests.notifications import deliver_events
+
+from evictd.simulation.clock import START
 
 pytestmark = pytest.mark.slow
 
@@ -149,11 +153,17 @@ def test_reference_policies_stop_every_candidate_for_an_exempt_leak(policy: str)
     assert [stop.name for stop in host.stops] == ["large", "small"]
 
 
-@pytest.mark.parametrize("seed", range(2, 2 + len(CYCLE)))
-def test_host_profile_stops_the_right_workload_and_restores_it(seed: int) -> None:
+@pytest.mark.parametrize("seed", [*range(2, 2 + len(CYCLE)), 25, 57])
+@pytest.mark.looptime
+async def test_host_profile_stops_the_right_workload_and_notifies_sparingly(seed: int) -> None:
     host = Host(generate(seed))
-    outcome = run_policy("host", host)
+    runner = ProfileRunner(default_rules("host"), host, None, inf)
+    outcome = runner.run()
     score = GroundTruth(host.incident).score(host, outcome)
     # In seed 5, no lower priority can yield.
     expected = ["not relieved"] if seed == 5 else []
     assert score.misses == expected
+    messages = await deliver_events(runner.events, START)
+    assert len(messages) <= (0 if host.incident.cause == "quiet" else 3), messages
+    text = "\n".join(message.body for message in messages)
+    assert all(f"default/{stop.name} was evicted" in text for stop in host.stops)

@@ -65,6 +65,7 @@ def build_degraded_events(
             time=time,
             about=problem,
             transition=time.isoformat(),
+            details={"permanent": problem in (NO_PSI, NO_MEMORY_ACCOUNTING)},
         )
         for problem in problems
         if problem not in before

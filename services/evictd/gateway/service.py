@@ -82,7 +82,9 @@ class Gateway:
             Metrics(self.state).route,
         ]
         self._tasks: list[Callable[[], Awaitable[None]]] = [self.state.cache.run, self._stream.run]
-        self._notifier = Notifier(self.state) if configuration.notifications.urls else None
+        self._notifier = (
+            Notifier(self.state, self._directory) if configuration.notifications.urls else None
+        )
         if self._notifier is not None:
             self._tasks.append(self._notifier.run)
         if configuration.home_assistant.broker:

@@ -1,14 +1,17 @@
 """Keep an eviction loop from sending two notifications in every round."""
 
+import math
 from dataclasses import dataclass
 
 from evictd.core.bounded import store_recent
 from evictd.core.restore_outlook import Outlook
+from evictd.core.usage_history import DAY_SECONDS
 from evictd_schemas import Event
 
 LOOP_SECONDS = 3_600.0
 """A loop is over after this long without an `EvictionLoop` event."""
 LOOPS_MAX = 1_000
+RECURRENCE_NOTE = "For a day, further such stops appear only in `evictd history`"
 
 
 @dataclass
@@ -51,3 +54,36 @@ class LoopFilter:
             loop.has_backed_off |= is_first_back_off
             loop.is_stop_reported = is_first_back_off or outlook == Outlook.MANUAL
         return loop.is_stop_reported or reason not in ("Evicted", "Restored")
+
+
+def is_routine_stop(event: Event) -> bool:
+    """Return whether an event reports a clean stop from which the workload returns by itself."""
+    data = event.data
+    is_automatic = data.get("restore") == Outlook.AUTOMATIC and not data.get("warnings")
+    return data.get("reason") == "Evicted" and is_automatic
+
+
+class RecurrenceFilter:
+    """Passes a routine stop that repeats for the same cause once a day, however slow the loop.
+
+    The restore of a dropped stop is dropped too, unless `StillStopped` has come between them.
+    """
+
+    def __init__(self) -> None:
+        self._reported_seconds: dict[int, float] = {}
+        self._dropped: dict[int, bool] = {}
+
+    def accept(self, node: str, event: Event, now_seconds: float, *, is_repeat: bool) -> bool:
+        key, reason = hash((node, event.subject)), event.data.get("reason")
+        if reason not in ("Evicted", "StillStopped", "Restored"):
+            return True
+        if self._dropped.pop(key, False) and reason == "Restored":
+            return False
+        if reason == "Evicted" and not is_repeat:
+            self._reported_seconds.pop(key, None)
+        elif is_routine_stop(event):
+            if now_seconds - self._reported_seconds.get(key, -math.inf) < DAY_SECONDS:
+                store_recent(self._dropped, key, is_repeat, LOOPS_MAX)
+                return False
+            store_recent(self._reported_seconds, key, now_seconds, LOOPS_MAX)
+        return True

@@ -5,11 +5,12 @@ from dataclasses import dataclass
 
 import msgspec
 
+from evictd.core.advice import read_offenders
 from evictd.core.bounded import store_recent
 from evictd.core.log_advice import AFTER_TRUNCATION
 from evictd.core.orders import BUILD_CACHE
 from evictd.core.signals.data_disks import describe_place
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import PID_AVAILABLE, Resource, resource_of
 from evictd.core.workload_processes import ProcessOutcome
 from evictd_schemas import Event, StepOutcome
 from evictd_schemas.integrations import NotificationKind
@@ -31,18 +32,25 @@ SEVERITIES: dict[NotificationKind, str] = {
 """Apprise's notification type for each kind, most urgent first."""
 RECLAIM_REASONS = ("ReclaimFinished", "ImageGCFinished")
 ADDRESS_REASONS = ("AddressChanged", "ProxyReloadFailed", "ProxyReloaded")
-DEGRADED_REASONS = ("ProtectionDegraded", "SourceFailed")
 
 
 @dataclass(frozen=True, kw_only=True)
 class Notice:
-    """One occurrence to report. Notices with the same node, kind and `key` are repeats."""
+    """One occurrence to report. Notices with the same node, kind and `key` are repeats.
+
+    Those about the same `workload` count as one in a title, which a loop supplies. `may_return`
+    means that the workload's restore is automatic, and worth waiting for.
+    """
 
     node: str
     kind: NotificationKind
     key: str
     title: str
     text: str
+    workload: str = ""
+    advice: str = ""
+    is_loop: bool = False
+    may_return: bool = False
 
 
 def notice_for_event(node: str, event: Event) -> Notice | None:
@@ -65,7 +73,7 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
     elif reason == "EvictionFailed" and signal is not None:
         kind, key, title = "unrelieved", subject, f"{subject} could not be evicted"
     elif reason == "WouldEvict" or (reason == "EvictionRequested" and is_pressure_dry_run):
-        kind, key, title = "wouldEvict", subject, f"{subject} would have been stopped"
+        kind, key = "wouldEvict", (title := _name_spared_victim(event, subject))
     elif reason in ("SystemOOM", "OOMKillLoop") and event.data.get("repeated") is not True:
         kind, key, title = "oomKill", f"{subject} {event.data.get('limit')}", _name_kill(event)
     elif reason == "LeakSuspected":
@@ -92,8 +100,13 @@ def _notice_for_fault(node: str, event: Event, subject: str, text: str) -> Notic
         return _notice_for_stop(node, event, subject, text)
     if reason in ADDRESS_REASONS:
         return _notice_for_address(node, event, subject, text)
-    if reason in DEGRADED_REASONS:
-        return degraded_notice(node, str(event.data.get("source", text)), text)
+    if reason == "StuckAtLimit":
+        limit = "PID" if event.data.get("signal") == PID_AVAILABLE else "memory"
+        title = f"{subject} is stuck at its {limit} limit"
+        return Notice(node=node, kind="unrelieved", key=title, title=title, text=text)
+    # `SourceFailed` is left to the health check, which reports it only if it lasts.
+    if reason == "ProtectionDegraded":
+        return degraded_notice(node, text, text)
     return None
 
 
@@ -129,7 +142,7 @@ def _notice_for_stop(node: str, event: Event, subject: str, text: str) -> Notice
 
 
 def _notice_for_disk(node: str, event: Event, text: str) -> Notice | None:
-    """The evictor warns only of worse news, so no warning counts as a repeat."""
+    """The evictor warns only of news. That a further writer will be stopped too is a repeat."""
     reason = event.data.get("reason")
     if reason in RECLAIM_REASONS:
         key = _identify_removed(event)
@@ -145,7 +158,9 @@ def _notice_for_disk(node: str, event: Event, text: str) -> Notice | None:
         title = f"{writer} is {'using up the inodes' if is_inodes else 'filling the disk'}{place}"
     if event.data.get("urgent") is True:
         title += ", and little time is left"
-    return Notice(node=node, kind="disk", key=event.id, title=title, text=text)
+    is_stop_near = event.data.get("urgent") is True and event.data.get("victims")
+    key = signal if is_stop_near else event.id
+    return Notice(node=node, kind="disk", key=key, title=title, text=text)
 
 
 def _identify_removed(event: Event) -> str:
@@ -160,6 +175,13 @@ def _identify_removed(event: Event) -> str:
         if step.taken and event.data.get("dryRun") is not True
     )
     return " ".join(removed)
+
+
+def _name_spared_victim(event: Event, subject: str) -> str:
+    for offender in read_offenders(event.data):
+        if offender.program:
+            return f"a runaway process in {offender.workload} would have been ended"
+    return f"{subject} would have been stopped"
 
 
 def _name_kill(event: Event) -> str:
@@ -193,12 +215,28 @@ class RepeatFilter:
         return True
 
 
+def list_awaited(notices: Sequence[Notice]) -> set[tuple[str, str]]:
+    """Return the node and name of each stopped workload whose restore is still to be reported."""
+    awaited, expected = set(), {(item.node, item.workload) for item in notices if item.may_return}
+    for notice in notices:
+        if notice.kind == "restored":
+            awaited.discard((notice.node, notice.workload))
+        elif notice.kind == "evicted" and not notice.is_loop:
+            awaited.add((notice.node, notice.workload))
+    return awaited & expected
+
+
 def compose(notices: Sequence[Notice], omitted: int) -> tuple[str, str, str]:
     """Return the title, body and severity of one message. The most urgent notice is the title."""
-    main = min(notices, key=lambda notice: list(SEVERITIES).index(notice.kind))
-    others = len(notices) + omitted - 1
-    title = f"evictd on {main.node}: {main.title}" + (f" (and {others} more)" if others else "")
+    main = min(notices, key=lambda item: (list(SEVERITIES).index(item.kind), not item.is_loop))
+    same = [item for item in notices if (item.node, item.workload) == (main.node, main.workload)]
+    others = len(notices) + omitted - (len(same) if main.workload else 1)
+    title = f"evictd on {main.node}: {main.title}"
+    if main.may_return and (main.node, main.workload) not in list_awaited(notices):
+        title += "; it is running again"
+    title += f" (and {others} more)" if others else ""
     lines = [f"{notice.node}: {notice.text}" for notice in notices]
+    lines += {(item.node, item.workload): item.advice for item in notices if item.advice}.values()
     if omitted:
         lines.append(f"{omitted} more; see `evictd get events`")
     return " ".join(title.split()), "\n".join(lines), SEVERITIES[main.kind]

@@ -3,22 +3,21 @@
 import time
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 
 import anyio
 import structlog
 
 from evictd.client import Change
-from evictd.core.signals.quantities import parse_duration
 from evictd.gateway.notifications import apprise_process
-from evictd.gateway.notifications.loops import LoopFilter
+from evictd.gateway.notifications.limitations import Limitations
 from evictd.gateway.notifications.notices import (
     TEXT_LENGTH_MAX,
     Notice,
-    RepeatFilter,
     degraded_notice,
-    notice_for_event,
 )
 from evictd.gateway.notifications.outbox import Outbox
+from evictd.gateway.notifications.selection import NoticeSelector
 from evictd.gateway.state import GatewayState
 from evictd.infra import apprise_installation
 from evictd.infra.concurrency import in_thread
@@ -35,11 +34,11 @@ log = structlog.get_logger(__name__)
 class Notifier:
     """Create it before the gateway's state receives messages, so that it misses no event."""
 
-    def __init__(self, state: GatewayState) -> None:
+    def __init__(self, state: GatewayState, directory: Path) -> None:
         self._state = state
-        self._settings = settings = state.configuration.notifications
-        self._repeats = RepeatFilter(parse_duration(settings.repeat_interval))
-        self._loops = LoopFilter()
+        settings = state.configuration.notifications
+        self._selector = NoticeSelector(settings)
+        self._limitations = Limitations(directory, self._add)
         self._sending = anyio.Lock()  # one child process at a time, since memory may be scarce
         self._outboxes = [
             Outbox(apprise_process.describe_target(index, url), partial(self._deliver, url))
@@ -54,6 +53,7 @@ class Notifier:
             self.problem = f"cannot send notifications: {apprise_installation.NOT_INSTALLED}"
             log.error("cannot send notifications", problem=apprise_installation.NOT_INSTALLED)
         async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._limitations.run)
             for outbox in self._outboxes:
                 tasks.start_soon(outbox.run)
             await self._watch_health()
@@ -63,11 +63,15 @@ class Notifier:
             return await apprise_process.deliver(url, title, body, severity)
 
     def _handle_change(self, change: Change) -> None:
+        if change.place.kind is topics.OBSERVATION and change.found is not None:
+            self._selector.observe(change.place.node, change.found.message.pods or ())
         if change.place.kind is not topics.EVENT or change.found is None or change.listed:
             return
         node, event = change.place.node, change.found.message
-        notice = notice_for_event(node, event)
-        if notice is not None and self._loops.accept(node, event, time.monotonic()):
+        notice = self._selector.build(node, event, time.monotonic())
+        if notice is not None and event.data.get("permanent") is True:
+            self._limitations.add(notice)
+        elif notice is not None:
             self._add(notice)
 
     async def _watch_health(self) -> None:
@@ -96,11 +100,9 @@ class Notifier:
         return problems
 
     def _add(self, notice: Notice) -> None:
-        if notice.kind not in self._settings.events:
-            return
         if self._state.is_demo(notice.node):
             # A demo shows that notifications work, but it can repeat its evictions forever.
             notice = replace(notice, key="demo")
-        if self._repeats.accept(notice, time.monotonic()):
+        if self._selector.accept(notice, time.monotonic()):
             for outbox in self._outboxes:
                 outbox.add(notice)

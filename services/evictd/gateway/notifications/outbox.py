@@ -8,12 +8,15 @@ import structlog
 
 from evictd.core.backoff import BackOff
 from evictd.core.redaction import redact
-from evictd.gateway.notifications.notices import Notice, compose
+from evictd.gateway.notifications.notices import Notice, compose, list_awaited
 
 log = structlog.get_logger(__name__)
 
 BATCH_SECONDS = 2.0
 """Delay before sending. It merges related events and lets the host recover from the pressure."""
+RESTORE_SECONDS = 45.0
+"""A stop waits this long for its restore, so that a short outage is one message."""
+PATIENT_KINDS = ("evicted", "restored", "reclaimed")
 INTERVAL_SECONDS = 60.0
 BURST = 3
 """Messages that may follow each other closely. After that, one is sent per `INTERVAL_SECONDS`."""
@@ -44,12 +47,22 @@ class Outbox:
         refilled_seconds = anyio.current_time()  # when a whole burst is allowed again
         while True:
             await self._added.wait()
+            await self._wait_for_restores()
             await anyio.sleep(BATCH_SECONDS)
             await anyio.sleep_until(refilled_seconds - (BURST - 1) * INTERVAL_SECONDS)
             back_off = BackOff(INTERVAL_SECONDS / 4, RETRY_SECONDS_MAX)
             while not await self._flush():  # noqa: ASYNC110 - retries, and does not poll
                 await anyio.sleep(back_off.pause_seconds())
             refilled_seconds = max(refilled_seconds, anyio.current_time()) + INTERVAL_SECONDS
+
+    async def _wait_for_restores(self) -> None:
+        """Wait while a restore is expected, unless a notice calls for an operator."""
+        with anyio.move_on_after(RESTORE_SECONDS):
+            while list_awaited(self._notices) and all(
+                notice.kind in PATIENT_KINDS for notice in self._notices
+            ):
+                self._added.clear()
+                await self._added.wait()
 
     async def _flush(self) -> bool:
         """Send all waiting notices. After a failure, keep them and return False."""

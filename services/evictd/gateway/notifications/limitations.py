@@ -1,0 +1,37 @@
+"""Report a permanent limitation of a host once, although its collector does so at every start."""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+import msgspec
+
+from evictd.gateway.notifications.notices import Notice
+from evictd.infra.concurrency import in_thread
+from evictd.infra.state_file import StateFile
+
+LIMITATIONS_FILE = "gateway-limitations.json"
+LIMITATIONS_MAX = 500
+
+
+class Limitations:
+    """Passes on the notices that are not yet listed in a file in the state directory."""
+
+    def __init__(self, directory: Path, send: Callable[[Notice], None]) -> None:
+        self._file = StateFile(directory / LIMITATIONS_FILE, in_thread)
+        self._send = send
+        self._queue: asyncio.Queue[Notice] = asyncio.Queue(LIMITATIONS_MAX)
+
+    def add(self, notice: Notice) -> None:
+        with suppress(asyncio.QueueFull):
+            self._queue.put_nowait(notice)
+
+    async def run(self) -> None:
+        known = await self._file.read(msgspec.json.Decoder(list[str]).decode) or []
+        while notice := await self._queue.get():
+            if (entry := f"{notice.node}: {notice.text}") not in known:
+                self._send(notice)
+                known = [*known, entry][-LIMITATIONS_MAX:]
+                await self._file.write(partial(msgspec.json.encode, known))

@@ -1,0 +1,128 @@
+"""Decide which events become notices, given those before them. Does no I/O."""
+
+import re
+from collections.abc import Iterable
+from dataclasses import replace
+
+from evictd.core.advice import Excess, Offender, advise, read_offenders, suggest_setting
+from evictd.core.bounded import store_recent
+from evictd.core.formatting import qualified_name
+from evictd.core.restore_outlook import Outlook
+from evictd.core.signals.names import PID_AVAILABLE
+from evictd.core.signals.quantities import parse_duration
+from evictd.core.usage_history import DAY_SECONDS
+from evictd.gateway.notifications.loops import (
+    RECURRENCE_NOTE,
+    LoopFilter,
+    RecurrenceFilter,
+    is_routine_stop,
+)
+from evictd.gateway.notifications.notices import (
+    TEXT_LENGTH_MAX,
+    Notice,
+    RepeatFilter,
+    notice_for_event,
+)
+from evictd_schemas import Event, Pod
+from evictd_schemas.integrations import Notifications
+
+RECURRENCE_SECONDS = 7 * DAY_SECONDS
+"""A problem that returns within this time is a repeated one, which gets advice."""
+ENTRIES_MAX = 1_000
+GENERATED_NAME = re.compile(r"[a-z]+_[a-z]+\d?|.+[-_]run[-_][0-9a-f]{12}")
+"""The names that `docker run` and `docker compose run` give to a container without one."""
+
+
+class NoticeSelector:
+    """Turns events into notices (`build`), and drops the unwanted and repeated ones (`accept`)."""
+
+    def __init__(self, settings: Notifications) -> None:
+        self._kinds = settings.events
+        self._repeats = RepeatFilter(parse_duration(settings.repeat_interval))
+        self._loops = LoopFilter()
+        self._recurrences = RecurrenceFilter()
+        self._images: dict[tuple[str, str], str] = {}
+        self._incidents: dict[int, tuple[float, Offender]] = {}
+
+    def observe(self, node: str, pods: Iterable[Pod]) -> None:
+        """Note the images of unnamed jobs, whose events can arrive after they are gone."""
+        for pod in pods:
+            if pod.lacks_restart_policy and GENERATED_NAME.fullmatch(pod.runtime_name):
+                key = node, qualified_name(pod)
+                store_recent(self._images, key, pod.image[:TEXT_LENGTH_MAX], ENTRIES_MAX)
+
+    def build(self, node: str, event: Event, now_seconds: float) -> Notice | None:
+        """Return the notice for an event, or None if it is routine or tells nothing new."""
+        if (notice := notice_for_event(node, event)) is None:
+            return None
+        data, offender = event.data, self._find_repeat_offender(node, event, now_seconds)
+        is_news = self._recurrences.accept(node, event, now_seconds, is_repeat=bool(offender))
+        if not (self._loops.accept(node, event, now_seconds) and is_news):
+            return None
+        if notice.kind == "leak" and self._is_known_leak(node, event, now_seconds):
+            return None
+        is_stopped = data.get("restore") == Outlook.AUTOMATIC and not data.get("restarting")
+        notice = replace(
+            notice,
+            workload=_name_workload(event),
+            is_loop=data.get("reason") in ("EvictionLoop", "OOMKillLoop"),
+            may_return=is_stopped and "restored" in self._kinds,
+        )
+        if offender and is_routine_stop(event):
+            notice = replace(notice, text=f"{notice.text}. {RECURRENCE_NOTE}")
+        if offender and suggest_setting(offender) not in notice.text:
+            name = self._identify(node, offender.workload)
+            notice = replace(notice, advice=f"To fix {name}: {advise(offender)}")
+        return self._group_by_image(notice, event)
+
+    def accept(self, notice: Notice, now_seconds: float) -> bool:
+        return notice.kind in self._kinds and self._repeats.accept(notice, now_seconds)
+
+    def _identify(self, node: str, name: str) -> str:
+        return f"a container of {image}" if (image := self._images.get((node, name))) else name
+
+    def _group_by_image(self, notice: Notice, event: Event) -> Notice:
+        """Treat the runs of a job as one workload. The first repeat passes, for its advice."""
+        for name in (notice.workload, *(item.workload for item in read_offenders(event.data))):
+            if (job := self._identify(notice.node, name)) == name:
+                continue
+            notice = replace(notice, text=notice.text.replace(name, f"{name} ({job})", 1))
+            if name == notice.workload:
+                title = notice.title.replace(name, job)
+                return replace(notice, title=title, key=f"{title} {bool(notice.advice)}")
+        return notice
+
+    def _find_repeat_offender(self, node: str, event: Event, now_seconds: float) -> Offender | None:
+        """Record an event's offender, and return it if it has had the same effect before."""
+        reason = str(event.data.get("reason"))
+        if reason == "EvictionLoop":
+            stop = "ProcessEvicted" if "service" in event.data else "Evicted"
+            return self._recall(self._key(node, stop, event), now_seconds)
+        key = self._key(node, reason, event)
+        earlier = self._recall(key, now_seconds)
+        if (offender := next(iter(read_offenders(event.data)), None)) is None:
+            self._incidents.pop(key, None)
+            return None
+        store_recent(self._incidents, key, (now_seconds, offender), ENTRIES_MAX)
+        if earlier is None or earlier.excess is not offender.excess:
+            return None
+        is_same = self._identify(node, earlier.workload) == self._identify(node, offender.workload)
+        return offender if is_same else None
+
+    def _is_known_leak(self, node: str, event: Event, now_seconds: float) -> bool:
+        """Return whether an eviction for the same leak has been reported."""
+        offender = self._recall(self._key(node, "Evicted", event), now_seconds)
+        excess = Excess.PIDS if event.data.get("signal") == PID_AVAILABLE else Excess.MEMORY
+        is_known = offender and (offender.workload, offender.excess) == (event.subject, excess)
+        return bool(is_known) and "evicted" in self._kinds
+
+    def _key(self, node: str, reason: str, event: Event) -> int:
+        return hash((node, reason, self._identify(node, _name_workload(event))))
+
+    def _recall(self, key: int, now_seconds: float) -> Offender | None:
+        known = self._incidents.get(key)
+        return known[1] if known and now_seconds - known[0] < RECURRENCE_SECONDS else None
+
+
+def _name_workload(event: Event) -> str:
+    return str(event.data.get("service") or event.subject or "")[:TEXT_LENGTH_MAX]
