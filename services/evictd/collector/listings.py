@@ -84,7 +84,8 @@ class Listings:
         """Store the newly fetched workload lists; return how complete they are and any warnings."""
         complete = True
         unread: dict[str, frozenset[tuple[str, str]]] = {}
-        now, due = self._clock.now().boot_seconds, {}
+        due: dict[str, float] = {}
+        now = self._clock.now().boot_seconds
         for name, probe in self._probes.items():
             listing = probe.value if probe.consume() else None
             complete &= listing is not None and listing.complete
