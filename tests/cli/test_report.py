@@ -15,10 +15,11 @@ from click.testing import Result
 from evictd.app import event_log
 from evictd.app.pressure_log import CONDITIONS, PressureLog
 from evictd.collector.oom_kills.reports import KillReporter
+from evictd.core.advice import Excess, build_offender, offender_details
 from evictd.core.effects import emit
 from evictd.core.errors import NotFoundError
 from evictd.infra.bus import Delivery
-from evictd_schemas import NodeCondition, OomKill, PodReference, Pressure, topics
+from evictd_schemas import NodeCondition, OomKill, Pod, PodReference, Pressure, topics
 
 Run = Callable[..., Result]
 NODE = "edge"
@@ -212,3 +213,23 @@ def test_report_opens_with_the_causes_and_not_their_victims(
     assert second.startswith("  shop/proxy caused 2 log truncations: set `logging: ")
     assert text.count("Repeated evictions") == 1
     assert report(offline_run)["offenders"][0]["incidents"] == {"Evicted": 3}
+
+
+def test_each_hang_counts_and_runs_of_a_job_share_a_line(offline_run: Run, host_root: Path) -> None:
+    def hang(hours_ago: float, name: str) -> Delivery:
+        pod = Pod(
+            namespace="_",
+            name=name,
+            uid=name,
+            runtime_name=name,
+            image="etl:2",
+            lacks_restart_policy=True,
+        )
+        offender = build_offender(pod, Excess.PIDS, peak=64, at_limit=True)
+        return event(hours_ago, "StuckAtLimit", "pid.available", **offender_details(offender))
+
+    record(host_root, hang(9, "stoic_curie"), hang(5, "bold_bell"))
+    assert offline_run("report").stdout.splitlines()[1] == (
+        "  containers of etl:2 such as _/bold_bell caused 2 hangs: at its limit of 64 PIDs; "
+        "set `pids_limit: 128`"
+    )

@@ -45,7 +45,7 @@ pressure.
 
 WOULD_EVICT, SYSTEM_OOM = "WouldEvict", "SystemOOM"
 REQUESTED, EVICTED, RESTORED = "EvictionRequested", "Evicted", "Restored"
-PROCESS_EVICTED, LOOP = "ProcessEvicted", "EvictionLoop"
+PROCESS_EVICTED, LOOP, KILL_LOOP = "ProcessEvicted", "EvictionLoop", "OOMKillLoop"
 RECLAIMED = "ReclaimFinished"
 REMOVED = "Removed"
 """The status that is logged for the conditions of a node whose Pressure message was deleted."""
@@ -98,11 +98,12 @@ class Activity(Struct, frozen=True, kw_only=True, rename="camel", tag=True):
     def finding(self) -> Hashable | None:
         """A key for deduplicating repeated informational log entries, such as "would evict".
 
-        None for actual evictions, cleanups, OOM kills and reached limits, which are always logged.
+        None for actual evictions, cleanups, OOM kills, loops and reached limits: all are logged.
         """
-        is_action = self.reason in {*OUTCOMES, REQUESTED, PROCESS_EVICTED, LOOP, SYSTEM_OOM}
+        is_action = self.reason in {*OUTCOMES, REQUESTED, PROCESS_EVICTED, SYSTEM_OOM}
+        is_loop = self.reason in (LOOP, KILL_LOOP)
         has_truncated = self.reason == RECLAIMED and bool(self.offenders)
-        if is_action or self.freed_bytes or has_truncated or self.at_own_limit:
+        if is_action or is_loop or self.freed_bytes or has_truncated or self.at_own_limit:
             return None
         return self.reason, self.signal, self.hard, self.workloads
 

@@ -15,7 +15,7 @@ from msgspec import Meta, Struct, structs
 from evictd.core.causes import format_amount
 from evictd.core.effects import EventDetails
 from evictd.core.host_processes import PROCESS_RUNTIME
-from evictd.core.identity import service_key
+from evictd.core.identity import is_unnamed_job, service_key
 from evictd.core.log_advice import ROTATION_LINE
 from evictd.core.orders import TRUNCATE_LOGS
 from evictd.core.pods import KUBERNETES_RUNTIME, MEMORY
@@ -67,6 +67,7 @@ class Offender(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=
     - `at_limit`: `peak` is its own limit, so the host was not short.
     - `restartable`: it has no `restartAbove`, and that setting would work for it.
     - `program`: the single process of the workload that grew, if any.
+    - `image`: set for a job whose name changes with each run.
     """
 
     workload: Name
@@ -77,6 +78,7 @@ class Offender(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=
     runtime: Name = ""
     restartable: bool = False
     program: Name = ""
+    image: Name = ""
 
 
 def build_offender(
@@ -99,6 +101,7 @@ def build_offender(
         at_limit=at_limit,
         runtime=BUILD_RUNTIME if is_build(pod) else str(pod.kind or pod.runtime),
         restartable=returns and not pod.restart_above and has_restart_level(advised),
+        image=pod.image if is_unnamed_job(pod) else "",
     )
 
 

@@ -8,6 +8,7 @@ that must outlast an instance is keyed by `service_key`.
 """
 
 import glob
+import re
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
@@ -15,6 +16,14 @@ from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.pods import COMPOSE_SERVICE_LABEL, is_active
 from evictd.core.workload_kinds import SWARM_SERVICE_LABEL
 from evictd_schemas import Pod, PodReference, Stopped
+
+GENERATED_NAME = re.compile(r"[a-z]+_[a-z]+\d?|.+[-_]run[-_][0-9a-f]{12}")
+"""The names that `docker run` and `docker compose run` give to a container without one."""
+
+
+def is_unnamed_job(pod: Pod) -> bool:
+    """Whether each run of this container has another name, so that only its image identifies it."""
+    return pod.lacks_restart_policy and GENERATED_NAME.fullmatch(pod.runtime_name) is not None
 
 
 def service_key(pod: Pod) -> str:

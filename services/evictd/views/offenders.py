@@ -21,6 +21,7 @@ INCIDENT_NOUNS = {
     WOULD_EVICT: ("would-be eviction", "would-be evictions"),
     PROCESS_EVICTED: ("ended process", "ended processes"),
     SYSTEM_OOM: ("kernel kill", "kernel kills"),
+    "StuckAtLimit": ("hang", "hangs"),
     "NothingLeftToEvict": ("unrelieved shortage", "unrelieved shortages"),
     RECLAIMED: ("log truncation", "log truncations"),
 }
@@ -37,6 +38,8 @@ class OffenderSummary(Struct, frozen=True, kw_only=True, rename="camel"):
     normal: int | None
     peak: int | None
     advice: str
+    image: str
+    """Set if the incidents are those of all unnamed containers of this image."""
 
 
 def summarize_offenders(episodes: Iterable[Sequence[Activity]]) -> list[OffenderSummary]:
@@ -49,7 +52,8 @@ def summarize_offenders(episodes: Iterable[Sequence[Activity]]) -> list[Offender
         for event in events:
             incident = event if event.finding is None else (number, event.reason)
             for offender in event.offenders:
-                found[event.node, offender.workload, offender.excess][incident] = event, offender
+                name = offender.image or offender.workload
+                found[event.node, name, offender.excess][incident] = event, offender
     summaries = (_summarize([*incidents.values()]) for incidents in found.values())
     return sorted(summaries, key=lambda item: (-sum(item.incidents.values()), item.workload))
 
@@ -65,6 +69,7 @@ def _summarize(incidents: Sequence[tuple[Activity, Offender]]) -> OffenderSummar
         normal=offender.normal,
         peak=offender.peak,
         advice=advise(offender),
+        image=offender.image,
     )
 
 
@@ -79,5 +84,8 @@ def format_offenders(summaries: Sequence[OffenderSummary], *, names_node: bool) 
             for reason, count in item.incidents.items()
         )
         place = f" on {item.node}" if names_node else ""
-        yield sanitize_text(f"  {item.workload}{place} caused {counts}: {item.advice}")
+        name = (
+            f"containers of {item.image} such as {item.workload}" if item.image else item.workload
+        )
+        yield sanitize_text(f"  {name}{place} caused {counts}: {item.advice}")
     yield ""
