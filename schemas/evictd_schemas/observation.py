@@ -246,6 +246,8 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """Its own `evictProcesses`; None leaves it to the node's setting. An explicit `action` or
     `restore` makes the default False.
     """
+    has_health_check: bool = False
+    """True if `ready` reflects a container's health check."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

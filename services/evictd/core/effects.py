@@ -55,6 +55,8 @@ class StopOutcome(Struct, frozen=True, kw_only=True):
 
     result: StopResult
     why: str = ""
+    killed: bool = False
+    """The workload was ended by SIGKILL, and so may have lost work."""
 
     @property
     def ended(self) -> bool:

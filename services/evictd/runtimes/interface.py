@@ -17,6 +17,8 @@ from evictd.core.effects import StartOutcome, StopOutcome, StopResult
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome
 
+KILLED_EXIT_CODE = 137
+"""The exit code of a container that SIGKILL ended."""
 KILL_SECONDS = 10.0
 """Time to wait after SIGKILL. Only a process stuck in the kernel survives this long."""
 

@@ -184,7 +184,9 @@ class _ProcessStop(StopOperation):
     async def _confirm_exit(self, last_signal: str, seconds: float) -> StopOutcome:
         deadline_seconds = anyio.current_time() + seconds
         if await self._wait_for_exit(lambda: deadline_seconds):
-            return StopOutcome(result=StopResult.GONE, why=last_signal)
+            return StopOutcome(
+                result=StopResult.GONE, why=last_signal, killed=last_signal == "SIGKILL"
+            )
         why = f"still running {seconds:g} s after {last_signal}"
         return StopOutcome(result=StopResult.FAILED, why=why)
 

@@ -150,7 +150,9 @@ class BuildRuntime:
         deadline_seconds = anyio.current_time() + KILL_SECONDS
         while anyio.current_time() < deadline_seconds:
             if not await self._run_blocking(partial(_kill, self._proc, members)):
-                return StopOutcome(result=StopResult.GONE, why="its running steps were killed")
+                return StopOutcome(
+                    result=StopResult.GONE, why="its running steps were killed", killed=True
+                )
             await anyio.sleep(POLL_SECONDS)
         why = f"still running {KILL_SECONDS:g} s after SIGKILL"
         return StopOutcome(result=StopResult.FAILED, why=why)

@@ -143,7 +143,7 @@ class CgroupStop(StopOperation):
             await self._run_blocking(partial(kill_cgroup, self._group))
             await self._pause(self._poll_seconds())
         why = f"SIGTERM, then SIGKILL after {waited_seconds:.0f} s"
-        return StopOutcome(result=StopResult.GONE, why=why)
+        return StopOutcome(result=StopResult.GONE, why=why, killed=True)
 
     def _poll_seconds(self) -> float:
         if self._urgency is Urgency.HARD_THRESHOLD:

@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 
 import anyio
+from msgspec import structs
 
 from evictd.core.effects import StopOutcome, StopResult
 from evictd.core.errors import HostError
@@ -68,6 +69,7 @@ class DirectStop:
         self._pidfd = pidfd
         self._late_stops = late_stops
         self._run_blocking = run_blocking
+        self._has_killed = False
         self._verified = anyio.Event()
         self._finished = anyio.Event()
         self._engine_scope = anyio.CancelScope()
@@ -90,7 +92,7 @@ class DirectStop:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(ask_engine)
                 if await self._take_over_when_due(grace_seconds):
-                    self._outcome = STOPPED_DIRECTLY
+                    self._outcome = structs.replace(STOPPED_DIRECTLY, killed=self._has_killed)
                 tasks.cancel_scope.cancel()
         finally:
             self._finished.set()
@@ -138,6 +140,7 @@ class DirectStop:
         return await self._wait_for_exit(KILL_SECONDS)
 
     def _send(self, signum: int) -> None:
+        self._has_killed |= signum == signal.SIGKILL
         with suppress(OSError):  # the wait for the exit decides the outcome
             signal_pidfd(self._pidfd, signum)
 

@@ -29,9 +29,15 @@ class _Created(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     id: str
 
 
+class _Process(msgspec.Struct, frozen=True, kw_only=True):
+    entrypoint: str = ""
+    arguments: tuple[str, ...] | None = None
+
+
 class _Status(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     running: bool = False
     exit_code: int | None = None
+    process_config: _Process | None = None
 
 
 class ExecEngine(Engine):
@@ -91,6 +97,16 @@ class ExecEngine(Engine):
                 raise PeerError(f"{action}: the container has stopped or restarted")
             await self._call(action, float("inf"), partial(self._attach, exec_id, on_output))
             return await self._wait_for_exit(action, exec_id)
+
+    async def is_executing(self, container: ContainerDetails, command: Sequence[str]) -> bool:
+        """Return whether this command runs in the container, whichever client started it."""
+        for exec_id in container.exec_ids or ():
+            inspect = partial(self._request, "GET", f"exec/{exec_id}/json")
+            status = await self._fetch("inspect an exec", LIST_SECONDS, _Status, inspect)
+            process = status.process_config or _Process()
+            if status.running and (process.entrypoint, *(process.arguments or ())) == (*command,):
+                return True
+        return False
 
     async def _inspect_instance(self, container_id: str, uid: str) -> ContainerDetails | None:
         container = await self.inspect(container_id)

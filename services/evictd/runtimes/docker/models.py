@@ -60,6 +60,10 @@ class ContainerState(Struct, frozen=True, kw_only=True, rename="pascal"):
         return settled and (self.health is None or self.health.is_good)
 
     @property
+    def has_health_check(self) -> bool:
+        return self.health is not None and self.health.status not in ("none", "")
+
+    @property
     def has_never_run(self) -> bool:
         """Whether the container was created but never started."""
         return self.status in ("created", "configured") or self.started_at.startswith("0001-")
@@ -215,6 +219,7 @@ class ContainerDetails(Struct, frozen=True, kw_only=True, rename="pascal"):
     graph_driver: StorageDriver | None = None
     network_settings: Networking | None = None
     mounts: tuple[Mount, ...] | None = None
+    exec_ids: tuple[str, ...] | None = field(default=None, name="ExecIDs")
 
     size_rw: int | None = None
 
@@ -552,6 +557,11 @@ class EventActor(Struct, frozen=True, kw_only=True, rename="pascal"):
     def name(self) -> str:
         """The name of the container or image."""
         return str((self.attributes or {}).get("name", ""))
+
+    @property
+    def exit_code(self) -> str:
+        """The exit code in a `die` event."""
+        return str((self.attributes or {}).get("exitCode", ""))
 
 
 class EngineEvent(Struct, frozen=True, kw_only=True, rename="pascal"):

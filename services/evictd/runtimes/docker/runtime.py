@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 
 import anyio
+from msgspec import structs
 
 from evictd.core.backoff import BackOff
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
@@ -52,6 +53,7 @@ from evictd.runtimes.docker.stats import StatsReader
 from evictd.runtimes.docker.storage import StorageReader
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits, is_unit
 from evictd.runtimes.interface import (
+    KILLED_EXIT_CODE,
     Change,
     ChangeKind,
     DetachedWorkloads,
@@ -66,6 +68,8 @@ from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome
 
 CONFIRM_SECONDS = 5.0
 """Timeout for confirming a state change. The engine normally lags by only milliseconds."""
+EXIT_EVENT_SECONDS = 0.5
+"""How long the search for a removed container's exit code may delay a stop's result."""
 CONFIRM_POLL_SECONDS = 0.05
 
 RECONNECT_SECONDS = 1.0
@@ -286,8 +290,7 @@ class DockerRuntime:
             if container_to_pod.container_uid(container) != pod.uid:
                 return StopOutcome(result=StopResult.OTHER_UID)
             if not container.state.running:
-                why = f"the container had already exited with exit code {container.state.exit_code}"
-                return StopOutcome(result=StopResult.GONE, why=why)
+                return _describe_exit(container, "the container had already exited with ")
             unit = await self._discovery.find_unit(container)
             current = await self._build_current_pod(pod, container, unit)
             if is_stop_forbidden(current):
@@ -296,13 +299,16 @@ class DockerRuntime:
                 self._reclaimer.reserve_image(unit.name, container)
                 kill = partial(self._kill, container.id)
                 outcome = await self._units.stop(unit, grace_seconds, kill)
-                return await self._confirm_exit(pod, container.id) if outcome.ended else outcome
+                if not outcome.ended:
+                    return outcome
+                confirmed = await self._confirm_exit(pod, container)
+                return structs.replace(confirmed, killed=confirmed.killed or outcome.killed)
             own_seconds = current.termination_grace_period_seconds or 0
             seconds = own_seconds if grace_seconds is None else grace_seconds
             if direct is not None and await direct.signal_ahead(container, seconds):
                 seconds = 0  # the engine kills what is left, and records the exit
             await self._engine.stop(container.id, seconds, own_seconds)
-            return await self._confirm_exit(pod, container.id)
+            return await self._confirm_exit(pod, container)
         except EvictdError as error:
             return StopOutcome(result=StopResult.FAILED, why=str(error))
 
@@ -443,19 +449,33 @@ class DockerRuntime:
             unit=unit,
         )
 
-    async def _confirm_exit(self, pod: PodReference, container_id: str) -> StopOutcome:
+    async def _confirm_exit(self, pod: PodReference, stopped: ContainerDetails) -> StopOutcome:
         """Poll the engine until this container instance is no longer running."""
         deadline_seconds = anyio.current_time() + CONFIRM_SECONDS
         while anyio.current_time() < deadline_seconds:
-            container = await self._engine.inspect_for_stop(container_id)
+            container = await self._engine.inspect_for_stop(stopped.id)
             if container is None:
-                return StopOutcome(result=StopResult.GONE, why="stopped and removed")
+                killed = await self._was_killed(stopped)
+                return StopOutcome(result=StopResult.GONE, why="stopped and removed", killed=killed)
             if not is_instance_running(pod, container):
-                why = f"exit code {container.state.exit_code}"
-                return StopOutcome(result=StopResult.GONE, why=why)
+                return _describe_exit(container)
             await anyio.sleep(CONFIRM_POLL_SECONDS)
         why = f"the container is still running {CONFIRM_SECONDS:g} s after it was stopped"
         return StopOutcome(result=StopResult.FAILED, why=why)
+
+    async def _was_killed(self, removed: ContainerDetails) -> bool:
+        """Look for the exit code of a removed container in the engine's events."""
+        if (started := parse_timestamp(removed.state.started_at)) is not None:
+            with suppress(PeerError), anyio.move_on_after(EXIT_EVENT_SECONDS):
+                events = await self._engine.past_exits(removed.id, started)
+                return any(event.actor.exit_code == str(KILLED_EXIT_CODE) for event in events)
+        return False
+
+
+def _describe_exit(container: ContainerDetails, prefix: str = "") -> StopOutcome:
+    code = container.state.exit_code
+    why = f"{prefix}exit code {code}"
+    return StopOutcome(result=StopResult.GONE, why=why, killed=code == KILLED_EXIT_CODE)
 
 
 def _describe_protection(pod: Pod) -> str:

@@ -14,6 +14,7 @@ from evictd.core.observations import AMOUNT_MAX
 from evictd.core.pods import KUBERNETES_RUNTIME, MIRROR_ANNOTATION, SOURCE_ANNOTATION
 from evictd.core.signals.quantities import QuantityError, parse_quantity, round_away
 from evictd.core.workload_policy import RestorePolicy
+from evictd.runtimes.interface import KILLED_EXIT_CODE
 from evictd.runtimes.label_problems import NEAR_PREFIX, find_misspelt_protection, limit_problems
 from evictd.runtimes.settings import SettingsFor, apply_settings, parse_responders
 from evictd_schemas import Container, DeclaredResponder, Pod, PodResources, Resources, Volume
@@ -89,10 +90,19 @@ class _Condition(_Model, frozen=True):
     status: str = ""
 
 
+class _Termination(_Model, frozen=True):
+    exit_code: int = 0
+
+
+class _ContainerState(_Model, frozen=True):
+    terminated: _Termination | None = None
+
+
 class _ContainerStatus(_Model, frozen=True):
     name: str = ""
     allocated_resources: _Quantities | None = None
     resources: _Resources | None = None
+    state: _ContainerState = _ContainerState()
 
 
 class _Status(_Model, frozen=True):
@@ -112,6 +122,12 @@ class PodObject(_Model, frozen=True):
     spec: _Spec
     status: _Status = _Status()
 
+    @property
+    def was_killed(self) -> bool:
+        """Whether SIGKILL ended one of its containers."""
+        ends = (item.state.terminated for item in self.status.container_statuses)
+        return any(end is not None and end.exit_code == KILLED_EXIT_CODE for end in ends)
+
 
 class PodList(_Model, frozen=True):
     items: tuple[PodObject, ...] | None
@@ -122,6 +138,7 @@ class ConfiguredPod(Struct, frozen=True):
 
     pod: Pod
     problems: tuple[str, ...]
+    was_killed: bool = False
 
 
 def normalize_uid(uid: str) -> str:
@@ -193,6 +210,7 @@ def configure_pod(source: PodObject, settings_for: SettingsFor) -> ConfiguredPod
     return ConfiguredPod(
         structs.replace(pod, protected_reason=reason, restore=RestorePolicy.NEVER),
         tuple(f"{qualified_name(pod)}: {text}" for text in pod.label_problems),
+        source.was_killed,
     )
 
 

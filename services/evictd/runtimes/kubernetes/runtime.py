@@ -130,7 +130,7 @@ class KubernetesRuntime:
         if pod.uid != target.uid:
             return StopOutcome(result=StopResult.OTHER_UID)
         if not is_active(pod):
-            return PodEvictionOutcome(result=StopResult.GONE, pod=pod)
+            return PodEvictionOutcome(result=StopResult.GONE, pod=pod, killed=current.was_killed)
         if current.spec.node_name != self.node:
             return StopOutcome(result=StopResult.REFUSED, why=f"the pod is not on node {self.node}")
         if is_stop_forbidden(pod) or is_never_evicted(pod):
@@ -177,7 +177,8 @@ class KubernetesRuntime:
         await pods.wait_until(lambda: pods.has_synced)
         while entry := pods.objects.get((target.namespace, target.name)):
             if entry.pod.uid != target.uid or not is_active(entry.pod):
-                return PodEvictionOutcome(result=StopResult.GONE, pod=entry.pod)
+                killed = entry.was_killed and entry.pod.uid == target.uid
+                return PodEvictionOutcome(result=StopResult.GONE, pod=entry.pod, killed=killed)
             await pods.changed.wait()
         return StopOutcome(result=StopResult.GONE)
 

@@ -116,7 +116,7 @@ def build_pod(
         lacks_restart_policy=unit.lacks_restart_policy,
     )
     configured = apply_settings(pod, settings_for(NAMESPACE, unit.id))
-    if unit.is_transient:  # a transient unit cannot be started again
+    if unit.is_transient or unit.refuses_start:  # it cannot be started again
         configured = structs.replace(configured, restore=RestorePolicy.NEVER)
     why = protected_units.check_stop_set(
         stop_set, partial(_check_member, stop_set, settings_for, rules)

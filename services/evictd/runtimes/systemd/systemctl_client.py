@@ -299,8 +299,11 @@ class UnitStop(StopOperation):
         shown = await self._show((self._unit.id,))
         current = next((unit for unit in shown if self._unit.id in unit.names), None)
         if current is None or self._has_ended(current):
+            has_timed_out = current is not None and current.result == "timeout"
             return StopOutcome(
-                result=StopResult.GONE, why=self._describe_stop(killed_after_seconds)
+                result=StopResult.GONE,
+                why=self._describe_stop(killed_after_seconds),
+                killed=has_timed_out or killed_after_seconds is not None,
             )
         complaint = "" if self._result is None else self._result.complaint
         why = (
