@@ -40,6 +40,7 @@ nav:
       - Writing a responder: writing-responders.md
       - Disruption budgets: budgets.md
       - Holds: holds.md
+      - Stopping and restarting on request: requests.md
       - Draining a node: drain.md
       - Admission: admission.md
       - Simulation and replay: simulate.md

@@ -1027,6 +1027,9 @@ components:
           - type: boolean
           - type: 'null'
           default: null
+        hasHealthCheck:
+          type: boolean
+          default: false
       required:
       - namespace
       - name
@@ -3142,6 +3145,9 @@ components:
             format: date-time
           - type: 'null'
           default: null
+        restart:
+          type: boolean
+          default: false
       required:
       - target
       - requester
@@ -3457,6 +3463,9 @@ components:
             format: date-time
           - type: 'null'
           default: null
+        restart:
+          type: boolean
+          default: false
       required: []
     RequesterStatus:
       title: RequesterStatus
@@ -3551,6 +3560,9 @@ components:
         oomKilled:
           type: boolean
           default: false
+        killed:
+          type: boolean
+          default: false
       required: []
     Setback:
       title: Setback
@@ -3641,6 +3653,9 @@ components:
         oomKilled:
           type: boolean
           default: false
+        killed:
+          type: boolean
+          default: false
       required:
       - evictionUid
     Registration:
@@ -3701,6 +3716,12 @@ components:
         embedded:
           type: boolean
           default: false
+        restoreDeadlineSeconds:
+          anyOf:
+          - type: integer
+          - type: number
+          - type: 'null'
+          default: null
       required:
       - status
     LabelSelector:
@@ -3948,6 +3969,11 @@ components:
           items:
             type: string
           default: []
+        drain:
+          anyOf:
+          - $ref: '#/components/schemas/DrainRecord'
+          - type: 'null'
+          default: null
         epoch:
           type: integer
           default: 0
@@ -3957,6 +3983,19 @@ components:
       required:
       - uid
       - time
+    DrainRecord:
+      title: DrainRecord
+      description: The drain that stopped a workload. `bootId` is that of the drain
+        or its last reminder.
+      type: object
+      properties:
+        reason:
+          type: string
+          default: ''
+        bootId:
+          type: string
+          default: ''
+      required: []
     Wish:
       title: Wish
       description: 'An operator command: pause evictions (`Hold`), or restore or forget
@@ -4062,7 +4101,9 @@ components:
         read that file.
 
         `configuration` is null if the process cannot reload it, and `gateway` if
-        it runs none.'
+        it runs none.
+
+        `features` lists what older releases would silently ignore, such as `restart`.'
       type: object
       properties:
         worker:
@@ -4122,6 +4163,11 @@ components:
           - $ref: '#/components/schemas/GatewayStatus'
           - type: 'null'
           default: null
+        features:
+          type: array
+          items:
+            type: string
+          default: []
       required:
       - worker
       - status

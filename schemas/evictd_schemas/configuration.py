@@ -327,6 +327,9 @@ class ConfiguredResponder(Section, frozen=True, kw_only=True):
     `pods/exec`; no shell is added."""
     container: str | None = None
     """The container of a Kubernetes pod in which `exec` runs. Default: as for `kubectl exec`."""
+    undo: tuple[str, ...] = ()
+    """The program and arguments that reverse `exec` or `command` after a canceled eviction. It
+    runs in the same place."""
 
 
 class Configuration(NodeSettings, frozen=True, kw_only=True):

@@ -42,6 +42,7 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     `epoch` and `connection` order the messages of one worker. `fileHolds` lists the holds in the
     node's hold file, and is null unless the process runs the responder and has read that file.
     `configuration` is null if the process cannot reload it, and `gateway` if it runs none.
+    `features` lists what older releases would silently ignore, such as `restart`.
     """
 
     worker: str
@@ -57,3 +58,4 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     file_holds: tuple[Wish, ...] | None = None
     configuration: ConfigurationStatus | None = None
     gateway: GatewayStatus | None = None
+    features: tuple[str, ...] = ()

@@ -50,6 +50,8 @@ class EvictionRequestSpec(Struct, frozen=True, kw_only=True, rename="camel", omi
     reason: Reason | None = None
     expiration_time: Timestamp | None = None
     """From this time on the node's clock, the request counts as withdrawn and no stop begins."""
+    restart: bool = False
+    """Start the workload again after the stop, unless another request wants it stopped."""
 
 
 class EvictionRequest(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -123,6 +125,8 @@ class ResponderStatus(Struct, frozen=True, kw_only=True, rename="camel", omit_de
     """The built-in responder stopped the target in order to restart it."""
     oom_killed: bool = False
     """The built-in responder found that the kernel's OOM killer ended the target first."""
+    killed: bool = False
+    """The built-in responder's stop ended with SIGKILL."""
 
 
 class Forced(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -157,6 +161,8 @@ class EvictionStatus(Struct, frozen=True, kw_only=True, rename="camel", omit_def
     """How often the whole chain ended without evicting the target before this Eviction."""
     expiration_time: Timestamp | None = None
     """When its last request expires, after which no stop may begin. None if one never does."""
+    restart: bool = False
+    """Every active request asks for a restart."""
 
 
 class Eviction(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -190,6 +196,8 @@ class Report(Struct, frozen=True, kw_only=True, rename="camel"):
     """The target is being restarted. Counts only together with `target_gone`."""
     oom_killed: bool = False
     """The kernel's OOM killer ended the target. Counts only together with `target_gone`."""
+    killed: bool = False
+    """The stop ended with SIGKILL. Counts only together with `target_gone`."""
 
 
 class LabelSelector(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -213,3 +221,5 @@ class Registration(Struct, frozen=True, kw_only=True, rename="camel"):
     supports_dry_run: bool = False
     embedded: bool = False
     """The responder runs inside a worker, and yields to any other process with its name."""
+    restore_deadline_seconds: Number | None = None
+    """How long a canceled Eviction is kept, so that the responder can still undo its work."""

@@ -88,6 +88,13 @@ class OrderStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     rev: int = 0
 
 
+class DrainRecord(Struct, frozen=True, kw_only=True, rename="camel"):
+    """The drain that stopped a workload. `boot_id` is that of the drain or its last reminder."""
+
+    reason: str = ""
+    boot_id: str = ""
+
+
 class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     """A workload that evictd stopped. It is keyed by name, because a restart changes the UID.
 
@@ -116,6 +123,7 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     aliases: tuple[str, ...] = ()
     addresses: dict[str, str] = {}
     attached_to: tuple[str, ...] = ()
+    drain: DrainRecord | None = None
     epoch: int = 0
     rev: int = 0
 

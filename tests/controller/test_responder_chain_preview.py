@@ -66,7 +66,8 @@ def test_preview_matches_controllers_chain() -> None:
 
 
 def test_worst_case_sums_custom_responder_deadlines() -> None:
-    preview = preview_chain(EVICTD, POD, REGISTRATIONS)
+    online = REGISTRATIONS | {"acme.io/drain": Registration(status="ready")}
+    preview = preview_chain(EVICTD, POD, online)
     assert [responder.seconds_max for responder in preview.turns] == [1200 + 30, 60 + 1200, 2400]
     assert preview.unanswered_seconds == 1200 + 60
     assert preview.handover_seconds_max == 1230 + 1260
@@ -89,3 +90,10 @@ def test_stop_begins_immediately_without_custom_responders() -> None:
     preview = preview_chain(EVICTD, Pod(namespace="shop", name="web", uid=UID), {})
     assert [responder.name for responder in preview.turns] == [DEFAULT_RESPONDER]
     assert (preview.handover_seconds_max, preview.grace_seconds) == (0, None)
+
+
+def test_lost_responders_share_one_short_wait() -> None:
+    lost = dict.fromkeys(("acme.io/drain", "acme.io/copy"), Registration(status="lost"))
+    preview = preview_chain(EVICTD, POD, lost)
+    assert len(preview.turns) == 3
+    assert (preview.unanswered_seconds, preview.handover_seconds_max) == (10, 10)

@@ -272,7 +272,7 @@ def test_incident_shows_a_restart_and_its_failed_responder(
     started = {"startTime": now, "completionTime": now}
     responders = [
         {"name": "example.com/drain", "failed": True, "message": "<b>timed out</b>", **started},
-        {"name": DEFAULT_RESPONDER, "restarting": True, **started},
+        {"name": DEFAULT_RESPONDER, "restarting": True, "killed": True, **started},
     ]
     status = {
         "conditions": [condition | {"lastTransitionTime": now} for condition in EVICTED],
@@ -287,7 +287,9 @@ def test_incident_shows_a_restart_and_its_failed_responder(
     }
     evictd.send("evictd/v1/demo-incident/evictions/shop/pod-1-api", eviction, retain=False)
 
-    expect(panel(page, "History")).to_contain_text("shop/apiRestartedresponder failed")
+    expect(panel(page, "History")).to_contain_text(
+        "shop/apiRestartedresponder example.com/drain failedit had to be killed"
+    )
     panel(page, "History").get_by_role("button", name="shop/api").click()
     dialog = page.get_by_role("dialog")
     expect(dialog.get_by_role("img", name="Memory of shop/web: peak 100Mi")).to_be_visible()

@@ -264,3 +264,16 @@ def test_host_points_to_the_eviction_of_the_readme(page: Page, evictd: WorkerPro
     notice.get_by_role("link").click()
     expect(panel(page, "Last 24 hours")).to_contain_text("1 evictionLatest: shop/web")
     expect(notice).to_be_hidden()
+
+
+def test_drained_node_shows_the_reason_and_the_command(page: Page, evictd: WorkerProcesses) -> None:
+    observe(evictd, make_pod("proxy", 10))
+    stopped = {"uid": str(uuid.uuid4()), "time": ago(60), "drain": {"reason": "<b>new</b> kernel"}}
+    evictd.send(f"{ROOT}/stopped/shop/web", stopped | {"restore": "manual"}, retain=True)
+    visit(page, evictd, f"node={NODE}")
+    health = panel(page, "Health")
+    expect(health).to_contain_text('Drainedshop/web is stopped for "<b>new</b> kernel"')
+    expect(health).to_contain_text(f"evictd restore --all --node {NODE}")
+    check_layout(page, "drained")
+    evictd.send(f"{ROOT}/stopped/shop/web", b"", retain=True)
+    expect(health).to_contain_text("Healthy")

@@ -15,7 +15,16 @@ from tests.responder.factories import make_work
 from evictd.core.errors import HostError, PeerError
 from evictd.responder.command_hook import LINE_BYTES_MAX
 from evictd.responder.from_config import build_responders
-from evictd_schemas import Eviction, EvictionSpec, EvictionStatus, Metadata, PodTarget, Target
+from evictd.responder.pod_exec import PodCommand
+from evictd_schemas import (
+    Eviction,
+    EvictionSpec,
+    EvictionStatus,
+    Metadata,
+    PodTarget,
+    ResponderStatus,
+    Target,
+)
 from evictd_schemas.configuration import ConfiguredResponder
 from evictd_schemas.sources import KubernetesSource
 
@@ -126,3 +135,21 @@ async def test_missing_permission_is_named(node: Node) -> None:
     kubeconfig = Namespace(node.namespace.cluster).create_account()
     with pytest.raises(PeerError, match=r"cannot get pods/exec: HTTP 403: .* is forbidden"):
         await Node(node.namespace, node.kubelet, kubeconfig, node.uid).respond("true")
+
+
+async def test_command_is_followed_past_its_timeout_for_an_undo(node: Node, tmp_path: Path) -> None:
+    settings = KubernetesSource(enabled=True, kubeconfig=str(node.kubeconfig))
+    script = ("sh", "-c", f"until [ -e '{tmp_path}/done' ]; do sleep 0.1; done")
+    command = PodCommand(script, settings, container=None, timeout_seconds=2, linger_seconds=120)
+    work = make_work("web")
+    work.eviction = Eviction(
+        metadata=Metadata(namespace=node.namespace.name, name="pod-1"),
+        spec=EvictionSpec(target=Target(pod=PodTarget(name="web", uid=node.uid))),
+    )
+    with pytest.raises(TimeoutError):
+        await command.respond(work)
+    assert await command.is_running(work, ResponderStatus())
+    (tmp_path / "done").touch()
+    async with asyncio.timeout(60):
+        while await command.is_running(work, ResponderStatus()):  # noqa: ASYNC110 - has no event
+            await asyncio.sleep(0.1)

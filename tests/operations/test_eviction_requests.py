@@ -18,9 +18,9 @@ from tests.views.bus import (
     pod,
 )
 
-from evictd.cli.request import print_progress
+from evictd.cli.request_progress import print_progress
 from evictd.core.errors import InputError, NotFoundError
-from evictd.operations import eviction_requests
+from evictd.operations import eviction_requests, withdrawals
 from evictd.operations.eviction_requests import (
     CLEAR_TIMEOUT_SECONDS,
     RequestHandle,
@@ -43,16 +43,16 @@ PENDING = (condition("Failed", "False"), condition("TargetEvicted", "False"))
 def test_own_request_is_found_by_name_or_target(name: str) -> None:
     bus = FakeBus()
     bus.request()
-    assert eviction_requests.find_own_request(bus.cache, name).place.names["name"] == "move"
+    assert withdrawals.find_own_request(bus.cache, name).place.names["name"] == "move"
 
 
 def test_request_of_another_requester_cannot_be_withdrawn() -> None:
     bus = FakeBus()
     bus.request(requester="acme.io/mover")
     with pytest.raises(InputError, match=r"can only be withdrawn by its requester, acme.io/mover"):
-        eviction_requests.find_own_request(bus.cache, "shop/move")
+        withdrawals.find_own_request(bus.cache, "shop/move")
     with pytest.raises(NotFoundError):
-        eviction_requests.find_own_request(bus.cache, "nothing")
+        withdrawals.find_own_request(bus.cache, "nothing")
 
 
 def test_finished_requests_are_listed() -> None:
@@ -62,7 +62,7 @@ def test_finished_requests_are_listed() -> None:
     bus.publish_status(*EVICTED, name="two")
     bus.publish_status(*PENDING, name="three")
     assert [
-        found.place.names["name"] for found in eviction_requests.list_finished_requests(bus.cache)
+        found.place.names["name"] for found in withdrawals.list_finished_requests(bus.cache)
     ] == ["two"]
 
 
@@ -72,10 +72,10 @@ def test_pending_request_is_preferred_to_finished_one() -> None:
     for name in ("one", "two"):
         bus.request(name)
     bus.publish_status(*EVICTED, name="one")
-    assert eviction_requests.find_own_request(bus.cache, "shop/web").place.names["name"] == "two"
+    assert withdrawals.find_own_request(bus.cache, "shop/web").place.names["name"] == "two"
     bus.publish_status(*PENDING, name="one")
     with pytest.raises(NotFoundError, match="use the full name"):
-        eviction_requests.find_own_request(bus.cache, "shop/web")
+        withdrawals.find_own_request(bus.cache, "shop/web")
 
 
 def request_options(pod_name: str, uid: str | None = None) -> eviction_requests.RequestOptions:

@@ -106,7 +106,7 @@ class Application:
 
         engine = engine_address(self.configuration)
         kubernetes = self.configuration.sources.runtimes.kubernetes
-        responders = build_responders(self.configuration.responders, engine, kubernetes)
+        responders = build_responders(self.configuration.responders, engine, kubernetes, broker)
         return run_embedded(responders, broker, self.node)
 
     def _create_runtimes(self) -> tuple[Runtime, ...]:

@@ -2,10 +2,13 @@
 
 import asyncio
 import math
+import shlex
 import signal
 import sys
 from collections import Counter
 from collections.abc import Collection, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 
@@ -18,14 +21,17 @@ from evictd.cli.config_loading import load_active_config
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.parameter_types import Duration
-from evictd.cli.request import expiration_option
+from evictd.cli.request import expiration_option, strict_option
+from evictd.cli.request_progress import WORK_LOST, warn_without_terminal
 from evictd.client import Cache
 from evictd.config import rules_of
 from evictd.core.compiled_config import Candidates, Rules
-from evictd.core.errors import HostError, NotFoundError
+from evictd.core.drains import DRAIN_ANNOTATION, format_names, format_restore_command
+from evictd.core.errors import EvictdError, HostError, NotFoundError
 from evictd.core.formatting import sanitize_text
 from evictd.core.pods import KUBERNETES_RUNTIME, pod_reference
-from evictd.core.protocol.constants import RequestType
+from evictd.core.protocol.constants import CENTRAL_NODE, RequestType
+from evictd.core.redaction import redact
 from evictd.core.workload_policy import RestorePolicy
 from evictd.operations.drain import Drain, explain_undrainable
 from evictd.operations.drain_plan import (
@@ -48,7 +54,27 @@ from evictd.views.node_snapshot import with_published_candidates
 from evictd_schemas import topics
 
 
-@click.command("drain")
+class _DrainCommand(click.Command):
+    """Answers a missing `--node` with the whole command. A default could drain the wrong host."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        typed = list(args)
+        rest = super().parse_args(ctx, args)
+        if ctx.params["node"] is None and not ctx.resilient_parsing:
+            node = CENTRAL_NODE
+            with suppress(EvictdError):
+                node = node_name_for_checks(
+                    load_active_config(ctx.params["file"], ctx.params["broker"])
+                )
+            words = ("evictd", "drain", "--node", "NAME" if node == CENTRAL_NODE else node, *typed)
+            command = shlex.join(map(redact, words))
+            raise click.UsageError(
+                f"--node is required; run `{command}`. `evictd get nodes` lists the nodes", ctx
+            )
+        return rest
+
+
+@click.command("drain", cls=_DrainCommand)
 @click.option("--dry-run", is_flag=True, help="Print the plan without requesting anything.")
 @click.option(
     "--include-unlabelled", is_flag=True, help="Also evict workloads that have not opted in."
@@ -68,6 +94,7 @@ from evictd_schemas import topics
     "--grace", "--grace-period", type=Duration(whole=True), help="Grace period of each stop."
 )
 @expiration_option
+@strict_option
 @click.option("--reason", default="node drain", help="Human-readable reason for the evictions.")
 @output_option(Output.TABLE, *STRUCTURED)
 @bus_options(
@@ -84,6 +111,7 @@ def drain_command(
     grace: int | None,
     expiration_time: datetime | None,
     reason: str,
+    strict: bool,
     output: str,
 ) -> None:
     """Evict every eligible workload of a node, dependents before their dependencies.
@@ -94,8 +122,9 @@ def drain_command(
     Kubernetes pods are deleted and cannot be restored. As with `kubectl drain`, nothing is evicted
     if a pod needs --force or --delete-emptydir-data and that flag is missing.
     """
-    if bus.node is None:
-        raise click.UsageError("give --node NAME; `evictd get nodes` lists the nodes")
+    assert bus.node is not None  # noqa: S101 - checked by `_DrainCommand`
+    if not dry_run:
+        warn_without_terminal()
     configuration = load_active_config(bus.file, bus.broker)
     rules = rules_of(configuration, bus.node)
     if dry_run and bus.node != node_name_for_checks(configuration):
@@ -112,7 +141,9 @@ def drain_command(
     )
     flags = {DrainRisk.POD: force, DrainRisk.EMPTY_DIR: delete_emptydir_data}
     accepted = [loss for loss, is_set in flags.items() if is_set]
-    drain = _drain(bus, rules, options, output, accepted, include_unlabelled=include_unlabelled)
+    drain = _drain(
+        bus, rules, options, output, accepted, include_unlabelled=include_unlabelled, strict=strict
+    )
     sys.exit(run_async(drain))
 
 
@@ -124,10 +155,11 @@ async def _drain(
     accepted: Collection[DrainRisk],
     *,
     include_unlabelled: bool,
+    strict: bool,
 ) -> int:
     node = rules.node
     async with bus.connect(writable=not options.dry_run) as cache:
-        if cache.get(topics.OBSERVATION, node) is None:
+        if (observation := cache.get(topics.OBSERVATION, node)) is None:
             raise NotFoundError(f"node {node!r} was not found; `evictd get nodes` lists the nodes")
         check_expiration_support(cache, node, options)
         await rule_out_clock_skew(cache, node, math.inf if bus.timeout is None else bus.timeout)
@@ -162,7 +194,7 @@ async def _drain(
             cache=cache,
             node=node,
             steps=steps,
-            options=options,
+            options=replace(options, annotations={DRAIN_ANNOTATION: observation.boot_id or ""}),
             retries_refusals=bus.timeout is not None,
             on_progress=partial(_print_progress, planned),
         )
@@ -172,7 +204,9 @@ async def _drain(
         finally:
             _print_steps(node, steps, output, dry_run=False)
             _print_hints(cache, rules, steps)
-    return 0 if _is_drained(steps) else 1
+    if not _is_drained(steps):
+        return 1
+    return WORK_LOST if strict and any(step.warnings for step in steps) else 0
 
 
 async def _run(drain: Drain, seconds: float | None) -> None:
@@ -212,7 +246,15 @@ def _print_steps(node: str, steps: Sequence[DrainStep], output: str, *, dry_run:
     for step in steps:
         after = [dependent.name for dependent in step.after]
         pod = pod_reference(step.pod)
-        items.append({"pod": pod, "state": step.state, "after": after, "message": step.message})
+        items.append(
+            {
+                "pod": pod,
+                "state": step.state,
+                "after": after,
+                "message": step.message,
+                "warnings": step.warnings,
+            }
+        )
         message = step.message or (f"after {', '.join(after)}" if after else EMPTY_CELL)
         rows.append((step.name, step.state, message))
     document = {"node": node, "dryRun": dry_run, "drained": _is_drained(steps), "workloads": items}
@@ -224,6 +266,8 @@ def _print_steps(node: str, steps: Sequence[DrainStep], output: str, *, dry_run:
 
 def _print_hints(cache: Cache, rules: Rules, steps: Sequence[DrainStep]) -> None:
     states = {step.state for step in steps}
+    if warned := [step.name for step in steps if step.warnings]:
+        print_notice(f"warning: work may have been lost in {format_names(warned)}")
     if DrainState.CANCELED in states:
         print_notice("unfinished requests are withdrawn; a stop that has begun still completes")
     has_unlabelled = any(not step.pod.labelled and not step.pod.protected for step in steps)
@@ -236,4 +280,4 @@ def _print_hints(cache: Cache, rules: Rules, steps: Sequence[DrainStep]) -> None
                 "restored automatically; `evictd hold` prevents that"
             )
     if DrainState.EVICTED in states and not _has_kubernetes_pods(steps):
-        print_notice(f"to start the workloads again: evictd restore --all --node {rules.node}")
+        print_notice(f"to start the workloads again: {format_restore_command(rules.node)}")

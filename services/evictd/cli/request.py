@@ -1,44 +1,50 @@
 """The `request` and `withdraw` commands, which create and cancel eviction requests."""
 
-import asyncio
 import sys
 from datetime import datetime
-from functools import partial
 
 import click
+import msgspec
 
 from evictd.app.host_discovery import local_node_name
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.parameter_types import Choice, Duration
-from evictd.client import Cache
+from evictd.cli.request_progress import (
+    LIVE_OBSERVATION_SECONDS,
+    WORK_LOST,
+    follow_request,
+    warn_without_terminal,
+)
+from evictd.cli.restart import RollingRestart
+from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import RequestType
 from evictd.core.time import add_seconds
+from evictd.evictor.restore.dependencies import READY_SECONDS
 from evictd.infra.concurrency import in_thread
 from evictd.operations.eviction_requests import (
-    RequestHandle,
     RequestOptions,
-    RequestWatcher,
     build_handle,
     check_expiration_support,
-    clear_if_final,
-    describe_delay,
-    describe_pending,
-    describe_wait,
-    format_progress,
-    publish_request,
     resolve_target,
-    wait_for_first_status,
-    wait_for_outcome,
-    withdraw_requests,
 )
-from evictd.views.formatting import STRUCTURED, Output, format_stream_document
+from evictd.operations.restarts import PAUSE_SECONDS, UNCHECKED_PAUSE_SECONDS
+from evictd.operations.withdrawals import (
+    clear_request,
+    find_own_request,
+    list_finished_requests,
+    withdraw_request,
+)
+from evictd.views.formatting import STRUCTURED, Output
 from evictd.views.node_health import rule_out_clock_skew
-from evictd_schemas import topics
 
-LIVE_OBSERVATION_SECONDS = 2.0
-
+strict_option = click.option(
+    "--strict",
+    is_flag=True,
+    help=f"Wait, and exit with code {WORK_LOST} if a responder did not finish, "
+    "or a workload was killed.",
+)
 expiration_option = click.option(
     "--expires-in",
     "expiration_time",
@@ -65,6 +71,19 @@ expiration_option = click.option(
 @click.option("--reason", help="Human-readable reason for the eviction.")
 @click.option("--dry-run", is_flag=True, help="Simulate the eviction without stopping anything.")
 @click.option("--wait", is_flag=True, help="Print progress until the eviction finishes.")
+@strict_option
+@click.option("--restart", is_flag=True, help="Start it again, and wait until it is ready.")
+@click.option(
+    "--pause",
+    type=Duration(),
+    help=f"Time between restarted replicas. Default: {PAUSE_SECONDS:g}s, "
+    f"or {UNCHECKED_PAUSE_SECONDS:g}s without a health check.",
+)
+@click.option(
+    "--ready-timeout",
+    type=Duration(positive=True),
+    help=f"Time that a restarted replica gets to become ready. Default: {READY_SECONDS:g}s.",
+)
 @namespace_options("pod")
 @output_option(Output.TABLE, *STRUCTURED)
 @bus_options(timeout="for the eviction with --wait. Default: no limit")
@@ -81,12 +100,21 @@ def request_command(
     output: str,
     dry_run: bool,
     wait: bool,
+    strict: bool,
+    restart: bool,
+    pause: float | None,
+    ready_timeout: float | None,
 ) -> None:
     """Request the eviction of NAMESPACE/POD, as requester evictd.io/cli.
 
     Prints the request's topic. With --wait, exits with code 0 if the workload was evicted, 1 if the
     request was refused or expired, or 6 on timeout, which leaves the request pending.
+
+    With --restart, POD can be a service. Its replicas restart one at a time, and the command exits
+    with code 1 at the first that does not become ready.
     """
+    if not restart and (pause, ready_timeout) != (None, None):
+        raise click.UsageError("--pause and --ready-timeout need --restart")
     if kind is None:
         kind = RequestType.SOFT if deadline is None else RequestType.SOFT_WITH_DEADLINE
     if (kind == RequestType.SOFT_WITH_DEADLINE) != (deadline is not None):
@@ -100,12 +128,24 @@ def request_command(
         reason=reason,
         dry_run=dry_run,
         expiration_time=expiration_time,
+        restart=restart,
     )
-    sys.exit(run_async(submit_request(bus, options, output, wait=wait)))
+    if restart:
+        if not dry_run:
+            warn_without_terminal()
+        rolling = RollingRestart(
+            options=options,
+            output=output,
+            pause_seconds=pause,
+            ready_seconds=ready_timeout or READY_SECONDS,
+            is_strict=strict,
+        )
+        sys.exit(run_async(rolling.run(bus)))
+    sys.exit(run_async(submit_request(bus, options, output, wait=wait or strict, strict=strict)))
 
 
 async def submit_request(
-    bus: BusOptions, options: RequestOptions, output: str, *, wait: bool
+    bus: BusOptions, options: RequestOptions, output: str, *, wait: bool, strict: bool = False
 ) -> int:
     """Publish an eviction request, print its progress and return the exit code."""
     async with bus.connect(writable=True) as cache:
@@ -116,67 +156,13 @@ async def submit_request(
         check_expiration_support(cache, node, options)
         request = build_handle(node, target, options)
         await rule_out_clock_skew(cache, node, LIVE_OBSERVATION_SECONDS)
-        watcher = RequestWatcher(cache, request)
-        try:
-            await publish_request(cache, request, watcher, options.build_request(target))
-            if output not in STRUCTURED:
-                click.echo(request.topic)
-            if delay := describe_delay(cache, request, utc_now()):
-                hint = "" if options.expiration_time else "; --expires-in sets a limit"
-                print_notice(f"warning: {delay}{hint}")
-            outcome = await (
-                wait_for_outcome(
-                    cache,
-                    request,
-                    watcher,
-                    bus.timeout,
-                    partial(print_progress, cache, request, output),
-                )
-                if wait
-                else wait_for_first_status(watcher)
-            )
-            if outcome is None:
-                print_outcome(cache, request, _format_current_progress(cache, request), output)
-                return 0
-            print_outcome(cache, request, outcome.text, output)
-            clear_if_final(cache, request, outcome)
-        except asyncio.CancelledError:
-            print_notice(describe_pending(request))
-            raise
-        finally:
-            await watcher.close()
-        return outcome.exit_code
-
-
-def print_progress(cache: Cache, request: RequestHandle, output: str) -> None:
-    """Print a request's progress as JSON or YAML to stdout, or as text to stderr."""
-    if output in STRUCTURED:
-        click.echo(_format_state(cache, request, output))
-    else:
-        print_notice(_format_current_progress(cache, request))
-
-
-def print_outcome(cache: Cache, request: RequestHandle, text: str, output: str) -> None:
-    """Print an eviction request's result message to stderr.
-
-    With JSON or YAML output, first print the request's status and its Eviction to stdout.
-    """
-    if output in STRUCTURED:
-        click.echo(_format_state(cache, request, output))
-    print_notice(text)
-
-
-def _format_current_progress(cache: Cache, request: RequestHandle) -> str:
-    status, now = request.status(cache), utc_now()
-    text = format_progress(status, request.eviction(cache), now)
-    if status is None and not describe_delay(cache, request, now):
-        return f"{text}; if the node has just disconnected, {describe_wait(request)}"
-    return text
-
-
-def _format_state(cache: Cache, request: RequestHandle, output: str) -> str:
-    state = {"status": request.status(cache), "eviction": request.eviction(cache)}
-    return format_stream_document({**state, "topic": request.topic}, output)
+        message = options.build_request(target)
+        outcome = await follow_request(
+            cache, request, message, output, wait=wait, seconds=bus.timeout
+        )
+    if outcome is None:
+        return 0
+    return outcome.exit_code or (WORK_LOST if strict and outcome.warnings else 0)
 
 
 @click.command("withdraw")
@@ -186,27 +172,34 @@ def _format_state(cache: Cache, request: RequestHandle, output: str) -> str:
 @output_option(Output.TABLE, *STRUCTURED)
 @bus_options()
 def withdraw_command(bus: BusOptions, name: str | None, *, ended: bool, output: str) -> None:
-    """Withdraw the eviction request NAME and print its topic.
+    """Withdraw the eviction request NAME, and say whether the stop continues.
 
     NAME is a request or its target workload, with or without the namespace. The eviction is
-    canceled unless it has other requesters.
+    canceled unless it has other requesters, or is past its point of no return.
     """
     if (name is None) != ended:
         raise click.UsageError("expected either a request NAME or --ended")
-    cleared = run_async(withdraw(bus, name))
-    print_result(output, {"removed": cleared}, *cleared)
+    run_async(_clear_finished(bus, output) if name is None else _withdraw(bus, name, output))
 
 
-async def withdraw(bus: BusOptions, name: str | None) -> list[str]:
-    """Connect, withdraw the selected requests and return their topics."""
+async def _withdraw(bus: BusOptions, name: str, output: str) -> None:
     async with bus.connect(bus.connect_seconds, writable=True) as cache:
-        cleared = withdraw_requests(cache, name)
-        nodes = {parsed.node for parsed in map(topics.parse, cleared) if parsed is not None}
-        for node in sorted(filter(cache.is_bridge_down, nodes)):
+        request = find_own_request(cache, name)
+        result = await withdraw_request(cache, request)
+        if cache.is_bridge_down(node := request.place.node):
             print_notice(
                 f"warning: the bridge of {node} is disconnected; a request that has already "
                 "reached the node applies until it reconnects"
             )
-    if not cleared:
+    print_result(output, {"removed": [request.topic], **msgspec.to_builtins(result)}, request.topic)
+    print_notice(sanitize_text(result.message))
+
+
+async def _clear_finished(bus: BusOptions, output: str) -> None:
+    async with bus.connect(bus.connect_seconds, writable=True) as cache:
+        finished = list(list_finished_requests(cache))
+        for request in finished:
+            clear_request(cache, request)
+    if not (cleared := [request.topic for request in finished]):
         print_notice("no finished CLI requests")
-    return cleared
+    print_result(output, {"removed": cleared}, *cleared)

@@ -1,6 +1,7 @@
 """`evictd respond`: run a command, webhook or MQTT topic responder without writing code."""
 
 import asyncio
+import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -11,7 +12,7 @@ from evictd.app.host_discovery import engine_address, local_node_name
 from evictd.cli.config_loading import find_active_file, load_client_config
 from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Duration
-from evictd.config.validation.responders import exec_problem, webhook_problem
+from evictd.config.validation.responders import command_problems, exec_problem, webhook_problem
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.protocol.responders import REGISTERED_PRIORITY
@@ -56,6 +57,9 @@ from evictd_schemas.configuration import ConfiguredResponder, Selector
 )
 @click.option("--dry-run", "dry", is_flag=True, help="Deprecated name of --supports-dry-run.")
 @click.option("--exec", "in_container", is_flag=True, help="Run COMMAND in the target container.")
+@click.option(
+    "--undo", metavar="'COMMAND...'", help="Run this in the same place if the eviction is canceled."
+)
 @click.option("--webhook", "url", help="POST to this URL instead of running a command.")
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
 def respond_command(
@@ -69,6 +73,7 @@ def respond_command(
     priority: int | None,
     timeout_seconds: float | None,
     url: str | None,
+    undo: str | None,
     command: Sequence[str],
     every: bool,
     dry: bool,
@@ -95,6 +100,7 @@ def respond_command(
         )
     if in_container and not command:
         raise click.UsageError("--exec needs -- COMMAND...")
+    undo_command = _parse_undo(undo, command)
     if url is not None and (problem := webhook_problem(url)) is not None:
         raise click.BadParameter(problem, param_hint="--webhook")
     if file is None and name is None and not command and url is None:
@@ -110,6 +116,7 @@ def respond_command(
             name=name,
             command=() if in_container else tuple(command),
             exec=tuple(command) if in_container else (),
+            undo=undo_command,
             webhook=url,
             timeout_seconds=timeout_seconds,
             selector=_parse_selector(labels, every=every),
@@ -120,11 +127,26 @@ def respond_command(
         entries = (entry,)
     elif command or url or not entries:
         raise click.UsageError("give --name and -- COMMAND..., or `responders:` in a configuration")
-    responders = build_responders(entries, engine_address(configuration), kubernetes)
+    undo_broker = operator_address(configuration) if any(item.undo for item in entries) else None
+    responders = build_responders(entries, engine_address(configuration), kubernetes, undo_broker)
     address = operator_address(configuration)
     if node is None and configuration.node == CENTRAL_NODE:
         node = ALL_NODES
     asyncio.run(serve_until_signal(responders, address, node or local_node_name(configuration)))
+
+
+def _parse_undo(text: str | None, command: Sequence[str]) -> tuple[str, ...]:
+    if text is None:
+        return ()
+    if not command:
+        raise click.UsageError("--undo needs -- COMMAND...")
+    try:
+        words = tuple(shlex.split(text))
+    except ValueError as error:
+        raise click.BadParameter(str(error), param_hint="--undo") from None
+    for problem in command_problems(words, "'rm /paused'"):
+        raise click.BadParameter(problem, param_hint="--undo")
+    return words
 
 
 def _parse_selector(labels: Sequence[str], *, every: bool) -> Selector | None:

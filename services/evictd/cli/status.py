@@ -75,6 +75,9 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
     observed = "never" if status.observed is None else f"{format_age(status.observed, now)} ago"
     mode = format_mode(status.mode, status.configured_mode)
     yield f"{status.node}: mode {mode}, observed {observed}"
+    if status.drained:
+        yield f"drained:     {sanitize_text(status.drained.message)}"
+        yield f"             to end the drain, run `{status.drained.command}`"
     for item in status.forecasts:
         yield f"forecast:    {sanitize_text(item.summary)}"
         yield f"             {sanitize_text(item.detail)}"

@@ -37,6 +37,7 @@ def simulate_stop(rules: ControllerRules, state: TargetState, now: Now) -> Targe
             completion_time=protocol_time(now),
             message=DRY_RUN if dry_run else STOPPED,
             target_gone=not dry_run,
+            restarting=eviction.status.restart,
         )
         reported = ReportUpdate(
             namespace=metadata.namespace, name=metadata.name, responder=entry.name, report=report

@@ -18,6 +18,7 @@ from evictd.core.causes import (
     cause_annotations,
 )
 from evictd.core.compiled_config import ControllerRules
+from evictd.core.drains import REASON_LENGTH_MAX, record_drain
 from evictd.core.effects import (
     ControllerEffect,
     Emit,
@@ -27,6 +28,7 @@ from evictd.core.effects import (
     SaveToHistory,
     emit,
 )
+from evictd.core.formatting import sanitize_text
 from evictd.core.plain_words import (
     describe_evicted,
     describe_interruption,
@@ -53,7 +55,8 @@ from evictd.core.protocol.constants import (
     ResponderState,
 )
 from evictd.core.protocol.metadata import eviction_topic, report_topic
-from evictd.core.protocol.responders import failed_responders, failure_suffix, responder_status
+from evictd.core.protocol.outcomes import WarningKind, is_restarting, list_warnings
+from evictd.core.protocol.responders import responder_status
 from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.restore_outlook import Outlook, describe_outlook
 from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
@@ -76,6 +79,11 @@ RESPONDER_EVENT_REASONS = {
     ResponderState.ACTIVE: "ResponderActive",
     ResponderState.INTERRUPTED: "ResponderInterrupted",
     ResponderState.COMPLETED: "ResponderCompleted",
+}
+RESPONDER_FIELDS = {
+    WarningKind.FAILED: "failedResponders",
+    WarningKind.INTERRUPTED: "interruptedResponders",
+    WarningKind.SKIPPED: "skippedResponders",
 }
 PRESSURE_CAUSES = {
     Resource.MEMORY: "low memory",
@@ -213,15 +221,15 @@ def _requested_event(rules: ControllerRules, tracked: ReceivedRequest, now: Now)
 
 def _describe_request(request: EvictionRequest) -> str:
     spec, subject = request.spec, _subject(request)
-    reason = spec.reason or Reason()
+    reason, kind = spec.reason or Reason(), "restart" if spec.restart else "eviction"
     if spec.requester in PRESSURE_REQUESTERS:
         action = f"{'Would evict' if spec.dry_run else 'Evicting'} {subject}"
         if pressure := describe_pressure(reason):
             return f"{pressure[:EXPLANATION_LENGTH_MAX]} {action}."
     elif (requester := name_participant(spec.requester)) != spec.requester:
-        action = f"the {requester} requested the eviction of {subject}"
+        action = f"the {requester} requested the {kind} of {subject}"
     else:
-        action = f"{requester} requested the eviction of {subject}"
+        action = f"{requester} requested the {kind} of {subject}"
     explanation = reason.message.strip()[:EXPLANATION_LENGTH_MAX]
     return f"{action}: {explanation}" if explanation else action
 
@@ -293,12 +301,10 @@ def _evicted_event(
     duration = gone_time - (eviction.metadata.creation_timestamp or gone_time)
     requesters = [item.name for item in status.requesters if item.intent == Intent.EVICTION]
     responder = last_started_responder(eviction)
-    restarting = any(entry.restarting for entry in status.responders)
+    restarting, warnings = is_restarting(status), list_warnings(status)
     cause = cause_annotations(status.reason).get(CAUSE_ANNOTATION)
     message = _describe_eviction(eviction, requesters, is_restart=restarting)
-    details = failure_suffix(status)
-    if was_oom_killed(eviction):
-        details += " (the kernel OOM killer killed it first)"
+    details = f" ({'; '.join(map(str, warnings))})" if warnings else ""
     if rules.simulated:
         details += " (simulated stop on a demo node)"
     outlook = Outlook.AUTOMATIC if restarting else None
@@ -323,7 +329,12 @@ def _evicted_event(
             **offender_details(find_annotated_offender(status.reason)),
             "requesters": requesters,
             "responder": responder,
-            "failedResponders": [entry.name for entry in failed_responders(status)],
+            **{
+                field: [item.responder for item in warnings if item.kind is kind]
+                for kind, field in RESPONDER_FIELDS.items()
+            },
+            "killed": any(item.kind is WarningKind.KILLED for item in warnings),
+            "warnings": [item.summary for item in warnings],
             "restarting": restarting,
             **({"restore": str(outlook)} if outlook else {}),
             **({"oomKilled": True} if was_oom_killed(eviction) else {}),
@@ -364,8 +375,10 @@ def _process_evicted_event(
 def _describe_eviction(eviction: Eviction, requesters: list[str], *, is_restart: bool) -> str:
     """Say what happened and why: the growth, or else the resource, or else the requesters."""
     subject, reason = _subject(eviction), eviction.status.reason or Reason()
+    note = ""
     is_own = any(item.name in PRESSURE_REQUESTERS for item in eviction.status.requesters)
     if not is_own and has_custom_message(reason):
+        note = f', with the reason "{sanitize_text(reason.message.strip()[:REASON_LENGTH_MAX])}"'
         reason = Reason()  # Its signal and annotations need not mean what the evictor's do.
     annotations = {key: text[:EXPLANATION_LENGTH_MAX] for key, text in reason.annotations.items()}
     reason = msgspec.structs.replace(reason, annotations=annotations)
@@ -378,7 +391,7 @@ def _describe_eviction(eviction: Eviction, requesters: list[str], *, is_restart:
     if (resource := resource_of(reason.signal or "")) is not None:
         return f"{action}: {PRESSURE_CAUSES[resource]}"
     names = name_participants(requesters)[:EXPLANATION_LENGTH_MAX]
-    return f"{action}: requested by {names}" if names else action
+    return f"{action}: requested by {names}{note}" if names else action
 
 
 def _failed_event(rules: ControllerRules, eviction: Eviction, cause: str, now: Now) -> Emit:
@@ -444,6 +457,7 @@ def _eviction_event(
     transition: str,
     details: EventDetails,
 ) -> Emit:
+    drain = record_drain(eviction.status.reason)
     return _event(
         rules,
         reason,
@@ -455,6 +469,7 @@ def _eviction_event(
         details={
             "eviction": eviction.metadata.name,
             "dryRun": eviction.status.dry_run,
+            **({"drain": drain.reason} if drain else {}),
             **details,
         },
     )

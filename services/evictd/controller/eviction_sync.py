@@ -14,6 +14,7 @@ from msgspec import Struct, structs
 from evictd.controller import request_sync
 from evictd.controller.heartbeat_deadlines import (
     CONFIRMATION_TIMEOUT_SECONDS,
+    RECONNECT_TIMEOUT_SECONDS,
     effective_deadline,
     is_lost,
     responder_deadlines,
@@ -94,6 +95,7 @@ def _ensure_chain(
 
     The deadlines are recomputed if the journal was lost and the Eviction came from the broker.
     """
+    rules = _with_restarting_responders(rules, state, now)
     chain, _ = responders.build_chain(
         rules.policy,
         eviction.status.target_responders,
@@ -109,6 +111,24 @@ def _ensure_chain(
     return structs.replace(
         state, run=_new_chain_state(rules, state, eviction, names, now)
     ), eviction
+
+
+def _with_restarting_responders(
+    rules: ControllerRules, state: TargetState, now: Now
+) -> ControllerRules:
+    """Count the responders that have only just shut down as lost, so that they can return.
+
+    One that the pod names is awaited in any case, until its start deadline.
+    """
+    declared = {item.name for item in state.pod.eviction_responders} if state.pod else ()
+    restarting = {
+        name: structs.replace(rules.registrations[name], status=PresenceStatus.LOST)
+        for name, since in rules.lost_boot_seconds.items()
+        if now.boot_seconds - since < RECONNECT_TIMEOUT_SECONDS
+        and name in rules.registrations
+        and name not in declared
+    }
+    return structs.replace(rules, registrations=rules.registrations | restarting)
 
 
 def sync_metadata(rules: ControllerRules, state: TargetState, eviction: Eviction) -> TargetState:
@@ -150,6 +170,9 @@ def _new_chain_state(
             for name, item in registered.items()
             if item.status == PresenceStatus.LOST
         },
+        restore_seconds=max(
+            (item.restore_deadline_seconds or 0.0 for item in registered.values()), default=0.0
+        ),
         dry_able=(
             DEFAULT_RESPONDER,
             *(name for name, item in registered.items() if item.supports_dry_run),
@@ -195,6 +218,7 @@ class RequestTerms(Struct, frozen=True, kw_only=True):
     grace_period_seconds: int | None = None
     reason: Reason | None = None
     expiration_time: datetime | None = None
+    restart: bool = False
 
     @property
     def is_hard(self) -> bool:
@@ -205,7 +229,8 @@ class RequestTerms(Struct, frozen=True, kw_only=True):
 def _merge_terms(active_requests: Sequence[ReceivedRequest], now: datetime) -> RequestTerms:
     """Pick the strictest type, earliest deadline and shortest grace period of a pod's requests.
 
-    Ties go to the earlier request.
+    Ties go to the earlier request. Requests for a restart yield to all others, whose reason then
+    decides whether and when the pod starts again.
     """
     if not active_requests:
         return RequestTerms()
@@ -215,7 +240,9 @@ def _merge_terms(active_requests: Sequence[ReceivedRequest], now: datetime) -> R
     strictest = _effective_type(by_strictness[0], now)
     grace_periods = [tracked.request.spec.grace_period_seconds for tracked in active_requests]
     expirations = [tracked.request.spec.expiration_time for tracked in active_requests]
+    stops = [tracked for tracked in by_strictness if not tracked.request.spec.restart]
     return RequestTerms(
+        restart=not stops,
         expiration_time=max(filter(None, expirations)) if all(expirations) else None,
         type=strictest,
         forced_by=by_strictness[0].request.spec.requester
@@ -235,7 +262,7 @@ def _merge_terms(active_requests: Sequence[ReceivedRequest], now: datetime) -> R
         reason=next(
             (
                 tracked.request.spec.reason
-                for tracked in by_strictness
+                for tracked in stops or by_strictness
                 if tracked.request.spec.reason is not None
             ),
             None,
@@ -256,7 +283,8 @@ def _with_terms(status: EvictionStatus, terms: RequestTerms, now: datetime) -> E
         type=str(terms.type),
         deadline_time=terms.deadline_time,
         grace_period_seconds=terms.grace_period_seconds,
-        reason=terms.reason or status.reason,
+        reason=terms.reason or (status.reason if terms.restart == status.restart else None),
+        restart=terms.restart,
         forced=forced,
         expiration_time=terms.expiration_time,
     )

@@ -12,8 +12,18 @@ from msgspec import structs
 from evictd.controller.request_sync import is_settled, natural_sort_key
 from evictd.controller.state import TargetState, evictions_of_kind, protocol_time
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol.conditions import is_condition_true, is_eviction_finished, transition_time
-from evictd.core.protocol.constants import Policy, RequestConditionType
+from evictd.core.protocol.conditions import (
+    failure_reason,
+    is_condition_true,
+    is_eviction_finished,
+    transition_time,
+)
+from evictd.core.protocol.constants import (
+    SUCCESS_KEPT_SECONDS,
+    ConditionReason,
+    Policy,
+    RequestConditionType,
+)
 from evictd.core.time import Now
 from evictd_schemas import Eviction
 
@@ -33,8 +43,8 @@ def collect_garbage(rules: ControllerRules, state: TargetState, now: Now) -> Tar
             if orphaned_since.get(uid) is not None
             else orphaned_since.put(uid, protocol_time(now))
         )
-    delay = timedelta(seconds=policy.collection_seconds)
-    to_delete = {uid for uid, time in orphaned_since.moments.items() if now.utc >= time + delay}
+    deletions = deletion_times(policy, structs.replace(state, orphaned=orphaned_since))
+    to_delete = {uid for uid, time in deletions if now.utc >= time}
     to_delete.update(_surplus_uids(policy, state))
     to_delete.update(uid for uid, time in expiry_times(policy, state) if now.utc >= time)
     for uid in to_delete:
@@ -46,6 +56,19 @@ def collect_garbage(rules: ControllerRules, state: TargetState, now: Now) -> Tar
     for uid in to_delete:
         ended = ended.clear(uid)
     return structs.replace(state, evictions=kept, orphaned=orphaned_since, ended=ended)
+
+
+def deletion_times(policy: Policy, state: TargetState) -> Iterator[tuple[str, datetime]]:
+    """Yield the UID and deletion time of each orphaned Eviction.
+
+    While its target runs, a canceled one is kept for as long as a responder may undo its work.
+    """
+    for item in state.evictions:
+        if (since := state.orphaned.get(item.metadata.uid)) is not None:
+            is_canceled = failure_reason(item.status.conditions) == ConditionReason.CANCELED
+            restore_seconds = state.run.restore_seconds if is_canceled and not state.over else 0.0
+            seconds = max(policy.collection_seconds, min(restore_seconds, SUCCESS_KEPT_SECONDS))
+            yield item.metadata.uid, since + timedelta(seconds=seconds)
 
 
 def expiry_times(policy: Policy, state: TargetState) -> Iterator[tuple[str, datetime]]:

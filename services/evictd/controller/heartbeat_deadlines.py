@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 
 from msgspec import structs
 
-from evictd.controller.garbage_collection import expiry_times
+from evictd.controller.garbage_collection import deletion_times, expiry_times
 from evictd.controller.progress_report_merging import last_heartbeat, next_flush_time
 from evictd.controller.request_sync import backoff_end, select_relevant_eviction
 from evictd.controller.state import (
@@ -143,8 +143,7 @@ def _wake_times(rules: ControllerRules, state: TargetState, now: Now) -> Iterato
             last, may_create = select_relevant_eviction(evictions_of_kind(state, is_dry=is_dry))
             if last is not None and may_create:
                 yield backoff_end(rules.policy, last)
-    for orphaned in state.orphaned.moments.values():
-        yield orphaned + timedelta(seconds=rules.policy.collection_seconds)
+    yield from (time for _, time in deletion_times(rules.policy, state))
     yield from (time for _, time in expiry_times(rules.policy, state))
 
 

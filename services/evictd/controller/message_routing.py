@@ -41,7 +41,7 @@ from evictd.core.observations import (
     merge_observation,
     observation_problems,
 )
-from evictd.core.protocol.constants import PRESSURE_REQUESTERS, PresenceStatus
+from evictd.core.protocol.constants import ONLINE_STATUSES, PRESSURE_REQUESTERS, PresenceStatus
 from evictd.core.protocol.metadata import next_number
 from evictd.core.protocol.responders import active_responder
 from evictd.core.time import Now, observation_moment
@@ -133,7 +133,7 @@ class ResponderRegistry:
         return self._registrations.get(node, {})
 
     def lost_since(self, node: str) -> dict[str, float]:
-        """Return when each lost responder was first reported lost, in seconds since boot."""
+        """Return when each responder was lost or shut down, in seconds since boot."""
         return self._lost.get(node, {})
 
     def update(
@@ -150,9 +150,12 @@ class ResponderRegistry:
         elif _is_outdated_will(registration, registrations.get(responder)):
             return False
         else:
+            previous = registrations.get(responder)
+            was_online = previous is not None and previous.status in ONLINE_STATUSES
+            has_left = was_online and registration.status == PresenceStatus.DISCONNECTED
             registrations[responder] = registration
             self.budget.charge(f"{node}/{responder}", _registration_size(registration))
-            if registration.status == PresenceStatus.LOST:
+            if has_left or registration.status == PresenceStatus.LOST:
                 lost.setdefault(responder, boot_seconds)
         return True
 

@@ -184,6 +184,7 @@ def _merge_report(
         setback=_retry_status_in_utc(report),
         failed=report.failed and completion is not None,
         restarting=report.restarting and _confirms_target_gone(eviction, entry.name, report),
+        killed=report.killed and _confirms_target_gone(eviction, entry.name, report),
     )
     if heartbeat == entry.heartbeat_time:
         return updated

@@ -63,6 +63,7 @@ from evictd.core.protocol.responders import (
     is_past_point_of_no_return,
 )
 from evictd.core.restart_level import is_stop_forbidden
+from evictd.core.restore_outlook import explain_unrestartable
 from evictd.core.time import Now, format_time
 from evictd.core.workload_processes import is_process
 from evictd_schemas import (
@@ -191,6 +192,13 @@ def _check_protection(
     )
 
 
+def _check_restart(pod: Pod | None, spec: EvictionRequestSpec) -> str | None:
+    """Return why a requested restart would leave the pod stopped, or None."""
+    if pod is None or not spec.restart or (why := explain_unrestartable(pod)) is None:
+        return None
+    return f"{qualified_name(pod)} cannot be restarted, because {why}."
+
+
 class AcceptanceOutcome(StrEnum):
     """Whether an EvictionRequest is accepted, refused or waiting for the node's next pod list."""
 
@@ -227,7 +235,9 @@ def check_acceptance(
         listed = describe_listed_pods(rules, tracked.request.metadata.namespace)
         problem = f"{problem} {listed}".rstrip()
     elif problem is None and not targets.is_gone(target, pod):
-        problem = _check_protection(rules.policy, pod, tracked.request.spec, rules.hard_requesters)
+        spec = tracked.request.spec
+        problem = _check_protection(rules.policy, pod, spec, rules.hard_requesters)
+        problem = problem or _check_restart(pod, spec)
     if problem is not None:
         return Acceptance(outcome=AcceptanceOutcome.REFUSED, message=problem)
     return Acceptance(outcome=AcceptanceOutcome.ACCEPTED)

@@ -3,12 +3,13 @@
 The preview uses the same chain and deadlines as the controller.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from msgspec import Struct
 
 from evictd.controller.eviction_sync import resolve_deadlines
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, Policy
+from evictd.controller.heartbeat_deadlines import RECONNECT_TIMEOUT_SECONDS
+from evictd.core.protocol.constants import DEFAULT_RESPONDER, Policy, PresenceStatus
 from evictd.core.protocol.responders import ResponderDeadlines, build_chain, sort_chain
 from evictd_schemas import DeclaredResponder, Pod, PodTarget, Registration, Target, TargetResponder
 
@@ -32,6 +33,10 @@ class PlannedResponder(Struct, frozen=True, kw_only=True):
         return self.name == DEFAULT_RESPONDER
 
     @property
+    def is_lost(self) -> bool:
+        return self.status == PresenceStatus.LOST
+
+    @property
     def seconds_max(self) -> float:
         """How long the responder stays Active if it sends one last-moment heartbeat and then hangs.
 
@@ -49,9 +54,7 @@ class ChainPreview(Struct, frozen=True, kw_only=True):
     @property
     def unanswered_seconds(self) -> float:
         """The delay before the workload is stopped if no custom responder ever reports."""
-        return sum(
-            responder.terms.start_seconds for responder in self.turns if not responder.builtin
-        )
+        return self._add_waits(lambda responder: responder.terms.start_seconds)
 
     @property
     def handover_seconds_max(self) -> float:
@@ -59,7 +62,17 @@ class ChainPreview(Struct, frozen=True, kw_only=True):
 
         A responder that keeps sending heartbeats can exceed it.
         """
-        return sum(responder.seconds_max for responder in self.turns if not responder.builtin)
+        return self._add_waits(lambda responder: responder.seconds_max)
+
+    def _add_waits(self, seconds_of: Callable[[PlannedResponder], float]) -> float:
+        """Add up the custom responders' times. That of a lost one has begun already."""
+        total = 0.0
+        for responder in self.turns:
+            if responder.is_lost:
+                total = max(total, RECONNECT_TIMEOUT_SECONDS)
+            elif not responder.builtin:
+                total += seconds_of(responder)
+        return total
 
 
 def preview_chain(

@@ -180,6 +180,7 @@ class ChainState(Struct, frozen=True, kw_only=True):
     - `lost_times`: when its connection was reported lost.
     - `dry_able`: the responders that support dry runs.
     - `stale`: the responder and heartbeat time of the last `ResponderStale` event.
+    - `restore_seconds`: the longest `restoreDeadlineSeconds` of the responders.
     """
 
     eviction_uid: str = ""
@@ -193,6 +194,7 @@ class ChainState(Struct, frozen=True, kw_only=True):
     dry_able: tuple[str, ...] = ()
     finish: ChainCompletion | None = None
     stale: tuple[str, Timestamp] | None = None
+    restore_seconds: float = 0.0
 
 
 class ClockState(Struct, frozen=True, kw_only=True):

@@ -303,7 +303,7 @@ class ControllerRules(Struct, frozen=True, kw_only=True):
     """The node settings and responder registrations needed to reconcile one pod's evictions.
 
     - `next_number`: the number of the next Eviction for this namespace and pod name, across UIDs.
-    - `lost_boot_seconds`: when each lost responder registration was first seen as lost.
+    - `lost_boot_seconds`: when each offline responder was first seen lost or shutting down.
     - `silence_from_boot_seconds`: no responder is interrupted for missed heartbeats before this
       time. None until all retained messages have been received.
     - `boot_id`: the boot from which `Now.boot_seconds` is measured.

@@ -79,6 +79,7 @@ EVENT_TITLES = {
     "RestartAboveIgnored": "Restart level ignored",
     "Restored": "Restored",
     "SourceFailed": "Reading failed",
+    "StillDrained": "Still drained",
     "StillStopped": "Still stopped",
     "StuckAtLimit": "Stuck at its limit",
     "SystemOOM": "Killed by the kernel",

@@ -12,7 +12,12 @@ from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import PROCESS_RUNTIME
 from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.workload_kinds import Kind
-from evictd.core.workload_policy import RESTORE_ANNOTATION, RestorePolicy, allows_restore
+from evictd.core.workload_policy import (
+    RESTORE_ANNOTATION,
+    EvictionAction,
+    RestorePolicy,
+    allows_restore,
+)
 from evictd_schemas import Pod, Reason
 from evictd_schemas.decision import RestorePlan
 
@@ -86,6 +91,21 @@ def describe_outlook(
     if why := reason.annotations.get(BACK_OFF_ANNOTATION):
         return Outlook.BACK_OFF, f"it starts again {when}, because {why}"
     return Outlook.AUTOMATIC, f"it starts again {when}"
+
+
+def explain_unrestartable(pod: Pod) -> str | None:
+    """Return why evictd could not start a workload again after stopping it, or None if it can."""
+    if pod.runtime == KUBERNETES_RUNTIME:
+        return "an evicted pod is deleted; use `kubectl rollout restart`"
+    if pod.kind == Kind.SWARM_TASK:
+        return "only Swarm starts its tasks; use `docker service update --force`"
+    if pod.kind == Kind.BUILD or pod.runtime in UNSTARTABLE_RUNTIMES:
+        return "evictd cannot start a build, a cgroup or a process"
+    if pod.action == EvictionAction.WEBHOOK:
+        return "`action: webhook` leaves its stop to a webhook"
+    if pod.restore == RestorePolicy.NEVER:
+        return "it has `restore: never`, as do `--rm` and one-off containers and transient units"
+    return None
 
 
 def suggest_restore(name: str) -> str:

@@ -439,6 +439,8 @@ def restored(
 def still_stopped(rules: Rules, name: str, workload: StoppedWorkload, now: Now) -> Emit:
     """Build the `StillStopped` event, which gives the reason and the remedy."""
     seconds, why = now.boot_seconds - workload.since_boot_seconds, workload.why
+    if workload.stopped.signal is None:
+        why = "it failed to start"
     remedy = "" if workload.refusal else f"; {suggest_restore(name)}"
     return _build_stopped_event(
         rules,

@@ -68,6 +68,7 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     `conditions` lists the active pressure conditions. `evictions` counts the running ones.
     `mode` is `observe` while no workload is opted in; requests follow `configuredMode` even then.
     `growing` names the workloads that have a forecast or a suspected leak.
+    `drained` is true while a workload that a drain stopped has not been restored.
     """
 
     node: str
@@ -84,6 +85,7 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     evictions: int
     growing: tuple[str, ...] = ()
     last_eviction: LastEviction | None = None
+    drained: bool = False
 
 
 class NodeList(Output, frozen=True, kw_only=True):
@@ -237,7 +239,8 @@ class FinishedEviction(Output, frozen=True, kw_only=True):
     - `restarted`: the workload was stopped in order to start it again at once.
     - `oomKilled`: the kernel killed it first.
     - `cause`: the workload whose growth caused the pressure, if one is known.
-    - `responders`: those that had a turn.
+    - `responders`: those that had a turn or were skipped.
+    - `warnings`: each responder that did not finish, and a stop that needed SIGKILL.
     - `relief`: what the stop freed. It is measured only under memory or PID pressure.
     - `is_process`: the target was one process of the `cause`, which kept running.
     """
@@ -259,6 +262,7 @@ class FinishedEviction(Output, frozen=True, kw_only=True):
     result: str
     requested_by: str
     growth_seconds: float | None
+    warnings: tuple[str, ...] = ()
     relief: Relief | None = None
     is_process: bool = False
 

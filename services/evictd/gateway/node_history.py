@@ -22,6 +22,7 @@ from evictd.core.plain_words import (
 )
 from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import RequestConditionType
+from evictd.core.protocol.outcomes import WarningKind, is_restarting, list_warnings
 from evictd.core.workload_processes import find_process_workload
 from evictd.gateway.models import FinishedEviction, LastEviction, NodeEvent, ResponderResult
 from evictd.gateway.signal_history import SignalHistory
@@ -78,7 +79,12 @@ class NodeHistory:
             responder=history.last_responder(eviction),
             duration_seconds=history.duration_seconds(eviction),
             workload_uid=None if pod is None else pod.uid,
-            restarted=any(entry.restarting for entry in eviction.status.responders),
+            restarted=is_restarting(eviction.status),
+            warnings=tuple(
+                item.summary
+                for item in list_warnings(eviction.status)
+                if item.kind is not WarningKind.OOM_KILLED
+            ),
             oom_killed=was_oom_killed(eviction),
             cause=cause[:MESSAGE_CHARACTERS_MAX] if cause else None,
             responders=tuple(_list_responders(eviction)),
@@ -145,7 +151,7 @@ def build_node_event(node: str, topic: str, event: Event) -> NodeEvent:
 def _list_responders(eviction: Eviction) -> Iterator[ResponderResult]:
     states = {entry.name: entry.state for entry in eviction.status.target_responders}
     for entry in eviction.status.responders:
-        if entry.start_time is not None:
+        if entry.start_time is not None or entry.interrupted_reason:
             interruption = describe_interruption(entry.interrupted_reason or "")
             message = "; ".join(filter(None, (entry.message, interruption)))
             yield ResponderResult(

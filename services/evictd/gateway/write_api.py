@@ -28,7 +28,6 @@ from evictd.operations.eviction_requests import (
     build_handle,
     check_expiration_support,
     describe_delay,
-    find_own_request,
     format_progress,
     publish_request,
     resolve_target,
@@ -42,6 +41,7 @@ from evictd.operations.operator_commands import (
     resolve_hold_target,
     send_command,
 )
+from evictd.operations.withdrawals import find_own_request
 from evictd_schemas import topics
 
 

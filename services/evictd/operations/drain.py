@@ -2,11 +2,10 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
 import anyio
-from msgspec import structs
 
 from evictd.client import Cache
 from evictd.core.compiled_config import Mode
@@ -15,7 +14,6 @@ from evictd.core.pods import is_active, pod_reference
 from evictd.core.protocol.constants import RetryCause
 from evictd.core.protocol.responders import active_responder_status
 from evictd.evictor.mode import find_configured_mode
-from evictd.evictor.requests.builder import request_name
 from evictd.operations.drain_plan import DrainState, DrainStep
 from evictd.operations.eviction_requests import (
     RequestHandle,
@@ -119,9 +117,7 @@ class Drain:
         if (pod := self._find_running_instance(step)) is None:
             return DrainState.EVICTED, "it had already exited"
         step.pod, step.message, target = pod, "requested", pod_reference(pod)
-        # A separate name keeps a pending `evictd request` for the same workload intact.
-        name = request_name(structs.replace(target, name=f"drain-{pod.name}"))
-        request = replace(build_handle(self.node, target, self.options), name=name)
+        request = build_handle(self.node, target, self.options, "drain-")
         watcher = RequestWatcher(self.cache, request)
         try:
             await publish_request(self.cache, request, watcher, self.options.build_request(target))
@@ -156,6 +152,9 @@ class Drain:
             if not await watcher.wait_for_change(POLL_SECONDS) and text != step.message:
                 step.message = text
                 self.on_progress(step)
+        step.warnings = outcome.warnings
+        if outcome.is_restarting:
+            return DrainState.BLOCKED, "another request has restarted it; run the drain again"
         has_exited = outcome.exit_code == 0 or self._find_running_instance(step) is None
         state = DrainState.EVICTED if has_exited else DrainState.BLOCKED
         return state, outcome.text.removeprefix(f"{step.name} was ")

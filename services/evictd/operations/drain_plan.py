@@ -49,6 +49,7 @@ class DrainStep:
     after: tuple["DrainStep", ...] = ()
     state: DrainState = DrainState.PLANNED
     message: str = ""
+    warnings: tuple[str, ...] = ()
 
     def explain_blocked_dependent(self) -> str | None:
         """Name a dependent that could not be evicted, or return None if there is none."""

@@ -1,15 +1,17 @@
-"""Create, follow and withdraw eviction requests on behalf of an operator.
+"""Create and follow eviction requests on behalf of an operator.
 
 Interprets the controller's replies as progress messages and outcomes. The caller prints them.
 """
 
 import asyncio
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
-from evictd.client import Cache, CacheEntry
+from msgspec import structs
+
+from evictd.client import Cache
 from evictd.core.errors import InputError
 from evictd.core.formatting import sanitize_text
 from evictd.core.plain_words import name_participant
@@ -27,20 +29,16 @@ from evictd.core.protocol.constants import (
     RequestType,
     ResponderState,
 )
+from evictd.core.protocol.outcomes import is_restarting, list_warnings, summarize_warnings
 from evictd.core.protocol.responders import (
     active_responder_status,
-    failed_responders,
-    failure_suffix,
 )
-from evictd.core.protocol.responders import responder_error as responder_failure_reason
 from evictd.core.time import format_time
 from evictd.evictor.requests.builder import request_name
 from evictd.operations.name_lookup import (
-    find_one,
     find_workload,
     list_known_pods,
     pod_names,
-    request_names,
     resolve_name,
 )
 from evictd.operations.reply_watcher import (
@@ -50,7 +48,6 @@ from evictd.operations.reply_watcher import (
     explain_early_expiry,
     is_rejection,
 )
-from evictd.views.evictions import get_request_status
 from evictd.views.formatting import format_age, format_deadline, format_duration
 from evictd.views.node_health import explain_unresponsive, list_protecting_workers
 from evictd_schemas import (
@@ -81,11 +78,18 @@ PROGRESS_INTERVAL_SECONDS = 30.0
 
 @dataclass(frozen=True, kw_only=True)
 class RequestOutcome:
-    """The result of an eviction request. If `final`, the retained request should be cleared."""
+    """The result of an eviction request. If `final`, the retained request should be cleared.
+
+    `warnings` say why work may have been lost. `is_restarting` means that a start follows the stop.
+    `is_stop_requested` means that some requester wanted no restart.
+    """
 
     text: str
     exit_code: int
     final: bool = True
+    warnings: tuple[str, ...] = ()
+    is_restarting: bool = False
+    is_stop_requested: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -117,14 +121,15 @@ class RequestHandle:
 
     def eviction(self, cache: Cache) -> Eviction | None:
         """Return the Eviction created for this request, or None if it is not on the bus."""
-        status = self.status(cache)
-        if status is None or status.eviction is None:
-            return None
-        reference = status.eviction
-        eviction = cache.get(
-            topics.EVICTION, self.node, namespace=reference.namespace, name=reference.name
-        )
-        return eviction if eviction is not None and eviction.metadata.uid == reference.uid else None
+        return find_eviction(cache, self.node, self.status(cache))
+
+
+def find_eviction(cache: Cache, node: str, status: RequestStatus | None) -> Eviction | None:
+    """Return the Eviction that a request's status names, or None if it is not on the bus."""
+    if status is None or (reference := status.eviction) is None:
+        return None
+    eviction = cache.get(topics.EVICTION, node, namespace=reference.namespace, name=reference.name)
+    return eviction if eviction is not None and eviction.metadata.uid == reference.uid else None
 
 
 class RequestWatcher(ChangeWatcher):
@@ -195,9 +200,18 @@ def determine_outcome(
     controller retries them.
     """
     conditions = status.conditions
+    result = EvictionStatus() if eviction is None else eviction.status
+    warnings = tuple(map(str, list_warnings(result)))
     if is_condition_true(conditions, RequestConditionType.TARGET_EVICTED):
-        text = f"{request.namespace}/{request.pod} was evicted{_describe_duration(eviction)}"
-        return RequestOutcome(text=text + _describe_failures(eviction), exit_code=0)
+        verb = "stopped for a restart" if is_restarting(result) else "evicted"
+        text = f"{request.namespace}/{request.pod} was {verb}{_describe_duration(eviction)}"
+        return RequestOutcome(
+            text="; ".join((text, *warnings)),
+            exit_code=0,
+            warnings=warnings,
+            is_restarting=is_restarting(result),
+            is_stop_requested=not result.restart,
+        )
     cause, message = (
         failure_reason(conditions),
         _get_condition_message(conditions, RequestConditionType.FAILED),
@@ -209,16 +223,11 @@ def determine_outcome(
         return RequestOutcome(text=f"expired: {message.removesuffix('.')}{hint}", exit_code=1)
     if cause == ConditionReason.DRY_RUN:
         return RequestOutcome(
-            text=message + _describe_failures(eviction), exit_code=0 if request.dry_run else 1
+            text="; ".join((message, *warnings)),
+            exit_code=0 if request.dry_run else 1,
+            warnings=warnings,
         )
     return None
-
-
-def _describe_failures(eviction: Eviction | None) -> str:
-    failed = () if eviction is None else failed_responders(eviction.status)
-    return "".join(
-        f"; responder {entry.name} failed: {responder_failure_reason(entry)}" for entry in failed
-    )
 
 
 def _describe_duration(eviction: Eviction | None) -> str:
@@ -257,7 +266,7 @@ def summarize_progress(
         return _describe_idle(eviction.status), eviction.status
     report = f": {sanitize_text(entry.message)}" if entry.message else ""
     name = name_participant(entry.name)
-    return f"{name} is active{report}{failure_suffix(eviction.status)}", eviction.status
+    return f"{name} is active{report}{summarize_warnings(eviction.status)}", eviction.status
 
 
 def _describe_idle(status: EvictionStatus) -> str:
@@ -267,8 +276,8 @@ def _describe_idle(status: EvictionStatus) -> str:
     last = status.target_responders[-1] if status.target_responders else None
     if last is None or last.state != ResponderState.COMPLETED or status.dry_run:
         return "no responder is active"
-    if any(entry.name == last.name for entry in failed_responders(status)):
-        return f"no responder is active{failure_suffix(status)}"
+    if any(entry.name == last.name and entry.failed for entry in status.responders):
+        return f"no responder is active{summarize_warnings(status)}"
     return "waiting for the workload to terminate"
 
 
@@ -303,6 +312,8 @@ class RequestOptions:
     dry_run: bool
     requester: str = PARTICIPANT
     expiration_time: datetime | None = None
+    restart: bool = False
+    annotations: dict[str, str] = field(default_factory=dict)
 
     def build_request(self, target: PodReference) -> EvictionRequest:
         """Build the request message for the resolved workload."""
@@ -316,18 +327,26 @@ class RequestOptions:
                 grace_period_seconds=self.grace,
                 dry_run=self.dry_run,
                 expiration_time=self.expiration_time,
-                reason=None if self.reason is None else Reason(message=self.reason),
+                reason=None
+                if self.reason is None
+                else Reason(message=self.reason, annotations=self.annotations),
+                restart=self.restart,
             )
         )
 
 
-def build_handle(node: str, target: PodReference, options: RequestOptions) -> RequestHandle:
-    """Build the object that identifies the eviction request for `target` on the broker."""
+def build_handle(
+    node: str, target: PodReference, options: RequestOptions, prefix: str = ""
+) -> RequestHandle:
+    """Build the object that identifies the eviction request for `target` on the broker.
+
+    A `prefix` of the name keeps a pending plain request for the same workload intact.
+    """
     return RequestHandle(
         node=node,
         requester=options.requester,
         namespace=target.namespace,
-        name=request_name(target),
+        name=request_name(structs.replace(target, name=prefix + target.name)),
         pod=target.name,
         dry_run=options.dry_run,
         expiration_time=options.expiration_time,
@@ -450,51 +469,3 @@ def clear_if_final(cache: Cache, request: RequestHandle, outcome: RequestOutcome
     """Clear the retained request once it has finished, which is the requester's job."""
     if outcome.final:
         cache.clear(topics.REQUEST, request.node, **request.levels)
-
-
-def withdraw_requests(cache: Cache, name: str | None) -> list[str]:
-    """Clear the CLI request `name`, or all finished ones if None, and return their topics."""
-    chosen = [*list_finished_requests(cache)] if name is None else [find_own_request(cache, name)]
-    for request in chosen:
-        cache.clear(topics.REQUEST, request.place.node, **request.place.names)
-    return [request.topic for request in chosen]
-
-
-def list_own_requests(cache: Cache, requester: str) -> Iterator[CacheEntry[EvictionRequest]]:
-    """Yield the eviction requests of one requester."""
-    for entry in cache.objects(topics.REQUEST):
-        if entry.place.participant == requester:
-            yield entry
-
-
-def list_finished_requests(
-    cache: Cache, requester: str = PARTICIPANT
-) -> Iterator[CacheEntry[EvictionRequest]]:
-    """Yield a requester's eviction requests that have a final status."""
-    for entry in list_own_requests(cache, requester):
-        status = get_request_status(cache, entry)
-        if status is not None and is_request_finished(status.conditions):
-            yield entry
-
-
-def find_own_request(
-    cache: Cache, name: str, requester: str = PARTICIPANT
-) -> CacheEntry[EvictionRequest]:
-    """Find a requester's request by name, preferring a pending one to a finished one.
-
-    Raises `NotFoundError`, or `InputError` if the request belongs to another requester.
-    """
-    requests = [*list_own_requests(cache, requester)]
-    if not any(name in request_names(entry) for entry in requests):
-        name = resolve_name(cache, name)
-    matches = [entry for entry in requests if name in request_names(entry)]
-    if not matches:
-        for entry in cache.objects(topics.REQUEST):
-            if name in request_names(entry):
-                raise InputError(
-                    f"{name} can only be withdrawn by its requester, {entry.place.participant}"
-                )
-    finished = {entry.topic for entry in list_finished_requests(cache, requester)}
-    pending = [entry for entry in matches if entry.topic not in finished]
-    kind = "CLI request" if requester == PARTICIPANT else "request"
-    return find_one(kind, name, pending or requests, request_names)

@@ -153,8 +153,10 @@ class Responder:
     """A responder's name, callbacks and registration settings.
 
     - `respond`: the handler, called when the responder becomes Active for an Eviction.
-    - `restore`: undoes the handler's changes after the eviction is withdrawn. It cannot be
-      cancelled, and finishes before the handler runs again for the same workload.
+    - `restore`: undoes the handler's changes after the eviction is canceled, also if the handler
+      had finished. It cannot be cancelled, and ends before the handler runs again for the workload.
+    - `restore_deadline_seconds`: how long after a withdrawal a responder that was down can still
+      run `restore`. The default is 60, and the maximum a day.
     - `priority`: higher values run first. The default is 10000, and the minimum 1000.
     - `selector`: labels of workloads to handle in addition to those that name the responder. `{}`
       selects all workloads and None selects none.
@@ -171,7 +173,7 @@ class Responder:
     - After a crash, restart or lost connection, the handler runs again with `work.resumed` set.
       Completed work is not repeated, because the responder reads its retained reports.
     - If the eviction was withdrawn while the responder was down, only `restore` runs, with
-      `work.resumed` set. The responder must be back within a minute of the request being cleared.
+      `work.resumed` set. The responder must be back within `restore_deadline_seconds`.
     - `restore` runs again if it finished during a broker outage, and the process exited before it
       reconnected.
     - Within a process, the callbacks for one workload instance never overlap. A process that takes
@@ -192,6 +194,7 @@ class Responder:
     supports_dry_run: bool = False
     subscriptions: tuple[str, ...] = ()
     hears: tuple[str, ...] = ()
+    restore_deadline_seconds: float | None = None
 
     def __post_init__(self) -> None:
         problems = tuple(registration_problems(self.name, self.registration("ready")))
@@ -223,4 +226,5 @@ class Responder:
             heartbeat_deadline_seconds=self.heartbeat_deadline_seconds,
             heartbeat_seconds=self.heartbeat_seconds,
             supports_dry_run=self.supports_dry_run,
+            restore_deadline_seconds=self.restore_deadline_seconds,
         )

@@ -16,6 +16,7 @@ from datetime import timedelta
 from functools import partial
 from pathlib import Path
 from subprocess import DEVNULL, PIPE, STDOUT
+from weakref import WeakSet
 
 import anyio
 from anyio.abc import ByteReceiveStream, Process
@@ -25,8 +26,10 @@ from evictd.core.protocol.constants import MESSAGE_LENGTH_MAX
 from evictd.infra.concurrency import in_thread
 from evictd.infra.kernel_values import read_kernel_integer
 from evictd.responder.api import TIMEOUT_SECONDS, Work
-from evictd_schemas import PodReference
+from evictd.runtimes.processes import list_processes
+from evictd_schemas import PodReference, ResponderStatus
 
+PROC = Path("/proc")
 GRACE_SECONDS = 5.0
 """Time between SIGTERM and SIGKILL when the command's process group is terminated."""
 OUTPUT_DRAIN_SECONDS = 1.0
@@ -125,6 +128,8 @@ class Command:
         self._timeout_seconds = timeout_seconds
         self._slots = slots or CommandSlots()
         self._find_container = find_container
+        self.queued: WeakSet[Work] = WeakSet()
+        """The work that is waiting for a slot, or was cancelled while it did."""
 
     async def respond(self, work: Work) -> str:
         """Run the command and return its last output line.
@@ -132,8 +137,16 @@ class Command:
         Raises `HostError` if it cannot start or exits with a non-zero code, and `TimeoutError` if
         it exceeds the timeout. Time spent waiting for a slot does not count.
         """
+        self.queued.add(work)
         async with self._slots.acquire(work):
+            self.queued.discard(work)
             return await self._run(work)
+
+    async def is_running(self, work: Work, status: ResponderStatus) -> bool:
+        """Whether the command still runs although `respond` does not, as after a crash."""
+        if not work.resumed or status.completion_time is not None:
+            return False
+        return await in_thread(partial(_has_session, work))
 
     async def _run(self, work: Work) -> str:
         output = Output(work)
@@ -211,6 +224,18 @@ def build_environment(
     return public | {
         f"EVICTION_{name}": value.replace("\0", "") for name, value in variables.items()
     }
+
+
+def _has_session(work: Work) -> bool:
+    """Whether a process leads a session and has this Eviction's variables, as a command does."""
+    variables = (f"EVICTION_UID={work.pod.uid}", f"EVICTION_NAME={work.eviction.metadata.name}")
+    expected = set(map(os.fsencode, variables))
+    for pid in list_processes(PROC):
+        with suppress(OSError):  # it has exited, or belongs to another user
+            path = PROC / str(pid) / "environ"
+            if os.getsid(pid) == pid and expected <= set(path.read_bytes().split(b"\0")):
+                return True
+    return False
 
 
 async def _wait_for_exit(process: Process, output: Output) -> int:

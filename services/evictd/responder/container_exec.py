@@ -19,7 +19,7 @@ from evictd.responder.command_hook import (
 )
 from evictd.runtimes.docker.exec import ExecEngine
 from evictd.runtimes.docker.models import ContainerDetails
-from evictd_schemas import PodReference
+from evictd_schemas import PodReference, ResponderStatus
 
 LOOKUP_SECONDS = 5.0
 """How long a host command waits for the container's ID before it runs without one."""
@@ -40,6 +40,14 @@ class ContainerCommand(Command):
     ) -> None:
         super().__init__(command, timeout_seconds=timeout_seconds, slots=slots)
         self._engine_address = engine_address
+
+    async def is_running(self, work: Work, status: ResponderStatus) -> bool:  # noqa: ARG002 - overrides
+        """Ask the engine, which also knows the commands from before a restart of evictd."""
+        if self._engine_address is None:
+            return False
+        async with _connect(self._engine_address) as engine:
+            target = await engine.find_instance(work.pod)
+            return target is not None and await engine.is_executing(target, self._command)
 
     async def _execute(self, work: Work, output: Output) -> int:
         if self._engine_address is None:

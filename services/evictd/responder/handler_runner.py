@@ -43,6 +43,7 @@ from evictd.responder.handler_state_machine import (
     RunRestore,
     StartHandler,
     advance,
+    is_active,
 )
 from evictd_schemas import Eviction, Report, topics
 from evictd_schemas.topics import Role
@@ -161,7 +162,8 @@ class ResponderRunner:
             await self._step(key, update)
         if self._broker_reachable != self._connected:
             self._connected = self._broker_reachable
-            for key in tuple(self.turns):
+            # A `restore` that is outstanding must precede a newer handler for the same workload.
+            for key in sorted(self.turns, key=lambda key: is_active(self._rules, self.turns[key])):
                 await self._step(key, Tick())
 
     def deliver(self, delivery: Delivery) -> None:

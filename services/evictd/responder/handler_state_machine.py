@@ -25,7 +25,8 @@ from evictd.core.effects import (
     WakeAt,
     without_revision,
 )
-from evictd.core.protocol.constants import MESSAGE_LENGTH_MAX, ResponderState
+from evictd.core.protocol.conditions import failure_reason, is_eviction_finished
+from evictd.core.protocol.constants import MESSAGE_LENGTH_MAX, ConditionReason, ResponderState
 from evictd.core.protocol.metadata import report_topic
 from evictd.core.protocol.responders import responder_status
 from evictd.core.time import Now, truncate_to_second
@@ -87,6 +88,7 @@ class ActivationState(Struct, frozen=True, kw_only=True):
     """A responder's state for one Eviction name. Boot times use the responder's own clock.
 
     - `report`: the latest report; `report_pending` is true until it is published.
+    - `has_started`: the running Eviction showed a heartbeat, whose report a broker may have lost.
     - `undone`: the `restore` callback has run or is running.
     - `gone_boot_seconds`: when the Eviction was deleted or replaced; None while it exists.
     - `replacement`: a newer Eviction with the same name, waiting for the handler to exit.
@@ -96,6 +98,7 @@ class ActivationState(Struct, frozen=True, kw_only=True):
     phase: Phase = Phase.IDLE
     report: Report | None = None
     report_pending: bool = False
+    has_started: bool = False
     undone: bool = False
     reported_boot_seconds: float = 0.0
     gone_boot_seconds: float | None = None
@@ -140,7 +143,7 @@ class StartHandler(Struct, frozen=True, kw_only=True, tag=True):
 class RunRestore(Struct, frozen=True, kw_only=True, tag=True):
     """Effect: run only the `restore` callback, which results in `HandlerExited`.
 
-    Used when an eviction is withdrawn after its handler was interrupted, for example by a crash.
+    Used when an eviction is withdrawn after its handler has completed or was interrupted.
     """
 
     eviction: Eviction
@@ -332,9 +335,11 @@ def _reconcile(rules: ActivationRules, state: ActivationState, now: Now) -> Step
 
 
 def _reconcile_handler(rules: ActivationRules, state: ActivationState, now: Now) -> Step:
-    if state.eviction is None:
+    if (eviction := state.eviction) is None:
         return state, ()
-    uid = state.eviction.metadata.uid
+    uid, entry = eviction.metadata.uid, _status_entry(rules, state)
+    if entry and entry.heartbeat_time and not is_eviction_finished(eviction.status.conditions):
+        state = structs.replace(state, has_started=True)
     if state.phase is Phase.WORKING:
         if _is_committed(rules, state):
             return state, (ConfirmCommit(uid=uid),)
@@ -345,10 +350,10 @@ def _reconcile_handler(rules: ActivationRules, state: ActivationState, now: Now)
             state, phase=Phase.CANCELLING, undone=cancel_reason is CancelReason.CANCELED
         )
         return cancelling, (CancelHandler(uid=uid, reason=cancel_reason),)
-    if state.phase is Phase.IDLE and rules.connected:
-        if is_active(rules, state):
-            return _start_handler(rules, state, state.eviction, now)
-        return _restore_if_withdrawn(rules, state, state.eviction)
+    if state.phase is not Phase.CANCELLING and rules.connected:
+        if state.phase is Phase.IDLE and is_active(rules, state):
+            return _start_handler(rules, state, eviction, now)
+        return _restore_if_withdrawn(rules, state, eviction)
     return state, ()
 
 
@@ -359,15 +364,24 @@ def _restore_if_withdrawn(
 
     The retained report marks the restore as outstanding, and is cleared once it has run.
     """
-    if state.report is None or state.gone_boot_seconds is not None:
+    if not (state.report or state.has_started) or state.gone_boot_seconds is not None:
         return state, ()
     if state.undone:
-        return structs.replace(state, report=None), (Retract(topic=_topic(rules, state)),)
-    if _chain_state(rules, state) != ResponderState.CANCELED or _is_committed(rules, state):
+        cleared = structs.replace(state, report=None, has_started=False)
+        return cleared, (Retract(topic=_topic(rules, state)),)
+    if not _is_canceled(rules, state, eviction) or _is_committed(rules, state):
         return state, ()
     return structs.replace(state, phase=Phase.CANCELLING, undone=True), (
         RunRestore(eviction=eviction),
     )
+
+
+def _is_canceled(rules: ActivationRules, state: ActivationState, eviction: Eviction) -> bool:
+    """Whether the eviction was canceled during the responder's activation or after it."""
+    if state.phase is Phase.IDLE and _chain_state(rules, state) == ResponderState.CANCELED:
+        return True
+    status = eviction.status
+    return not status.dry_run and failure_reason(status.conditions) == ConditionReason.CANCELED
 
 
 def _start_handler(

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from evictd.client import Cache
+from evictd.controller.heartbeat_deadlines import RECONNECT_TIMEOUT_SECONDS
 from evictd.controller.responder_chain_preview import ChainPreview, PlannedResponder, preview_chain
 from evictd.core.compiled_config import Budget
 from evictd.core.formatting import qualified_name
@@ -80,7 +81,11 @@ def format_plan(plan: EvictionPlan) -> Iterator[str]:
         [_build_cells(position, responder) for position, responder in enumerate(chain.turns, 1)],
     )
     yield ""
-    if len(chain.turns) > 1:
+    lost = [responder.name for responder in chain.turns if responder.is_lost]
+    wait = format_duration(RECONNECT_TIMEOUT_SECONDS)
+    for name in lost:
+        yield f"{name} has lost its connection, and is skipped once it has been away for {wait}."
+    if len(chain.turns) > len(lost) + 1:
         unanswered, worst = chain.unanswered_seconds, chain.handover_seconds_max
         yield f"If no responder starts, the stop begins after {format_duration(unanswered)}."
         yield (
@@ -89,6 +94,8 @@ def format_plan(plan: EvictionPlan) -> Iterator[str]:
         )
         yield "Only a request deadline limits a responder that keeps sending heartbeats."
         yield "A hard eviction skips these responders; a soft threshold gives them time to run."
+    elif lost:
+        yield f"Unless a responder reconnects, the stop begins within {wait}."
     else:
         yield "No custom responders: the stop begins immediately."
     grace = chain.grace_seconds

@@ -15,6 +15,7 @@ from evictd.core.protocol.constants import (
     RequestConditionType,
     RequestType,
 )
+from evictd.core.protocol.outcomes import is_restarting
 from evictd.core.protocol.responders import active_responder_status
 from evictd.core.workload_processes import find_process_workload
 from evictd.views.formatting import (
@@ -85,8 +86,10 @@ def describe_state(conditions: Iterable[Condition], *, dry_run: bool = False) ->
 
 
 def describe_outcome(eviction: Eviction) -> str:
-    """Like `describe_state`, but tell the end of one process from that of a workload."""
+    """Like `describe_state`, but name a requested restart and the end of one process."""
     state = describe_state(eviction.status.conditions, dry_run=eviction.status.dry_run)
+    if state == "Evicted" and eviction.status.restart and is_restarting(eviction.status):
+        return "Restarted"
     return "Process ended" if state == "Evicted" and find_process_workload(eviction) else state
 
 

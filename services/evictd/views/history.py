@@ -14,7 +14,7 @@ import msgspec
 from evictd.app.credentials import state_directory_of
 from evictd.app.event_log import read_events
 from evictd.controller import demo_responder
-from evictd.controller.events import last_started_responder, was_oom_killed
+from evictd.controller.events import last_started_responder
 from evictd.controller.state import TargetState
 from evictd.core.errors import HostError, NotFoundError
 from evictd.core.plain_words import (
@@ -24,7 +24,7 @@ from evictd.core.plain_words import (
     name_participants,
 )
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
-from evictd.core.protocol.responders import failure_suffix
+from evictd.core.protocol.outcomes import summarize_warnings
 from evictd.core.workload_policy import RestorePolicy
 from evictd.core.workload_processes import SERVICE_ANNOTATION, find_process_workload, is_process
 from evictd.infra.files import find_quarantined
@@ -218,8 +218,7 @@ def build_history_item(eviction: Eviction) -> Item:
             status.node or EMPTY_CELL,
             qualified_target(eviction),
             describe_outcome(eviction)
-            + (" (OOM-killed first)" if was_oom_killed(eviction) else "")
-            + failure_suffix(status)
+            + summarize_warnings(status)
             + (" (simulated)" if is_simulated else ""),
             name_participants(list_requesters(eviction)) or EMPTY_CELL,
             name_participant(last_responder(eviction) or EMPTY_CELL),

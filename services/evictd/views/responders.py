@@ -1,5 +1,6 @@
 """Table rows for responders and responder chains, and warnings about missing responders."""
 
+import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
@@ -10,6 +11,7 @@ from evictd.core.protocol.constants import (
     DEFAULT_PRIORITY,
     DEFAULT_RESPONDER,
     ONLINE_STATUSES,
+    PresenceStatus,
     ResponderState,
 )
 from evictd.core.protocol.responders import (
@@ -95,8 +97,15 @@ def _format_report(entry: ResponderStatus, now: datetime) -> str:
 
 
 def responder_warnings(cache: Cache, configuration: Configuration, node: str) -> tuple[str, ...]:
-    """Return a warning for each configured responder that is not running on the node."""
-    return tuple(
+    """Return a warning for each responder of the node that is lost, or configured but absent."""
+    configured = {entry.name for entry in configuration.responders}
+    lost = tuple(
+        f"responder {entry.place.participant} has lost its connection, so evictions skip it; "
+        f"start it, or unregister it with `mosquitto_pub -r -n -t {shlex.quote(entry.topic)}`"
+        for entry in cache.objects(topics.REGISTRATION, node)
+        if entry.message.status == PresenceStatus.LOST and entry.place.participant not in configured
+    )
+    return lost + tuple(
         f"configured responder {entry.name} is not running, so evictions skip it; restart evictd "
         "if the configuration changed, or check the responder log and the broker's access list"
         for entry in configuration.responders

@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from evictd.client import Cache
 from evictd.core.compiled_config import Rules
+from evictd.core.drains import describe_drain, format_restore_command
 from evictd.core.formatting import qualified_name
 from evictd.core.observations import all_conditions_unknown
 from evictd.core.protocol.constants import ConditionStatus, PresenceStatus
@@ -103,6 +104,13 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True, rename="camel", omit_de
     next_try_time: datetime | None = None
 
 
+class DrainSummary(Struct, frozen=True, kw_only=True, rename="camel"):
+    """What a drain has left stopped and why, and the command that restores it."""
+
+    message: str
+    command: str
+
+
 class NextVictim(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """The workload that would be evicted next, and why."""
 
@@ -172,6 +180,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     conditions: tuple[ConditionSummary, ...] = ()
     leaving: tuple[RunningEviction, ...] = ()
     down: tuple[StoppedWorkload, ...] = ()
+    drained: DrainSummary | None = None
     holds: tuple[str, ...] = ()
     next: NextVictim | None = None
     workers: tuple[str, ...] = ()
@@ -223,6 +232,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         conditions=tuple(list_notable_conditions(pressure)),
         leaving=running,
         down=tuple(_list_stopped(cache, node, now)),
+        drained=_summarize_drain(cache, node),
         holds=tuple(describe_holds(cache, node, now)),
         next=find_next_victim(ranking, running),
         only_as_cause=list_only_as_cause(
@@ -308,6 +318,12 @@ def _list_stopped(cache: Cache, node: str, now: datetime) -> Iterator[StoppedWor
                 stopped, restore_states.get(f"{namespace}/{name}"), now
             ),
         )
+
+
+def _summarize_drain(cache: Cache, node: str) -> DrainSummary | None:
+    stopped = cache.objects(topics.STOPPED, node)
+    message = describe_drain({entry.place.namespaced_name: entry.message for entry in stopped})
+    return DrainSummary(message=message, command=format_restore_command(node)) if message else None
 
 
 def find_next_victim(

@@ -121,7 +121,9 @@ def _validate_responder(entry: ConfiguredResponder) -> Iterator[Note]:
     )
     if sum(actions) != 1:
         yield (), "needs exactly one of exec, command, webhook and topic"
-    for key, arguments in (("exec", entry.exec), ("command", entry.command)):
+    if entry.undo and not (entry.exec or entry.command):
+        yield ("undo",), "needs exec or command; a webhook or topic gets a Canceled notice instead"
+    for key, arguments in (("exec", entry.exec), ("command", entry.command), ("undo", entry.undo)):
         for fault in command_problems(arguments, "[redis-cli, save]") if arguments else ():
             yield (key,), fault
     if entry.webhook is not None and (text := webhook_problem(entry.webhook)) is not None:

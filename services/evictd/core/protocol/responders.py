@@ -23,6 +23,7 @@ from evictd.core.protocol.constants import (
     ONLINE_STATUSES,
     InterruptionReason,
     Policy,
+    PresenceStatus,
     ResponderState,
 )
 from evictd.core.time import add_seconds
@@ -79,7 +80,8 @@ def build_chain(
     """Return an Eviction's responder chain, and whether it was just built.
 
     An existing chain never changes. A new one has the pod's declared responders, then matching
-    registered responders, then the built-in responder.
+    registered responders, then the built-in responder. A lost responder is included, so that it
+    can reconnect in time, or else is reported as skipped.
     """
     if existing:
         return existing, False
@@ -135,11 +137,16 @@ def is_chain_committed(status: EvictionStatus) -> bool:
 
 
 def handles_pod(registration: Registration, pod: Pod) -> bool:
-    """Return whether a responder is online and its namespaces and selector match the pod.
+    """Return whether a responder is online and selects the pod."""
+    return registration.status in ONLINE_STATUSES and selects_pod(registration, pod)
+
+
+def selects_pod(registration: Registration, pod: Pod) -> bool:
+    """Return whether a responder's namespaces and selector match the pod.
 
     None handles a single process of a workload, because it would drain the whole workload.
     """
-    if registration.status not in ONLINE_STATUSES or is_workload_process(pod):
+    if is_workload_process(pod):
         return False
     if registration.namespaces and pod.namespace not in registration.namespaces:
         return False
@@ -155,27 +162,18 @@ def _matching_responders(
     matching = [
         DeclaredResponder(name=name, priority=registration.priority or REGISTERED_PRIORITY)
         for name, registration in registrations.items()
-        if name not in declared and name != DEFAULT_RESPONDER and handles_pod(registration, pod)
+        if name not in declared
+        and name != DEFAULT_RESPONDER
+        and registration.status != PresenceStatus.DISCONNECTED
+        and selects_pod(registration, pod)
     ]
-    return sorted(matching, key=lambda item: (-(item.priority or 0), item.name))
-
-
-def failed_responders(status: EvictionStatus) -> list[ResponderStatus]:
-    """Return the status entries of the responders that failed."""
-    return [entry for entry in status.responders if entry.failed]
+    lost = {name for name, item in registrations.items() if item.status == PresenceStatus.LOST}
+    return sorted(matching, key=lambda item: (item.name in lost, -(item.priority or 0), item.name))
 
 
 def responder_error(entry: ResponderStatus) -> str:
     """Return the error that a failed responder reported, on one line."""
     return sanitize_text(entry.message.removeprefix(FAILURE_PREFIX)) or "no reason given"
-
-
-def failure_suffix(status: EvictionStatus) -> str:
-    """Return text such as ` (responder acme.io/drain failed)`, or nothing if none failed."""
-    names = [entry.name for entry in failed_responders(status)]
-    if not names:
-        return ""
-    return f" (responder{'s' if len(names) > 1 else ''} {', '.join(names)} failed)"
 
 
 class TargetPhase(StrEnum):

@@ -256,6 +256,7 @@ def registration_problems(responder: str, registration: Registration) -> Iterato
         "heartbeatDeadlineSeconds", registration.heartbeat_deadline_seconds
     )
     yield from duration_problems("heartbeatSeconds", registration.heartbeat_seconds)
+    yield from duration_problems("restoreDeadlineSeconds", registration.restore_deadline_seconds)
 
 
 def _retry_status_problems(failure: RetryableFailure) -> Iterator[Problem]:

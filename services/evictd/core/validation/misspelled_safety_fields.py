@@ -19,7 +19,12 @@ from evictd_schemas import (
 )
 
 SAFETY_FIELDS: Mapping[type, Mapping[str, str | None]] = {
-    EvictionRequest: {"dryRun": "spec.", "gracePeriodSeconds": "spec.", "expirationTime": "spec."},
+    EvictionRequest: {
+        "dryRun": "spec.",
+        "gracePeriodSeconds": "spec.",
+        "expirationTime": "spec.",
+        "restart": "spec.",
+    },
     Eviction: {"dryRun": "status."},
     Observation: {
         "dryRun": None,
@@ -50,6 +55,14 @@ _ALIASES = {
             for ending in ("", "time", "timestamp", "date", "at", "in", "after", "seconds")
         ),
         *("expiresinseconds", "notafter", "until", "validuntil", "ttl", "ttlseconds"),
+    ),
+    "restart": (
+        "restarted",
+        "restarting",
+        "restartafter",
+        "restartpod",
+        "restartworkload",
+        "startagain",
     ),
     "evictionResponders": ("responders",),
     "selector": ("labelselector",),

@@ -283,12 +283,17 @@ def _track_room(context: RestoreContext) -> RestoreContext:
 
 
 def _report_still_stopped(rules: Rules, restores: RestoreState, now: Now) -> RestoreStep:
-    """Emit `StillStopped` once for each workload that evictd chose to stop an hour ago."""
+    """Emit `StillStopped` once for each workload that evictd chose to stop an hour ago.
+
+    A requested stop is reported only after a failed start, and then at once, as no retry follows.
+    """
     effects = []
     for name, workload in restores.absent.items():
         history = restores.history_of(name)
         is_late = now.boot_seconds - workload.since_boot_seconds >= STILL_STOPPED_SECONDS
-        is_known = history.reported or history.forgotten or workload.stopped.signal is None
+        if workload.stopped.signal is None:
+            is_late = workload.stopped.attempts > 0
+        is_known = history.reported or history.forgotten
         if is_late and workload.blocker and not is_known and restores.returning is None:
             restores = restores.with_history(name, reported=True)
             effects.append(events.still_stopped(rules, name, workload, now))

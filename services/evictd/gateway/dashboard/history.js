@@ -29,7 +29,7 @@ export function describeOutcome(eviction) {
 export function outcomeBadges(eviction) {
   return [
     badge(describeOutcome(eviction), isFailed(eviction) ? "critical" : eviction.restarted ? "info" : "neutral"),
-    eviction.responders.some(({ failed }) => failed) && badge("responder failed", "critical"),
+    eviction.warnings.map((text) => badge(text, "critical")),
   ];
 }
 

@@ -14,10 +14,11 @@ const VISIBLE_NOTES = 2;
 const RESOURCES = { MemoryPressure: "Memory", DiskPressure: "Disk", PIDPressure: "PID" };
 
 /** The tone of each health value, most urgent first. */
-export const HEALTH_TONES = { Pressure: "critical", Unknown: "warning", Degraded: "warning", "At risk": "warning", Healthy: "good" };
+export const HEALTH_TONES = { Pressure: "critical", Unknown: "warning", Degraded: "warning", Drained: "warning", "At risk": "warning", Healthy: "good" };
 
 /** Return the health to display. A node on which growth is heading for trouble is "At risk". */
-export function displayedHealth({ health, growing }) {
+export function displayedHealth({ health, growing, drained }) {
+  if (health === "Healthy" && drained) return "Drained";
   return health === "Healthy" && growing.length > 0 ? "At risk" : health;
 }
 
@@ -72,6 +73,7 @@ function health(node, now) {
   const warning = isRecovering ? recovery : hasLowDisk && "Data disk low";
   return [
     warning ? headline(warning, "warning") : headline(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]),
+    status.drained && note(`${status.drained.message}. To end the drain, run `, h("code", {}, status.drained.command), "."),
     summary.health === "Healthy" && note(describeOutlook(node)),
     noteList("suspected leak", status.leaks.filter((leak) => !isForecast(leak)), (leak) => leakNote(leak, now)),
     isRecovering

@@ -61,7 +61,7 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
     subject = (event.subject or "a workload")[:TEXT_LENGTH_MAX]
     is_pressure_dry_run = signal is not None and event.data.get("dryRun") is True
     kind: NotificationKind
-    if reason in ("Evicted", "ProcessEvicted", "EvictionLoop", "StillStopped"):
+    if reason in ("Evicted", "ProcessEvicted", "EvictionLoop", "StillStopped", "StillDrained"):
         return _notice_for_stop(node, event, subject, text)
     if reason in ("DiskFilling", "DiskFull", *RECLAIM_REASONS):
         return _notice_for_disk(node, event, text)
@@ -131,6 +131,10 @@ def _notice_for_stop(node: str, event: Event, subject: str, text: str) -> Notice
     key, title = event.id, f"{subject} was {verb}"
     if event.data.get("reason") == "StillStopped":
         title = f"{subject} is still stopped"
+    elif event.data.get("reason") == "StillDrained":
+        title = "the host is still drained"
+    elif format_warnings(event):
+        title += ", and work may have been lost"
     elif event.data.get("reason") == "ProcessEvicted":
         title = f"a runaway process in {subject} was ended"
     elif event.data.get("reason") == "EvictionLoop":
@@ -139,6 +143,12 @@ def _notice_for_stop(node: str, event: Event, subject: str, text: str) -> Notice
             key, title = event.id, f"processes in {subject} keep running away"
         text += "; see `evictd history` for further evictions"
     return Notice(node=node, kind="evicted", key=key, title=title, text=text)
+
+
+def format_warnings(event: Event) -> str:
+    """Return the warnings of an `Evicted` event; empty after a clean stop."""
+    warnings = event.data.get("warnings")
+    return "; ".join(map(str, warnings))[:TEXT_LENGTH_MAX] if isinstance(warnings, list) else ""
 
 
 def _notice_for_disk(node: str, event: Event, text: str) -> Notice | None:

@@ -1,5 +1,6 @@
 """Follow the gateway's events and node health, and pass notices to one outbox per URL."""
 
+import asyncio
 import time
 from dataclasses import replace
 from functools import partial
@@ -9,7 +10,9 @@ import anyio
 import structlog
 
 from evictd.client import Change
+from evictd.core.drains import record_drain
 from evictd.gateway.notifications import apprise_process
+from evictd.gateway.notifications.drains import DrainSummaries
 from evictd.gateway.notifications.limitations import Limitations
 from evictd.gateway.notifications.notices import (
     TEXT_LENGTH_MAX,
@@ -21,10 +24,12 @@ from evictd.gateway.notifications.selection import NoticeSelector
 from evictd.gateway.state import GatewayState
 from evictd.infra import apprise_installation
 from evictd.infra.concurrency import in_thread
+from evictd.views.evictions import end_time
 from evictd.views.gateway_health import explain_gateway_failure
 from evictd.views.running_configuration import list_file_errors
 from evictd_schemas import topics
 
+DRAIN_CHECK_SECONDS = 0.5
 HEALTH_CHECK_SECONDS = 20.0
 """A node must fail two checks in a row, so that restarting a worker notifies no one."""
 
@@ -39,6 +44,8 @@ class Notifier:
         settings = state.configuration.notifications
         self._selector = NoticeSelector(settings)
         self._limitations = Limitations(directory, self._add)
+        self._drains = DrainSummaries()
+        self._drain_began = asyncio.Event()
         self._sending = anyio.Lock()  # one child process at a time, since memory may be scarce
         self._outboxes = [
             Outbox(apprise_process.describe_target(index, url), partial(self._deliver, url))
@@ -56,6 +63,7 @@ class Notifier:
             tasks.start_soon(self._limitations.run)
             for outbox in self._outboxes:
                 tasks.start_soon(outbox.run)
+            tasks.start_soon(self._summarize_drains)
             await self._watch_health()
 
     async def _deliver(self, url: str, title: str, body: str, severity: str) -> str | None:
@@ -68,11 +76,28 @@ class Notifier:
         if change.place.kind is not topics.EVENT or change.found is None or change.listed:
             return
         node, event = change.place.node, change.found.message
+        if self._drains.collect(node, event, anyio.current_time()):
+            self._drain_began.set()
+            return
         notice = self._selector.build(node, event, time.monotonic())
         if notice is not None and event.data.get("permanent") is True:
             self._limitations.add(notice)
         elif notice is not None:
             self._add(notice)
+
+    async def _summarize_drains(self) -> None:
+        while await self._drain_began.wait():
+            await anyio.sleep(DRAIN_CHECK_SECONDS)
+            for notice in self._drains.pop_ended(self._is_draining, anyio.current_time()):
+                self._add(notice)
+            if not self._drains:
+                self._drain_began.clear()
+
+    def _is_draining(self, node: str) -> bool:
+        statuses = (
+            item.message.status for item in self._state.cache.objects(topics.EVICTION, node)
+        )
+        return any(record_drain(item.reason) and end_time(item) is None for item in statuses)
 
     async def _watch_health(self) -> None:
         """Report a lasting problem once. A worker that has crashed cannot publish an event."""

@@ -13,7 +13,7 @@ from enum import StrEnum
 import msgspec
 
 from evictd.core.errors import EvictdError, InputError
-from evictd.core.protocol.constants import ONLINE_STATUSES, PresenceStatus
+from evictd.core.protocol.constants import ONLINE_STATUSES, RESTART_FEATURE, PresenceStatus
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.revision_counter import EPOCH_MAX, Epoch
 from evictd_schemas import ConfigurationStatus, GatewayStatus, OperatorCommand, WorkerStatus, topics
@@ -178,6 +178,7 @@ class Presence:
                 file_holds=None if status == PresenceStatus.LOST else self.file_holds,
                 configuration=None if status == PresenceStatus.LOST else self.configuration,
                 gateway=None if status == PresenceStatus.LOST else self.gateway,
+                features=(RESTART_FEATURE,),
             )
         )
 

@@ -61,6 +61,7 @@ EVENT_LOG_LEVELS = {
     "RestartAboveIgnored": logging.WARNING,
     "EvictionDidNotHelp": logging.WARNING,
     "StuckAtLimit": logging.ERROR,
+    "StillDrained": logging.WARNING,
     "StillStopped": logging.WARNING,
 }
 """The log level of each event reason that reports a problem."""

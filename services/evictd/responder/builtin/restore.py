@@ -11,13 +11,14 @@ import anyio
 from anyio.abc import TaskGroup
 from msgspec import structs
 
-from evictd.core.effects import StartOutcome
+from evictd.core.effects import Emit, StartOutcome
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import identify_stopped, index_by_name
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.address_monitor import AddressMonitor
 from evictd.responder.builtin.policy import orders
+from evictd.responder.builtin.policy.drain_reminder import REMINDER_DELAY_SECONDS, remind_of_drain
 from evictd.responder.builtin.runtime_executor import NetworkReattacher
 from evictd_schemas import (
     Moment,
@@ -62,6 +63,7 @@ class RestoreExecutor:
         self._missed: dict[str, int] = {}
         self._last_check_seconds = float("-inf")
         self._checking = False
+        self._reminder_seconds = float("inf")
 
     def observe(self, observation: Observation, tasks: TaskGroup | None) -> None:
         """Clear the `Stopped` records of workloads that are running again or have been removed."""
@@ -78,6 +80,18 @@ class RestoreExecutor:
         if tasks is not None and due and not self._checking and records:
             self._last_check_seconds = anyio.current_time()
             tasks.start_soon(self._clear_removed)
+        now_seconds = anyio.current_time()
+        self._reminder_seconds = min(self._reminder_seconds, now_seconds + REMINDER_DELAY_SECONDS)
+        if records and now_seconds >= self._reminder_seconds:
+            self._remind_of_drain(observation)
+
+    def _remind_of_drain(self, observation: Observation) -> None:
+        records = {qualified_name(target): record for _, target, record in self._records()}
+        for effect in remind_of_drain(self._node, records, observation):
+            if isinstance(effect, Emit):
+                self._publisher.emit(effect.topic, effect.event)
+            else:
+                self._publisher.publish(effect.topic, effect.message)
 
     def identify(self, target: PodReference) -> Pod | str:
         """Return a stopped workload with all of its names, or only its own if it has no record."""

@@ -5,7 +5,7 @@ A hard eviction never waits for a webhook, because a host under pressure cannot 
 
 from msgspec import structs
 
-from evictd.core.effects import StopOutcome, StopResult
+from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import RequestType
 from evictd.core.time import Now
@@ -18,6 +18,9 @@ WEBHOOK_EXIT_SECONDS = 30.0
 """How long to wait for a workload to exit after its webhook ran. Engines stop one within 10 s."""
 WEBHOOK_POLL_SECONDS = 5.0
 """Interval between checks for the workload's exit."""
+START_RETRY_SECONDS = 5.0
+START_RETRIES_MAX = 60
+"""A requested restart waits about five minutes for a runtime that does not respond."""
 
 
 def is_hard(eviction: Eviction | None) -> bool:
@@ -48,12 +51,28 @@ def wait_for_webhook_stop(state: StopState, pod: Pod, now: Now) -> StopState:
     return progress_reports.report_waiting(state, message, now, pause_seconds=pause_seconds)
 
 
+def is_restart_requested(state: StopState) -> bool:
+    return state.eviction is not None and state.eviction.status.restart
+
+
 def should_restart(state: StopState, outcome: StopOutcome) -> bool:
-    """Whether the workload that was just stopped must be restarted immediately."""
+    """Whether the workload that was just stopped must be restarted immediately.
+
+    A requested restart also follows a stop whose result a crash has lost, because no automatic
+    restore would make up for it.
+    """
     pod, eviction = state.pod, state.eviction
-    if pod is None or eviction is None or outcome.result is not StopResult.GONE:
+    if pod is None or eviction is None:
         return False
-    return is_restarted(pod, eviction.status.reason)
+    if eviction.status.restart:
+        return True
+    return outcome.result is StopResult.GONE and is_restarted(pod, eviction.status.reason)
+
+
+def should_retry_start(state: StopState, outcome: StartOutcome) -> bool:
+    """Whether a requested restart goes on waiting for its runtime to respond."""
+    is_unanswered = outcome.result is StartResult.UNASKED
+    return is_unanswered and is_restart_requested(state) and state.attempts < START_RETRIES_MAX
 
 
 def describe_dry_run(state: StopState, pod: Pod) -> str:

@@ -70,7 +70,9 @@ def handle_outcome(state: StopState, outcome: StopOutcome, now: Now) -> StopStat
     eviction = _with_latest_message(state)
     if outcome.ended:
         done = structs.replace(state, phase=Phase.DONE)
-        return _apply(done, sync_eviction(eviction, outcome.pod, None, now.utc), now)
+        done = _apply(done, sync_eviction(eviction, outcome.pod, None, now.utc), now)
+        report = done.report and structs.replace(done.report, killed=outcome.killed)
+        return structs.replace(done, report=report)
     response = EvictionResponse(
         accepted=outcome.result is StopResult.TERMINATING,
         error=outcome.why,

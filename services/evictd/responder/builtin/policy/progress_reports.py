@@ -10,6 +10,7 @@ from msgspec import structs
 
 from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import Rules
+from evictd.core.drains import record_drain
 from evictd.core.effects import Publish, Retract, StopOutcome, StopResult
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import restore_memory_bytes, restore_process_count
@@ -156,6 +157,7 @@ def report_completion(
     gone: bool,
     restarting: bool = False,
     oom_killed: bool = False,
+    killed: bool = False,
 ) -> StopState:
     """Report that the built-in responder has finished handling an Eviction.
 
@@ -169,6 +171,7 @@ def report_completion(
         target_gone=gone,
         restarting=restarting,
         oom_killed=oom_killed,
+        killed=killed and not oom_killed,
     )
     return structs.replace(state, phase=Phase.DONE, report=report)
 
@@ -230,6 +233,7 @@ def record_stopped(
         aliases=pod.aliases,
         addresses=pod.addresses,
         attached_to=pod.attached_to,
+        drain=record_drain(state.eviction.status.reason),
     )
     topic = topics.STOPPED.at(rules.node, namespace=pod.namespace, name=pod.name)
     return (Publish(topic=topic, message=stopped),)

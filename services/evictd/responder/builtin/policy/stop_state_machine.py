@@ -28,6 +28,7 @@ from evictd.core.host_processes import is_host_process
 from evictd.core.pods import is_critical, is_never_evicted
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS, RESTART_ABOVE, RetryCause
 from evictd.core.restart_level import is_stop_forbidden
+from evictd.core.restore_outlook import explain_unrestartable
 from evictd.core.time import Now, truncate_to_second
 from evictd.core.workload_processes import is_process, is_workload_process
 from evictd.responder.builtin.policy import (
@@ -330,26 +331,23 @@ def _on_stop_result(rules: Rules, state: StopState, result: StopEnded, now: Now)
         if oom_killed
         else progress_reports.describe_exit(target, outcome)
     )
-    if check_mode(rules) is None and eviction_actions.should_restart(state, outcome):
-        restarting = progress_reports.report_completion(
-            state,
-            f"{message}; restarting it immediately",
-            now,
-            gone=True,
-            restarting=True,
-            oom_killed=oom_killed,
-        )
-        return _reconcile(rules, structs.replace(restarting, phase=Phase.STARTING), now)
-    record = (
-        progress_reports.record_stopped(rules, state, now)
-        if _was_stopped_by_evictd(state, outcome)
-        else ()
+    is_own = _was_stopped_by_evictd(state, outcome)
+    restarting = (
+        is_own and check_mode(rules) is None and eviction_actions.should_restart(state, outcome)
     )
-    state, effects = _reconcile(
-        rules,
-        progress_reports.report_completion(state, message, now, gone=True, oom_killed=oom_killed),
+    state = progress_reports.report_completion(
+        state,
+        f"{message}; restarting it immediately" if restarting else message,
         now,
+        gone=True,
+        restarting=restarting,
+        oom_killed=oom_killed,
+        killed=outcome.killed,
     )
+    if restarting:
+        return _reconcile(rules, structs.replace(state, phase=Phase.STARTING, attempts=0), now)
+    record = progress_reports.record_stopped(rules, state, now) if is_own else ()
+    state, effects = _reconcile(rules, state, now)
     return state, (*effects, *record)
 
 
@@ -408,6 +406,9 @@ def _resolve_unconfirmed_stop(
     is_stopped = unconfirmed_stops.has_exited(lookup) and unconfirmed_stops.is_name_unused(
         state, lookup
     )
+    if is_stopped and eviction_actions.is_restart_requested(state):
+        result = StopEnded(uid=lookup.uid, outcome=StopOutcome(result=StopResult.GONE))
+        return _on_stop_result(rules, state, result, now)
     record = progress_reports.record_stopped(rules, state, now) if is_stopped else ()
     if state.dismissed:
         return StopState(), record
@@ -421,6 +422,9 @@ def _on_start_result(
     target = state.target
     if state.phase is not Phase.STARTING or target is None or target.uid != uid:
         return _reconcile(rules, state, now)
+    if eviction_actions.should_retry_start(state, outcome):
+        retry = WakeAt(boot_seconds=now.boot_seconds + eviction_actions.START_RETRY_SECONDS)
+        return structs.replace(state, attempts=state.attempts + 1), (retry,)
     record = () if outcome.runs else progress_reports.record_stopped(rules, state, now, attempts=1)
     state, effects = _reconcile(rules, structs.replace(state, phase=Phase.DONE), now)
     return state, (*effects, *record)
@@ -530,4 +534,6 @@ def _protection_reason(eviction: Eviction, pod: Pod) -> str | None:
         return f"{name}: the workload is protected" + (
             f", managed by {pod.managed_by}" if pod.managed_by else ""
         )
+    if eviction.status.restart and (why := explain_unrestartable(pod)):
+        return f"{name}: it cannot be restarted, because {why}"
     return None

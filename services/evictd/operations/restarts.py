@@ -1,0 +1,138 @@
+"""Choose the replicas of a requested restart, and wait until each is ready again.
+
+The node stops and starts each replica by itself, so a command that dies leaves none stopped.
+"""
+
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+import anyio
+
+from evictd.client import Cache
+from evictd.controller.request_sync import natural_sort_key
+from evictd.core.errors import HostError, InputError, NotFoundError
+from evictd.core.formatting import qualified_name
+from evictd.core.identity import list_exact_names
+from evictd.core.pods import is_active
+from evictd.core.protocol.constants import RESTART_FEATURE
+from evictd.core.restore_outlook import suggest_restore
+from evictd.operations.name_lookup import find_workload, list_services, pod_names, resolve_name
+from evictd.views.eviction_plan import list_node_workloads
+from evictd.views.formatting import format_duration
+from evictd.views.node_health import explain_unreachable, list_protecting_workers
+from evictd.views.workloads import find_evicting_uids
+from evictd_schemas import Pod, PodReference, topics
+
+PAUSE_SECONDS = 15.0
+"""The default time between replicas. nginx avoids a server for 10 s after a failed request."""
+UNCHECKED_PAUSE_SECONDS = 30.0
+"""The same without a health check, where it must also cover the program's startup."""
+POLL_SECONDS = 0.2
+
+
+def find_replicas(cache: Cache, text: str, uid: str | None) -> tuple[str, list[Pod]]:
+    """Return the node and the instances that a workload's or service's name means, in order.
+
+    Those that may not be serving go first, so that the last one that does is never stopped.
+    Raises `NotFoundError`.
+    """
+    running: list[tuple[str, Pod | PodReference]] = [
+        (entry.place.node, pod)
+        for entry in cache.objects(topics.OBSERVATION)
+        for pod in _list_running(cache, entry.place.node)
+    ]
+    services = list(list_services(cache))
+    if not any(text in tuple(pod_names(service)) for service in services):
+        text = resolve_name(cache, text)
+    node, found = find_workload(cache, text, [*running, *services])
+    name, evicting = qualified_name(found), find_evicting_uids(cache, node)
+    replicas = [
+        pod
+        for pod in _list_running(cache, node)
+        if uid in (None, pod.uid)
+        and (pod.uid == found.uid if found.uid else name in list_exact_names(pod))
+    ]
+    if not replicas:
+        raise NotFoundError(f"{name} has no running instance{f' with UID {uid}' if uid else ''}")
+    replicas.sort(key=lambda pod: (pod.uid not in evicting, pod.ready, natural_sort_key(pod.name)))
+    return node, replicas
+
+
+def check_restart_support(cache: Cache, node: str) -> None:
+    """Raise `InputError` unless the node's workers know `restart`. Older ones would only stop."""
+    if not (workers := list_protecting_workers(cache, node)):
+        raise InputError(f"{node} has no workers of its own that could start a workload")
+    for status in workers:
+        if RESTART_FEATURE not in status.features:
+            raise InputError(
+                f"{node} runs evictd {status.version}, which would stop the workload without "
+                "starting it again; upgrade that node"
+            )
+
+
+def choose_pause(pod: Pod, seconds: float | None) -> float:
+    """Return how long a restarted replica must stay ready before the next one is stopped."""
+    if seconds is not None:
+        return seconds
+    return PAUSE_SECONDS if pod.has_health_check else UNCHECKED_PAUSE_SECONDS
+
+
+@dataclass
+class Replacement:
+    """Follows the instance that succeeds `old`. Raises `HostError` once that has failed."""
+
+    cache: Cache
+    node: str
+    old: Pod
+    _uid: str | None = None
+
+    def is_old_running(self) -> bool:
+        return any(pod.uid == self.old.uid for pod in _list_running(self.cache, self.node))
+
+    async def wait_until_ready(self, seconds: float) -> None:
+        with anyio.move_on_after(seconds):
+            while not self._is_ready():  # noqa: ASYNC110 - polls a local cache
+                await anyio.sleep(POLL_SECONDS)
+            return
+        state = "has not started" if self._uid is None else "is not ready"
+        raise self._build_error(f"{state} after {format_duration(seconds)}")
+
+    async def check_stays_ready(self, seconds: float = 0.0) -> None:
+        end_seconds = anyio.current_time() + seconds
+        while self._is_ready():
+            if anyio.current_time() >= end_seconds:
+                return
+            await anyio.sleep(POLL_SECONDS)
+        raise self._build_error("is no longer known to be ready")
+
+    def _is_ready(self) -> bool:
+        if self._explain_unknown():
+            return False
+        old, running = self.old, _list_running(self.cache, self.node)
+        new = next((pod for pod in running if _is_successor(pod, old)), None)
+        if self._uid is not None and (new is None or new.uid != self._uid):
+            raise self._build_error("has exited again; see its log")
+        if new is not None:
+            self._uid = new.uid
+            return new.ready
+        if any(item.message.uid == old.uid for item in self.cache.objects(topics.STOPPED)):
+            raise self._build_error(f"did not start again; {suggest_restore(qualified_name(old))}")
+        return False
+
+    def _explain_unknown(self) -> str:
+        unreachable = explain_unreachable(self.cache, self.node, datetime.now(UTC))
+        return unreachable or list_node_workloads(self.cache, self.node).problem or ""
+
+    def _build_error(self, text: str) -> HostError:
+        why = self._explain_unknown()
+        return HostError(f"{qualified_name(self.old)} {text}{f' ({why})' if why else ''}")
+
+
+def _is_successor(pod: Pod, old: Pod) -> bool:
+    """The runtime's ID outlasts a change of scale, and the name a new container."""
+    has_same_id = bool(old.runtime_id) and pod.runtime_id == old.runtime_id
+    return pod.uid != old.uid and (has_same_id or qualified_name(pod) == qualified_name(old))
+
+
+def _list_running(cache: Cache, node: str) -> list[Pod]:
+    return list(filter(is_active, list_node_workloads(cache, node).pods))
