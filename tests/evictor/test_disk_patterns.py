@@ -116,3 +116,9 @@ def test_no_forecast_follows_the_stop_of_the_writer():
     while not host.stops:
         host.run(5)
     assert not any(host.run(5).harness.state.decision.forecasts for _ in range(40))
+
+
+def test_replica_that_writes_alone_is_named():
+    writers = {f"db-{n}": Writer(rate=rate, service="db") for n, rate in ((1, 0.01), (2, 5))}
+    (message,) = DiskHost(4 * GIB, 1_400, writers).run(180).messages("DiskFilling")
+    assert message.startswith("shop/db-2 is filling the disk")

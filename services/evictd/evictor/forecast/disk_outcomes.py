@@ -73,7 +73,8 @@ def forecast_disk(
         item = structs.replace(item, exemption=Obstacle.UNATTRIBUTED)
     elif writer.is_truncated and not item.victims:
         item = structs.replace(item, outcome=Outcome.TRUNCATE, exemption="")
-    replicas = services[service_key(writer.pod)]
+    least = stop_rule.SIGNIFICANT_SHARE * writer.trend.per_second
+    replicas = [one for one in services[service_key(writer.pod)] if one.trend.per_second >= least]
     return structs.replace(
         item,
         full_time=full_time,

@@ -98,11 +98,9 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
         growth = headroom.measurement.growth_of(qualified_name(headroom.pod))
         if growth is not None and (whole := _find_suspect_growth(headroom, growth)):
             # The host's headroom may be going to another consumer, which is then the one to name.
-            if (
-                key in known
-                or headroom.limit
-                or key[0] in find_cause_uids(signal, headroom.reserve)
-            ):
+            # Only the end of a long rise is above its baseline, so less of it is notable.
+            reserve = round(headroom.reserve * growth.amount / whole.amount)
+            if key in known or headroom.limit or key[0] in find_cause_uids(signal, reserve):
                 leaks[key] = _describe(headroom, growth, whole, now)
         elif key in known and _has_ended(growth, known[key]):
             del leaks[key]
