@@ -181,7 +181,9 @@ def test_trend_begins_at_the_last_start(page: Page, evictd: WorkerProcesses) -> 
     amend_response(page, "/usage?*", add_recurring_leak)
     visit(page, evictd, f"node={NODE}")
     page.get_by_label("Sort by").select_option("Name")
-    expect(page.locator("td.trend")).to_have_text(["rising", re.compile(r"up \d+ s"), "falling"])
+    expect(page.locator("td.trend")).to_have_text(
+        ["rising", re.compile(r"started \d+ s ago"), "falling"]
+    )
 
 
 @pytest.mark.parametrize(
@@ -207,6 +209,17 @@ def test_summary_agrees_with_the_forecast(
     expect(panel(page, "Health")).to_contain_text(
         "At riskMemory pressure has ended, but shop/db keeps growing."
     )
+
+
+def test_workload_that_a_forecast_spares_is_not_next(page: Page, evictd: WorkerProcesses) -> None:
+    def forecast_truncation(detail: Json) -> None:
+        add_forecast(detail, "app", signal="nodefs.available", outcome="Truncate")
+
+    observe(evictd, make_pod("app", 300))
+    amend_response(page, "", forecast_truncation)
+    visit(page, evictd, f"node={NODE}")
+    expect(panel(page, "Workloads")).to_contain_text("shop/app")
+    expect(panel(page, "Next to be evicted")).to_contain_text("NoneTruncating the log")
 
 
 def test_running_eviction_names_its_requesters(page: Page, evictd: WorkerProcesses) -> None:

@@ -113,7 +113,7 @@ function nextVictim(node, diskIncident) {
     const progress = note("Its eviction is running.", next && ` After it: ${qualifiedName(next)}.`);
     return [headline(qualifiedName(running)), progress, holdNotes];
   }
-  const forecast = findDecisiveForecast(forecasts.map((entry) => entry.forecast), ranking.signal);
+  const forecast = findDecisiveForecast(forecasts.map((entry) => entry.forecast), ranking.signal, next);
   if (forecast) return [forecastVictim(forecast, mode), holdNotes];
   const isDiskLow = diskIncident?.isLow && isDiskSignal(ranking.signal);
   return [
@@ -121,7 +121,7 @@ function nextVictim(node, diskIncident) {
       headline(next ? qualifiedName(next) : "None"),
       note(next ? describeCandidate(next, ranking, diskIncident) : explainNoVictim(ranking.items)),
     ],
-    next && mode === "act" && !thresholds.some(({ met }) => met) && note("It keeps running unless a threshold is met."),
+    next && mode === "act" && !thresholds.some(({ met }) => met) && note(!diskIncident || isDiskSignal(ranking.signal) ? "It keeps running unless a threshold is met." : "It keeps running unless memory runs low."),
     next && causeGoesFirst && !isDiskLow && note("If a workload grows and causes the pressure, that one goes first."),
     mode !== summary.configuredMode && note("No workload is opted in, so only explicit requests stop one."),
     summary.configuredMode !== "act" && note(`Nothing is stopped in ${mode} mode. Evictions need `, h("code", {}, "mode: act"), " and a workload that is opted in."),
@@ -152,10 +152,11 @@ function describeCandidate(next, { signal, items }, diskIncident) {
   return `It has priority ${row.priority} and uses ${formatAmount(signal, row.usage)}${resource}.`;
 }
 
-/** Without victims, a forecast for another resource or for a workload's own limit does not overrule the ranking. */
-function findDecisiveForecast(forecasts, rankedSignal) {
-  const concernsRanking = ({ signal, boundary }) =>
+/** A forecast without victims overrules the ranking only if it is about the same shortage or the same workload. */
+function findDecisiveForecast(forecasts, rankedSignal, next) {
+  const isSameShortage = ({ signal, boundary }) =>
     ["Threshold", "Full"].includes(boundary) && describeSignal(signal).resource === describeSignal(rankedSignal).resource;
+  const concernsRanking = (forecast) => !next || qualifiedName(forecast.pod) === qualifiedName(next) || isSameShortage(forecast);
   return forecasts.find(({ victims }) => victims) ?? forecasts.find(concernsRanking);
 }
 

@@ -86,7 +86,7 @@ function measureGrowth({ values }) {
 export function describeTrend({ start, stepSeconds }, { values, latest }, startTime, now) {
   const started = startTime ? Date.parse(startTime) : -Infinity;
   const firstStep = Math.ceil((started / 1000 + START_MARGIN_SECONDS - start) / stepSeconds);
-  if (values.length - firstStep < TREND_STEPS_MIN) return `up ${formatDuration(now - started)}`;
+  if (values.length - firstStep < TREND_STEPS_MIN) return `started ${formatDuration(now - started)} ago`;
   const sorted = values.slice(Math.max(firstStep, values.lastIndexOf(0) + 1)).filter(Boolean).sort((a, b) => a - b);
   const median = sorted[Math.floor(sorted.length / 2)] ?? latest;
   if (latest === 0 || Math.abs(latest - median) < Math.max(GROWTH_BYTES_MIN, median * STEADY_FRACTION)) return "steady";
