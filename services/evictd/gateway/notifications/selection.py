@@ -1,12 +1,12 @@
 """Decide which events become notices, given those before them. Does no I/O."""
 
-import re
 from collections.abc import Iterable
 from dataclasses import replace
 
 from evictd.core.advice import Excess, Offender, advise, read_offenders, suggest_setting
 from evictd.core.bounded import store_recent
 from evictd.core.formatting import qualified_name
+from evictd.core.identity import is_unnamed_job
 from evictd.core.restore_outlook import Outlook
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.signals.quantities import parse_duration
@@ -29,8 +29,6 @@ from evictd_schemas.integrations import Notifications
 RECURRENCE_SECONDS = 7 * DAY_SECONDS
 """A problem that returns within this time is a repeated one, which gets advice."""
 ENTRIES_MAX = 1_000
-GENERATED_NAME = re.compile(r"[a-z]+_[a-z]+\d?|.+[-_]run[-_][0-9a-f]{12}")
-"""The names that `docker run` and `docker compose run` give to a container without one."""
 
 
 class NoticeSelector:
@@ -47,7 +45,7 @@ class NoticeSelector:
     def observe(self, node: str, pods: Iterable[Pod]) -> None:
         """Note the images of unnamed jobs, whose events can arrive after they are gone."""
         for pod in pods:
-            if pod.lacks_restart_policy and GENERATED_NAME.fullmatch(pod.runtime_name):
+            if is_unnamed_job(pod):
                 key = node, qualified_name(pod)
                 store_recent(self._images, key, pod.image[:TEXT_LENGTH_MAX], ENTRIES_MAX)
 
