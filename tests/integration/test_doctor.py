@@ -93,7 +93,9 @@ def test_every_problem_has_impact_and_remedy(tmp_path: Path) -> None:
 def test_findings_go_to_stdout_and_summary_to_stderr(tmp_path: Path) -> None:
     result = run_cli(tmp_path)
     lines = result.stdout.splitlines()
-    assert lines[0].startswith("ok       configuration ")
+    states = [line.split()[0] for line in lines if not line.startswith(" ")]
+    assert states == sorted(states, key=["problem", "note", "ok"].index)
+    assert any(line.startswith("ok       configuration ") for line in lines)
     labels = {line[9:].partition("  ")[0] for line in lines}
     assert {"environment", "state directory", "OOM protection of evictd"} <= labels
     index = next(i for i, line in enumerate(lines) if line.startswith("problem  engine "))

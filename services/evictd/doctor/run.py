@@ -46,7 +46,6 @@ from evictd.doctor.probes.stop_signals import find_lost_signals
 from evictd.runtimes import Listing
 from evictd_schemas.configuration import Configuration
 
-ENGINE_CONTAINERS = ("docker", "podman")
 INIT_PROCESS = Path("/proc/1")
 """Process 1. Inside a worker's container, its arguments identify the configuration file."""
 
@@ -95,8 +94,6 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
     proc, cgroup = Path(sources.proc_path), Path(sources.cgroup_path)
     running = processes.list_processes(proc)
     surroundings = host.probe_environment(sources)
-    if surroundings.container in ENGINE_CONTAINERS:
-        running = tuple(processes.mark_own_container(running, proc))
     monitors_host = needs_host_access(configuration, surroundings.container)
     engine_settings = locate_engine(configuration, rules, surroundings.container)
     # In the single container, this process has the mounts and capabilities of every worker.
@@ -228,7 +225,7 @@ def _check_host(facts: InstallationFacts) -> Iterator[Finding]:
     yield from check_stop_signals(facts.lost_signals)
     if facts.logs is not None:
         yield from logs.check_logs(facts.logs)
-    is_container = facts.surroundings.container in ENGINE_CONTAINERS
+    is_container = facts.surroundings.container in ("docker", "podman")
     yield from logs.check_deleted_files(facts.collector_capabilities, is_container=is_container)
 
 

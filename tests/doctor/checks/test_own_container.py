@@ -14,21 +14,27 @@ def probe(**settings: int) -> EngineProbe:
     response = {
         "Id": "a" * 64,
         "Name": "/evictd",
-        "State": {"Running": True},
+        "State": {"Running": True, "Pid": 707},
         "Config": {"Image": "evictd:local", "Cmd": ["up"]},
         "HostConfig": settings,
     }
     return EngineProbe(containers=(msgspec.convert(response, Container),))
 
 
-@pytest.mark.parametrize(("cgroup", "state"), [("/", "ok"), ("/../evictd.service", "problem")])
-def test_own_process_is_no_second_instance(tmp_path: Path, cgroup: str, state: str) -> None:
-    for name, group in (("self", "/"), ("707", cgroup)):
-        (directory := tmp_path / name).mkdir()
-        (directory / "cgroup").write_text(f"0::{group}\n")
-        (directory / "comm").write_text("evictd\n")
-        (directory / "cmdline").write_text("python3\0/opt/evictd/bin/evictd\0up\0")
-    running = processes.mark_own_container(processes.list_processes(tmp_path), tmp_path)
+@pytest.mark.parametrize(
+    ("pid", "parent", "state"),
+    [(707, 690, "ok"), (720, 707, "ok"), (720, 1, "problem")],
+    ids=["main process", "under docker-init", "on the host"],
+)
+def test_own_process_is_no_second_instance(
+    tmp_path: Path, pid: int, parent: int, state: str
+) -> None:
+    (directory := tmp_path / str(pid)).mkdir()
+    (directory / "cgroup").write_text("0::/\n")
+    (directory / "status").write_text(f"PPid:\t{parent}\nNSpid:\t{pid}\n")
+    (directory / "comm").write_text("evictd\n")
+    (directory / "cmdline").write_text("python3\0/opt/evictd/bin/evictd\0up\0")
+    running = processes.list_processes(tmp_path)
     (finding,) = check_duplicate_instances(probe(), [*processes.find_evictd_instances(running)])
     assert finding.state == state
 

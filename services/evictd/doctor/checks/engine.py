@@ -71,6 +71,7 @@ class EvictdInstance(Struct, frozen=True, kw_only=True):
     node: str = ""
     state_folder: str = ""
     container: str = ""
+    parent_pid: int | None = None
 
 
 class OnlineWorker(Struct, frozen=True, kw_only=True):
@@ -169,10 +170,12 @@ def check_duplicate_instances(
         for container in probe.containers
         if _stops_workloads(container)
     }
+    # On cgroup v2, the cgroup of doctor's own container reads `/`, which names no container.
+    main_pids = {container.state.pid for container in containers.values() if container.state.pid}
     processes = {
         process.state_folder or str(process.pid): process
         for process in twins
-        if not process.container
+        if not process.container and main_pids.isdisjoint((process.pid, process.parent_pid))
     }
     instances = [f"container {item.name.strip('/')}" for item in containers.values()] + [
         f"process {item.pid}" + (f" (state in {item.state_folder})" if item.state_folder else "")

@@ -98,6 +98,7 @@ class ProbedState(Struct, frozen=True, kw_only=True, rename="pascal"):
     """The `State` section of an inspected container."""
 
     running: bool = False
+    pid: int | None = None
 
 
 class ContainerListEntry(Struct, frozen=True, kw_only=True, rename="pascal"):

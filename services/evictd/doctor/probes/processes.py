@@ -9,7 +9,7 @@ import stat
 from collections.abc import Iterable, Iterator
 from pathlib import Path, PurePath
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector.sources import kernel_files
 from evictd.core.errors import HostError
@@ -69,6 +69,7 @@ class Process(Struct, frozen=True, kw_only=True):
     arguments: tuple[str, ...] = ()
     environment: dict[str, str] = {}
     container: str = ""
+    parent_pid: int | None = None
 
     @property
     def basenames(self) -> tuple[str, ...]:
@@ -99,18 +100,6 @@ def list_processes(proc: Path) -> tuple[Process, ...]:
     return tuple(entry for entry in candidates if entry is not None and entry.arguments)
 
 
-def mark_own_container(running: Iterable[Process], proc: Path) -> Iterator[Process]:
-    """Mark the processes of the container in which doctor runs.
-
-    On cgroup v2, their cgroup reads `/` from inside, and with `pid: host` they are not nested.
-    """
-    own = try_read_text(proc / "self/cgroup")
-    for process in running:
-        is_own = own and try_read_text(proc / f"{process.pid}/cgroup") == own
-        is_unmarked = is_own and not process.container
-        yield structs.replace(process, container=UNKNOWN_CONTAINER) if is_unmarked else process
-
-
 def read_process(directory: Path) -> Process | None:
     """Read a `/proc/PID` directory; None if the process has exited or is inaccessible."""
     name = try_read_text(directory / "comm")
@@ -124,6 +113,7 @@ def read_process(directory: Path) -> Process | None:
     )
     return Process(
         pid=pid,
+        parent_pid=_read_status(directory).get("PPid"),
         name=name.strip(),
         arguments=tuple(word for word in command.split("\0") if word),
         environment={key: value for key, _, value in variables if key.startswith("EVICTD_")},
@@ -290,6 +280,7 @@ def find_evictd_instances(running: Iterable[Process]) -> Iterator[EvictdInstance
                 node=process.option("--node") or environment.get("EVICTD_NODE", ""),
                 state_folder=environment.get("EVICTD_STATEFOLDER", ""),
                 container=process.container,
+                parent_pid=process.parent_pid,
             )
 
 
