@@ -65,6 +65,7 @@ def warn_about_shell_syntax(configuration: Configuration) -> Iterator[Note]:
     for index, entry in enumerate(configuration.responders):
         commands["responders", index, "exec"] = entry.exec
         commands["responders", index, "command"] = entry.command
+        commands["responders", index, "undo"] = entry.undo
     for path, arguments in commands.items():
         if operator := next(filter(SHELL_OPERATOR.fullmatch, arguments or ()), None):
             yield path, f'gets no shell, so {operator} is only an argument; write [sh, -c, "..."]'
