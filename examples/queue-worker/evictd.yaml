@@ -10,7 +10,7 @@ workloads:
     responders: [{name: example.com/finish-job, priority: 10000}]
 
   # Everything from here on confines the example to its own containers. Leave it out on a real host.
-  # evictd warns that it has no thresholds, and that "*" comes last. Both are intended.
+  # evictd warns that it has no thresholds, which is intended.
   "*": {protect: true, restartAbove: 0%, evictProcesses: false} # overrides their labels
 evictionHard: {}
 evictionSoft: {}

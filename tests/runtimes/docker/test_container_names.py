@@ -95,3 +95,9 @@ def test_status_is_quiet_about_a_stopped_workload_or_an_incomplete_list(key):
     assert len([*describe_missed_workloads(configuration, observe())]) == 1
     assert not [*describe_missed_workloads(configuration, observe(), stopped)]
     assert not [*describe_missed_workloads(configuration, observe(pods_complete=False))]
+
+
+async def test_protection_of_all_other_workloads_gets_no_warning(shop):
+    text = 'workloads: {db: {}, "*": {protect: true}}'
+    observation = observe(*(await list_pods(shop, text)).values())
+    assert not list(match_warnings(configure(text), observation))

@@ -66,7 +66,8 @@ def protection_warnings(
     for pattern in (key for key, workload in entries.items() if is_protection(workload)):
         path = ("workloads", pattern)
         for pod in (pod for pod in pods if not pod.protected and matches_workload(pattern, pod)):
-            if _find_protecting_entry(configuration, pod) is None:
+            # An entry for all workloads is a default, and the earlier entries are its exceptions.
+            if pattern not in ("*", "*/*") and _find_protecting_entry(configuration, pod) is None:
                 name, first = qualified_name(pod), find_entry(configuration, pod)
                 yield path, f"does not protect {name}: {first!r} matches first; move this entry up"
         if not any(
