@@ -12,6 +12,7 @@ from evictd.collector.disk_usage import DiskScanner
 from evictd.collector.sources import disk, tree_walk
 from evictd.collector.sources.tree_walk import TreeWalk
 from evictd.collector.tree_sizes import PENDING, UNREADABLE, RepeatTimer, TreeSize, TreeSizes
+from evictd.infra.mounts import Mount
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd_schemas import Pod
 
@@ -130,6 +131,22 @@ def test_walk_is_repeated_early_only_after_a_change(tmp_path: Path) -> None:
     clock.seconds += 901
     trees.drop_unused()
     assert trees.find_delay_seconds() == float("inf")
+
+
+def test_other_disks_and_small_changes_cause_few_walks(tmp_path: Path) -> None:
+    clock, mounts = Clock(), {"/": Mount(device="8:1", read_only=False)}
+    trees, pauses = TreeSizes(clock, lambda: mounts), []
+    trees.begin_scan(mounts, ())
+    trees.request(tmp_path)
+    for count in (1, 2, 3, 500):
+        fill(tmp_path, count)
+        assert trees.advance(TIME, 1, lambda: False)
+        trees.mark_outdated(unchanged_devices={"8:1"})
+        assert trees.find_delay_seconds() == 600
+        trees.mark_outdated(unchanged_devices={"8:2"})
+        pauses.append(trees.find_delay_seconds())
+        clock.seconds += pauses[-1]
+    assert pauses == [10, 20, 40, 10]
 
 
 def test_pauses_grow_with_the_cost_and_with_useless_repeats() -> None:

@@ -37,7 +37,9 @@ CHANGED_SHARE = 0.05
 """The fraction of the time that repeats of one walk may take while the disk keeps changing."""
 CHANGED_SECONDS_MIN = 10.0
 DOUBLINGS_MAX = 4
-"""How often that pause doubles, once for each repeat that found the same size."""
+"""How often that pause doubles, once for each repeat that found about the same size."""
+NOTABLE_BYTES, NOTABLE_INODES = 1 << 20, 256
+"""Smaller differences arise in the image store whenever a container is created or removed."""
 IDLE_SHARE = 0.0005
 IDLE_SECONDS_MIN = 600.0
 OPEN_WALKS_MAX = 4
@@ -191,10 +193,12 @@ class TreeSizes:
         tree = self._trees.get(path)
         return None if tree is None or tree.timer is not None else tree.size
 
-    def mark_outdated(self) -> None:
-        """Repeat the background walks as soon as their budgets allow."""
+    def mark_outdated(self, unchanged_devices: Container[str] = ()) -> None:
+        """Repeat the background walks on the other devices as soon as their budgets allow."""
         for tree in list(self._trees.values()):
-            if (timer := tree.timer) is not None:
+            if (timer := tree.timer) and not (
+                tree.mount and tree.mount.device in unchanged_devices
+            ):
                 timer.is_outdated = True
 
     def find_delay_seconds(self) -> float:
@@ -291,7 +295,7 @@ class TreeSizes:
         if tree is None or (timer := tree.timer) is None:  # Scans have taken it over.
             return False
         has_changed = _without_time(tree.size) != _without_time(size)
-        timer.record(self._seconds(), cost_seconds, has_changed=has_changed)
+        timer.record(self._seconds(), cost_seconds, has_changed=_differs_notably(tree.size, size))
         tree.size = size
         if cost_seconds < QUICK_SECONDS:
             tree.retry_seconds = -math.inf
@@ -315,6 +319,15 @@ def _advance(
         inodes_used=walk.inodes_used,
         linked_bytes=walk.linked_bytes,
         is_partial=walk.is_partial,
+    )
+
+
+def _differs_notably(before: TreeSize | str, after: TreeSize | str) -> bool:
+    if isinstance(before, str) or isinstance(after, str):
+        return before != after
+    return (
+        abs(after.used_bytes - before.used_bytes) >= NOTABLE_BYTES
+        or abs(after.inodes_used - before.inodes_used) >= NOTABLE_INODES
     )
 
 

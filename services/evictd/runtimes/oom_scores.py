@@ -134,7 +134,7 @@ def _visit_members(
         return
 
     def visit_if_member(process: ProcessHandle) -> None:
-        is_member = any(is_cgroup_of(pod, path) for path in process.read_cgroups())
+        is_member = any(is_cgroup_of(pod, path) for path in set(process.read_cgroups()))
         if is_member and explain_exemption(process.describe(""), excluded) is None:
             visit(process)
 

@@ -129,8 +129,9 @@ class InventoryService:
         if before.keys() != now.keys():
             self._unscanned = now
         elif has_changed(before, now):
-            self._unscanned, self._listing = now, (None, -math.inf)
-            self._trees.mark_outdated()
+            same = {name: old for name, old in before.items() if not has_changed({name: old}, now)}
+            self._unscanned, self._listing = now | same, (None, -math.inf)
+            self._trees.mark_outdated({system.device for system in same.values()})
             self._usage_timer.is_outdated |= surveyor.wanted != {UsagePart.BUILD_CACHE}
             self._changed.set()
 

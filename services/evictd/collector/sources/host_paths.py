@@ -83,12 +83,13 @@ class HostPaths:
 
     def find_host_mount_point(self, file_system: str) -> str | None:
         """Return the shortest host path at which a monitored file system is mounted, if visible."""
+        root = f"{self.root}".rstrip("/")
         points = (
-            Path("/", Path(point).relative_to(self.root))
+            point.removeprefix(root) or "/"
             for point, mount in self.mounts.items()
-            if mount.device == self.devices[file_system] and Path(point).is_relative_to(self.root)
+            if mount.device == self.devices[file_system] and f"{point}/".startswith(f"{root}/")
         )
-        return min(filter(str.isprintable, map(str, points)), key=len, default=None)
+        return min(filter(str.isprintable, points), key=len, default=None)
 
     def _locate(self, source: str) -> Location | None:
         path = self.resolve(source)

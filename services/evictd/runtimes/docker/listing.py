@@ -12,6 +12,7 @@ from msgspec import Struct, structs
 from evictd.core.bounded import keep_newest
 from evictd.core.errors import PeerError
 from evictd.core.formatting import qualified_name
+from evictd.core.pods import pod_reference
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.cgroup import mounts
@@ -25,7 +26,7 @@ from evictd.runtimes.docker.paths import DockerPaths, find_workload_paths
 from evictd.runtimes.docker.protection import OwnComponents
 from evictd.runtimes.docker.swarm import UNREADABLE, UNREADABLE_REMEDY, SwarmSpec, SwarmSpecs
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits
-from evictd.runtimes.interface import Listing, Workload
+from evictd.runtimes.interface import Listing, Workload, WorkloadPaths
 from evictd.runtimes.own_container import read_own_container_id
 from evictd.runtimes.settings import SettingsFor
 from evictd_schemas import Pod, PodReference
@@ -412,7 +413,7 @@ class ContainerDiscovery:
             pod = _add_namespace_owners(pod, item, containers)
             if item.container.id in context.not_ready:
                 pod = structs.replace(pod, ready=False)
-            paths = find_workload_paths(
+            paths = self._recall_paths(pod, item.container) or find_workload_paths(
                 item.container,
                 context.information.cgroup_driver,
                 hierarchies,
@@ -429,6 +430,14 @@ class ContainerDiscovery:
         if not context.information.memory_limit:
             problems.append(NO_MEMORY_ACCOUNTING)
         return tuple(workloads), tuple(problems)
+
+    def _recall_paths(self, pod: Pod, container: ContainerDetails) -> WorkloadPaths | None:
+        """Return the paths that were found for this same inspection, unless they lack a cgroup."""
+        known = self.listed.get(pod_reference(pod))
+        if known is None or known.container is not container:
+            return None
+        paths = known.workload.whereabouts
+        return paths if paths.memory_cgroup else None
 
     def _record_container_ids(
         self, workloads: Iterable[Workload], names: Mapping[str, WorkloadName]
