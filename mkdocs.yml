@@ -73,5 +73,4 @@ nav:
       - Architecture: architecture.md
       - Attribution: attribution.md
       - Testing: testing.md
-      - Reliability: reliability.md
       - Releasing: releasing.md
