@@ -17,6 +17,7 @@ from evictd.app.bootstrap import ROLES, Application
 from evictd.app.host_discovery import save_config_path
 from evictd.app.host_sample import sample_host
 from evictd.app.live_configuration import LiveConfiguration
+from evictd.cli.startup_checks import print_host_warnings
 from evictd.collector.sampler import SOURCE_WAIT_SECONDS
 from evictd.config import ConfigurationError, load_text
 from evictd.core.effects import Publish
@@ -73,6 +74,22 @@ def test_check_reads_stopped_workloads_from_the_journal(
     result = offline_run("config", "check", file)
     assert result.exit_code == 0
     assert WARNING not in result.stderr
+
+
+def test_startup_does_not_miss_a_stopped_workload(
+    host_root: Path, file: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    loaded = load_text(f"{file.read_text()}stateFolder: {host_root}/state\n", "test")
+    print_host_warnings(loaded, "demo-server")
+    assert WARNING in capsys.readouterr().err
+    record = Publish(
+        topic=topics.STOPPED.at("demo-server", namespace="jobs", name="DB"),
+        message=Stopped(uid="1", time=datetime(2026, 1, 1, tzinfo=UTC)),
+    )
+    row = Row(key="stop", state=None, effects=[record])
+    asyncio.run(commit_rows(host_root / "state/responder.journal", row))
+    print_host_warnings(loaded, "demo-server")
+    assert WARNING not in capsys.readouterr().err
 
 
 def test_check_prints_json(run: Run, file: Path) -> None:
