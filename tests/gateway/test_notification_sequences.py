@@ -73,6 +73,20 @@ async def test_slow_loop_is_reported_daily_and_when_a_stop_lasts():
     assert "further such stops appear only in `evictd history`" in messages[1].body
 
 
+async def test_slow_loop_is_reported_again_when_its_stops_become_unclean():
+    stops = [
+        event(
+            hour * HOUR,
+            "Evicted",
+            cause=offender(),
+            restore="auto",
+            warnings=["killed"] * (hour > 2),
+        )
+        for hour in range(6)
+    ]
+    assert [item.seconds // HOUR for item in await receive(*stops)] == [0, 1, 3]
+
+
 async def test_leak_is_not_announced_again_after_its_eviction():
     leaks = [event(hours * HOUR, "LeakSuspected") for hours in (0, 20)]
     messages = await receive(*leaks, *outage(10 * HOUR), *outage(30 * HOUR))

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from evictd.core.bounded import store_recent
 from evictd.core.restore_outlook import Outlook
 from evictd.core.usage_history import DAY_SECONDS
+from evictd.gateway.notifications.notices import format_warnings
 from evictd_schemas import Event
 
 LOOP_SECONDS = 3_600.0
@@ -57,20 +58,19 @@ class LoopFilter:
 
 
 def is_routine_stop(event: Event) -> bool:
-    """Return whether an event reports a clean stop from which the workload returns by itself."""
-    data = event.data
-    is_automatic = data.get("restore") == Outlook.AUTOMATIC and not data.get("warnings")
-    return data.get("reason") == "Evicted" and is_automatic
+    """Return whether an event reports a stop from which the workload returns by itself."""
+    return event.data.get("reason") == "Evicted" and event.data.get("restore") == Outlook.AUTOMATIC
 
 
 class RecurrenceFilter:
     """Passes a routine stop that repeats for the same cause once a day, however slow the loop.
 
-    The restore of a dropped stop is dropped too, unless `StillStopped` has come between them.
+    A stop with new warnings passes. The restore of a dropped stop is dropped too, unless
+    `StillStopped` has come between them.
     """
 
     def __init__(self) -> None:
-        self._reported_seconds: dict[int, float] = {}
+        self._reported: dict[int, tuple[float, str]] = {}
         self._dropped: dict[int, bool] = {}
 
     def accept(self, node: str, event: Event, now_seconds: float, *, is_repeat: bool) -> bool:
@@ -80,10 +80,12 @@ class RecurrenceFilter:
         if self._dropped.pop(key, False) and reason == "Restored":
             return False
         if reason == "Evicted" and not is_repeat:
-            self._reported_seconds.pop(key, None)
+            self._reported.pop(key, None)
         elif is_routine_stop(event):
-            if now_seconds - self._reported_seconds.get(key, -math.inf) < DAY_SECONDS:
+            seconds, known = self._reported.get(key, (-math.inf, ""))
+            warnings = format_warnings(event)
+            if now_seconds - seconds < DAY_SECONDS and warnings in ("", known):
                 store_recent(self._dropped, key, is_repeat, LOOPS_MAX)
                 return False
-            store_recent(self._reported_seconds, key, now_seconds, LOOPS_MAX)
+            store_recent(self._reported, key, (now_seconds, warnings), LOOPS_MAX)
         return True
