@@ -290,3 +290,14 @@ def test_drained_node_shows_the_reason_and_the_command(page: Page, evictd: Worke
     check_layout(page, "drained")
     evictd.send(f"{ROOT}/stopped/shop/web", b"", retain=True)
     expect(health).to_contain_text("Healthy")
+
+
+def test_node_with_a_stuck_workload_is_not_healthy(page: Page, evictd: WorkerProcesses) -> None:
+    def add_stuck(detail: Json) -> None:
+        detail["summary"]["stuck"].append("shop/api")
+        detail["status"]["stuck"].append({"message": "shop/api hangs at its memory limit"})
+
+    observe(evictd, make_pod("api", 450))
+    amend_response(page, "", add_stuck)
+    visit(page, evictd, f"node={NODE}")
+    expect(panel(page, "Health")).to_contain_text("Workload stuckshop/api hangs")

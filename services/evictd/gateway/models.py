@@ -68,6 +68,7 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     `conditions` lists the active pressure conditions. `evictions` counts the running ones.
     `mode` is `observe` while no workload is opted in; requests follow `configuredMode` even then.
     `growing` names the workloads that have a forecast or a suspected leak.
+    `stuck` names those that hang at a limit of their own.
     `drained` is true while a workload that a drain stopped has not been restored.
     """
 
@@ -86,6 +87,7 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     growing: tuple[str, ...] = ()
     last_eviction: LastEviction | None = None
     drained: bool = False
+    stuck: tuple[str, ...] = ()
 
 
 class NodeList(Output, frozen=True, kw_only=True):

@@ -130,6 +130,7 @@ class GatewayState:
             evictions=len(find_evicting_uids(cache, node)),
             growing=tuple(dict.fromkeys(qualified_name(item.pod) for item in growing)),
             last_eviction=self.nodes[node].last_eviction if node in self.nodes else None,
+            stuck=tuple(qualified_name(item.pod) for item in decision.stuck) if decision else (),
             drained=any(entry.message.drain for entry in cache.objects(topics.STOPPED, node)),
         )
 

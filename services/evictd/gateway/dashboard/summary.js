@@ -14,10 +14,14 @@ const VISIBLE_NOTES = 2;
 const RESOURCES = { MemoryPressure: "Memory", DiskPressure: "Disk", PIDPressure: "PID" };
 
 /** The tone of each health value, most urgent first. */
-export const HEALTH_TONES = { Pressure: "critical", Unknown: "warning", Degraded: "warning", Drained: "warning", "At risk": "warning", Healthy: "good" };
+export const HEALTH_TONES = {
+  Pressure: "critical", "Workload stuck": "critical",
+  Unknown: "warning", Degraded: "warning", Drained: "warning", "At risk": "warning", Healthy: "good",
+};
 
 /** Return the health to display. A node on which growth is heading for trouble is "At risk". */
-export function displayedHealth({ health, growing, drained }) {
+export function displayedHealth({ health, growing, drained, stuck }) {
+  if (health === "Healthy" && stuck.length > 0) return "Workload stuck";
   if (health === "Healthy" && drained) return "Drained";
   return health === "Healthy" && growing.length > 0 ? "At risk" : health;
 }
@@ -68,11 +72,12 @@ function health(node, now) {
   const unreported = status.conditions.filter(({ message }) => message === "NoObservation");
   const reported = status.conditions.filter((condition) => !unreported.includes(condition));
   const isRecovering = summary.health === "Pressure" && !thresholds.some(({ met }) => met);
-  const hasLowDisk = summary.health === "Healthy" && listLowDataDisks(node).length > 0;
+  const hasLowDisk = ["Healthy", "At risk"].includes(displayedHealth(summary)) && listLowDataDisks(node).length > 0;
   const recovery = summary.growing.length > 0 ? "At risk" : "Recovering";
   const warning = isRecovering ? recovery : hasLowDisk && "Data disk low";
   return [
     warning ? headline(warning, "warning") : headline(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]),
+    noteList("stuck workload", status.stuck, ({ message }) => note(message)),
     status.drained && note(`${status.drained.message}. To end the drain, run `, h("code", {}, status.drained.command), "."),
     summary.health === "Healthy" && note(describeOutlook(node)),
     noteList("suspected leak", status.leaks.filter((leak) => !isForecast(leak)), (leak) => leakNote(leak, now)),

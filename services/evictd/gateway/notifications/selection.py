@@ -21,6 +21,7 @@ from evictd.gateway.notifications.notices import (
     TEXT_LENGTH_MAX,
     Notice,
     RepeatFilter,
+    format_warnings,
     notice_for_event,
 )
 from evictd_schemas import Event, Pod
@@ -55,7 +56,9 @@ class NoticeSelector:
             return None
         data, offender = event.data, self._find_repeat_offender(node, event, now_seconds)
         is_news = self._recurrences.accept(node, event, now_seconds, is_repeat=bool(offender))
-        if not (self._loops.accept(node, event, now_seconds) and is_news):
+        is_news &= self._loops.accept(node, event, now_seconds)
+        has_request_lost_work = data.get("signal") is None and format_warnings(event)
+        if not (is_news or has_request_lost_work):
             return None
         if notice.kind == "leak" and self._is_known_leak(node, event, now_seconds):
             return None

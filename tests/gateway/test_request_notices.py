@@ -1,9 +1,11 @@
-"""A drain sends one notice, however long it takes."""
+"""The notices for drains, and for requests that may have lost work."""
 
 from datetime import UTC, datetime
 
 from evictd.gateway.notifications.drains import DrainSummaries
+from evictd.gateway.notifications.selection import NoticeSelector
 from evictd_schemas import Event
+from evictd_schemas.integrations import Notifications
 
 
 def event(subject, reason="Evicted", **data):
@@ -27,3 +29,11 @@ def test_summary_waits_for_the_last_eviction_and_names_every_result():
         "To end the drain, run `evictd restore --all --node vps`."
     )
     assert not drains
+
+
+def test_eviction_loop_does_not_hide_the_warnings_of_a_request():
+    selector = NoticeSelector(Notifications())
+    selector.build("vps", event("shop/job", "EvictionLoop"), 0)
+    restart = event("shop/job", restore="auto", restarting=True, warnings=["it had to be killed"])
+    notice = selector.build("vps", restart, 1)
+    assert notice.title == "shop/job was restarted, and work may have been lost"
