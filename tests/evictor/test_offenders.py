@@ -2,7 +2,7 @@
 
 import pytest
 from tests.evictor.harness import EvictorHarness, rules_of
-from tests.views.test_disk_documentation import writer
+from tests.views.test_disk_reasons import writer
 
 from evictd.core.advice import read_offenders
 from evictd.core.compiled_config import Mode

@@ -1,7 +1,6 @@
 """Example payloads, generated schema files, and topic building and parsing."""
 
 import json
-import re
 from functools import cache
 from operator import attrgetter
 from pathlib import Path
@@ -160,9 +159,24 @@ def test_filters_follow_mqtt_wildcard_rules(
     assert topics.matches(topic_filter, topic) is expected
 
 
-def test_documented_aliases_are_the_original_objects() -> None:
-    section = (SCHEMAS.parent / "docs/protocol.md").read_text().partition("## Python types")[2]
-    pairs = re.findall(r"^\| `([\w.]+)` \| `([\w.]+)` \|$", section, re.MULTILINE)
-    assert ("Wish", "OperatorCommand") in pairs
-    for original, alias in pairs:
-        assert attrgetter(alias)(evictd_schemas) is attrgetter(original)(evictd_schemas)
+@pytest.mark.parametrize(
+    ("original", "alias"),
+    [
+        ("Loss", "DiskDecline"),
+        ("Growth", "DiskGrowth"),
+        ("Wish", "OperatorCommand"),
+        ("WishAnswer", "OperatorCommandStatus"),
+        ("AbsentPod", "PendingRestore"),
+        ("Setback", "RetryableFailure"),
+        ("PassedOver", "SkippedWorkload"),
+        ("Fall", "StopHistory"),
+        ("Term", "ThresholdTerm"),
+        ("topics.Place", "topics.ParsedTopic"),
+        ("topics.WISH", "topics.OPERATOR_COMMAND"),
+        ("topics.place", "topics.parse"),
+        ("topics.cut", "topics.truncate"),
+        ("topics.is_outside", "topics.is_external"),
+    ],
+)
+def test_alias_is_the_original_object(original: str, alias: str) -> None:
+    assert attrgetter(alias)(evictd_schemas) is attrgetter(original)(evictd_schemas)

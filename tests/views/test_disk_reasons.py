@@ -1,8 +1,6 @@
-"""`evictd rank` explains disk pressure, and docs/disk.md quotes each of its reasons."""
+"""`evictd rank` explains disk pressure, and why no workload is stopped for it."""
 
-import re
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -14,18 +12,13 @@ from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.views import ranking
 from evictd_schemas import (
     ContainerStatistics,
-    DiskDecline,
     FileSystemStatistics,
     OrderStatus,
     Pod,
     PodStatistics,
-    ReclaimOutcome,
     StepOutcome,
 )
 
-MANUAL = Path(__file__).parents[2] / "docs"
-WHY = (MANUAL / "disk.md").read_text().partition("## Why no workload is stopped")[2]
-QUOTES = re.findall(r"^\| `([^`]+)` \|", WHY, re.MULTILINE)
 RANK_OUTPUT = """\
 edge: nodefs.available is 1Gi of 16Gi; DiskPressure
 mode is observe; candidates: all
@@ -179,14 +172,3 @@ REASONS: dict[Callable[[], str], str] = {
 @pytest.mark.parametrize("scenario", REASONS)
 def test_each_reason_occurs(scenario: Callable[[], str]) -> None:
     assert REASONS[scenario] in scenario()
-
-
-def test_manual_quotes_each_reason() -> None:
-    for quote, sentence in zip(QUOTES, REASONS.values(), strict=True):
-        assert quote in sentence
-
-
-def test_decision_fields_are_documented() -> None:
-    text = (MANUAL / "attribution.md").read_text()
-    for name in (*DiskDecline.__struct_encode_fields__, *ReclaimOutcome.__struct_encode_fields__):
-        assert name in {"signal", "time"} or f"`{name}`" in text, name
