@@ -27,6 +27,7 @@ COPIED_PATHS = (
     "services/evictd",
     "schemas/evictd_schemas",
     "deploy",
+    "docs",
     "tests",
 )
 """Repository paths copied into the guest. All other dependencies are in the image."""
