@@ -2,8 +2,8 @@
 #
 #   docker compose -f compose.small.yml up -d
 #
-# Commands and variables are those of docker-compose.yml; see docs/compose.md. The workers exchange
-# messages in memory, so a slow or unavailable broker does not delay evictions.
+# Commands and variables are those of docker-compose.yml; see docs/deployments/the-compose-stack.md.
+# The workers exchange messages in memory, so a slow or unavailable broker does not delay evictions.
 
 # Each service sets no_new_privs itself, with setpriv. The engine's option for it would keep
 # containers from starting under the Docker snap.

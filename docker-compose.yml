@@ -7,7 +7,8 @@
 #   docker compose exec bus mosquitto_sub -v -t 'evictd/v1/#'      print all messages
 #
 # The dashboard is at http://127.0.0.1:18880/.
-# Every variable is optional; see docs/compose.md. Works with docker-compose 1.29 and later.
+# Every variable is optional; see docs/deployments/the-compose-stack.md.
+# Works with docker-compose 1.29 and later.
 
 # Each service sets no_new_privs itself, with setpriv. The engine's option for it would keep
 # containers from starting under the Docker snap.

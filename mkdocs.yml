@@ -13,64 +13,64 @@ validation:
 # Keep this in the order of docs/index.md.
 nav:
   - Overview: index.md
-  - Operating a host:
-      - Protect your first host: first-host.md
-      - Choosing the victim: relief.md
-      - Restores: restore.md
-      - Proxies and addresses: proxies.md
-      - Disk pressure: disk.md
-      - Monitoring: monitoring.md
-      - Troubleshooting: troubleshooting.md
+  - Configuration: configuration.md  # deploy/evictd.yaml, which must not change, cites this path
+  - Operating:
+      - Protect your first host: operating/protect-your-first-host.md
+      - Choosing the victim: operating/choosing-the-victim.md
+      - Restores: operating/restores.md
+      - Proxies and addresses: operating/proxies-and-addresses.md
+      - Disk pressure: operating/disk-pressure.md
+      - Monitoring: operating/monitoring.md
+      - Troubleshooting: operating/troubleshooting.md
   - Deployments:
-      - Installation: installation.md
-      - The single container: single-container.md
-      - The Compose stack: compose.md
-      - Kubernetes: kubernetes.md
-      - Helm and kubectl: kubectl.md
-      - Fleets: fleet.md
-      - Limits: limits.md
+      - Installation: deployments/installation.md
+      - The single container: deployments/the-single-container.md
+      - The Compose stack: deployments/the-compose-stack.md
+      - Kubernetes: deployments/kubernetes.md
+      - Helm and kubectl: deployments/helm-and-kubectl.md
+      - Fleets: deployments/fleets.md
+      - Limits: deployments/limits.md
   - Guides:
-      - Walkthrough: walkthrough.md
-      - Dashboard: dashboard.md
-      - Hosts that build and deploy: build-and-deploy.md
-      - Ending one process: processes.md
-      - Restarting a leaker: restart-above.md
-      - Image cleanup: image-cleanup.md
-      - Responders: responders.md
-      - Writing a responder: writing-responders.md
-      - Disruption budgets: budgets.md
-      - Holds: holds.md
-      - Stopping and restarting on request: requests.md
-      - Draining a node: drain.md
-      - Admission: admission.md
-      - Simulation and replay: simulate.md
+      - Walkthrough: guides/walkthrough.md
+      - Dashboard: guides/dashboard.md
+      - Hosts that build and deploy: guides/hosts-that-build-and-deploy.md
+      - Ending one process: guides/ending-one-process.md
+      - Restarting a leaker: guides/restarting-a-leaker.md
+      - Image cleanup: guides/image-cleanup.md
+      - Responders: guides/responders.md
+      - Writing a responder: guides/writing-a-responder.md
+      - Disruption budgets: guides/disruption-budgets.md
+      - Holds: guides/holds.md
+      - Stopping and restarting on request: guides/stopping-and-restarting-on-request.md
+      - Draining a node: guides/draining-a-node.md
+      - Admission: guides/admission.md
+      - Simulation and replay: guides/simulation-and-replay.md
   - Concepts:
-      - Signals and thresholds: eviction-rules.md
-      - Last resort: last-resort.md
-      - Replicas: replicas.md
-      - Data disks: data-disks.md
-      - Disk usage: disk-usage.md
-      - Runtimes: runtimes.md
-      - Profiles: profiles.md
+      - Signals and thresholds: concepts/signals-and-thresholds.md
+      - Last resort: concepts/last-resort.md
+      - Replicas: concepts/replicas.md
+      - Data disks: concepts/data-disks.md
+      - Disk usage: concepts/disk-usage.md
+      - Runtimes: concepts/runtimes.md
+      - Profiles: concepts/profiles.md
   - Reference:
-      - Configuration: configuration.md
-      - Commands: commands.md
-      - Operations: operations.md
-      - Gateway: gateway.md
-      - Metrics and entities: metrics.md
-      - Protocol: protocol.md
-      - Python API: python-api.md
-      - Brokers: brokers.md
-      - Kubelet files: kubelet-files.md
-      - Glossary: glossary.md
+      - Commands: reference/commands.md
+      - Operations: reference/operations.md
+      - Gateway: reference/gateway.md
+      - Metrics and entities: reference/metrics-and-entities.md
+      - MQTT protocol: reference/mqtt-protocol.md
+      - Python API: reference/python-api.md
+      - Brokers: reference/brokers.md
+      - Kubelet files: reference/kubelet-files.md
+      - Glossary: reference/glossary.md
   - Benchmarks:
-      - Downtime: downtime.md
-      - Thrashing benchmark: thrashing-benchmark.md
-      - Real programs: real-programs.md
-      - Performance: performance.md
-      - Incident benchmark: incident-benchmark.md
+      - Downtime: benchmarks/downtime.md
+      - Thrashing benchmark: benchmarks/thrashing-benchmark.md
+      - Real programs: benchmarks/real-programs.md
+      - Performance: benchmarks/performance.md
+      - Incident benchmark: benchmarks/incident-benchmark.md
   - Development:
-      - Architecture: architecture.md
-      - Attribution: attribution.md
-      - Testing: testing.md
-      - Releasing: releasing.md
+      - Architecture: development/architecture.md
+      - Attribution: development/attribution.md
+      - Testing: development/testing.md
+      - Releasing: development/releasing.md

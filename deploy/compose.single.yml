@@ -1,5 +1,6 @@
 # evictd in one container, with its own MQTT broker. Paste it into any Compose project.
-# It only observes until ./evictd-config/evictd.yaml sets `mode: act`. See docs/single-container.md.
+# It only observes until ./evictd-config/evictd.yaml sets `mode: act`.
+# See docs/deployments/the-single-container.md.
 services:
   evictd:
     image: evictd:local # docker build --tag evictd:local .

@@ -163,7 +163,7 @@ class GroundTruth:
 
 
 def _classify_first_victim(host: Host) -> FirstVictim | None:
-    """Apply the rules of docs/relief.md to the model's true usage."""
+    """Apply the rules of docs/operating/choosing-the-victim.md to the model's true usage."""
     leaker = host.incident.leaker
     if leaker is None and host.incident.cause != "boot-storm":
         return None

@@ -1,6 +1,6 @@
 """A queue worker with a webhook responder, which delays an eviction until the job is finished.
 
-See docs/writing-responders.md#webhooks for the notices and their responses.
+See docs/guides/writing-a-responder.md#webhooks for the notices and their responses.
 """
 
 import json

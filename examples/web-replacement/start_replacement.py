@@ -1,7 +1,7 @@
 """A command responder that starts the target's replacement, and exits once that gets requests.
 
 It runs in evictd's container, which has aiodocker and the engine's socket. Each printed line counts
-as progress, and evictd enforces the timeout; see docs/writing-responders.md#commands.
+as progress, and evictd enforces the timeout; see docs/guides/writing-a-responder.md#commands.
 """
 
 import asyncio

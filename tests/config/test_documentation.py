@@ -62,7 +62,7 @@ def test_entries_give_the_default_of_the_docstring() -> None:
 
 
 def test_every_signal_is_described() -> None:
-    text = (MANUAL / "eviction-rules.md").read_text()
+    text = (MANUAL / "concepts/signals-and-thresholds.md").read_text()
     assert [name for name in Signals.__struct_encode_fields__ if f"`{name}`" not in text] == []
 
 

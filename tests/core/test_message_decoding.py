@@ -59,7 +59,7 @@ def test_published_examples_decode_as_documented() -> None:
 
 
 def test_protocol_reference_lists_every_topic() -> None:
-    text = (ROOT / "docs/protocol.md").read_text()
+    text = (ROOT / "docs/reference/mqtt-protocol.md").read_text()
     assert [kind.path for kind in topics.TOPICS if f"`{kind.path}`" not in text] == []
 
 

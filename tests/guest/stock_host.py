@@ -156,7 +156,7 @@ class SingleContainerHost(StockHost):
     """
 
     def install(self) -> None:
-        """Start the container without a configuration, as docs/first-host.md does."""
+        """Start the container without a configuration, as the first-host guide does."""
         run("apparmor_parser", "--replace", BROKER_PROFILE)
         shutil.copy(ROOT / "deploy/compose.single.yml", self.checkout / "compose.yml")
         self.shell("docker compose up -d")

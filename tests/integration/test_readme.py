@@ -14,8 +14,8 @@ from evictd.config import load
 
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text()
-FIRST_HOST = (ROOT / "docs/first-host.md").read_text()
-WALKTHROUGH, MORE_TO_TRY = (ROOT / "docs/walkthrough.md").read_text().split("## More to try")
+FIRST_HOST = (ROOT / "docs/operating/protect-your-first-host.md").read_text()
+WALKTHROUGH, MORE_TO_TRY = (ROOT / "docs/guides/walkthrough.md").read_text().split("## More to try")
 
 
 def code_blocks(text: str, language: str) -> list[str]:
@@ -88,7 +88,7 @@ def test_readme_starts_with_the_rule_and_the_commands_to_run_and_test() -> None:
 
 def test_readme_links_the_index_and_troubleshooting() -> None:
     assert "](docs/index.md)" in README
-    assert "](docs/troubleshooting.md)" in README
+    assert "](docs/operating/troubleshooting.md)" in README
 
 
 def test_first_host_configuration_causes_no_warning(tmp_path: Path) -> None:

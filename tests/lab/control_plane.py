@@ -31,7 +31,7 @@ PERMISSIONS = {
     "nodes/stats": ["get"],
     "nodes/configz": ["get"],
 }
-"""What docs/kubernetes.md says that evictd needs."""
+"""What docs/deployments/kubernetes.md says that evictd needs."""
 
 
 def install() -> None:

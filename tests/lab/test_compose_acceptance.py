@@ -276,7 +276,9 @@ def test_cli_reads_and_writes_files_in_the_checkout(stack: ComposeStack) -> None
     assert recording.stat().st_uid == OWNER
     assert "/observation" in recording.read_text()
 
-    scenario = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/simulate.md").read_text(), re.DOTALL)
+    scenario = re.findall(
+        r"```yaml\n(.*?)```", (ROOT / "docs/guides/simulation-and-replay.md").read_text(), re.DOTALL
+    )
     (stack.checkout / "scenario.yaml").write_text(scenario[0])
     assert "memory.available" in run_cli(stack, "simulate", "scenario.yaml")
 

@@ -34,7 +34,7 @@ def stack(docker_engine: Any, tmp_path: Path) -> Iterator[ComposeStack]:
 def test_up_fails_until_the_gateway_has_its_token_and_a_lost_file_changes_nothing(
     stack: ComposeStack,
 ) -> None:
-    section = (ROOT / "docs/gateway.md").read_text().partition("### Token file")[2]
+    section = (ROOT / "docs/reference/gateway.md").read_text().partition("### Token file")[2]
     commands, example = re.findall(r"```\w+\n(.*?)```", section, re.DOTALL)[:2]
     (stack.checkout / LOCAL).write_text(SETTINGS + example)
     up = (*stack.command, "up", "-d", "--no-build")

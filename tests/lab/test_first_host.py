@@ -1,4 +1,4 @@
-"""Follow docs/first-host.md from top to bottom, with the page's own commands.
+"""Follow docs/operating/protect-your-first-host.md from top to bottom, with its own commands.
 
 The lab differs from the reader's host in three ways. Its engine has no network, so the checkout's
 Dockerfile only relabels an image that was built beforehand. Notifications go to a loopback server.
@@ -24,7 +24,7 @@ from tests.lab.single_container import SINGLE, SingleContainer
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 
-GUIDE = (ROOT / "docs/first-host.md").read_text()
+GUIDE = (ROOT / "docs/operating/protect-your-first-host.md").read_text()
 BUILT_IMAGE = "evictd:built"
 SHOP = {"shop-app-1", "shop-db-1", "shop-worker-1"}
 

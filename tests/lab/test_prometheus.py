@@ -70,7 +70,7 @@ def test_alerting_rules_pass_their_unit_tests():
 
 
 def test_every_metric_is_documented():
-    text = (ROOT / "docs/metrics.md").read_text()
+    text = (ROOT / "docs/reference/metrics-and-entities.md").read_text()
     assert [name for name in GAUGES | COUNTERS if f"`{name}`" not in text] == []
 
 

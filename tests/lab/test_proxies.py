@@ -96,7 +96,9 @@ def test_start_during_a_slow_refusal_is_not_delayed(built: ComposeStack, tmp_pat
 def test_documented_resolver_works_while_the_lower_address_is_stopped(
     built: ComposeStack, tmp_path: Path
 ) -> None:
-    location = find_example((ROOT / "docs/proxies.md").read_text(), "resolver")
+    location = find_example(
+        (ROOT / "docs/operating/proxies-and-addresses.md").read_text(), "resolver"
+    )
     with run_shop(built, tmp_path, location=location) as shop:
         built.engine.docker("network", "connect", "bridge", "shop-web-1")
         built.engine.docker("network", "connect", "bridge", "shop-api-1")

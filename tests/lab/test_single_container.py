@@ -37,7 +37,7 @@ from tests.pressure_examples import WALKTHROUGH
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 
-MANUAL = (ROOT / "docs/single-container.md").read_text()
+MANUAL = (ROOT / "docs/deployments/the-single-container.md").read_text()
 SETTLING_TIME = timedelta(seconds=40)
 """Keeps a leak apart from the growth at start-up, so that the normal usage is known."""
 CAP_SYS_RESOURCE = 24

@@ -18,9 +18,11 @@ from tests.lab.test_eviction_order import engine_process
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 
-GATEWAY_EXAMPLE = find_example((ROOT / "docs/gateway.md").read_text(), "allowedHosts")
-PORTS_EXAMPLE = find_example((ROOT / "docs/single-container.md").read_text(), "ports:")
-REMOVE_NODE = find_example((ROOT / "docs/fleet.md").read_text(), "--remove-retained")
+GATEWAY_EXAMPLE = find_example((ROOT / "docs/reference/gateway.md").read_text(), "allowedHosts")
+PORTS_EXAMPLE = find_example(
+    (ROOT / "docs/deployments/the-single-container.md").read_text(), "ports:"
+)
+REMOVE_NODE = find_example((ROOT / "docs/deployments/fleets.md").read_text(), "--remove-retained")
 REQUEST = """
 import http.client, json, sys
 connection = http.client.HTTPConnection(sys.argv[1], 18880, timeout=30)

@@ -26,7 +26,7 @@ pytestmark = pytest.mark.timeout(600, func_only=True)
 MIB = 1 << 20
 STORES = {"classic": {}, "containerd": {"ENGINE_CONTAINERD_STORE": "1"}}
 DISK_MIB = 2000
-MANUAL = (ROOT / "docs/image-cleanup.md").read_text()
+MANUAL = (ROOT / "docs/guides/image-cleanup.md").read_text()
 CLEANUP_EXAMPLE = yaml.safe_load(re.findall(r"```yaml\n(.*?)```", MANUAL, re.DOTALL)[0])
 TRUNCATION = {"truncateLogs": {"enabled": True, "above": "20Mi"}}
 FLOOD = "import time\nfor _ in range({}):\n print(('x' * 127 + '\\n') * 5000); time.sleep(0.1)"

@@ -273,7 +273,9 @@ def test_checkout_has_unix_line_endings_on_every_platform() -> None:
 def test_every_compose_variable_is_documented() -> None:
     text = "".join((ROOT / file).read_text() for file in (SYSTEM, SMALL))
     documented = re.findall(
-        r"^\| `([A-Z_]+)`", (ROOT / "docs/compose.md").read_text(), re.MULTILINE
+        r"^\| `([A-Z_]+)`",
+        (ROOT / "docs/deployments/the-compose-stack.md").read_text(),
+        re.MULTILINE,
     )
     assert set(re.findall(r"\$\{(\w+)", text)) == set(documented)
 
@@ -285,9 +287,9 @@ def test_shipped_configuration_is_frozen() -> None:
 
 
 def test_manual_has_no_copy_of_the_single_container_that_could_become_outdated() -> None:
-    pages = (ROOT / "README.md", *ROOT.glob("docs/*.md"))
+    pages = (ROOT / "README.md", *ROOT.glob("docs/**/*.md"))
     assert [page.name for page in pages if "container_name: evictd" in page.read_text()] == []
-    assert f"cp {SINGLE} " in (ROOT / "docs/first-host.md").read_text()
+    assert f"cp {SINGLE} " in (ROOT / "docs/operating/protect-your-first-host.md").read_text()
 
 
 def test_single_container_starts_with_the_default_stacks_settings() -> None:

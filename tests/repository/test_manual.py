@@ -15,10 +15,11 @@ from evictd.config.loader import load
 
 ROOT = Path(__file__).parents[2]
 MANUAL = ROOT / "docs"
-FILES = sorted((*ROOT.glob("*.md"), *MANUAL.glob("*.md")))
+FILES = sorted((*ROOT.glob("*.md"), *ROOT.glob("examples/*/*.md"), *MANUAL.rglob("*.md")))
 CODE_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 RELATIVE_LINK = re.compile(r"\]\(([^):#]*)(?:#([^)]*))?\)")
-CITATION = re.compile(r"(?<![\w/])(docs/[\w-]+\.md)(?:#([\w-]+))?")
+CITATION = re.compile(r"(?<![\w/])(?:\.\./)*(docs/[\w/.-]*\w)(?:#([\w-]+))?")
+UNTRACKED = {"__pycache__", "secrets", ".env", "evictd.local.yaml"}
 
 
 def read_prose(file: Path) -> str:
@@ -34,7 +35,7 @@ def is_valid_target(file: Path, anchor: str) -> bool:
     return file.exists() and (not anchor or anchor in list_anchors(file))
 
 
-@pytest.mark.parametrize("file", FILES, ids=lambda file: file.name)
+@pytest.mark.parametrize("file", FILES, ids=lambda file: str(file.relative_to(ROOT)))
 def test_links_resolve(file: Path) -> None:
     assert not [
         (path, anchor)
@@ -43,13 +44,21 @@ def test_links_resolve(file: Path) -> None:
     ]
 
 
-def test_pages_cited_by_code_and_deployment_files_exist() -> None:
-    patterns = ("services/**/*.py", "benchmarks/**/*.py", "deploy/**/*", "examples/*", "*.yml")
-    files = [file for pattern in patterns for file in ROOT.glob(pattern) if file.is_file()]
-    cited = {item for file in files for item in CITATION.findall(file.read_text(errors="replace"))}
-    assert ("docs/configuration.md", "") in cited
+def test_paths_and_anchors_cited_outside_the_manual_exist() -> None:
+    directories = ("services", "schemas", "benchmarks", "deploy", "examples", ".ci", ".github")
+    files = [*ROOT.iterdir(), *(file for name in directories for file in (ROOT / name).rglob("*"))]
+    cited = {
+        (str(file.relative_to(ROOT)), path, anchor)
+        for file in files
+        if file.is_file() and not UNTRACKED & set(file.relative_to(ROOT).parts)
+        for path, anchor in CITATION.findall(file.read_text(errors="replace"))
+    }
+    sources = {source.partition("/")[0] for source, _, _ in cited}
+    assert sources >= {"services", "benchmarks", "deploy", "examples", "docker-compose.yml"}
     assert not [
-        (path, anchor) for path, anchor in cited if not is_valid_target(ROOT / path, anchor)
+        (source, path, anchor)
+        for source, path, anchor in cited
+        if not is_valid_target(ROOT / path, anchor)
     ]
 
 
@@ -65,16 +74,26 @@ def test_index_and_navigation_group_every_page_alike() -> None:
         for section in sections
     ]
     navigation = yaml.safe_load((ROOT / "mkdocs.yml").read_text())["nav"]
-    assert navigation == [{"Overview": "index.md"}, *index]
-    listed = re.findall(r"[\w-]+\.md", str(navigation))
-    assert sorted(listed) == sorted(page.name for page in MANUAL.glob("*.md"))
+    assert navigation == [{"Overview": "index.md"}, {"Configuration": "configuration.md"}, *index]
+    listed = re.findall(r"[\w/-]+\.md", str(navigation))
+    assert sorted(listed) == sorted(str(page.relative_to(MANUAL)) for page in MANUAL.rglob("*.md"))
+
+
+def test_paths_match_the_sections_and_titles() -> None:
+    _overview, _configuration, *sections = yaml.safe_load((ROOT / "mkdocs.yml").read_text())["nav"]
+    for section in sections:
+        ((name, entries),) = section.items()
+        for entry in entries:
+            ((title, page),) = entry.items()
+            assert page == f"{name}/{title}.md".lower().replace(" ", "-")
+            assert (MANUAL / page).read_text().startswith(f"# {title}\n")
 
 
 NOT_CONFIGURATION = ("title:", "rule_files:", "services:", "    ports:")
 """The first keys of the scenario, of Prometheus's configuration and of the Compose examples."""
 CONFIGURATIONS = [
     pytest.param(text, id=f"{page.stem}-{text.partition(':')[0]}")
-    for page in sorted(MANUAL.glob("*.md"))
+    for page in sorted(MANUAL.rglob("*.md"))
     for language, text in CODE_BLOCK.findall(page.read_text())
     if language == "yaml" and not text.startswith(NOT_CONFIGURATION)
 ]
@@ -108,7 +127,9 @@ def test_troubleshooting_quotes_messages_from_the_source() -> None:
         for node in ast.walk(ast.parse(file.read_text()))
         if isinstance(node, ast.Constant) and isinstance(node.value, str)
     )
-    cells = re.findall(r"^\| (.*?) \|", (MANUAL / "troubleshooting.md").read_text(), re.MULTILINE)
+    cells = re.findall(
+        r"^\| (.*?) \|", (MANUAL / "operating/troubleshooting.md").read_text(), re.MULTILINE
+    )
     quotes = [quote for cell in cells for quote in re.findall(r"`([^`]+)`", cell)]
     assert len(quotes) > 30
     assert [quote for quote in quotes if quote not in strings] == []

@@ -56,7 +56,9 @@ def test_named_commands_exist() -> None:
         for file in files
         for line in find_commands(file.read_text(errors="replace"))
     }
-    assert {"docs/monitoring.md", "deploy/prometheus/alerts.yml"} <= {file for file, _ in commands}
+    assert {"docs/operating/monitoring.md", "deploy/prometheus/alerts.yml"} <= {
+        file for file, _ in commands
+    }
     assert sorted(entry for entry in commands if find_unknown_word(entry[1])) == []
 
 

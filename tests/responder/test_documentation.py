@@ -1,4 +1,4 @@
-"""Check docs/responders.md and docs/writing-responders.md against the code."""
+"""Check docs/guides/responders.md and docs/guides/writing-a-responder.md against the code."""
 
 import re
 from pathlib import Path
@@ -13,7 +13,7 @@ from evictd.responder.api import TIMEOUT_SECONDS
 from evictd.responder.command_hook import build_environment
 
 MANUAL = Path(__file__).parents[2] / "docs"
-TEXT = (MANUAL / "writing-responders.md").read_text()
+TEXT = (MANUAL / "guides/writing-a-responder.md").read_text()
 
 
 def test_every_cancel_reason_is_documented() -> None:
@@ -31,7 +31,7 @@ def test_every_registration_field_is_documented() -> None:
     fields = set(Responder.__dataclass_fields__) - {"name", "respond", "restore"}
     named = set(re.findall(r"`([a-z_]+)`", TEXT))
     assert fields <= named
-    assert f"({TIMEOUT_SECONDS:g} s)" in (MANUAL / "responders.md").read_text()
+    assert f"({TIMEOUT_SECONDS:g} s)" in (MANUAL / "guides/responders.md").read_text()
 
 
 async def drain(_work: Work) -> None:

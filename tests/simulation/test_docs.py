@@ -1,4 +1,4 @@
-"""Check docs/simulate.md against the scenario format and the actual output."""
+"""Check docs/guides/simulation-and-replay.md against the scenario format and the actual output."""
 
 import re
 from pathlib import Path
@@ -8,14 +8,14 @@ from evictd.simulation.report import format_table
 from evictd.simulation.runner import run_scenario
 from evictd.simulation.scenario import PodForm, ScenarioForm, StepForm
 
-DOCUMENT = Path(__file__).parents[2] / "docs/simulate.md"
+DOCUMENT = Path(__file__).parents[2] / "docs/guides/simulation-and-replay.md"
 
 
 def test_documented_example_produces_documented_output() -> None:
     text = DOCUMENT.read_text()
     (example,) = re.findall(r"```yaml\n(.*?)```", text, re.DOTALL)
     (outcome,) = re.findall(r"```text\n(.*?)```", text, re.DOTALL)
-    scenario = parse_scenario(example, "docs/simulate.md", DOCUMENT.parent)
+    scenario = parse_scenario(example, "docs/guides/simulation-and-replay.md", DOCUMENT.parent)
     assert format_table(scenario, run_scenario(scenario)) + "\n" == outcome
 
 

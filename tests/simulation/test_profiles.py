@@ -11,8 +11,8 @@ from evictd.core.compiled_config import HOST, KUBELET, Profile
 from evictd.core.signals.thresholds import Threshold
 
 MANUAL = Path(__file__).parents[2] / "docs"
-PROFILES = (MANUAL / "profiles.md").read_text()
-RULES = (MANUAL / "eviction-rules.md").read_text()
+PROFILES = (MANUAL / "concepts/profiles.md").read_text()
+RULES = (MANUAL / "concepts/signals-and-thresholds.md").read_text()
 LEVELS = {
     value: name for name, value in re.findall(r"^\| ([\w ]+) \| `(min.*?)`", RULES, re.MULTILINE)
 }

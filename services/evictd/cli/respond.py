@@ -85,7 +85,7 @@ def respond_command(
     The eviction continues when COMMAND exits, and each line of output counts as progress. COMMAND
     receives SIGTERM if the responder is interrupted. Its environment includes EVICTION_NAMESPACE,
     EVICTION_POD, EVICTION_CONTAINER_ID, EVICTION_REASON and EVICTION_SIGNAL. The full list is in
-    docs/writing-responders.md.
+    docs/guides/writing-a-responder.md.
 
     Without --name, runs every entry under `responders:` in --config, or in the file that evictd
     last started with. `evictd up` also runs those; this command takes precedence while it runs.

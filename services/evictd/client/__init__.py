@@ -6,7 +6,7 @@
         async for change in cache.watch():
             ...
 
-See docs/python-api.md.
+See docs/reference/python-api.md.
 """
 
 from evictd.client.cache import Cache, CacheEntry, Change, Unreadable, connect

@@ -15,7 +15,7 @@ AddressChanges: TypeAlias = tuple[AddressChange, ...]
 
 RELOAD_ADVICE = (
     "If a proxy such as nginx forwards to it, reload that proxy now. To avoid this, give the proxy "
-    "a DNS resolver or a reloadCommand; see docs/proxies.md"
+    "a DNS resolver or a reloadCommand; see docs/operating/proxies-and-addresses.md"
 )
 
 

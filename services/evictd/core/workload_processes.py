@@ -1,7 +1,7 @@
 """Say which workloads `evictProcesses` covers, and treat one of their processes as a target.
 
-See docs/processes.md. The collector finds the process, the evictor requests its eviction and checks
-the result, and the responder signals it like a host process.
+See docs/guides/ending-one-process.md. The collector finds the process, the evictor requests its
+eviction and checks the result, and the responder signals it like a host process.
 """
 
 from enum import StrEnum

@@ -2,7 +2,8 @@
 
     from evictd.responder import Responder, Work, run
 
-The names in `__all__` are public; see docs/writing-responders.md. The submodules are internal:
+The names in `__all__` are public; see docs/guides/writing-a-responder.md.
+The submodules are internal:
 
 - `api`: `Responder` and `Work`
 - `handler_state_machine`, `handler_runner`, `broker_connection`: running a responder

@@ -3,7 +3,7 @@
 - `responder_harness` runs a responder against the real controller on an in-memory node.
 - `FakeRuntime` is an in-memory container runtime.
 
-Production code never imports this package. See docs/python-api.md.
+Production code never imports this package. See docs/reference/python-api.md.
 """
 
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult

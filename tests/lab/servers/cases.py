@@ -142,7 +142,7 @@ QUEUES = {
     "pool-metrics": with_metrics_port(POOL),
     "celery": CELERY,
     "celery-metrics": with_metrics_port(CELERY),
-    # This loses the job, as docs/processes.md warns.
+    # This loses the job, as docs/guides/ending-one-process.md warns.
     "celery-own": replace(CELERY, entry=OWN_SETTING, verify="true", ends="python", restarts=False),
 }
 

@@ -62,7 +62,7 @@ def parse_config(data: bytes) -> None:
 
 
 def read_config_seeds() -> Iterator[bytes]:
-    for page in sorted(ROOT.glob("docs/*.md")):
+    for page in sorted(ROOT.glob("docs/**/*.md")):
         yield from re.findall(rb"```yaml\n(.*?)```", page.read_bytes(), re.DOTALL)
     for directory in ("configuration", "kubelet"):
         files = sorted((ROOT / "tests" / "fixtures" / directory).rglob("*.*"))

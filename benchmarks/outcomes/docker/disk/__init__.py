@@ -1,1 +1,1 @@
-"""Whether a database keeps writing while its disk fills. See docs/downtime.md."""
+"""Whether a database keeps writing while its disk fills. See docs/benchmarks/downtime.md."""

@@ -8,7 +8,7 @@ from tests.lab.compose_stack import ROOT
 from benchmarks.outcomes.docker.disk.project import UNLISTED
 from benchmarks.outcomes.docker.names import PROJECT
 
-CLEANUP_PAGE = ROOT / "docs/image-cleanup.md"
+CLEANUP_PAGE = ROOT / "docs/guides/image-cleanup.md"
 
 
 def read_cleanup_example() -> dict[str, Any]:

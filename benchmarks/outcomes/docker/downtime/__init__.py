@@ -1,1 +1,1 @@
-"""How many requests to real servers fail during memory incidents. See docs/downtime.md."""
+"""How many requests to real servers fail in memory incidents. See docs/benchmarks/downtime.md."""

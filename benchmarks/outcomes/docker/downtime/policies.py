@@ -61,7 +61,7 @@ class Earlyoom(Policy):
 
 
 class Evictd(Policy):
-    """The shipped single container with a new file from `init`, edited as in docs/first-host.md."""
+    """The shipped single container, set up as in docs/operating/protect-your-first-host.md."""
 
     daemon_mib = 70
     idle_seconds = 20

@@ -1,4 +1,4 @@
-"""Format the results of single runs, and their ranges as the table of docs/downtime.md."""
+"""Format single runs, and their ranges as the table of docs/benchmarks/downtime.md."""
 
 from collections.abc import Mapping, Sequence
 

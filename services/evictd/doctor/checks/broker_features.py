@@ -26,7 +26,7 @@ def check_features(results: Mapping[Feature, bool | None]) -> Iterator[Finding]:
                 CHECK,
                 f"the broker does not support {feature}",
                 means=IMPACTS[feature],
-                remedy="enable it or use Mosquitto; docs/brokers.md lists the supported brokers",
+                remedy="enable it or use Mosquitto; docs/reference/brokers.md lists known brokers",
             )
     if untested := [feature for feature in Feature if results.get(feature) is None]:
         yield note(

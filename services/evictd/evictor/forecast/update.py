@@ -1,4 +1,4 @@
-"""Keep the forecasts up to date after each eviction pass. See docs/dashboard.md for the rule.
+"""Keep the forecasts up to date after each eviction pass. See docs/guides/dashboard.md.
 
 `growers` finds steady growth, `thresholds` the time that it leaves, and `outcomes` runs the victim
 selection on a `projection` of the node at that time. Only the first step runs on an idle host.

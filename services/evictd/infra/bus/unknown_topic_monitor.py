@@ -145,7 +145,7 @@ def _suggest_topic(topic: str) -> str:
         if similar := get_close_matches(level, names, n=1):
             path = next(kind.path for kind in _INPUTS if kind.levels[0] in similar)
             return f"unknown topic; did you mean {ROOT}/{{node}}/{path}?"
-    return "unknown topic; docs/protocol.md lists all topics"
+    return "unknown topic; docs/reference/mqtt-protocol.md lists all topics"
 
 
 def _is_probe_topic(topic: str) -> bool:

@@ -1,4 +1,6 @@
-"""Evict the workload whose growth causes memory or PID pressure. See docs/relief.md.
+"""Evict the workload whose growth causes memory or PID pressure.
+
+See docs/operating/choosing-the-victim.md.
 
 `attribution` measures the growth and finds the causes, `shortfall` picks the rule, and `rules`
 applies it to the ranking, unless `processes` finds a single process to end.
