@@ -333,7 +333,7 @@ def _evicted_event(
                 field: [item.responder for item in warnings if item.kind is kind]
                 for kind, field in RESPONDER_FIELDS.items()
             },
-            "killed": any(item.kind is WarningKind.KILLED for item in warnings),
+            "forceKilled": any(item.kind is WarningKind.KILLED for item in warnings),
             "warnings": [item.summary for item in warnings],
             "restarting": restarting,
             **({"restore": str(outlook)} if outlook else {}),

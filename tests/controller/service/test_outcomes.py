@@ -33,7 +33,7 @@ async def test_crashed_responder_and_kill_are_named(node):
     await node.register(SAVE, status="lost")
     await node.advance(11)
     data = await finish(node, killed=True)
-    assert (data["interruptedResponders"], data["killed"]) == ([SAVE], True)
+    assert (data["interruptedResponders"], data["forceKilled"]) == ([SAVE], True)
     assert data["warnings"] == [f"responder {SAVE} was interrupted", "it had to be killed"]
     assert 'it disconnected, after reporting "part 5 of 40"' in data["message"]
     assert "new disk" in data["message"]
