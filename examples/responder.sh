@@ -79,6 +79,7 @@ cleanup() {
         [ "$job" = finished ] || kill "$job"
     done
     kill "$subscription" # a clean disconnect suppresses the last will
+    wait "$subscription" # if one is sent after all, it must not come last
     publish "responders/$NAME" "{\"status\":\"disconnected\",$registration}"
     rm -r "$state_dir"
     exit 0

@@ -3886,7 +3886,7 @@ components:
         budgets keep counting it. `service`, `replicaName`, `aliases`, `addresses`
         and `attachedTo`
 
-        are as in its pod.'
+        are as in its pod. `startError` says why the last start failed.'
       type: object
       properties:
         uid:
@@ -3974,6 +3974,9 @@ components:
           - $ref: '#/components/schemas/DrainRecord'
           - type: 'null'
           default: null
+        startError:
+          type: string
+          default: ''
         epoch:
           type: integer
           default: 0

@@ -101,7 +101,7 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     `last_usage` (working set plus swap, in bytes) and `last_processes` are its usage when stopped.
     Its `group` is restored only when there is headroom for all members. `labels` lets disruption
     budgets keep counting it. `service`, `replica_name`, `aliases`, `addresses` and `attached_to`
-    are as in its pod.
+    are as in its pod. `start_error` says why the last start failed.
     """
 
     uid: str
@@ -124,6 +124,7 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     addresses: dict[str, str] = {}
     attached_to: tuple[str, ...] = ()
     drain: DrainRecord | None = None
+    start_error: str = ""
     epoch: int = 0
     rev: int = 0
 

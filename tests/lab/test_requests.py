@@ -3,6 +3,7 @@
 import json
 import shutil
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 from tests.lab.compose_stack import build_stack
@@ -152,7 +153,7 @@ def test_restart_loses_no_request_and_ends_at_a_broken_replica(replicas):
         before = shop.list_starts()
         assert "warning" not in shop.run("request", "shop/web", "--restart", "--strict")
         assert set(shop.list_starts()).isdisjoint(before)
-    assert shop.run("history").count("Restarted") == 6
+    assert shop.run("history").count("Stopped for a restart") == 6
 
     before = shop.list_starts()
     (shop.shared / "broken").touch()
@@ -183,7 +184,7 @@ def test_kill_during_a_restart_leaves_no_replica_stopped(replicas, victim):
     shop.until("the replica has started again", lambda: shop.list_starts()[0] != before[0])
     shop.wait_until_observed(*REPLICAS)
     assert all(shop.state(name)["Running"] for name in REPLICAS)
-    assert "Restarted" in shop.run("history")
+    assert "Stopped for a restart" in shop.run("history")
     assert set(shop.read("requests")) == {"ok"}
 
 
@@ -196,7 +197,7 @@ def test_undo_follows_the_original_command(built, tmp_path):
     }
     with run_shop(built, tmp_path, {"web": WEB}, responders=[responder]) as shop:
         for outage in ("none", "restart after the withdrawal", "crash before it"):
-            shop.run("request", "web")
+            shop.start("request", "web", "--wait")
             shop.until("the worker is paused", lambda: shop.read("log") == ["pause"])
             if outage.startswith("crash"):
                 shop.docker("kill", "evictd")
@@ -211,6 +212,7 @@ def test_undo_follows_the_original_command(built, tmp_path):
             for name in ("done", "log"):
                 (tmp_path / name).unlink()
 
+        assert shop.run("history").count("Canceled") == 3
         for name in ("done", "linger"):
             (tmp_path / name).touch()
         shop.run("request", "web")
@@ -230,6 +232,19 @@ def test_killed_workload_is_reported_everywhere(built, tmp_path):
         shop.wait_until_observed("once")
         assert "cannot be restarted" in shop.run("request", "once", "--restart", code=1)
         assert "it had to be killed" in shop.run("request", "once", "--strict", code=7)
+
+
+def test_failed_start_names_the_error(built, tmp_path):
+    program = shutil.copy("/bin/sleep", tmp_path)
+    with run_shop(
+        built, tmp_path, {"job": STUBBORN | {"command": ["/shared/sleep", "900"]}}
+    ) as shop:
+        Path(program).chmod(0o644)
+        output = shop.run("request", "job", "--restart", code=1)
+        assert "without a health check" in output
+        assert "permission denied" in output
+        assert "permission denied" in shop.run("status")
+        shop.wait_for_notification("it failed to start")
 
 
 def test_drain_sends_one_summary_and_outlasts_a_restart(built, tmp_path):

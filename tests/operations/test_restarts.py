@@ -1,5 +1,6 @@
 """The order of a restart's replicas, and the checks between them."""
 
+import asyncio
 from uuid import uuid4
 
 import pytest
@@ -7,6 +8,7 @@ from tests.views.bus import NODE, FakeBus, ago, pod
 
 from evictd.core.errors import HostError, InputError, NotFoundError
 from evictd.operations.restarts import Replacement, check_restart_support, find_replicas
+from evictd.operations.withdrawals import find_own_request
 from evictd_schemas import topics
 
 pytestmark = pytest.mark.looptime
@@ -66,3 +68,22 @@ async def test_failed_start_names_the_remedy():
     )
     with pytest.raises(HostError, match="evictd restore shop/web-1"):
         await replacement.wait_until_ready(5)
+
+
+async def test_incomplete_list_only_delays_the_next_replica():
+    bus, replacement = follow_replica()
+    bus.observe(new := replica(1))
+    await replacement.wait_until_ready(5)
+    incomplete = {"node": NODE, "time": ago(10), "signals": {}, "pods": [], "podsComplete": False}
+    bus.publish(topics.OBSERVATION, incomplete)
+    with pytest.raises(HostError, match=r"unknown state .* incomplete workload list"):
+        await replacement.check_stays_ready(5)
+    asyncio.get_running_loop().call_later(20, bus.observe, new)
+    await replacement.check_stays_ready(5)
+
+
+async def test_service_name_withdraws_the_current_replica():
+    bus = FakeBus()
+    bus.observe(replica(1), second := replica(2))
+    bus.request(target={"pod": {"name": "web-2", "uid": second["uid"]}})
+    assert find_own_request(bus.cache, "shop/web").message.spec.target.pod.name == "web-2"

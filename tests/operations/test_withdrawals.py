@@ -1,10 +1,12 @@
 """`withdraw` says whether the stop continues, as the real controller decides it."""
 
 import pytest
-from tests.controller.service.harness import DEFAULT, ControllerHarness
+from tests.controller.service.harness import DEFAULT, ControllerHarness, web
 
 from evictd.client import Cache
 from evictd.operations.withdrawals import find_own_request, withdraw_request
+from evictd.views.responders import responder_warnings
+from evictd_schemas.configuration import Configuration
 
 pytestmark = pytest.mark.looptime
 
@@ -41,3 +43,20 @@ async def test_result(case, continues, text):
     await node.kill()
     assert result.stop_continues is continues
     assert text in result.message
+
+
+@pytest.mark.parametrize(
+    ("status", "text"), [("lost", "evictions skip it"), ("disconnected", "withdraw the request")]
+)
+async def test_status_warns_of_a_responder_that_left_during_its_work(status, text):
+    node = ControllerHarness()
+    cache = Cache(node.router)
+    node.router.attach(cache)
+    await node.start()
+    await node.observe(web())
+    await node.register(SAVE, status="ready")
+    await node.request()
+    await node.register(SAVE, status=status)
+    (warning,) = responder_warnings(cache, Configuration(), "edge")
+    await node.kill()
+    assert text in warning

@@ -12,11 +12,11 @@ from evictd.cli.connection import utc_now
 from evictd.cli.options import config_option
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.parameter_types import Choice
+from evictd.core.protocol.constants import CLI_PARTICIPANT
 from evictd.fleet.certificates import VALID_DAYS
 from evictd.fleet.directory import FleetDirectory
 from evictd.fleet.logins import Login, LoginRole
 from evictd.infra.bus.address import PORT_MAX, PORTS
-from evictd.operations.reply_watcher import PARTICIPANT
 from evictd.views.formatting import EMPTY_CELL, STRUCTURED, Output, format_table
 
 _DIRECTORY = click.Path(file_okay=False, path_type=Path)
@@ -67,12 +67,12 @@ def add_node(directory: Path, name: str) -> None:
     "--as",
     "participant",
     metavar="DOMAIN/KEY",
-    help=f"Name to request or respond under. Default for a requester: {PARTICIPANT}.",
+    help=f"Name to request or respond under. Default for a requester: {CLI_PARTICIPANT}.",
 )
 def add_login(directory: Path, name: str, role: str, participant: str | None) -> None:
     """Write the credentials of a person or program."""
     if participant is None:
-        participant = PARTICIPANT if role == LoginRole.REQUESTER else ""
+        participant = CLI_PARTICIPANT if role == LoginRole.REQUESTER else ""
     fleet = FleetDirectory(directory)
     click.echo(fleet.add(Login(name=name, role=LoginRole(role), participant=participant)))
     _reload(fleet)

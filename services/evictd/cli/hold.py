@@ -23,7 +23,7 @@ from evictd.client import Cache
 from evictd.core.errors import HostError, InputError, NotFoundError, PeerError
 from evictd.core.formatting import sanitize_text
 from evictd.core.holds import CommandVerb
-from evictd.core.protocol.constants import CENTRAL_NODE
+from evictd.core.protocol.constants import CENTRAL_NODE, CLI_PARTICIPANT
 from evictd.core.signals.quantities import DurationError, DurationRangeError, parse_duration
 from evictd.evictor.operator_commands import describe_hold
 from evictd.infra.concurrency import in_thread
@@ -47,7 +47,7 @@ from evictd.operations.operator_commands import (
     resolve_hold_target,
     send_command,
 )
-from evictd.operations.reply_watcher import PARTICIPANT, TimedOutError
+from evictd.operations.reply_watcher import TimedOutError
 from evictd.views.formatting import STRUCTURED, Output
 from evictd.views.holds import get_file_holds, list_holds
 from evictd.views.node_health import explain_unresponsive
@@ -240,7 +240,8 @@ async def _remove_holds(bus: BusOptions, pod: str | None, output: str, *, only_f
 def _is_stored(state_directory: Path, node: str, pod: str | None) -> bool:
     """Return whether the local evictor has stored a matching hold of the CLI. Blocks on I/O."""
     return any(
-        name.startswith(f"{PARTICIPANT}/") and (pod is None or hold_file.matches_target(hold, pod))
+        name.startswith(f"{CLI_PARTICIPANT}/")
+        and (pod is None or hold_file.matches_target(hold, pod))
         for name, hold in read_stored_holds(state_directory, node, utc_now()).items()
     )
 
@@ -253,12 +254,14 @@ async def _end_on_bus(
     Holds that are not on this broker are ended only on `node`, never fleet-wide. `has_file` means
     that this host has that node's hold file, which is already updated.
     """
-    unretained = find_unretained_holds(cache, PARTICIPANT, node, pod)
-    holds = [*find_retained_holds(cache, PARTICIPANT, bus.node, pod), *unretained]
+    unretained = find_unretained_holds(cache, CLI_PARTICIPANT, node, pod)
+    holds = [*find_retained_holds(cache, CLI_PARTICIPANT, bus.node, pod), *unretained]
     clear_holds(cache, holds)
     ended = {hold.message.target for hold in holds}
     for other in list_holds(cache, node, utc_now()):
-        is_ended = other.sender == PARTICIPANT and (pod is None or other.message.target in ended)
+        is_ended = other.sender == CLI_PARTICIPANT and (
+            pod is None or other.message.target in ended
+        )
         if not is_ended and is_related(cache, node, other.message, pod):
             print_notice(f"still held by {other.sender}: {sanitize_text(other.description)}")
     removal.removed.extend(hold.message for hold in holds)

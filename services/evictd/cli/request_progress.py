@@ -74,6 +74,8 @@ async def follow_request(
         clear_if_final(cache, request, outcome)
     except asyncio.CancelledError:
         print_notice(describe_pending(request))
+        if message.spec.restart:
+            print_notice("once its stop has begun, the node starts the workload again in any case")
         raise
     finally:
         await watcher.close()

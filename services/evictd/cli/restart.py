@@ -19,6 +19,7 @@ from evictd.operations.restarts import (
     check_restart_support,
     choose_pause,
     find_replicas,
+    wait_for_complete_list,
 )
 from evictd.views.formatting import format_duration
 from evictd.views.node_health import explain_unreachable, rule_out_clock_skew
@@ -38,12 +39,15 @@ class RollingRestart:
     async def run(self, bus: BusOptions) -> int:
         """Return the exit code. Raises `HostError` for a replica that does not become ready."""
         async with bus.connect(writable=True) as cache:
-            node, pods = find_replicas(cache, self.options.pod, self.options.uid)
+            node, _ = find_replicas(cache, self.options.pod, self.options.uid)
             check_restart_support(cache, node)
             await rule_out_clock_skew(cache, node)
             if problem := explain_unreachable(cache, node, utc_now()):
                 raise PeerError(f"{node} is unreachable: {problem}")
-            self._announce(pods)
+            await wait_for_complete_list(cache, node)
+            _, pods = find_replicas(cache, self.options.pod, self.options.uid)
+            if not self.options.dry_run:
+                self._announce(pods)
             remaining = [Replacement(cache, node, pod) for pod in pods]
             try:
                 with anyio.move_on_after(bus.timeout):
@@ -104,7 +108,8 @@ class RollingRestart:
         await replica.wait_until_ready(self.ready_seconds)
         pause = choose_pause(pod, self.pause_seconds)
         if is_last:
-            await replica.check_stays_ready(0 if pod.has_health_check else MIN_UPTIME_SECONDS)
+            default = 0 if pod.has_health_check else MIN_UPTIME_SECONDS
+            await replica.check_stays_ready(self.pause_seconds or default)
             print_notice(f"{name} is ready")
         else:
             print_notice(f"{name} is ready; the next replica follows in {format_duration(pause)}")

@@ -309,9 +309,7 @@ def _evicted_event(
         details += " (simulated stop on a demo node)"
     outlook = Outlook.AUTOMATIC if restarting else None
     if workload is not None and not (restarting or rules.simulated):
-        is_own = responder == DEFAULT_RESPONDER and (
-            workload.action != EvictionAction.WEBHOOK or status.type == RequestType.HARD
-        )
+        is_own = _was_stopped_by_evictd(eviction, workload)
         reason = status.reason or Reason()
         outlook, text = describe_outlook(workload, reason, is_stopped_by_evictd=is_own)
         details += f"; {text[:EXPLANATION_LENGTH_MAX]}" if text else ""
@@ -343,6 +341,20 @@ def _evicted_event(
             **({"simulated": True} if rules.simulated else {}),
         },
     )
+
+
+def _was_stopped_by_evictd(eviction: Eviction, workload: Pod) -> bool:
+    """The built-in responder reports nothing if the target has exited before its activation.
+
+    Under pressure, its report may only be late.
+    """
+    status = eviction.status
+    entry = responder_status(status.responders, DEFAULT_RESPONDER)
+    if entry is None or last_started_responder(eviction) != DEFAULT_RESPONDER:
+        return False
+    if entry.heartbeat_time is None and (status.reason or Reason()).signal is None:
+        return False
+    return workload.action != EvictionAction.WEBHOOK or status.type == RequestType.HARD
 
 
 def _process_evicted_event(
@@ -396,11 +408,14 @@ def _describe_eviction(eviction: Eviction, requesters: list[str], *, is_restart:
 
 def _failed_event(rules: ControllerRules, eviction: Eviction, cause: str, now: Now) -> Emit:
     condition = find_condition(eviction.status.conditions, RequestConditionType.FAILED)
+    message = "" if condition is None else condition.message
+    if cause == ConditionReason.CANCELED:
+        message = f"no request to evict {_subject(eviction)} remains"
     return _eviction_event(
         rules,
         eviction,
         FAILURE_EVENT_REASONS.get(ConditionReason(cause), "EvictionFailed"),
-        condition.message if condition is not None else "",
+        message,
         now,
         transition=cause,
         details={

@@ -440,7 +440,7 @@ def still_stopped(rules: Rules, name: str, workload: StoppedWorkload, now: Now) 
     """Build the `StillStopped` event, which gives the reason and the remedy."""
     seconds, why = now.boot_seconds - workload.since_boot_seconds, workload.why
     if workload.stopped.signal is None:
-        why = "it failed to start"
+        why = f"it failed to start: {workload.stopped.start_error or 'see its log'}"
     remedy = "" if workload.refusal else f"; {suggest_restore(name)}"
     return _build_stopped_event(
         rules,

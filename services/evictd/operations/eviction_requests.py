@@ -22,6 +22,7 @@ from evictd.core.protocol.conditions import (
     is_request_finished,
 )
 from evictd.core.protocol.constants import (
+    CLI_PARTICIPANT,
     ONLINE_STATUSES,
     ConditionReason,
     Intent,
@@ -42,7 +43,6 @@ from evictd.operations.name_lookup import (
     resolve_name,
 )
 from evictd.operations.reply_watcher import (
-    PARTICIPANT,
     ChangeWatcher,
     TimedOutError,
     explain_early_expiry,
@@ -310,7 +310,7 @@ class RequestOptions:
     grace: int | None
     reason: str | None
     dry_run: bool
-    requester: str = PARTICIPANT
+    requester: str = CLI_PARTICIPANT
     expiration_time: datetime | None = None
     restart: bool = False
     annotations: dict[str, str] = field(default_factory=dict)

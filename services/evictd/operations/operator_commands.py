@@ -16,6 +16,7 @@ from evictd.core.errors import NotFoundError
 from evictd.core.formatting import qualified_name
 from evictd.core.holds import CommandVerb
 from evictd.core.identity import is_pattern
+from evictd.core.protocol.constants import CLI_PARTICIPANT
 from evictd.evictor.operator_commands import FINAL_COMMAND_STATES, CommandState
 from evictd.operations.name_lookup import (
     find_one,
@@ -26,7 +27,6 @@ from evictd.operations.name_lookup import (
     resolve_name,
 )
 from evictd.operations.reply_watcher import (
-    PARTICIPANT,
     ChangeWatcher,
     explain_early_expiry,
     is_rejection,
@@ -58,7 +58,7 @@ class AddressedCommand:
     node: str
     name: str
     message: OperatorCommand
-    sender: str = PARTICIPANT
+    sender: str = CLI_PARTICIPANT
 
     @property
     def levels(self) -> dict[str, str]:
@@ -123,7 +123,7 @@ def resolve_hold_name(cache: Cache, text: str) -> str:
 
 
 def list_own_commands(
-    cache: Cache, verb: str, node: str | None = None, sender: str = PARTICIPANT
+    cache: Cache, verb: str, node: str | None = None, sender: str = CLI_PARTICIPANT
 ) -> Iterator[CacheEntry[OperatorCommand]]:
     """Yield a sender's retained commands of one type: hold, restore or forget."""
     for entry in cache.objects(topics.OPERATOR_COMMAND, node):

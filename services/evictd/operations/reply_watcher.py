@@ -11,8 +11,6 @@ from evictd.infra.concurrency import cancel_and_wait
 from evictd.views.formatting import format_duration
 from evictd_schemas.topics import Topic
 
-PARTICIPANT = "evictd.io/cli"
-"""The sender name in the MQTT topics of all eviction requests and commands from the CLI."""
 REJECTED_REASON = "MessageRejected"
 
 

@@ -27,6 +27,8 @@ PAUSE_SECONDS = 15.0
 """The default time between replicas. nginx avoids a server for 10 s after a failed request."""
 UNCHECKED_PAUSE_SECONDS = 30.0
 """The same without a health check, where it must also cover the program's startup."""
+UNKNOWN_SECONDS_MAX = 60.0
+"""How long to wait for a complete list of workloads. One is incomplete while a container exits."""
 POLL_SECONDS = 0.2
 
 
@@ -58,6 +60,15 @@ def find_replicas(cache: Cache, text: str, uid: str | None) -> tuple[str, list[P
     return node, replicas
 
 
+async def wait_for_complete_list(cache: Cache, node: str) -> None:
+    """Raise `HostError` if the node's observations keep omitting workloads, such as a replica."""
+    with anyio.move_on_after(UNKNOWN_SECONDS_MAX):
+        while problem := list_node_workloads(cache, node).problem:  # noqa: ASYNC110 - polls a local cache
+            await anyio.sleep(POLL_SECONDS)
+        return
+    raise HostError(f"cannot restart anything on {node}: {problem}; run `evictd doctor`")
+
+
 def check_restart_support(cache: Cache, node: str) -> None:
     """Raise `InputError` unless the node's workers know `restart`. Older ones would only stop."""
     if not (workers := list_protecting_workers(cache, node)):
@@ -87,7 +98,9 @@ class Replacement:
     _uid: str | None = None
 
     def is_old_running(self) -> bool:
-        return any(pod.uid == self.old.uid for pod in _list_running(self.cache, self.node))
+        """In doubt it is, since the node refuses a request for an instance that has ended."""
+        uids = (pod.uid for pod in _list_running(self.cache, self.node))
+        return self.old.uid in uids or bool(self._explain_unknown())
 
     async def wait_until_ready(self, seconds: float) -> None:
         with anyio.move_on_after(seconds):
@@ -98,16 +111,20 @@ class Replacement:
         raise self._build_error(f"{state} after {format_duration(seconds)}")
 
     async def check_stays_ready(self, seconds: float = 0.0) -> None:
+        """Return at the first sign of readiness after `seconds`."""
         end_seconds = anyio.current_time() + seconds
-        while self._is_ready():
-            if anyio.current_time() >= end_seconds:
-                return
-            await anyio.sleep(POLL_SECONDS)
-        raise self._build_error("is no longer known to be ready")
+        with anyio.move_on_after(seconds + UNKNOWN_SECONDS_MAX):
+            while (is_ready := self._is_ready()) is not False:
+                if is_ready and anyio.current_time() >= end_seconds:
+                    return
+                await anyio.sleep(POLL_SECONDS)
+            raise self._build_error("is no longer ready")
+        raise self._build_error("is in an unknown state")
 
-    def _is_ready(self) -> bool:
+    def _is_ready(self) -> bool | None:
+        """Return None while the node is silent or its list of workloads is incomplete."""
         if self._explain_unknown():
-            return False
+            return None
         old, running = self.old, _list_running(self.cache, self.node)
         new = next((pod for pod in running if _is_successor(pod, old)), None)
         if self._uid is not None and (new is None or new.uid != self._uid):
@@ -115,8 +132,12 @@ class Replacement:
         if new is not None:
             self._uid = new.uid
             return new.ready
-        if any(item.message.uid == old.uid for item in self.cache.objects(topics.STOPPED)):
-            raise self._build_error(f"did not start again; {suggest_restore(qualified_name(old))}")
+        for entry in self.cache.objects(topics.STOPPED, self.node):
+            if entry.message.uid == old.uid:
+                why, remedy = entry.message.start_error, suggest_restore(qualified_name(old))
+                raise self._build_error(
+                    f"did not start again: {why or 'a stop was requested'}; {remedy}"
+                )
         return False
 
     def _explain_unknown(self) -> str:

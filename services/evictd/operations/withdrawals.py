@@ -8,6 +8,8 @@ from msgspec import Struct
 
 from evictd.client import Cache, CacheEntry
 from evictd.core.errors import InputError
+from evictd.core.formatting import qualified_name
+from evictd.core.identity import service_key
 from evictd.core.plain_words import name_participants
 from evictd.core.protocol.conditions import (
     has_eviction_intent,
@@ -15,14 +17,25 @@ from evictd.core.protocol.conditions import (
     is_eviction_finished,
     is_request_finished,
 )
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, Intent, RequestConditionType
+from evictd.core.protocol.constants import (
+    CLI_PARTICIPANT,
+    DEFAULT_RESPONDER,
+    Intent,
+    RequestConditionType,
+)
 from evictd.core.protocol.responders import is_past_point_of_no_return
 from evictd.operations.eviction_requests import CLEAR_TIMEOUT_SECONDS, find_eviction
-from evictd.operations.name_lookup import find_one, request_names, resolve_name
-from evictd.operations.reply_watcher import PARTICIPANT
+from evictd.operations.name_lookup import find_one, list_known_pods, request_names, resolve_name
 from evictd.views.evictions import get_request_status, target_of
 from evictd.views.node_health import explain_unresponsive
-from evictd_schemas import Eviction, EvictionRequest, EvictionRequestSpec, RequestStatus, topics
+from evictd_schemas import (
+    Eviction,
+    EvictionRequest,
+    EvictionRequestSpec,
+    Pod,
+    RequestStatus,
+    topics,
+)
 
 POLL_SECONDS = 0.1
 
@@ -136,7 +149,7 @@ def list_own_requests(cache: Cache, requester: str) -> Iterator[CacheEntry[Evict
 
 
 def list_finished_requests(
-    cache: Cache, requester: str = PARTICIPANT
+    cache: Cache, requester: str = CLI_PARTICIPANT
 ) -> Iterator[CacheEntry[EvictionRequest]]:
     """Yield a requester's eviction requests that have a final status."""
     for entry in list_own_requests(cache, requester):
@@ -145,7 +158,7 @@ def list_finished_requests(
 
 
 def find_own_request(
-    cache: Cache, name: str, requester: str = PARTICIPANT
+    cache: Cache, name: str, requester: str = CLI_PARTICIPANT
 ) -> CacheEntry[EvictionRequest]:
     """Find a requester's request by name, preferring a pending one to a finished one.
 
@@ -153,7 +166,7 @@ def find_own_request(
     """
     requests = [*list_own_requests(cache, requester)]
     if not any(name in request_names(entry) for entry in requests):
-        name = resolve_name(cache, name)
+        name = _find_requested_replica(cache, name, requests) or resolve_name(cache, name)
     matches = [entry for entry in requests if name in request_names(entry)]
     if not matches:
         for entry in cache.objects(topics.REQUEST):
@@ -163,5 +176,18 @@ def find_own_request(
                 )
     finished = {entry.topic for entry in list_finished_requests(cache, requester)}
     pending = [entry for entry in matches if entry.topic not in finished]
-    kind = "CLI request" if requester == PARTICIPANT else "request"
+    kind = "CLI request" if requester == CLI_PARTICIPANT else "request"
     return find_one(kind, name, pending or requests, request_names)
+
+
+def _find_requested_replica(
+    cache: Cache, service: str, requests: list[CacheEntry[EvictionRequest]]
+) -> str | None:
+    """Return a service's only replica with a pending request, as during a restart, or None."""
+    targets = {target_of(entry) for entry in requests if not _is_finished(cache, entry)}
+    names = targets.intersection(
+        qualified_name(pod)
+        for _, pod in list_known_pods(cache)
+        if isinstance(pod, Pod) and service in (pod.service, service_key(pod))
+    )
+    return names.pop() if len(names) == 1 else None

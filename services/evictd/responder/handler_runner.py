@@ -335,7 +335,9 @@ class ResponderRunner:
         except Exception as error:
             description = redact(f"{type(error).__name__}: {error}")
             log.error(  # noqa: TRY400 - formatting a traceback blocks
-                "responder handler failed",
+                "responder failed to undo its work"
+                if callback is self._responder.restore
+                else "responder handler failed",
                 pod=work.pod.name,
                 error=description,
                 frames=_format_frames(error),

@@ -46,6 +46,8 @@ class Undo:
         if await self._wait_until_due(work):
             output = await self.command.respond(work)
             log.info("undo command finished", pod=qualified_name(work.pod), output=output)
+        elif work.cancel_reason is not CancelReason.STOPPING:
+            log.info("undo command skipped: the instance has exited", pod=qualified_name(work.pod))
 
     async def _wait_until_due(self, work: Work) -> bool:
         """Return False if the instance has exited, or if this process is shutting down."""

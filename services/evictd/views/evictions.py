@@ -89,7 +89,7 @@ def describe_outcome(eviction: Eviction) -> str:
     """Like `describe_state`, but name a requested restart and the end of one process."""
     state = describe_state(eviction.status.conditions, dry_run=eviction.status.dry_run)
     if state == "Evicted" and eviction.status.restart and is_restarting(eviction.status):
-        return "Restarted"
+        return "Stopped for a restart"
     return "Process ended" if state == "Evicted" and find_process_workload(eviction) else state
 
 

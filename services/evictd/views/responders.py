@@ -97,20 +97,28 @@ def _format_report(entry: ResponderStatus, now: datetime) -> str:
 
 
 def responder_warnings(cache: Cache, configuration: Configuration, node: str) -> tuple[str, ...]:
-    """Return a warning for each responder of the node that is lost, or configured but absent."""
-    configured = {entry.name for entry in configuration.responders}
-    lost = tuple(
-        f"responder {entry.place.participant} has lost its connection, so evictions skip it; "
-        f"start it, or unregister it with `mosquitto_pub -r -n -t {shlex.quote(entry.topic)}`"
-        for entry in cache.objects(topics.REGISTRATION, node)
-        if entry.message.status == PresenceStatus.LOST and entry.place.participant not in configured
-    )
-    return lost + tuple(
-        f"configured responder {entry.name} is not running, so evictions skip it; restart evictd "
-        "if the configuration changed, or check the responder log and the broker's access list"
+    """Return a warning for each absent responder that evictions skip or wait for."""
+    warnings = {
+        entry.name: f"configured responder {entry.name} is not running, so evictions skip it; "
+        "restart evictd if the configuration changed, or check the responder log and the "
+        "broker's access list"
         for entry in configuration.responders
         if not _is_running(cache, node, entry.name)
-    )
+    }
+    for entry in cache.objects(topics.REGISTRATION, node):
+        name, status = entry.place.participant, entry.message.status
+        evictions = format_active_evictions(cache, node, name)
+        if status == PresenceStatus.DISCONNECTED and evictions != format_list(()):
+            warnings[name] = (
+                f"responder {name} has shut down, and the eviction {evictions} waits for it until "
+                "its deadline; start it, or withdraw the request"
+            )
+        elif status == PresenceStatus.LOST and name not in warnings:
+            warnings[name] = (
+                f"responder {name} has lost its connection, so evictions skip it; start it, or "
+                f"unregister it with `mosquitto_pub -r -n -t {shlex.quote(entry.topic)}`"
+            )
+    return tuple(warnings.values())
 
 
 def _is_running(cache: Cache, node: str, name: str) -> bool:

@@ -35,7 +35,7 @@ async def test_crashed_responder_and_kill_are_named(node):
     data = await finish(node, killed=True)
     assert (data["interruptedResponders"], data["forceKilled"]) == ([SAVE], True)
     assert data["warnings"] == [f"responder {SAVE} was interrupted", "it had to be killed"]
-    assert 'it disconnected, after reporting "part 5 of 40"' in data["message"]
+    assert 'it disconnected, and its last report was "part 5 of 40"' in data["message"]
     assert "new disk" in data["message"]
 
 
@@ -94,3 +94,12 @@ async def test_misspelled_restart_stops_nothing(node, field):
     await node.request(**{field: True})
     assert node.eviction() is None
     assert "use spec.restart" in node.event("MessageRejected")["data"]["message"]
+
+
+async def test_workload_that_exited_by_itself_is_not_said_to_stay_stopped(node):
+    await begin(node)
+    await node.request()
+    await node.report(SAVE, completionTime=node.time(), failed=True)
+    await node.observe(empty=True)
+    await node.advance(6)
+    assert node.event("Evicted")["data"]["restore"] == "external"

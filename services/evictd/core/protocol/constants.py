@@ -35,6 +35,8 @@ LOCAL_STORAGE = "evictd.io/local-storage"
 RESTART_ABOVE = "evictd.io/restart-above"
 """The requester name that the evictor uses when a workload stays above its `restartAbove`."""
 PRESSURE_REQUESTERS = (NODE_PRESSURE, LOCAL_STORAGE, RESTART_ABOVE)
+CLI_PARTICIPANT = "evictd.io/cli"
+"""The sender name in the MQTT topics of all eviction requests and commands from the CLI."""
 RESTART_FEATURE = "restart"
 """In a WorkerStatus: the worker knows a request's `restart` field."""
 EXPECTED_MAX = timedelta(seconds=315_360_000)

@@ -61,7 +61,7 @@ def _list_unfinished_responders(status: EvictionStatus) -> Iterator[EvictionWarn
         elif entry.name != DEFAULT_RESPONDER and states.get(entry.name) in unfinished:
             why = describe_interruption(entry.interrupted_reason or "the workload exited first")
             if entry.message:
-                why += f', after reporting "{sanitize_text(entry.message)}"'
+                why += f', and its last report was "{sanitize_text(entry.message)}"'
             kind = WarningKind.INTERRUPTED if entry.heartbeat_time else WarningKind.SKIPPED
             yield EvictionWarning(kind, entry.name, why)
 

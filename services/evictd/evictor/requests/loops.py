@@ -21,7 +21,7 @@ def detect_loop(
     """Emit `EvictionLoop` once for an instance that its record has counted since `before`.
 
     A restart in place leaves no `Stopped` record, and an operator's eviction no request of the
-    evictor, so the higher count applies. A requested stop after a manual start is no loop.
+    evictor, so the higher count applies. A requested stop never reports a loop.
     """
     earlier, record = before.record_of(key), restores.record_of(key)
     evictions, stops, ends = record.evictions, record.stops, record.list_evictions(now)
@@ -33,8 +33,7 @@ def detect_loop(
     elif stops and earlier.stops and stops.published.count > earlier.stops.published.count:
         pod, count, first = stops.published.pod, stops.published.count, stops.first_boot_seconds
         is_requested = restores.absent[key].stopped.signal is None
-        is_manual = is_requested and not earlier.stops.published.returned
-        if is_manual or now.boot_seconds - first > EVICTION_WINDOW_SECONDS:
+        if is_requested or now.boot_seconds - first > EVICTION_WINDOW_SECONDS:
             return restores, ()
     else:
         return restores, ()

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from evictd.core.bounded import store_recent
 from evictd.core.drains import REASON_LENGTH_MAX, format_names, format_restore_command
 from evictd.core.restore_outlook import Outlook
-from evictd.gateway.notifications.notices import TEXT_LENGTH_MAX, Notice, format_warnings
+from evictd.gateway.notifications.notices import TEXT_LENGTH_MAX, WORK_LOST, Notice, format_warnings
 from evictd_schemas import Event
 
 QUIET_SECONDS = 3.0
@@ -66,7 +66,7 @@ def _summarize(node: str, drain: _Drain) -> Notice:
     title = f"the host was {'partly ' if running else ''}drained"
     sentences = [f'A drain stopped {format_names(drain.stopped)} for "{drain.reason}".']
     if warned := [f"{name} ({text})" for name, text in drain.stopped.items() if text]:
-        title += ", and work may have been lost"
+        title += WORK_LOST
         sentences.append(f"Check {format_names(warned)}.")
     if running:
         sentences.append(f"It could not stop {format_names(running)}.")

@@ -16,6 +16,7 @@ from evictd_schemas import Event, StepOutcome
 from evictd_schemas.integrations import NotificationKind
 
 TEXT_LENGTH_MAX = 1_000
+WORK_LOST = ", and work may have been lost"
 KEYS_MAX = 10_000
 SEVERITIES: dict[NotificationKind, str] = {
     "unrelieved": "failure",
@@ -134,7 +135,7 @@ def _notice_for_stop(node: str, event: Event, subject: str, text: str) -> Notice
     elif event.data.get("reason") == "StillDrained":
         title = "the host is still drained"
     elif format_warnings(event):
-        title += ", and work may have been lost"
+        title += WORK_LOST
     elif event.data.get("reason") == "ProcessEvicted":
         title = f"a runaway process in {subject} was ended"
     elif event.data.get("reason") == "EvictionLoop":
@@ -238,7 +239,14 @@ def list_awaited(notices: Sequence[Notice]) -> set[tuple[str, str]]:
 
 def compose(notices: Sequence[Notice], omitted: int) -> tuple[str, str, str]:
     """Return the title, body and severity of one message. The most urgent notice is the title."""
-    main = min(notices, key=lambda item: (list(SEVERITIES).index(item.kind), not item.is_loop))
+    main = min(
+        notices,
+        key=lambda item: (
+            list(SEVERITIES).index(item.kind),
+            not item.is_loop,
+            not item.title.endswith(WORK_LOST),
+        ),
+    )
     same = [item for item in notices if (item.node, item.workload) == (main.node, main.workload)]
     others = len(notices) + omitted - (len(same) if main.workload else 1)
     title = f"evictd on {main.node}: {main.title}"

@@ -15,6 +15,7 @@ import structlog
 
 from evictd.core import bridge_topics
 from evictd.core.bounded import store_recent
+from evictd.core.protocol.constants import CLI_PARTICIPANT
 from evictd.infra.bus.presence import Presence, StatusVerdict
 from evictd.infra.bus.receive_queue import CONGESTED_LENGTH
 from evictd.infra.bus.retained_loss_detection import Revision, RevisionLedger, read_revision
@@ -230,6 +231,12 @@ class Intake:
         elif parsed.kind is topics.REPORT and not listed and topic not in self._router.retained:
             # Eviction names are reused, so clearing a responder's report does not claim its topic.
             self._router.disown(topic)
+        elif (
+            _is_cli_request(parsed)
+            and not listed
+            and payload != self._router.retained.get(topic, b"")
+        ):
+            self._router.disown(topic)  # Repairing it would undo another command's withdrawal.
         if topic in self._router.own:
             self._handle_owned(parsed, topic, payload, listed=listed)
         elif payload and not listed and self._is_sole_writer(parsed):
@@ -357,6 +364,10 @@ class Intake:
             self.status_outdated.set()
         elif topic in self._router.own:
             self._outbox.put(topic, self._router.retained.get(topic, b""), retain=True)
+
+
+def _is_cli_request(parsed: ParsedTopic[Any]) -> bool:
+    return parsed.kind is topics.REQUEST and parsed.participant == CLI_PARTICIPANT
 
 
 def _should_retain(parsed: ParsedTopic[Any], payload: bytes) -> bool:

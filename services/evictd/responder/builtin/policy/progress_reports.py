@@ -11,7 +11,7 @@ from msgspec import structs
 from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.drains import record_drain
-from evictd.core.effects import Publish, Retract, StopOutcome, StopResult
+from evictd.core.effects import Publish, Retract, StartOutcome, StopOutcome, StopResult
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import restore_memory_bytes, restore_process_count
 from evictd.core.protocol.constants import (
@@ -29,6 +29,7 @@ from evictd.responder.builtin.policy.kubernetes_default_responder import (
     PAUSE_BASE_SECONDS,
     PAUSE_MAX_SECONDS,
 )
+from evictd.responder.builtin.policy.orders import describe_start_error
 from evictd.responder.builtin.policy.state import Phase, ResponderEffect, StopState
 from evictd_schemas import PodReference, Reason, Report, RetryableFailure, Stopped, topics
 
@@ -208,9 +209,9 @@ def report_waiting(state: StopState, message: str, now: Now, *, pause_seconds: f
 
 
 def record_stopped(
-    rules: Rules, state: StopState, now: Now, *, attempts: int = 0
+    rules: Rules, state: StopState, now: Now, *, failure: StartOutcome | None = None
 ) -> tuple[Publish, ...]:
-    """Publish the workload's `Stopped` record. `attempts` counts starts that already failed."""
+    """Publish the workload's `Stopped` record. `failure` is the result of a failed restart."""
     pod = state.pod
     if state.eviction is None or pod is None or is_process(pod) or is_replaced(pod):
         return ()
@@ -227,7 +228,8 @@ def record_stopped(
         depends_on=pod.depends_on,
         group=pod.group,
         labels=pod.labels,
-        attempts=attempts,
+        attempts=0 if failure is None else 1,
+        start_error="" if failure is None else describe_start_error(failure),
         service=pod.service,
         replica_name=pod.replica_name,
         aliases=pod.aliases,

@@ -425,7 +425,9 @@ def _on_start_result(
     if eviction_actions.should_retry_start(state, outcome):
         retry = WakeAt(boot_seconds=now.boot_seconds + eviction_actions.START_RETRY_SECONDS)
         return structs.replace(state, attempts=state.attempts + 1), (retry,)
-    record = () if outcome.runs else progress_reports.record_stopped(rules, state, now, attempts=1)
+    record = (
+        () if outcome.runs else progress_reports.record_stopped(rules, state, now, failure=outcome)
+    )
     state, effects = _reconcile(rules, structs.replace(state, phase=Phase.DONE), now)
     return state, (*effects, *record)
 
