@@ -8,12 +8,12 @@ from msgspec import structs
 from evictd.core.backoff import back_off_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import StartOutcome, StartResult
-from evictd.core.formatting import qualified_name, sanitize_text
+from evictd.core.formatting import qualified_name
 from evictd.core.identity import is_started_again
 from evictd.core.orders import OrderKind, OrderState
-from evictd.core.protocol.constants import MESSAGE_LENGTH_MAX
 from evictd.core.time import truncate_to_second
 from evictd.core.workload_policy import RestorePolicy
+from evictd.responder.builtin.policy.progress_reports import describe_start_error
 from evictd.responder.builtin.policy.stop_state_machine import check_mode
 from evictd_schemas import Moment, Order, OrderStatus, Pod, PodReference, StepOutcome, Stopped
 
@@ -118,10 +118,6 @@ def restore_result(
         start_error=describe_start_error(outcome),
         next_try_time=truncate_to_second(next_try_time),
     )
-
-
-def describe_start_error(outcome: StartOutcome) -> str:
-    return sanitize_text(outcome.why or outcome.result)[:MESSAGE_LENGTH_MAX]
 
 
 def is_running_again(record: Stopped, namespace: str, name: str, pods: Iterable[Pod]) -> bool:

@@ -12,7 +12,7 @@ from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.drains import record_drain
 from evictd.core.effects import Publish, Retract, StartOutcome, StopOutcome, StopResult
-from evictd.core.formatting import qualified_name
+from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.pods import restore_memory_bytes, restore_process_count
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
@@ -29,7 +29,6 @@ from evictd.responder.builtin.policy.kubernetes_default_responder import (
     PAUSE_BASE_SECONDS,
     PAUSE_MAX_SECONDS,
 )
-from evictd.responder.builtin.policy.orders import describe_start_error
 from evictd.responder.builtin.policy.state import Phase, ResponderEffect, StopState
 from evictd_schemas import PodReference, Reason, Report, RetryableFailure, Stopped, topics
 
@@ -270,6 +269,10 @@ def signal_of(state: StopState) -> str | None:
     if state.eviction is None or state.eviction.status.reason is None:
         return None
     return state.eviction.status.reason.signal
+
+
+def describe_start_error(outcome: StartOutcome) -> str:
+    return sanitize_text(outcome.why or outcome.result)[:MESSAGE_LENGTH_MAX]
 
 
 def describe_oom_kill(target: PodReference) -> str:
