@@ -80,6 +80,7 @@ async def test_slow_loop_is_reported_again_when_its_stops_become_unclean():
             "Evicted",
             cause=offender(),
             restore="auto",
+            signal="memory.available",
             warnings=["killed"] * (hour > 2),
         )
         for hour in range(6)
