@@ -7,6 +7,7 @@ from unittest.mock import patch
 
 import anyio
 import pytest
+from msgspec import structs
 from tests.lab.projects import first_exit_code
 from tests.lab.test_docker_runtime import (
     SLOW_ENGINE_SECONDS,
@@ -75,7 +76,9 @@ async def test_hard_eviction_bypasses_a_hung_engine(
     URGENCY.set(Urgency.HARD)
     async with hung(bench.engine):
         assert await executor.look_up(web.reference, None) == web.pod
-        assert await executor.stop(web.reference, grace) == STOPPED_DIRECTLY
+        assert await executor.stop(web.reference, grace) == structs.replace(
+            STOPPED_DIRECTLY, killed=code == 137
+        )
 
     async def stays_stopped() -> bool:
         state = await bench.docker("inspect", "-f{{.State.Status}}", container)

@@ -44,7 +44,9 @@ def list_warnings(status: EvictionStatus) -> list[EvictionWarning]:
     """Return the responders that did not finish their work, and then a kill of the workload."""
     warnings = list(_list_unfinished_responders(status))
     if any(entry.oom_killed for entry in status.responders):
-        warnings.append(EvictionWarning(WarningKind.OOM_KILLED))
+        warnings.append(
+            EvictionWarning(WarningKind.OOM_KILLED, detail="the kernel's OOM killer ended it")
+        )
     elif any(entry.killed for entry in status.responders):
         warnings.append(EvictionWarning(WarningKind.KILLED, detail="it did not exit in time"))
     return warnings
