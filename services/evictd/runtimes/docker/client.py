@@ -7,7 +7,7 @@ import json
 import math
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
-from contextlib import AbstractAsyncContextManager, suppress
+from contextlib import AbstractAsyncContextManager, closing, suppress
 from datetime import datetime
 from functools import partial
 from typing import Any, TypeVar
@@ -340,7 +340,8 @@ class Engine:
 
         async def request() -> Any:
             async with self._query("events", params=parameters) as response:
-                return [json.loads(line) async for line in response.content]
+                with closing(response):  # aiodocker leaves it open after a cancellation
+                    return [json.loads(line) async for line in response.content]
 
         return await self._fetch("events", INSPECT_SECONDS, tuple[EngineEvent, ...], request)
 
