@@ -331,3 +331,16 @@ def test_topic_responder_reaches_a_client_with_the_workload_login(stack: Compose
     run_cli(stack, "request", "pump")
 
     assert json.loads(stack.compose(*session, "-C", "1", "-W", "60"))["state"] == "Active"
+
+
+def test_requested_restart_can_be_repeated(stack: ComposeStack) -> None:
+    def read_start() -> str:
+        return stack.engine.docker("inspect", "--format={{.State.StartedAt}}", "restarted")
+
+    start_workload(stack, "restarted", CANDIDATE)
+    wait_until_observed(stack, "restarted")
+    for _ in range(2):
+        before = read_start()
+        run_cli(stack, "request", "restarted", "--restart", "--strict")
+        assert read_start() != before
+        assert running_workloads(stack) == {"restarted"}
