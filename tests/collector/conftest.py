@@ -138,6 +138,7 @@ class StubRuntime:
         self.takes_seconds = 0.0
         self.error: Exception | None = None
         self.hints_after_seconds: list[float] = []
+        self.hint = Change(kind=ChangeKind.STARTED)
         self.hints_error: Exception | None = None
         self.lists = 0
 
@@ -152,7 +153,7 @@ class StubRuntime:
     async def watch(self) -> AsyncIterator[Change]:
         for seconds in self.hints_after_seconds:
             await anyio.sleep(seconds)
-            yield Change(kind=ChangeKind.STARTED)
+            yield self.hint
         if self.hints_error is not None:
             error, self.hints_error = self.hints_error, None
             raise error

@@ -11,8 +11,8 @@ import msgspec
 import pytest
 
 from evictd.core.errors import PeerError
-from evictd.runtimes import Workload
-from evictd_schemas import Observation
+from evictd.runtimes import Change, ChangeKind, Workload
+from evictd_schemas import Observation, Pod
 
 pytestmark = pytest.mark.looptime
 NODE = "edge"
@@ -178,6 +178,25 @@ async def test_burst_of_runtime_events_triggers_one_sample_within_a_second(
     async with harness.running() as watcher:
         await asyncio.sleep(9)
     assert watcher.times == [0, 4]
+
+
+@pytest.mark.parametrize(
+    ("name", "kind", "times"),
+    [
+        ("stoic_curie", ChangeKind.ENDED, [0, 10]),
+        ("stoic_curie", ChangeKind.OUT_OF_MEMORY, [0, 4]),
+        ("shop-web-1", ChangeKind.ENDED, [0, 4]),
+    ],
+)
+async def test_only_the_exit_of_an_unnamed_job_waits_for_the_next_sample(
+    harness, runtime, name, kind, times
+):
+    fields = {"runtime_id": "c1", "runtime_name": name, "lacks_restart_policy": True}
+    runtime.workloads = (Workload(pod=Pod(namespace="_", name="job", uid="1", **fields)),)
+    runtime.hint, runtime.hints_after_seconds = Change(kind=kind, runtime_id="c1"), [3.0]
+    async with harness.running() as watcher:
+        await asyncio.sleep(11)
+    assert watcher.times == times
 
 
 async def test_runtime_event_stream_is_reopened_after_an_error(harness: Any, runtime: Any) -> None:

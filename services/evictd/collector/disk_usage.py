@@ -112,7 +112,10 @@ class DiskScanner:
         filesystems: Mapping[str, FileSystem],
         uids: frozenset[str] = frozenset(),
     ) -> bool:
-        """Return whether a scan of the workloads `uids` is due and, if so, record it as started."""
+        """Return whether a scan is due and, if so, record it as started.
+
+        `uids` are the running workloads whose exit brings the next scan forward.
+        """
         started = self._started_seconds
         if started is not None and (self._uids or not uids):
             elapsed = now_seconds - started

@@ -27,6 +27,7 @@ from evictd.collector.sources.disk import DiskUsage, FileSystem
 from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core import starvation
 from evictd.core.compiled_config import Rules
+from evictd.core.identity import is_unnamed_job
 from evictd.core.pods import memory_bytes
 from evictd.core.signals import filesystems
 from evictd.core.signals.names import PSI_STARVED
@@ -450,7 +451,8 @@ class Sampler:
         self._storage.consume()
         systems = {**self._list_configured(), **self._get_data_disks().watched}
         duration_seconds = self._storage.duration_seconds
-        uids = frozenset(workload.pod.uid for workload in self.workloads)
+        # A busy host ends jobs all the time. One that frees much space still causes a scan.
+        uids = frozenset(item.pod.uid for item in self.workloads if not is_unnamed_job(item.pod))
         if not self._storage.waiting_seconds and self._scanner.start_if_due(
             now.boot_seconds, duration_seconds, systems, uids
         ):

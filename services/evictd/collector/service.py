@@ -26,6 +26,7 @@ from evictd.collector.workload_processes.scanner import WorkloadProcessScanner
 from evictd.core import observations
 from evictd.core.effects import BusEffect
 from evictd.core.errors import EvictdError, HostError
+from evictd.core.identity import is_unnamed_job
 from evictd.core.orders import OrderState
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.validation_problem import Problem
@@ -34,7 +35,7 @@ from evictd.infra.limits import TokenBucket
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.decoder import MessageDecoder
 from evictd.infra.worker.publisher import Publisher
-from evictd.runtimes import Change, Runtime
+from evictd.runtimes import Change, ChangeKind, Runtime
 from evictd_schemas import Decision, DiskInventory, Observation, OrderStatus, Pressure, topics
 from evictd_schemas.sources import Sources
 from evictd_schemas.topics import ParsedTopic, Role
@@ -422,12 +423,18 @@ class Collector:
                 return
 
     def _on_runtime_change(self, change: Change) -> None:
-        del change  # The next sample lists all workloads anyway.
         self.sampler.invalidate()
-        if self._admit_change():
+        if not self._is_job_exit(change) and self._admit_change():
             self._schedule_sample(
                 self._context.clock.now().boot_seconds + schedule.RUNTIME_CHANGE_DELAY_SECONDS
             )
+
+    def _is_job_exit(self, change: Change) -> bool:
+        """Nothing waits for an unnamed job. Its eviction or OOM kill causes a sample anyway."""
+        return change.kind is ChangeKind.ENDED and any(
+            item.pod.runtime_id == change.runtime_id and is_unnamed_job(item.pod)
+            for item in self.sampler.workloads
+        )
 
     def _admit_change(self) -> bool:
         """Return whether a change may cause an early sample. If not, schedule a later one."""
