@@ -35,7 +35,7 @@ def event(seconds, reason, subject="shop/app", cause=None, **data):
 
 
 def outage(seconds, duration=10, subject="shop/app"):
-    stop = event(seconds, "Evicted", subject, offender(), restore="auto")
+    stop = event(seconds, "Evicted", subject, offender(), restore="auto", signal="memory.available")
     return [stop, event(seconds + duration, "Restored", subject)]
 
 
@@ -62,15 +62,26 @@ async def test_repeated_problem_gets_the_advice_of_the_report(victim):
     stops = [item for time in (0, 600, 1_200, 9 * DAY) for item in outage(time, subject=victim)]
     messages = await receive(*stops, event(1_200, "EvictionLoop", victim))
     advice = f"To fix shop/app: {advise(offender())}"
-    assert [item.body.count(advice) for item in messages] == [0, 1, 1, 0]
-    assert messages[2].title == f"{victim} keeps being evicted"
+    assert [item.body.count(advice) for item in messages] == [0, 1, 0]
+
+
+async def test_loop_without_a_known_cause_is_reported_once():
+    fields = {"restore": "auto", "signal": "memory.available"}
+    times = range(0, 5 * 3_600, 600)
+    messages = await receive(
+        *(event(time, "Evicted", **fields) for time in times),
+        *(event(time, "EvictionLoop") for time in times[2:]),
+        *(event(time + 5, "Restored") for time in times),
+    )
+    assert [item.title for item in messages] == [BACK, BACK, "shop/app keeps being evicted"]
+    assert messages[2].body.endswith("`evictd history`")
 
 
 async def test_slow_loop_is_reported_daily_and_when_a_stop_lasts():
     stops = [item for hour in (0, 2, 4, 6, 27) for item in outage(hour * HOUR)]
     messages = await receive(*stops, *outage(8 * HOUR, 2 * HOUR), event(9 * HOUR, "StillStopped"))
     assert [item.seconds // HOUR for item in messages] == [0, 2, 9, 10, 27]
-    assert "further such stops appear only in `evictd history`" in messages[1].body
+    assert "further such evictions appear only in `evictd history`" in messages[1].body
 
 
 async def test_slow_loop_is_reported_again_when_its_stops_become_unclean():

@@ -169,10 +169,11 @@ async def test_notices_wait_for_an_unreachable_service_and_stay_bounded():
     ]
 
 
-def test_loop_notifies_once_an_hour_and_when_it_gets_worse():
+def test_loop_notifies_once_a_day_and_when_it_gets_worse():
     loops, repeats = LoopFilter(), RepeatFilter(3_600)
 
     def notify(seconds, restore="auto", reasons=("Evicted", "EvictionLoop", "Restored"), **fields):
+        fields = {"signal": "memory.available"} | fields
         events = [event(reason, str(seconds), restore=restore, **fields) for reason in reasons]
         return [
             item.data["reason"]
@@ -182,22 +183,26 @@ def test_loop_notifies_once_an_hour_and_when_it_gets_worse():
         ]
 
     assert notify(0) == ["Evicted", "EvictionLoop", "Restored"]
-    assert not any(notify(seconds) for seconds in range(30, 3_600, 30))
-    assert notify(3_600) == ["EvictionLoop"]
+    assert not any(notify(seconds) for seconds in range(30, 3_601, 30))
+    assert notify(3_605, signal=None) == ["Evicted", "Restored"]
     assert notify(3_610, reasons=["Evicted"], subject="shop/db") == ["Evicted"]
     assert notify(3_620, "backOff") == ["Evicted", "Restored"]
     assert notify(3_640, "backOff") == []
     assert notify(3_700, "manual") == ["Evicted", "Restored"]
     assert notify(3_800, reasons=["Evicted"]) == []
     assert notify(3_900, reasons=["StillStopped", "Restored"]) == ["StillStopped", "Restored"]
-    assert notify(9_000, reasons=["Evicted"]) == ["Evicted"]
+    other_cause = {"workload": "shop/db", "excess": "memory"}
+    assert notify(4_000, offender=other_cause) == ["Evicted", "Restored"]
+    assert notify(86_000, offender=other_cause) == []
+    assert notify(86_400) == ["Evicted", "EvictionLoop", "Restored"]
 
 
 @pytest.mark.parametrize(("proxies", "is_repeated"), [([], True), (["shop/proxy"], False)])
 def test_address_change_in_a_loop_is_repeated_if_it_needs_an_operator(proxies, is_repeated):
     loops, repeats = LoopFilter(), RepeatFilter(3600)
-    loops.accept("edge-7", event("EvictionLoop"), 0)
-    assert not loops.accept("edge-7", event("Evicted"), 1)
+    stop = event("Evicted", signal="memory.available")
+    assert loops.accept("edge-7", stop, 0, is_repeat=True)
+    assert not loops.accept("edge-7", stop, 1, is_repeat=True)
     assert loops.accept("edge-7", event("AddressChanged"), 2)
     assert repeats.accept(notice("AddressChanged", "1", proxies=proxies), 2)
     assert repeats.accept(notice("AddressChanged", "2", proxies=proxies), 3) is is_repeated
@@ -205,13 +210,13 @@ def test_address_change_in_a_loop_is_repeated_if_it_needs_an_operator(proxies, i
 
 def test_loop_of_single_processes_stays_quiet_but_hides_no_stop():
     loops = LoopFilter()
-    ended = event("ProcessEvicted", subject="shop/web-2", service="shop/web")
+    ended = event("ProcessEvicted", subject="shop/web-2", service="shop/web", signal="memory")
     assert notice_for_event("edge-7", ended).title == "a runaway process in shop/web-2 was ended"
     assert loops.accept("edge-7", ended, 0)
     assert loops.accept("edge-7", event("EvictionLoop", service="shop/web"), 0)
-    assert loops.accept("edge-7", event("Evicted"), 1)
+    assert loops.accept("edge-7", event("Evicted", signal="memory"), 1)
     assert not any(loops.accept("edge-7", ended, seconds) for seconds in range(2, 9_000, 1_000))
-    assert loops.accept("edge-7", ended, 13_000)
+    assert loops.accept("edge-7", ended, 86_400)
 
 
 @pytest.mark.parametrize(

@@ -1,91 +1,80 @@
-"""Keep an eviction loop from sending two notifications in every round."""
+"""Keep a workload that is evicted repeatedly from sending notifications in every round."""
 
-import math
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from evictd.core.advice import read_offenders
 from evictd.core.bounded import store_recent
 from evictd.core.restore_outlook import Outlook
 from evictd.core.usage_history import DAY_SECONDS
 from evictd.gateway.notifications.notices import format_warnings
 from evictd_schemas import Event
 
-LOOP_SECONDS = 3_600.0
-"""A loop is over after this long without an `EvictionLoop` event."""
-LOOPS_MAX = 1_000
-RECURRENCE_NOTE = "For a day, further such stops appear only in `evictd history`"
+STOP_REASONS = ("Evicted", "ProcessEvicted")
+LOOP_NOTE = "For a day, further such evictions appear only in `evictd history`"
+WORKLOADS_MAX = 1_000
+FACTS_MAX = 20
 
 
 @dataclass
-class _Loop:
-    end_seconds: float = 0.0
-    has_backed_off: bool = False
-    is_stop_reported: bool = True
+class _Reported:
+    """What the operator has been told about one workload."""
+
+    quiet_until_seconds: float = 0.0
+    facts: dict[int, None] = field(default_factory=dict)
+    is_stop_known: bool = True
 
 
 class LoopFilter:
-    """Drops the evictions and restores of a workload that `EvictionLoop` has reported.
+    """Drops a workload's evictions for a day after a notice has said that they recur.
 
-    Worse news passes: the first back-off, and a stop that needs an operator. A restore passes if
-    the stop before it did, so that the last message never wrongly says that a workload is down.
+    A stop still passes if it was requested, needs an operator, or has a new cause, a new warning or
+    the first back-off. A restore passes if the operator knows of the stop, so that the last message
+    never wrongly says that a workload is down.
     """
 
     def __init__(self) -> None:
-        self._loops: dict[int, _Loop] = {}
+        self._workloads: dict[int, _Reported] = {}
 
-    def accept(self, node: str, event: Event, now_seconds: float) -> bool:
-        # Only events about single processes have a service. Their loop hides no workload's stop.
+    def accept(
+        self, node: str, event: Event, now_seconds: float, *, is_repeat: bool = False
+    ) -> bool:
+        """`is_repeat` means that the event's cause has had the same effect before."""
         service, reason = event.data.get("service"), event.data.get("reason")
-        key = hash((node, str(service or event.subject), service is None))
-        loop = self._loops.get(key)
-        if loop is None or now_seconds >= loop.end_seconds:
-            if reason != "EvictionLoop":
-                return True
-            loop = _Loop()
-        if reason == "EvictionLoop":
-            loop.end_seconds = now_seconds + LOOP_SECONDS
-            store_recent(self._loops, key, loop, LOOPS_MAX)
-        elif reason == "ProcessEvicted":
-            loop.end_seconds = now_seconds + LOOP_SECONDS
-            return False
-        elif reason == "StillStopped":
-            loop.is_stop_reported = True
-        elif reason == "Evicted":
-            outlook = event.data.get("restore")
-            is_first_back_off = outlook == Outlook.BACK_OFF and not loop.has_backed_off
-            loop.has_backed_off |= is_first_back_off
-            loop.is_stop_reported = is_first_back_off or outlook == Outlook.MANUAL
-        return loop.is_stop_reported or reason not in ("Evicted", "Restored")
-
-
-def is_routine_stop(event: Event) -> bool:
-    """Return whether an event reports a stop from which the workload returns by itself."""
-    return event.data.get("reason") == "Evicted" and event.data.get("restore") == Outlook.AUTOMATIC
-
-
-class RecurrenceFilter:
-    """Passes a routine stop that repeats for the same cause once a day, however slow the loop.
-
-    A stop with new warnings passes. The restore of a dropped stop is dropped too, unless
-    `StillStopped` has come between them.
-    """
-
-    def __init__(self) -> None:
-        self._reported: dict[int, tuple[float, str]] = {}
-        self._dropped: dict[int, bool] = {}
-
-    def accept(self, node: str, event: Event, now_seconds: float, *, is_repeat: bool) -> bool:
-        key, reason = hash((node, event.subject)), event.data.get("reason")
-        if reason not in ("Evicted", "StillStopped", "Restored"):
+        if reason not in (*STOP_REASONS, "EvictionLoop", "StillStopped", "Restored"):
             return True
-        if self._dropped.pop(key, False) and reason == "Restored":
-            return False
-        if reason == "Evicted" and not is_repeat:
-            self._reported.pop(key, None)
-        elif is_routine_stop(event):
-            seconds, known = self._reported.get(key, (-math.inf, ""))
-            warnings = format_warnings(event)
-            if now_seconds - seconds < DAY_SECONDS and warnings in ("", known):
-                store_recent(self._dropped, key, is_repeat, LOOPS_MAX)
-                return False
-            store_recent(self._reported, key, (now_seconds, warnings), LOOPS_MAX)
-        return True
+        # Only events about single processes have a service. Their loop hides no workload's stop.
+        key = hash((node, str(service or event.subject), service is None))
+        reported = self._workloads.get(key) or _Reported()
+        store_recent(self._workloads, key, reported, WORKLOADS_MAX)
+        is_quiet = now_seconds < reported.quiet_until_seconds
+        if not is_quiet and shows_loop(event, is_repeat=is_repeat):
+            reported.quiet_until_seconds = now_seconds + DAY_SECONDS
+        if reason == "EvictionLoop":
+            return not is_quiet
+        if reason == "StillStopped":
+            reported.is_stop_known = True
+        elif reason in STOP_REASONS:
+            if not is_quiet:
+                reported.facts.clear()
+            news = _list_facts(event) - reported.facts.keys()
+            for fact in news:
+                store_recent(reported.facts, fact, None, FACTS_MAX)
+            reported.is_stop_known = bool(news) or not _is_routine(event)
+        return reported.is_stop_known
+
+
+def shows_loop(event: Event, *, is_repeat: bool) -> bool:
+    """Return whether an event tells the operator that a workload's evictions recur."""
+    reason = event.data.get("reason")
+    return reason == "EvictionLoop" or (is_repeat and reason in STOP_REASONS and _is_routine(event))
+
+
+def _is_routine(event: Event) -> bool:
+    return event.data.get("signal") is not None and event.data.get("restore") != Outlook.MANUAL
+
+
+def _list_facts(event: Event) -> set[int]:
+    causes = [f"{item.workload} {item.excess}" for item in read_offenders(event.data)]
+    back_off = Outlook.BACK_OFF if event.data.get("restore") == Outlook.BACK_OFF else ""
+    facts = ("evicted", *causes, format_warnings(event), back_off)
+    return {hash(fact) for fact in facts if fact}

@@ -40,7 +40,8 @@ class Notice:
     """One occurrence to report. Notices with the same node, kind and `key` are repeats.
 
     Those about the same `workload` count as one in a title, which a loop supplies. `may_return`
-    means that the workload's restore is automatic, and worth waiting for.
+    means that the workload's restore is automatic, and worth waiting for. A message ends with the
+    `advice` and the `note`, without repeating them.
     """
 
     node: str
@@ -50,6 +51,7 @@ class Notice:
     text: str
     workload: str = ""
     advice: str = ""
+    note: str = ""
     is_loop: bool = False
     may_return: bool = False
 
@@ -142,7 +144,6 @@ def _notice_for_stop(node: str, event: Event, subject: str, text: str) -> Notice
         key, title = f"loop {event.data.get('owner', subject)}", f"{subject} keeps being evicted"
         if "service" in event.data:
             key, title = event.id, f"processes in {subject} keep running away"
-        text += "; see `evictd history` for further evictions"
     return Notice(node=node, kind="evicted", key=key, title=title, text=text)
 
 
@@ -255,6 +256,7 @@ def compose(notices: Sequence[Notice], omitted: int) -> tuple[str, str, str]:
     title += f" (and {others} more)" if others else ""
     lines = [f"{notice.node}: {notice.text}" for notice in notices]
     lines += {(item.node, item.workload): item.advice for item in notices if item.advice}.values()
+    lines += dict.fromkeys(item.note for item in notices if item.note)
     if omitted:
         lines.append(f"{omitted} more; see `evictd get events`")
     return " ".join(title.split()), "\n".join(lines), SEVERITIES[main.kind]

@@ -11,17 +11,11 @@ from evictd.core.restore_outlook import Outlook
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.signals.quantities import parse_duration
 from evictd.core.usage_history import DAY_SECONDS
-from evictd.gateway.notifications.loops import (
-    RECURRENCE_NOTE,
-    LoopFilter,
-    RecurrenceFilter,
-    is_routine_stop,
-)
+from evictd.gateway.notifications.loops import LOOP_NOTE, LoopFilter, shows_loop
 from evictd.gateway.notifications.notices import (
     TEXT_LENGTH_MAX,
     Notice,
     RepeatFilter,
-    format_warnings,
     notice_for_event,
 )
 from evictd_schemas import Event, Pod
@@ -39,7 +33,6 @@ class NoticeSelector:
         self._kinds = settings.events
         self._repeats = RepeatFilter(parse_duration(settings.repeat_interval))
         self._loops = LoopFilter()
-        self._recurrences = RecurrenceFilter()
         self._images: dict[tuple[str, str], str] = {}
         self._incidents: dict[int, tuple[float, Offender]] = {}
 
@@ -55,10 +48,7 @@ class NoticeSelector:
         if (notice := notice_for_event(node, event)) is None:
             return None
         data, offender = event.data, self._find_repeat_offender(node, event, now_seconds)
-        is_news = self._recurrences.accept(node, event, now_seconds, is_repeat=bool(offender))
-        is_news &= self._loops.accept(node, event, now_seconds)
-        has_request_lost_work = data.get("signal") is None and format_warnings(event)
-        if not (is_news or has_request_lost_work):
+        if not self._loops.accept(node, event, now_seconds, is_repeat=bool(offender)):
             return None
         if notice.kind == "leak" and self._is_known_leak(node, event, now_seconds):
             return None
@@ -69,8 +59,9 @@ class NoticeSelector:
             is_loop=data.get("reason") in ("EvictionLoop", "OOMKillLoop"),
             may_return=is_stopped and "restored" in self._kinds,
         )
-        if offender and is_routine_stop(event):
-            notice = replace(notice, text=f"{notice.text}. {RECURRENCE_NOTE}")
+        # The pods of a Kubernetes owner have changing names, so each of them is reported.
+        if shows_loop(event, is_repeat=bool(offender)) and "owner" not in data:
+            notice = replace(notice, note=LOOP_NOTE)
         if offender and suggest_setting(offender) not in notice.text:
             name = self._identify(node, offender.workload)
             notice = replace(notice, advice=f"To fix {name}: {advise(offender)}")
