@@ -126,6 +126,9 @@ def test_try_it_evicts_and_so_does_the_shown_command(page: Page, evictd: WorkerP
 
     publish_example(page, "Report recovery", "memory-recovered.json")
     expect(panel(page, "Health")).to_contain_text("Recovering")
+    page.get_by_role("link", name="2 nodes").click()
+    expect(page.get_by_role("row").filter(has_text="demo-try")).to_contain_text("Recovering")
+    page.go_back()
     click(page, "Remove demo node")
     expect(page.get_by_role("heading", level=1)).not_to_have_text("demo-try")
     url = urljoin(page.url, "api/v1/nodes/demo-try")

@@ -199,7 +199,7 @@ def test_summary_agrees_with_the_forecast(
     page: Page, evictd: WorkerProcesses, fields: Json, victim: str
 ) -> None:
     def forecast_during_recovery(detail: Json) -> None:
-        detail["summary"].update(health="Pressure", conditions=["MemoryPressure"])
+        detail["summary"].update(health="Pressure", conditions=["MemoryPressure"], recovering=True)
         add_forecast(detail, "db", **fields)
 
     observe(evictd, make_pod("app", 300))

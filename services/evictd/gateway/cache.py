@@ -5,7 +5,7 @@ each message, and decodes it after the burst of messages that an eviction causes
 
 Decoded workloads would take most of a central gateway's memory, and are rarely read. Cached
 observations therefore have no `pods` and a compressed payload, except in the views from `select`.
-The same goes for the file systems of disk inventories.
+The same goes for the items of disk inventories.
 """
 
 import asyncio
@@ -130,7 +130,9 @@ class DeferredCache(Cache):
         if change.place.kind is topics.OBSERVATION:
             self._drop_workloads(change)
         elif change.place.kind is topics.DISK and change.found is not None:
-            self._compress(change.found, structs.replace(change.found.message, file_systems=()))
+            inventory = change.found.message
+            totals = tuple(structs.replace(disk, items=()) for disk in inventory.file_systems)
+            self._compress(change.found, structs.replace(inventory, file_systems=totals))
         super()._dispatch(change)
         self._on_change(change)
 

@@ -70,6 +70,8 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     `growing` names the workloads that have a forecast or a suspected leak.
     `stuck` names those that hang at a limit of their own.
     `drained` is true while a workload that a drain stopped has not been restored.
+    `recovering` is true while the conditions only await the end of their transition period.
+    `dataDiskLow` is true while a data disk without a threshold is low.
     """
 
     node: str
@@ -88,6 +90,8 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     last_eviction: LastEviction | None = None
     drained: bool = False
     stuck: tuple[str, ...] = ()
+    recovering: bool = False
+    data_disk_low: bool = False
 
 
 class NodeList(Output, frozen=True, kw_only=True):

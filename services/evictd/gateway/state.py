@@ -113,6 +113,10 @@ class GatewayState:
             *list_current_forecasts(cache, node, now),
             *leaks,
         ]
+        thresholds = () if pressure is None else pressure.thresholds
+        inventory = cache.get(topics.DISK, node)
+        disks = () if inventory is None else inventory.file_systems
+        low_signals = {signal for disk in disks for signal in disk.low_signals}
         return NodeSummary(
             node=node,
             health=health,
@@ -132,6 +136,8 @@ class GatewayState:
             last_eviction=self.nodes[node].last_eviction if node in self.nodes else None,
             stuck=tuple(qualified_name(item.pod) for item in decision.stuck) if decision else (),
             drained=any(entry.message.drain for entry in cache.objects(topics.STOPPED, node)),
+            recovering=health is NodeHealth.PRESSURE and not any(item.met for item in thresholds),
+            data_disk_low=bool(low_signals - {item.signal for item in thresholds}),
         )
 
     def list_nodes(self, names: Iterable[str] | None = None) -> NodeList:

@@ -16,19 +16,27 @@ const RESOURCES = { MemoryPressure: "Memory", DiskPressure: "Disk", PIDPressure:
 /** The tone of each health value, most urgent first. */
 export const HEALTH_TONES = {
   Pressure: "critical", "Workload stuck": "critical",
-  Unknown: "warning", Degraded: "warning", Drained: "warning", "At risk": "warning", Healthy: "good",
+  Unknown: "warning", Degraded: "warning", Drained: "warning",
+  "Data disk low": "warning", "At risk": "warning", Recovering: "warning", Healthy: "good",
 };
 
 /** Return the health to display. A node on which growth is heading for trouble is "At risk". */
-export function displayedHealth({ health, growing, drained, stuck }) {
-  if (health === "Healthy" && stuck.length > 0) return "Workload stuck";
-  if (health === "Healthy" && drained) return "Drained";
-  return health === "Healthy" && growing.length > 0 ? "At risk" : health;
+export function displayedHealth({ health, growing, drained, stuck, recovering, dataDiskLow }) {
+  if (health !== "Healthy" && !recovering) return health;
+  if (stuck.length > 0) return "Workload stuck";
+  if (drained) return "Drained";
+  if (dataDiskLow) return "Data disk low";
+  if (growing.length > 0) return "At risk";
+  return recovering ? "Recovering" : health;
 }
 
 export function describeHealth(summary) {
-  if (summary.health !== "Pressure") return displayedHealth(summary);
-  return `${summary.conditions.map((type) => RESOURCES[type] ?? type).join(" + ")} pressure`;
+  const value = displayedHealth(summary);
+  return value === "Pressure" ? describePressure(summary) : value;
+}
+
+function describePressure({ conditions }) {
+  return `${conditions.map((type) => RESOURCES[type] ?? type).join(" + ")} pressure`;
 }
 
 export function summaryPanels(summary, node, diskIncident, isStale, now) {
@@ -62,26 +70,22 @@ function describeOutlook(node) {
 
 function describeRecovery({ summary, status: { forecasts: [first] } }) {
   const outlook = first ? `, but ${nameGrower(first.forecast)} keeps growing` : ". The condition clears after its transition period";
-  return `${describeHealth(summary)} has ended${outlook}.`;
+  return `${describePressure(summary)} has ended${outlook}.`;
 }
 
 function health(node, now) {
-  const { summary, status, thresholds } = node.detail;
+  const { summary, status } = node.detail;
   const isForecast = (leak) => status.forecasts.some(({ forecast }) => forecast.pod.uid === leak.pod.uid && forecast.signal === leak.signal);
   const isUnrelieved = !status.next && status.leaving.length === 0;
   const unreported = status.conditions.filter(({ message }) => message === "NoObservation");
   const reported = status.conditions.filter((condition) => !unreported.includes(condition));
-  const isRecovering = summary.health === "Pressure" && !thresholds.some(({ met }) => met);
-  const hasLowDisk = ["Healthy", "At risk"].includes(displayedHealth(summary)) && listLowDataDisks(node).length > 0;
-  const recovery = summary.growing.length > 0 ? "At risk" : "Recovering";
-  const warning = isRecovering ? recovery : hasLowDisk && "Data disk low";
   return [
-    warning ? headline(warning, "warning") : headline(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]),
+    headline(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]),
     noteList("stuck workload", status.stuck, ({ message }) => note(message)),
     status.drained && note(`${status.drained.message}. To end the drain, run `, h("code", {}, status.drained.command), "."),
     summary.health === "Healthy" && note(describeOutlook(node)),
     noteList("suspected leak", status.leaks.filter((leak) => !isForecast(leak)), (leak) => leakNote(leak, now)),
-    isRecovering
+    summary.recovering
       ? note(describeRecovery(node.detail))
       : reported.map(({ message, since }) => note(message, since && [" · began ", age(since, now)])),
     unreported.length > 0 && note(`Not reported by this node: ${unreported.map(({ type }) => RESOURCES[type] ?? type).join(" and ")} signals.`),
