@@ -57,6 +57,8 @@ def main(
                 )
             host = Host(incident)
             outcome = run_policy(policy, host, None if seed is None else click.echo, interval)
+            for message in outcome.notifications if seed is not None else ():
+                click.echo(f"notification: {message}")
             results.append(truth.score(host, outcome))
         if misses := scores[policies[0]][-1].misses:
             click.echo(f"{describe(incident)}: {', '.join(misses)}")

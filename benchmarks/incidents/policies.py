@@ -17,6 +17,7 @@ from benchmarks.incidents.collector import INTERVALS, NODE, Collector, HostPods
 from benchmarks.incidents.controller import report_stop
 from benchmarks.incidents.generator import SYSTEM, Resource
 from benchmarks.incidents.host import STEP_SECONDS, Host
+from benchmarks.incidents.notifications import list_messages
 from benchmarks.incidents.patterns import MIB
 from benchmarks.incidents.pipeline import RestartablePipeline
 from benchmarks.incidents.scoring import Outcome
@@ -107,7 +108,7 @@ class ProfileRunner:
         self._lowest_free = inf
         self._interval = INTERVALS.interval_seconds
         self._time = VirtualTime()
-        self.events: list[Event] = []
+        self._events: list[Event] = []
         self._requests: dict[str, EvictionRequestSpec] = {}
         pods = HostPods(host, self._report_stop)
         self._collector = Collector(host, pods, self._time)
@@ -130,6 +131,8 @@ class ProfileRunner:
         ):
             self._step()
         self._outcome.restorable = self._restorable
+        messages = list_messages(self._events)
+        self._outcome.notifications = [f"{item.title}\n{item.body}" for item in messages]
         return self._outcome
 
     @property
@@ -240,7 +243,7 @@ class ProfileRunner:
             case Publish(message=Order() as order):
                 self._executor.order(order, lambda _signal: 0, self._sample)
             case Emit(event=event):
-                self.events.append(event)
+                self._events.append(event)
                 if event.data["reason"] == "LeakSuspected":
                     pod = event.data["pod"]
                     name = SYSTEM if pod["namespace"] == PROCESS_NAMESPACE else pod["name"]
@@ -253,7 +256,7 @@ class ProfileRunner:
 
     def _report_stop(self, pod: Pod) -> None:
         spec = self._requests.pop(pod.uid)
-        self.events += report_stop(self._pipeline.rules, spec, pod, self._time.now)
+        self._events += report_stop(self._pipeline.rules, spec, pod, self._time.now)
 
     def _log(self, message: str) -> None:
         """Trace a message, unless it differs from the previous one only in its numbers."""

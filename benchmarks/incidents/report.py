@@ -1,5 +1,6 @@
 """Sum up the scores of each policy in Markdown tables."""
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from benchmarks.incidents.generator import CAUSES, SYSTEM
@@ -17,6 +18,7 @@ def format_tables(scores: Scores) -> str:
         (("Policy", "Cause", *FirstVictim, "Warned"), _list_leaks(scores)),
         (("Policy", "Hosts", "False warnings", "Healthy workload-days"), _list_warnings(scores)),
         (("Policy", "Cause", *OUTCOMES), _list_outcomes(scores)),
+        (("Policy", "Notifications", "Incidents"), _list_notifications(scores)),
     )
     return "\n\n".join(_format_table(header, rows) for header, rows in tables)
 
@@ -53,6 +55,11 @@ def _list_warnings(scores: Scores) -> Iterator[Row]:
         warnings = sum(len(score.false_warnings) for score in results)
         if results:
             yield "host", hosts, str(warnings), f"{sum(item.healthy_days for item in results):.0f}"
+
+
+def _list_notifications(scores: Scores) -> Iterator[Row]:
+    counts = Counter(score.notifications for score in scores.get("host", ()))
+    return (("host", str(number), str(counts[number])) for number in sorted(counts))
 
 
 def _list_outcomes(scores: Scores) -> Iterator[Row]:

@@ -37,6 +37,7 @@ YIELD_HORIZON_SECONDS = 60.0
 """A lower priority goes before a leaker if it frees the growth and this much more of it."""
 SLOW_LEAK_SECONDS = 12 * HOUR
 NOTICE_SECONDS = HOUR
+NOTIFICATIONS_MAX = 3
 
 
 @dataclass
@@ -46,11 +47,13 @@ class Outcome:
     - `restorable`: the victims that it is to restore automatically.
     - `warnings`: the time and workload of each leak warning.
     - `breached_at`: when it first found a hard threshold met, from the onset on.
+    - `notifications`: the title and body of each message to the operator.
     """
 
     restorable: set[str] = field(default_factory=set)
     warnings: list[tuple[float, str]] = field(default_factory=list)
     breached_at: float = inf
+    notifications: list[str] = field(default_factory=list)
 
 
 class FirstVictim(StrEnum):
@@ -81,6 +84,7 @@ class Score:
     """Whether a slow leak was reported in time. None for any other incident."""
     false_warnings: list[str]
     healthy_days: float
+    notifications: int
 
     @property
     def misses(self) -> list[str]:
@@ -95,6 +99,7 @@ class Score:
             *(["eviction on a healthy host"] if self.healthy and self.victims else []),
             *(f"{name} stopped needlessly" for name in self.needless),
             *(f"{name} not restored" for name in self.unrestored),
+            *([f"{self.notifications} notifications"] * (self.notifications > NOTIFICATIONS_MAX)),
         ]
 
 
@@ -145,6 +150,7 @@ class GroundTruth:
             first_victim=None if healthy else _classify_first_victim(host),
             warned=_was_warned(host, outcome),
             false_warnings=[name for at, name in outcome.warnings if at <= healthy_until[name]],
+            notifications=len(outcome.notifications),
             healthy_days=sum(healthy_until[name] for name in workloads) / DAY,
         )
 

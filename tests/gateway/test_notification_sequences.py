@@ -3,8 +3,8 @@
 from datetime import timedelta
 
 import pytest
+from benchmarks.incidents.notifications import deliver_events
 from tests.evictor.default_host import DAY, HOUR, MIB
-from tests.notifications import deliver_events
 
 from evictd.core.advice import Excess, Offender, advise, offender_details
 from evictd.simulation.clock import START

@@ -4,9 +4,9 @@ import math
 from random import Random
 
 import pytest
+from benchmarks.incidents.notifications import deliver_events
 from benchmarks.incidents.patterns import DAY, GIB, HOUR, MIB, MINUTE
 from benchmarks.incidents.pipeline import RestartablePipeline
-from tests.notifications import deliver_events
 
 from evictd.config import load_text, rules_of
 from evictd.core.effects import Emit

@@ -1,7 +1,6 @@
 """Test the incident benchmark's ground truth, and hold the host profile to a subset of it."""
 
 from dataclasses import replace
-from math import inf
 
 import pytest
 from benchmarks.incidents.generator import (
@@ -15,11 +14,8 @@ from benchmarks.incidents.generator import (
 )
 from benchmarks.incidents.host import Host
 from benchmarks.incidents.patterns import DAY, GIB, HOUR, MIB
-from benchmarks.incidents.policies import ProfileRunner, default_rules, run_policy
+from benchmarks.incidents.policies import run_policy
 from benchmarks.incidents.scoring import FirstVictim, GroundTruth, Outcome
-from tests.notifications import deliver_events
-
-from evictd.simulation.clock import START
 
 pytestmark = pytest.mark.slow
 
@@ -154,16 +150,22 @@ def test_reference_policies_stop_every_candidate_for_an_exempt_leak(policy: str)
 
 
 @pytest.mark.parametrize("seed", [*range(2, 2 + len(CYCLE)), 25, 57])
-@pytest.mark.looptime
-async def test_host_profile_stops_the_right_workload_and_notifies_sparingly(seed: int) -> None:
+def test_host_profile_stops_the_right_workload_and_notifies_sparingly(seed: int) -> None:
     host = Host(generate(seed))
-    runner = ProfileRunner(default_rules("host"), host, None, inf)
-    outcome = runner.run()
+    outcome = run_policy("host", host)
     score = GroundTruth(host.incident).score(host, outcome)
     # In seed 5, no lower priority can yield.
     expected = ["not relieved"] if seed == 5 else []
     assert score.misses == expected
-    messages = await deliver_events(runner.events, START)
-    assert len(messages) <= (0 if host.incident.cause == "quiet" else 3), messages
-    text = "\n".join(message.body for message in messages)
+    assert len(outcome.notifications) <= (0 if host.incident.cause == "quiet" else 3)
+    text = "\n".join(outcome.notifications)
     assert all(f"default/{stop.name} was evicted" in text for stop in host.stops)
+
+
+def test_workloads_that_keep_yielding_are_reported_twice_and_when_a_stop_lasts() -> None:
+    host = Host(generate(37))
+    text = "\n".join(run_policy("host", host).notifications)
+    names = [stop.name for stop in host.stops]
+    assert names.count("service-0") > 2
+    assert {text.count(f"{name} was evicted") for name in names} == {2}
+    assert "service-0 was restored" in text.partition("service-0 is still stopped")[2]
