@@ -193,6 +193,9 @@ def test_loop_notifies_once_a_day_and_when_it_gets_worse():
     assert notify(3_900, reasons=["StillStopped", "Restored"]) == ["StillStopped", "Restored"]
     other_cause = {"workload": "shop/db", "excess": "memory"}
     assert notify(4_000, offender=other_cause) == ["Evicted", "Restored"]
+    job = {"excess": "memory", "image": "etl:2"}
+    assert notify(5_000, offender=job | {"workload": "_/sad_pike"}) == ["Evicted", "Restored"]
+    assert notify(6_000, offender=job | {"workload": "_/happy_bose"}) == []
     assert notify(86_000, offender=other_cause) == []
     assert notify(86_400) == ["Evicted", "EvictionLoop", "Restored"]
 

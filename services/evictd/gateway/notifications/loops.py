@@ -74,7 +74,7 @@ def _is_routine(event: Event) -> bool:
 
 
 def _list_facts(event: Event) -> set[int]:
-    causes = [f"{item.workload} {item.excess}" for item in read_offenders(event.data)]
+    causes = [f"{item.image or item.workload} {item.excess}" for item in read_offenders(event.data)]
     back_off = Outlook.BACK_OFF if event.data.get("restore") == Outlook.BACK_OFF else ""
     facts = ("evicted", *causes, format_warnings(event), back_off)
     return {hash(fact) for fact in facts if fact}
