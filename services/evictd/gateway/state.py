@@ -20,6 +20,7 @@ from evictd.gateway.cache import DeferredCache
 from evictd.gateway.models import NodeList, NodeSummary, Signal
 from evictd.gateway.node_history import LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX, NodeHistory
 from evictd.gateway.usage_recorder import UsageRecorder
+from evictd.views.disk_inventory import list_unenforced_low_signals
 from evictd.views.forecasts import list_current_forecasts
 from evictd.views.node_health import SILENCE_SECONDS_MIN, NodeHealth, observation_age_seconds
 from evictd.views.nodes import assess_node, list_node_names
@@ -115,8 +116,7 @@ class GatewayState:
         ]
         thresholds = () if pressure is None else pressure.thresholds
         inventory = cache.get(topics.DISK, node)
-        disks = () if inventory is None else inventory.file_systems
-        low_signals = {signal for disk in disks for signal in disk.low_signals}
+        low_signals = inventory and pressure and list_unenforced_low_signals(inventory, pressure)
         return NodeSummary(
             node=node,
             health=health,
@@ -137,7 +137,7 @@ class GatewayState:
             stuck=tuple(qualified_name(item.pod) for item in decision.stuck) if decision else (),
             drained=any(entry.message.drain for entry in cache.objects(topics.STOPPED, node)),
             recovering=health is NodeHealth.PRESSURE and not any(item.met for item in thresholds),
-            data_disk_low=bool(low_signals - {item.signal for item in thresholds}),
+            data_disk_low=bool(low_signals),
         )
 
     def list_nodes(self, names: Iterable[str] | None = None) -> NodeList:

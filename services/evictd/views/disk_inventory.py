@@ -82,13 +82,18 @@ def list_excerpts(
     ):  # The condition outlasts its thresholds.
         names = (name for one in inventory.file_systems for name in one.names)
         signals = [signals_of(name)[0] for name in names if not mount_point_of(name)]
-    enforced = {status.signal for status in pressure.thresholds}
-    low = (signal for one in inventory.file_systems for signal in one.low_signals)
-    signals += [signal for signal in low if signal not in enforced]
+    signals += list_unenforced_low_signals(inventory, pressure)
     for system in inventory.file_systems:
         own = (signal for signal in signals if file_system_of(signal) in system.names)
         for signal in {resource_of(signal): signal for signal in reversed([*own])}.values():
             yield DiskExcerpt(signal=signal, file_system=_take_top(system, signal))
+
+
+def list_unenforced_low_signals(inventory: DiskInventory, pressure: Pressure) -> list[str]:
+    """Return the data disk signals that are low, but have no threshold to raise a condition."""
+    enforced = {status.signal for status in pressure.thresholds}
+    low = (signal for one in inventory.file_systems for signal in one.low_signals)
+    return [signal for signal in low if signal not in enforced]
 
 
 def list_low_disks(excerpts: Iterable[DiskExcerpt]) -> list[str]:
