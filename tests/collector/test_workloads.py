@@ -5,13 +5,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from typing import Any
+from unittest.mock import patch
 from uuid import NAMESPACE_URL, uuid5
 
 import msgspec
 import pytest
 
 from evictd.core.errors import PeerError
-from evictd.runtimes import Change, ChangeKind, Workload
+from evictd.runtimes import Change, ChangeKind, Workload, WorkloadPaths
 from evictd_schemas import Observation, Pod
 
 pytestmark = pytest.mark.looptime
@@ -229,6 +230,24 @@ async def test_disk_usage_is_scanned_every_minute_and_timestamped(
     assert pod.stats.ephemeral_storage is not None
     assert pod.stats.ephemeral_storage.time is not None
     assert pod.stats.memory is not None
+
+
+@pytest.mark.parametrize(("name", "is_scanned"), [("stoic_curie", False), ("backup", True)])
+@patch("evictd.collector.disk_usage.has_changed", lambda *_: False)  # Other tests use this disk.
+async def test_exit_of_an_unnamed_job_causes_no_disk_scan(harness, host, runtime, name, is_scanned):
+    log = host.write("logs/web.log", "x")
+    paths = WorkloadPaths(memory_cgroup=str(host.group("web", usage_mib=1)), log_file=str(log))
+    web = Workload(
+        pod=Pod(namespace="_", name="web", uid=str(uuid5(NAMESPACE_URL, "web"))), whereabouts=paths
+    )
+    job = Pod(namespace="_", name="job", uid="1", runtime_name=name, lacks_restart_policy=True)
+    runtime.workloads = (web, Workload(pod=job))
+    async with harness.running() as watcher:
+        await asyncio.sleep(5)
+        host.write("logs/web.log", "x" * 50_000)
+        runtime.workloads = (web,)
+        await asyncio.sleep(20)
+    assert (_log_bytes(watcher.last) > 40_000) is is_scanned
 
 
 def _log_bytes(observation: Observation) -> int:
