@@ -195,7 +195,7 @@ def test_local_file_is_reloaded_and_outlasts_a_typo(stack: ComposeStack, tmp_pat
             code = "import time; held = b'x' * (250 << 20); time.sleep(600)"
             stack.engine.docker("exec", "--detach", "leak", "python3", "-c", code)
             stack.until("the leak is evicted", lambda: evicted_names(events) == ["leak"])
-            run_cli(stack, "restore", "leak")
+            stack.until("the leak is restored", lambda: events("Restored"))
         assert running_workloads(stack) == {"db", "leak"}
     finally:
         local.unlink(missing_ok=True)

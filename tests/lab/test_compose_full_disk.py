@@ -53,7 +53,7 @@ def run_with_workloads(
     with run_stack(engine, factory, **default_settings(engine)) as stack:
         try:
             for name in ("leak", "bystander"):
-                start_workload(stack, name, CANDIDATE)
+                start_workload(stack, name, CANDIDATE, "--label=evictd.restore=manual")
             yield stack
         finally:
             engine.docker("rm", "--force", "leak", "bystander")
