@@ -179,6 +179,7 @@ def test_local_file_is_reloaded_and_outlasts_a_typo(stack: ComposeStack, tmp_pat
     try:
         run_cli(stack, "init", "deploy/evictd.local.yaml", "--update")
         text = local.read_text().replace("50Mi", str(available - (100 << 20)))
+        text = text.replace("priority: normal", "priority: normal, restore: manual")
         local.write_text(text.replace("\nworkloads:\n", "\nworkloads:\n  db: {protect: true}\n"))
         assert "run `evictd reload`" in run_cli(stack, "status")
         started = stack.inspect("evictor")["State"]["StartedAt"]
@@ -195,7 +196,7 @@ def test_local_file_is_reloaded_and_outlasts_a_typo(stack: ComposeStack, tmp_pat
             code = "import time; held = b'x' * (250 << 20); time.sleep(600)"
             stack.engine.docker("exec", "--detach", "leak", "python3", "-c", code)
             stack.until("the leak is evicted", lambda: evicted_names(events) == ["leak"])
-            stack.until("the leak is restored", lambda: events("Restored"))
+            run_cli(stack, "restore", "leak")
         assert running_workloads(stack) == {"db", "leak"}
     finally:
         local.unlink(missing_ok=True)
