@@ -87,7 +87,10 @@ def test_group_restore_requires_headroom_for_all_members() -> None:
     """The group needs its 4 GiB plus the 1 GiB threshold and a 10% margin."""
     harness = stopped_group()
     assert not harness.observe_healthy("5222Mi").orders
-    reported = "not enough headroom for the 4Gi that its group of 3 is expected to use"
+    reported = (
+        "not enough headroom for the 4Gi that its group of 3 is expected to use, "
+        "since 1.1Gi must remain available"
+    )
     assert reasons(harness) == dict.fromkeys(("web", "db", "cache"), reported)
     assert restored_names(harness.observe_healthy("5223Mi")) == ["cache"]
 

@@ -307,7 +307,10 @@ def test_cause_waits_until_its_earlier_usage_fits():
     host.leak()
     host.total = 1_200
     host.run(2_000)
-    assert host.why() == "not enough headroom for the 100Mi that it is expected to use"
+    assert host.why() == (
+        "not enough headroom for the 100Mi that it is expected to use, "
+        "since 1.1Gi must remain available"
+    )
     host.total = 1_250
     host.run(5)
     assert [name for name, _ in host.starts] == ["app"]
@@ -341,7 +344,10 @@ def restart_cause(host):
 def test_workload_that_yielded_is_restored_as_soon_as_the_cause_ends(end, restart):
     host = yielding_host()
     host.run(20)
-    assert host.why() == "not enough headroom for the 1.5Gi that it is expected to use"
+    assert host.why() == (
+        "not enough headroom for the 1.5Gi that it is expected to use, "
+        "since 1.1Gi must remain available"
+    )
     if restart:
         host.harness.restart_with_records()
     end(host)

@@ -290,7 +290,8 @@ def test_status_explains_blocked_restore(operator: Operator) -> None:
     output = operator.run("status", "--node", DEMO).stdout
     assert re.search(
         rf"^stopped: +shop/{operator.name} for \d+s, low memory.available; "
-        r"will be restored later \(not enough headroom for the 512Ti that it is expected to use\)$",
+        r"will be restored later \(not enough headroom for the 512Ti that it is expected to use, "
+        r"since 550Mi must remain available\)$",
         output,
         re.MULTILINE,
     )

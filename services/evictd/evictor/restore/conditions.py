@@ -35,8 +35,8 @@ from evictd.evictor.restore.headroom import (
     HEADROOM_SIGNALS,
     estimate_memory,
     estimate_usage,
+    find_reserve,
     is_disk_stop,
-    measure_headroom,
     relevant_resource,
 )
 from evictd.evictor.restore.waits import DISK_WRITER, FULL_HOST
@@ -280,9 +280,9 @@ def _find_memory_blockers(context: RestoreContext, name: str) -> Iterator[Blocke
 
 def explain_lack_of_room(context: RestoreContext, names: Sequence[str], resource: Resource) -> str:
     """Say why these workloads and their groups do not fit together; empty if they do."""
-    if (headroom := measure_headroom(context.update.pressure, resource)) is None:
+    if (reserve := find_reserve(context.update.pressure, resource)) is None:
         return ""
-    restores, signal = context.restores, HEADROOM_SIGNALS[resource][0]
+    restores, signal, headroom = context.restores, HEADROOM_SIGNALS[resource][0], reserve.headroom
     members = {member for name in names for member in _restorable_group(context, name)}
     needed = sum(expected_usage(restores, member, resource, context.now) for member in members)
     starting = list_starting(restores, context.now) if _follows_directly(context, names[0]) else {}
@@ -294,7 +294,10 @@ def explain_lack_of_room(context: RestoreContext, names: Sequence[str], resource
         return ""
     subject = "it" if len(members) == 1 else f"its group of {len(members)}"
     amount = format_rounded(signal, needed) + (" processes" if resource is Resource.PIDS else "")
-    return f"not enough headroom for the {amount} that {subject} is expected to use"
+    return (
+        f"not enough headroom for the {amount} that {subject} is expected to use, "
+        f"since {format_rounded(signal, reserve.amount)} must remain available"
+    )
 
 
 def list_starting(restores: RestoreState, now: Now) -> dict[tuple[str, Resource], Number]:

@@ -7,6 +7,7 @@ known, as in the kubelet profile, the normal usage is derived from a baseline ta
 
 from collections.abc import Mapping
 from datetime import datetime
+from typing import NamedTuple
 
 from evictd.core import pods
 from evictd.core.bounded import keep_newest
@@ -56,23 +57,41 @@ def is_disk_stop(stopped: Stopped) -> bool:
     return relevant_resource(stopped) in DISK_RESOURCES
 
 
+class Reserve(NamedTuple):
+    """The `amount` that must remain available after a restore, and the `headroom` above it."""
+
+    headroom: float
+    amount: float
+
+
 def measure_headroom(pressure: Pressure, resource: Resource) -> float | None:
-    """Return the memory or PIDs free above the eviction thresholds plus a margin; None if unknown.
+    """Return the memory or PIDs free above the reserve; None if unknown."""
+    reserve = find_reserve(pressure, resource)
+    return None if reserve is None else reserve.headroom
+
+
+def find_reserve(pressure: Pressure, resource: Resource) -> Reserve | None:
+    """Return the threshold that leaves the least headroom, plus its margin; None if unknown.
 
     A combined threshold whose other terms are not met would evict nothing, so it counts only if it
     is the lowest on its signal.
     """
-    amounts: list[float] = []
+    reserves: list[Reserve] = []
     for signal in HEADROOM_SIGNALS.get(resource, ()):
         measured = [
-            (item, item.available - item.quantity * (1 + HEADROOM_MARGIN))
+            (item, _add_margin(item.quantity, item.available))
             for item in pressure.thresholds
             if item.signal == signal and item.available is not None and item.quantity is not None
         ]
         if measured:
-            amounts.append(max(amount for _, amount in measured))
-            amounts.extend(amount for item, amount in measured if _are_other_terms_met(item))
-    return min(amounts, default=None)
+            reserves.append(max(reserve for _, reserve in measured))
+            reserves.extend(reserve for item, reserve in measured if _are_other_terms_met(item))
+    return min(reserves, default=None)
+
+
+def _add_margin(threshold: Number, available: Number) -> Reserve:
+    amount = threshold * (1 + HEADROOM_MARGIN)
+    return Reserve(headroom=available - amount, amount=amount)
 
 
 def _are_other_terms_met(threshold: ThresholdStatus) -> bool:
