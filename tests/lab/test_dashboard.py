@@ -245,7 +245,7 @@ def test_finished_jobs_do_not_displace_a_running_workload_from_the_chart(
     observe(evictd, "demo-jobs", {"db": 100})
     expect(panel(page, "Workloads")).to_contain_text("shop/db")
     page.reload()
-    expect(panel(page, "Memory by workload")).to_contain_text("Showing 6 of 7")
+    expect(panel(page, "Memory by workload")).to_contain_text("Showing 6 of 7 workloads that ran")
     expect(panel(page, "Memory by workload")).to_contain_text("shop/db")
 
 

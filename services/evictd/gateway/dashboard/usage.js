@@ -47,7 +47,7 @@ export function usagePanel({ name, usage, history, detail }, state, now) {
     ),
     note(
       !selected && total > lines.length &&
-        `Showing ${lines.length} of ${formatCount(total, "workload")}, by growth and size. `,
+        `Showing ${lines.length} of ${formatCount(total, "workload")} that ran in this period, by growth and size. `,
       describeCoverage(usage, name === state.localNode),
     ),
   );
