@@ -99,7 +99,8 @@ class Presence:
         self.configuration: ConfigurationStatus | None = None
         self.gateway: GatewayStatus | None = None
         self._snapshot_count = 0
-        self._echoes: deque[bytes] = deque(maxlen=ECHOES_MAX)
+        self._echoes: deque[int] = deque(maxlen=ECHOES_MAX)
+        """The hashes of the published statuses, which take several KiB each."""
 
     def connect(self) -> None:
         """Count a new broker connection."""
@@ -129,7 +130,7 @@ class Presence:
     def encode_status(self, status: str) -> bytes:
         """Encode a status for publishing, and remember it in order to recognize its echo."""
         payload = self._encode(status)
-        self._echoes.append(payload)
+        self._echoes.append(hash(payload))
         return payload
 
     def marker(self, status: str) -> bytes:
@@ -147,7 +148,7 @@ class Presence:
         process's own topic must be overwritten.
         """
         is_own_topic = topic == self.identity.topic
-        if is_own_topic and payload in self._echoes:
+        if is_own_topic and hash(payload) in self._echoes:
             return StatusVerdict.ECHO
         status = self.identity.read(payload)
         if status is not None and status.epoch > self.epoch.epoch:
