@@ -48,9 +48,10 @@ RUN python3 /opt/evictd/compile_libraries.py "$(python3 -c 'import sysconfig; pr
 COPY --from=build /opt/evictd /opt/evictd
 # RUNTIME_DIRECTORY holds the liveness files that `evictd health` reads. Everything else is read-only.
 # Under Compose, workers that may not read a private configuration file use EVICTD_CONFIG_COPY.
-# Python threads run one at a time, so a malloc arena for each would only waste memory.
+# Python threads run one at a time, so a malloc arena and cache for each would only waste memory.
 ENV PATH=/opt/evictd/wrapper:/opt/evictd/bin:$PATH \
     MALLOC_ARENA_MAX=1 \
+    GLIBC_TUNABLES=glibc.malloc.tcache_count=0 \
     PYTHONDONTWRITEBYTECODE=1 \
     PYTHONUNBUFFERED=1 \
     RUNTIME_DIRECTORY=/run/evictd \

@@ -1,4 +1,8 @@
-"""Keep the C allocator from fragmenting memory in a process that runs for months."""
+"""Keep the C allocator from fragmenting memory in a process that runs for months.
+
+glibc also keeps about 240 KiB of freed blocks per thread, which takes hours to fill. That cache can
+only be disabled before the process starts, so the image, the unit and `up` set `GLIBC_TUNABLES`.
+"""
 
 import ctypes
 import os
