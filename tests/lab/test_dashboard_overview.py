@@ -168,17 +168,30 @@ def test_workloads_are_filtered_and_sorted(page: Page, evictd: WorkerProcesses) 
     expect(workloads).to_contain_text("No workload matches.")
 
 
-def test_trend_begins_at_the_last_start(page: Page, evictd: WorkerProcesses) -> None:
-    def add_recurring_leak(usage: Json) -> None:
-        values = [mib << 20 for mib in (*range(100, 1000, 50), *range(100, 400, 50))]
+def serve_usage(page: Page, *mebibytes: int) -> None:
+    """Give every workload this usage history, in steps of a minute."""
+
+    def amend(usage: Json) -> None:
+        values = [mib << 20 for mib in mebibytes]
         start = int(time.time()) - 60 * len(values)
         usage.update(start=start, since=start, stepSeconds=60)
         for item in usage["items"]:
             item.update(values=values, latest=values[-1])
 
+    amend_response(page, "/usage?*", amend)
+
+
+def test_growth_counts_a_leak_that_recurs(page: Page, evictd: WorkerProcesses) -> None:
+    observe(evictd, make_pod("app", 300))
+    serve_usage(page, 900, 0, 100, 500, 850, 120, 300)
+    visit(page, evictd, f"node={NODE}")
+    expect(panel(page, "Memory by workload")).to_contain_text("shop/app+750Mi")
+
+
+def test_trend_begins_at_the_last_start(page: Page, evictd: WorkerProcesses) -> None:
     uptimes = {"leak": 360, "new": 0, "old": 3600}
     observe(evictd, *(make_pod(name, 350, startTime=ago(age)) for name, age in uptimes.items()))
-    amend_response(page, "/usage?*", add_recurring_leak)
+    serve_usage(page, *range(100, 1000, 50), *range(100, 400, 50))
     visit(page, evictd, f"node={NODE}")
     page.get_by_label("Sort by").select_option("Name")
     expect(page.locator("td.trend")).to_have_text(

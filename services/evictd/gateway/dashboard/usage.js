@@ -73,9 +73,15 @@ export function describeCoverage({ since, start }, isLocal) {
   return isLocal ? beginning : `${beginning} For this node, the gateway has only the samples that it has received itself.`;
 }
 
-/** Return the rise from the first recorded value to the highest. */
+/** Return the largest rise in the period, which may begin at the peak of a recurring leak. */
 function measureGrowth({ values }) {
-  return Math.max(...values) - values.find(Boolean);
+  let lowest = Infinity;
+  let growth = 0;
+  for (const value of values.filter(Boolean)) {
+    lowest = Math.min(lowest, value);
+    growth = Math.max(growth, value - lowest);
+  }
+  return growth;
 }
 
 /**
