@@ -35,7 +35,7 @@ from evictd.evictor.restore.headroom import (
     HEADROOM_SIGNALS,
     estimate_memory,
     estimate_usage,
-    find_reserve,
+    find_restore_level,
     is_disk_stop,
     relevant_resource,
 )
@@ -280,9 +280,9 @@ def _find_memory_blockers(context: RestoreContext, name: str) -> Iterator[Blocke
 
 def explain_lack_of_room(context: RestoreContext, names: Sequence[str], resource: Resource) -> str:
     """Say why these workloads and their groups do not fit together; empty if they do."""
-    if (reserve := find_reserve(context.update.pressure, resource)) is None:
+    if (level := find_restore_level(context.update.pressure, resource)) is None:
         return ""
-    restores, signal, headroom = context.restores, HEADROOM_SIGNALS[resource][0], reserve.headroom
+    restores, signal, headroom = context.restores, HEADROOM_SIGNALS[resource][0], level.headroom
     members = {member for name in names for member in _restorable_group(context, name)}
     needed = sum(expected_usage(restores, member, resource, context.now) for member in members)
     starting = list_starting(restores, context.now) if _follows_directly(context, names[0]) else {}
@@ -296,7 +296,7 @@ def explain_lack_of_room(context: RestoreContext, names: Sequence[str], resource
     amount = format_rounded(signal, needed) + (" processes" if resource is Resource.PIDS else "")
     return (
         f"not enough headroom for the {amount} that {subject} is expected to use, "
-        f"since {format_rounded(signal, reserve.amount)} must remain available"
+        f"since {format_rounded(signal, level.amount)} must remain available"
     )
 
 

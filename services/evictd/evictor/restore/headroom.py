@@ -57,7 +57,7 @@ def is_disk_stop(stopped: Stopped) -> bool:
     return relevant_resource(stopped) in DISK_RESOURCES
 
 
-class Reserve(NamedTuple):
+class RestoreLevel(NamedTuple):
     """The `amount` that must remain available after a restore, and the `headroom` above it."""
 
     headroom: float
@@ -65,18 +65,18 @@ class Reserve(NamedTuple):
 
 
 def measure_headroom(pressure: Pressure, resource: Resource) -> float | None:
-    """Return the memory or PIDs free above the reserve; None if unknown."""
-    reserve = find_reserve(pressure, resource)
-    return None if reserve is None else reserve.headroom
+    """Return the memory or PIDs free above the restore level; None if unknown."""
+    level = find_restore_level(pressure, resource)
+    return None if level is None else level.headroom
 
 
-def find_reserve(pressure: Pressure, resource: Resource) -> Reserve | None:
+def find_restore_level(pressure: Pressure, resource: Resource) -> RestoreLevel | None:
     """Return the threshold that leaves the least headroom, plus its margin; None if unknown.
 
     A combined threshold whose other terms are not met would evict nothing, so it counts only if it
     is the lowest on its signal.
     """
-    reserves: list[Reserve] = []
+    levels: list[RestoreLevel] = []
     for signal in HEADROOM_SIGNALS.get(resource, ()):
         measured = [
             (item, _add_margin(item.quantity, item.available))
@@ -84,14 +84,14 @@ def find_reserve(pressure: Pressure, resource: Resource) -> Reserve | None:
             if item.signal == signal and item.available is not None and item.quantity is not None
         ]
         if measured:
-            reserves.append(max(reserve for _, reserve in measured))
-            reserves.extend(reserve for item, reserve in measured if _are_other_terms_met(item))
-    return min(reserves, default=None)
+            levels.append(max(level for _, level in measured))
+            levels.extend(level for item, level in measured if _are_other_terms_met(item))
+    return min(levels, default=None)
 
 
-def _add_margin(threshold: Number, available: Number) -> Reserve:
+def _add_margin(threshold: Number, available: Number) -> RestoreLevel:
     amount = threshold * (1 + HEADROOM_MARGIN)
-    return Reserve(headroom=available - amount, amount=amount)
+    return RestoreLevel(headroom=available - amount, amount=amount)
 
 
 def _are_other_terms_met(threshold: ThresholdStatus) -> bool:

@@ -100,7 +100,7 @@ class Presence:
         self.gateway: GatewayStatus | None = None
         self._snapshot_count = 0
         self._echoes: deque[int] = deque(maxlen=ECHOES_MAX)
-        """The hashes of the published statuses, which take several KiB each."""
+        """Hashes of the published statuses. A whole status takes several KiB."""
 
     def connect(self) -> None:
         """Count a new broker connection."""
