@@ -84,6 +84,24 @@ def test_forecast_comes_early_and_stays_until_the_eviction(duration, step, noise
         assert seconds_of(forecast) == pytest.approx(host.harness.seconds, abs=duration / 4)
 
 
+@pytest.mark.parametrize("ending", ["eviction", "crash"])
+@pytest.mark.parametrize("duration", [60, 100, 300])
+def test_forecast_of_a_recurring_leak_ignores_its_earlier_rounds(ending, duration):
+    host = shop(leak(100, 800, BEGIN, duration))
+    host.run(BEGIN, step=MINUTE)
+    start = BEGIN
+    for _ in range(4):
+        end = start + duration * (2 if ending == "eviction" else 0.9)
+        count, forecasts = len(host.victims), []
+        while host.harness.seconds < end and len(host.run(host.harness.seconds + 2, 2)) == count:
+            forecasts += host.harness.state.decision.forecasts
+        rates = [item.per_second / MIB for item in forecasts]
+        assert rates or ending == "crash", "only an eviction keeps the peak out of the baseline"
+        assert rates == pytest.approx([800 / duration] * len(rates), rel=0.15)
+        start = host.harness.seconds
+        host.redeploy("app", leak(100, 800, start, duration))
+
+
 @pytest.mark.parametrize(
     ("options", "action", "victims"),
     [

@@ -4,11 +4,12 @@ This is the test that `evaluator/decline.py` applies to a signal, turned around:
 collection and a single allocation soon stop setting new highs, and a leak keeps setting them.
 """
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
+from datetime import datetime
 from itertools import pairwise
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
 from evictd.core.usage_history import UsageHistory
 
@@ -31,6 +32,21 @@ def has_just_risen(history: UsageHistory, name: str) -> bool:
     """Return whether a consumer's latest sample is above the one before. This is cheap."""
     series = history.series.get(name)
     return series is not None and len(series.usage) > 1 and series.usage[-1] > series.usage[-2]
+
+
+def select_run(history: UsageHistory, name: str, start_time: datetime | None) -> UsageHistory:
+    """Return one consumer's samples since it started, or since evictd last ended its growth.
+
+    The peak of an earlier run would hide the rise of this one.
+    """
+    series = history.series[name]
+    since_seconds = series.since_seconds
+    if start_time and history.moment and start_time <= history.moment.time:
+        age_seconds = (history.moment.time - start_time).total_seconds()
+        since_seconds = max(since_seconds, history.times[-1] - age_seconds)
+    count = max(1, len(history.times) - bisect_left(history.times, since_seconds))
+    run = structs.replace(series, usage=series.usage[-count:])
+    return structs.replace(history, series={name: run})
 
 
 def find_trend(history: UsageHistory, name: str, least_per_second: float) -> Trend | None:

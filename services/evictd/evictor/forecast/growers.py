@@ -61,8 +61,9 @@ def find_growers(
         usage = state.usage.samples[signal].usage_by(pod.uid) or 0
         own = min(measure_own_headroom(state, pod, usage)) if is_memory else math.inf
         least = max(1.0, min(host_headroom, own)) / HORIZON_SECONDS
-        trend = known and trends.continue_trend(history, name, known, least * KEEP_FRACTION)
-        trend = trend or trends.find_trend(history, name, least)
+        run = trends.select_run(history, name, pod.start_time)
+        trend = known and trends.continue_trend(run, name, known, least * KEEP_FRACTION)
+        trend = trend or trends.find_trend(run, name, least)
         if leak and (trend := trend or _follow_leak(history, leak)):
             growth = math.inf
         elif trend and (consumers := list_consumers(context.rules, measurement, (pod,))):
