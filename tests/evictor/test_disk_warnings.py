@@ -1,8 +1,9 @@
 """A steady disk writer is reported ahead of time, and again whenever the news gets worse."""
 
 import pytest
-from tests.evictor.default_host import DAY, HOUR, MINUTE
+from tests.evictor.default_host import DAY, HOUR, MIB, MINUTE
 from tests.evictor.disk_host import TRUNCATION, DiskHost, Writer
+from tests.evictor.harness import START
 
 from evictd.core.log_advice import AFTER_TRUNCATION, ROTATION_ADVICE, TRUNCATION_EFFECTS
 
@@ -38,6 +39,20 @@ def test_steady_writer_is_reported_two_days_a_day_and_hours_before_its_stop(step
         "enough, stop it in about 4"
     )
     assert "adds 5Mi per minute" in warnings[0][1]["message"]
+
+
+@pytest.mark.parametrize("period", [25, 40, 70])
+def test_stated_rate_agrees_with_the_stated_time(period):
+    rate = during(7 * period / 10, 0, 10, period)
+    host = DiskHost(10 * GIB, 4_400, {"recorder": Writer("volume", rate)})
+    products = []
+    while not host.stops and host.harness.seconds < 10 * MINUTE:
+        host.run(10)
+        for item in host.harness.state.decision.forecasts:
+            seconds = (item.full_time - START).total_seconds() - host.harness.seconds
+            products.append(item.per_second * seconds / MIB / host.free)
+    assert products
+    assert products == pytest.approx([1] * len(products), rel=0.1)
 
 
 @pytest.mark.parametrize("part", ["volume", "logs", "large"])

@@ -112,7 +112,8 @@ def measure_writers(
 
     `shares` has, by UID, the part of a workload's growth that is not due to others who share its
     volumes. A workload must have grown in both of the last two intervals, so that neither its start
-    nor the first measurement of a volume counts.
+    nor the first measurement of a volume counts. The rates are scaled to that of the trend, which
+    gives the forecast its times.
     """
 
     def measure(name: str) -> float:
@@ -126,5 +127,5 @@ def measure_writers(
     }
     total = rates.pop(TOTAL)
     rates[TOTAL] = total - sum(rates.values())
-    scale = trend.per_second / total if trend.steps and total else 1
+    scale = trend.per_second / total if total else 1
     return {name: rate * scale for name, rate in rates.items() if rate > 0}
