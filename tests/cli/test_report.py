@@ -39,6 +39,10 @@ def pressure(hours_ago: float, status: str, node: str = NODE) -> Delivery:
     return Delivery(topic=topics.PRESSURE.at(node), payload=msgspec.json.encode(message))
 
 
+def last_at(hours_ago: float) -> str:
+    return f"(last at {NOW - timedelta(hours=hours_ago):%Y-%m-%dT%H:%M:%SZ})"
+
+
 def event(
     hours_ago: float, reason: str, signal: object = "memory.available", **details: object
 ) -> Delivery:
@@ -207,10 +211,11 @@ def test_report_opens_with_the_causes_and_not_their_victims(
     text = offline_run("report").stdout
     heading, first, second, end = text.splitlines()[:4]
     assert (heading, end) == ("What to fix:", "")
-    assert (
-        first == "  shop/app caused 3 evictions: normally 61Mi, peak 450Mi; set `mem_limit: 260m`"
+    assert first == (
+        f"  shop/app caused 3 evictions {last_at(7)}: normally 61Mi, peak 450Mi; "
+        "set `mem_limit: 250m` in its Compose file"
     )
-    assert second.startswith("  shop/proxy caused 2 log truncations: set `logging: ")
+    assert second.startswith(f"  shop/proxy caused 2 log truncations {last_at(5)}: set `logging: ")
     assert text.count("Repeated evictions") == 1
     assert report(offline_run)["offenders"][0]["incidents"] == {"Evicted": 3}
 
@@ -230,6 +235,6 @@ def test_each_hang_counts_and_runs_of_a_job_share_a_line(offline_run: Run, host_
 
     record(host_root, hang(9, "stoic_curie"), hang(5, "bold_bell"))
     assert offline_run("report").stdout.splitlines()[1] == (
-        "  containers of etl:2 such as _/bold_bell caused 2 hangs: at its limit of 64 PIDs; "
-        "set `pids_limit: 128`"
+        f"  containers of etl:2 such as _/bold_bell caused 2 hangs {last_at(5)}: "
+        "at its limit of 64 PIDs; set `--pids-limit 128` in its run command"
     )

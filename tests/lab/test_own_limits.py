@@ -87,7 +87,7 @@ def test_hangs_and_loops_are_reported_and_stop_nothing(docker_engine: Any, tmp_p
         node.wait_for_observations()
         memory, pids = list_messages("StuckAtLimit")
         assert memory.startswith("own/hung is stuck at its own limit of 64Mi, and waits ")
-        assert "`mem_limit: 128m`, or `restartAbove: 80%`" in memory
+        assert "`mem_limit: 128m` in its Compose file, or `restartAbove: 80%`" in memory
         assert pids.startswith("own/zombies is stuck at its own limit of 30 PIDs")
         (loop,) = list_messages("OOMKillLoop")
         assert "in own/looping" in loop

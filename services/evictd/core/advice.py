@@ -15,7 +15,7 @@ from msgspec import Meta, Struct, structs
 from evictd.core.causes import format_amount
 from evictd.core.effects import EventDetails
 from evictd.core.host_processes import PROCESS_RUNTIME
-from evictd.core.identity import is_unnamed_job, service_key
+from evictd.core.identity import NO_PROJECT, is_unnamed_job, service_key
 from evictd.core.log_advice import ROTATION_LINE
 from evictd.core.orders import TRUNCATE_LOGS
 from evictd.core.pods import KUBERNETES_RUNTIME, MEMORY
@@ -31,6 +31,8 @@ OFFENDER_KEY = "offender"
 GROWTH_FACTOR_MIN = 2
 """A limit is suggested if the peak is this many times the normal usage. It would be tight below."""
 RESTART_PERCENT = 80
+STEPS = (1, 1.2, 1.5, 2, 2.5, 3, 4, 5, 6, 7, 8, 10)
+"""A suggested limit is one of these times a power of ten, which is at most 15% off."""
 
 Amount = Annotated[int, Meta(ge=0, le=2**63 - 1)]
 Name = Annotated[str, Meta(max_length=1_000)]
@@ -45,20 +47,33 @@ class Excess(StrEnum):
     FILES = "files"
 
 
-COMPOSE_LIMITS = {Excess.MEMORY: "mem_limit: {}m", Excess.PIDS: "pids_limit: {}"}
+COMPOSE_LIMITS = {
+    Excess.MEMORY: "`mem_limit: {}m` in its Compose file",
+    Excess.PIDS: "`pids_limit: {}` in its Compose file",
+}
+RUN_LIMITS = {
+    Excess.MEMORY: "`--memory {}m` in its run command",
+    Excess.PIDS: "`--pids-limit {}` in its run command",
+}
 LIMITS: Mapping[str, Mapping[Excess, str]] = {
-    "systemd": {Excess.MEMORY: "MemoryMax={}M", Excess.PIDS: "TasksMax={}"},
-    "cgroup": {Excess.MEMORY: "memory.max={}M", Excess.PIDS: "pids.max={}"},
+    "systemd": {
+        Excess.MEMORY: "`MemoryMax={}M` in its unit",
+        Excess.PIDS: "`TasksMax={}` in its unit",
+    },
+    "cgroup": {
+        Excess.MEMORY: "`memory.max={}M` in its cgroup",
+        Excess.PIDS: "`pids.max={}` in its cgroup",
+    },
     KUBERNETES_RUNTIME: {
-        Excess.MEMORY: "resources.limits.memory: {}Mi",
-        Excess.PIDS: "podPidsLimit: {}",
+        Excess.MEMORY: "`resources.limits.memory: {}Mi` in its pod spec",
+        Excess.PIDS: "`podPidsLimit: {}` in the kubelet's configuration",
     },
     Kind.SWARM_TASK: {
-        Excess.MEMORY: "deploy.resources.limits.memory: {}M",
-        Excess.PIDS: "deploy.resources.limits.pids: {}",
+        Excess.MEMORY: "`deploy.resources.limits.memory: {}M` in its stack file",
+        Excess.PIDS: "`deploy.resources.limits.pids: {}` in its stack file",
     },
 }
-"""How the runtimes other than Docker and Podman spell a limit in mebibytes or PIDs."""
+"""How the runtimes other than Docker and Podman spell a limit in mebibytes or PIDs, and where."""
 
 
 class Offender(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -140,7 +155,7 @@ def read_offenders(data: Mapping[str, object]) -> tuple[Offender, ...]:
 
 
 def advise(offender: Offender) -> str:
-    """Give the usage and the remedy: "normally 61Mi, peak 450Mi; set `mem_limit: 260m`"."""
+    """Give the usage and the remedy: "normally 61Mi, peak 450Mi; set `mem_limit: 250m` ..."."""
     signal = PID_AVAILABLE if offender.excess is Excess.PIDS else MEMORY_AVAILABLE
     peak = "at its limit of" if offender.at_limit else "peak"
     usage = ", ".join(
@@ -176,16 +191,20 @@ def _suggest_limit(offender: Offender) -> str:
     unit = MEBIBYTE if is_memory else 1
     limit = math.ceil(2 * peak / unit) if offender.at_limit else _round((normal + peak) / 2 / unit)
     if offender.runtime == PROCESS_RUNTIME:
-        return f"run it in a systemd unit with `{LIMITS['systemd'][offender.excess].format(limit)}`"
-    text = f"set `{LIMITS.get(offender.runtime, COMPOSE_LIMITS)[offender.excess].format(limit)}`"
+        return f"run it with systemd, and set {LIMITS['systemd'][offender.excess].format(limit)}"
+    container = RUN_LIMITS if offender.workload.startswith(f"{NO_PROJECT}/") else COMPOSE_LIMITS
+    text = f"set {LIMITS.get(offender.runtime, container)[offender.excess].format(limit)}"
     if not (is_memory and offender.restartable):
         return text
     level = f"{RESTART_PERCENT}%"
     if offender.runtime == KUBERNETES_RUNTIME:  # A pod needs a size.
         level = f"{(peak // unit if offender.at_limit else limit) * RESTART_PERCENT // 100}Mi"
-    return f"{text}, {'or' if offender.at_limit else 'and'} `restartAbove: {level}` if it leaks"
+    restart = f"`restartAbove: {level}` in evictd's configuration"
+    return f"{text}, {'or' if offender.at_limit else 'and'} {restart} if it leaks"
 
 
 def _round(amount: float) -> int:
-    """Round to a positive whole number with at most two significant digits."""
-    return max(1, round(float(f"{amount:.2g}")))
+    """Round to a coarse step, so that repeats of one incident get the same suggestion."""
+    magnitude = 10 ** max(0, math.floor(math.log10(max(1, amount))))
+    nearest = min((step * magnitude for step in STEPS), key=lambda step: abs(step - amount))
+    return round(nearest)

@@ -17,6 +17,8 @@ from evictd.core.pods import COMPOSE_SERVICE_LABEL, is_active
 from evictd.core.workload_kinds import SWARM_SERVICE_LABEL
 from evictd_schemas import Pod, PodReference, Stopped
 
+NO_PROJECT = "_"
+"""The namespace of a container that belongs to no Compose project or Swarm stack."""
 GENERATED_NAME = re.compile(r"[a-z]+_[a-z]+\d?|.+[-_]run[-_][0-9a-f]{12}")
 """The names that `docker run` and `docker compose run` give to a container without one."""
 

@@ -2,6 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Sequence
+from datetime import datetime
 
 from msgspec import Struct
 
@@ -15,6 +16,7 @@ from evictd.app.pressure_log import (
 )
 from evictd.core.advice import Offender, advise
 from evictd.core.formatting import sanitize_text
+from evictd.views.formatting import format_timestamp
 
 INCIDENT_NOUNS = {
     EVICTED: ("eviction", "evictions"),
@@ -35,6 +37,7 @@ class OffenderSummary(Struct, frozen=True, kw_only=True, rename="camel"):
     workload: str
     excess: str
     incidents: dict[str, int]
+    last_time: datetime
     normal: int | None
     peak: int | None
     advice: str
@@ -66,6 +69,7 @@ def _summarize(incidents: Sequence[tuple[Activity, Offender]]) -> OffenderSummar
         workload=offender.workload,
         excess=str(offender.excess),
         incidents=dict(Counter(event.reason for event, _ in incidents).most_common()),
+        last_time=latest.time,
         normal=offender.normal,
         peak=offender.peak,
         advice=advise(offender),
@@ -87,5 +91,6 @@ def format_offenders(summaries: Sequence[OffenderSummary], *, names_node: bool) 
         name = (
             f"containers of {item.image} such as {item.workload}" if item.image else item.workload
         )
-        yield sanitize_text(f"  {name}{place} caused {counts}: {item.advice}")
+        last = format_timestamp(item.last_time)
+        yield sanitize_text(f"  {name}{place} caused {counts} (last at {last}): {item.advice}")
     yield ""

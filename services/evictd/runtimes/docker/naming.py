@@ -10,6 +10,7 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
+from evictd.core.identity import NO_PROJECT
 from evictd.core.pods import COMPOSE_SERVICE_LABEL
 from evictd.core.workload_kinds import BUILD_NAMESPACE, SWARM_SERVICE_LABEL, Kind
 from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary
@@ -24,7 +25,6 @@ STACK = "com.docker.stack.namespace"
 TASK_NAME = "com.docker.swarm.task.name"
 """`SERVICE.SLOT.ID`, or `SERVICE.NODE.ID` for a global service."""
 BUILDX_PREFIX = "buildx_buildkit_"
-NO_PROJECT = "_"
 SHORT_ID_LENGTH = 12
 
 
