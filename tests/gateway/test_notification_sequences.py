@@ -49,7 +49,15 @@ async def receive(*events, pods=()):
         (outage(0), [(12, BACK)]),
         (outage(0, 90), [(47, "shop/app was stopped"), (92, "shop/app is running again")]),
         ([event(0, "Evicted", restore="manual")], [(2, "shop/app was stopped")]),
-        ([outage(0)[0], event(3, "DiskFull", None)], [(5, "the disk is full (and 1 more)")]),
+        (
+            [outage(0)[0], event(3, "DiskFull", None)],
+            [(5, "the disk is full; shop/app was stopped")],
+        ),
+        ([*outage(0, 1), event(2, "DiskFull", None)], [(3, "the disk is full (and 2 more)")]),
+        (
+            [*outage(0), event(1, "Evicted", "shop/web", restore="manual")],
+            [(12, f"{BACK}; shop/web was stopped")],
+        ),
         ([*outage(0), event(11, "Evicted", restore="backOff")], [(12, "shop/app was stopped")]),
     ],
 )

@@ -238,8 +238,8 @@ def list_awaited(notices: Sequence[Notice]) -> set[tuple[str, str]]:
     return awaited & expected
 
 
-def compose(notices: Sequence[Notice], omitted: int) -> tuple[str, str, str]:
-    """Return the title, body and severity of one message. The most urgent notice is the title."""
+def _compose_title(notices: Sequence[Notice], omitted: int) -> tuple[str, Notice]:
+    """Return a title and its notice, the most urgent one. It also names a stop that lasts."""
     main = min(
         notices,
         key=lambda item: (
@@ -248,12 +248,29 @@ def compose(notices: Sequence[Notice], omitted: int) -> tuple[str, str, str]:
             not item.title.endswith(WORK_LOST),
         ),
     )
-    same = [item for item in notices if (item.node, item.workload) == (main.node, main.workload)]
-    others = len(notices) + omitted - (len(same) if main.workload else 1)
-    title = f"evictd on {main.node}: {main.title}"
+    title, named = f"evictd on {main.node}: {main.title}", [main]
     if main.may_return and (main.node, main.workload) not in list_awaited(notices):
         title += "; it is running again"
-    title += f" (and {others} more)" if others else ""
+    stops = {
+        item.workload: item
+        for item in notices
+        if item.node == main.node and item.kind in ("evicted", "restored") and not item.is_loop
+    }
+    lasting = {name: item for name, item in stops.items() if item.kind == "evicted"}
+    if lasting and not (main.kind == "evicted" and main.workload in lasting):
+        named.append(next(iter(lasting.values())))
+        title += f"; {named[-1].title}"
+    workloads = {(item.node, item.workload) for item in named if item.workload}
+    others = omitted + sum(
+        all(item is not one for one in named) and (item.node, item.workload) not in workloads
+        for item in notices
+    )
+    return title + (f" (and {others} more)" if others else ""), main
+
+
+def compose(notices: Sequence[Notice], omitted: int) -> tuple[str, str, str]:
+    """Return the title, body and severity of one message."""
+    title, main = _compose_title(notices, omitted)
     lines = [f"{notice.node}: {notice.text}" for notice in notices]
     lines += {(item.node, item.workload): item.advice for item in notices if item.advice}.values()
     lines += dict.fromkeys(item.note for item in notices if item.note)
