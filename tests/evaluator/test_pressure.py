@@ -42,7 +42,8 @@ def test_message_explains_transition_period() -> None:
     node = Node(make_threshold(MEMORY, 1), transition=90)
     node.observe(memory=0.5)
     assert message(node.observe(memory=4)) == (
-        "no threshold is met any more; the condition clears after a transition period of 90 s"
+        "no memory threshold is met any more; the condition clears after a transition period "
+        "of 90 s"
     )
 
 

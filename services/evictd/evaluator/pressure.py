@@ -211,7 +211,7 @@ def _describe_condition(
             ConditionStatus.TRUE,
             insufficient,
             _describe_first_breach(evaluation, statuses, kind)
-            or _describe_transition_period(rules),
+            or _describe_transition_period(rules, kind),
         )
     for status in statuses:
         if status.signal in evaluation.evidence.impossible and condition_of(status.signal) is kind:
@@ -265,10 +265,10 @@ def _describe_met_threshold(status: ThresholdStatus) -> str:
     )
 
 
-def _describe_transition_period(rules: Rules) -> str:
+def _describe_transition_period(rules: Rules, kind: ConditionType) -> str:
     return (
-        "no threshold is met any more; the condition clears after a transition period of "
-        f"{rules.transition_seconds:g} s"
+        f"no {RESOURCE_NAMES[kind]} threshold is met any more; the condition clears after a "
+        f"transition period of {rules.transition_seconds:g} s"
     )
 
 
