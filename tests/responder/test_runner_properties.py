@@ -27,6 +27,7 @@ class RandomHandler:
         self._random = random
         self.running: dict[str, Work] = {}
         self.committed: set[str] = set()
+        """Evictions past their point of no return, which also binds a handler after a restart."""
         self.targets: Counter[str] = Counter()
         self.events: Counter[str] = Counter()
         self.violations: list[str] = []
@@ -45,7 +46,6 @@ class RandomHandler:
             with anyio.CancelScope(shield=True):
                 await anyio.sleep(self._random.choice((0, 0, 0.3)))
             del self.running[uid]
-            self.committed.discard(uid)
             self.targets[work.pod.uid] -= 1
 
     async def restore(self, work: Work) -> None:
