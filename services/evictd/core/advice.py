@@ -205,6 +205,6 @@ def _suggest_limit(offender: Offender) -> str:
 
 def _round(amount: float) -> int:
     """Round to a coarse step, so that repeats of one incident get the same suggestion."""
-    magnitude = 10 ** max(0, math.floor(math.log10(max(1, amount))))
+    magnitude: int = 10 ** max(0, math.floor(math.log10(max(1, amount))))
     nearest = min((step * magnitude for step in STEPS), key=lambda step: abs(step - amount))
     return round(nearest)
