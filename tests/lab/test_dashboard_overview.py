@@ -219,9 +219,27 @@ def test_summary_agrees_with_the_forecast(
     amend_response(page, "", forecast_during_recovery)
     visit(page, evictd, f"node={NODE}")
     expect(panel(page, "Next to be evicted")).to_contain_text(victim)
+    growth = "filling the disk" if "signal" in fields else "growing"
     expect(panel(page, "Health")).to_contain_text(
-        "At riskMemory pressure has ended, but shop/db keeps growing."
+        f"At riskMemory pressure has ended, but shop/db keeps {growth}."
     )
+
+
+def test_workload_at_its_pid_limit_shows_that_limit(page: Page, evictd: WorkerProcesses) -> None:
+    def report_hang(detail: Json) -> None:
+        detail["status"]["stuck"] = [{"message": "set `pids_limit: 40` or `<b>`, not ` alone"}]
+        detail["signals"].append(detail["signals"][0] | {"signal": "pid.available"})
+
+    pods = [make_pod(name, 100) for name in ("api", "web")]
+    pods[0]["stats"]["process_stats"] = {"process_count": 20, "reached_limit": 20}
+    pods[1]["stats"]["process_stats"] = {"process_count": 30}
+    observe(evictd, *pods)
+    amend_response(page, "", report_hang)
+    visit(page, evictd, f"node={NODE}")
+    expect(panel(page, "Health").locator("code")).to_have_text(["pids_limit: 40", "<b>"])
+    panel(page, "Workloads").get_by_role("button", name="PIDs").click()
+    page.get_by_label("Sort by").select_option("Closest to limit")
+    expect(page.locator("td.limit-cell")).to_have_text(["20", "not reached"])
 
 
 def test_workload_that_a_forecast_spares_is_not_next(page: Page, evictd: WorkerProcesses) -> None:

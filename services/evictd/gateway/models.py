@@ -140,7 +140,8 @@ class RankingRow(RankedPod, frozen=True, kw_only=True, rename="camel"):
     """A ranked workload. `position` starts at 1, and is null for an exempt workload.
 
     `beforeNext` explains why it is evicted before the next candidate. `limit` is its own limit of
-    the ranked resource. `evictable` is `Yes`, `No` or `Only as the cause`, with any `reason`.
+    the ranked resource; for PIDs, only once it is reached.
+    `evictable` is `Yes`, `No` or `Only as the cause`, with any `reason`.
     `restart` describes its `restartAbove`. `startTime` is when this instance started, if known.
     """
 

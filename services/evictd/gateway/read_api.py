@@ -7,7 +7,7 @@ from itertools import pairwise
 from msgspec import structs
 
 from evictd.core.plain_words import INTERRUPTIONS, describe_reason, name_participants
-from evictd.core.signals.names import SIGNALS, resource_of
+from evictd.core.signals.names import PID_AVAILABLE, SIGNALS, resource_of
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.explanation import explain_ranking
 from evictd.gateway.models import (
@@ -46,7 +46,7 @@ from evictd.views.ranking import (
 )
 from evictd.views.status import NodeStatus, build_status, find_next_victim
 from evictd.views.status import get_ranking as get_published_ranking
-from evictd_schemas import DiskInventory, RankedPod, topics
+from evictd_schemas import DiskInventory, Pod, RankedPod, topics
 
 
 async def check_liveness(_call: Call) -> Probe:
@@ -170,7 +170,6 @@ def _build_ranking(state: GatewayState, node: str, signal: str | None) -> Rankin
     }
     pods = {entry.pod.uid: entry.pod for entry in explanation.entries}
     exempt = (row for row in explanation.ranking if row.pod.uid not in positions)
-    resource = resource_of(explanation.signal)
 
     def build_row(row: RankedPod) -> RankingRow:
         pod = pods[row.pod.uid]
@@ -180,7 +179,7 @@ def _build_ranking(state: GatewayState, node: str, signal: str | None) -> Rankin
             status=format_rank_status(explanation, pod, row),
             position=positions.get(pod.uid),
             before_next=reasons.get(pod.uid),
-            limit=pod.limits.get(resource or "") or None,
+            limit=_find_limit(pod, explanation.signal),
             evictable=evictable,
             reason=reason,
             restart=describe_restart(pod, snapshot.state.decision),
@@ -189,6 +188,12 @@ def _build_ranking(state: GatewayState, node: str, signal: str | None) -> Rankin
         )
 
     return Ranking(signal=explanation.signal, items=tuple(map(build_row, (*candidates, *exempt))))
+
+
+def _find_limit(pod: Pod, signal: str) -> float | None:
+    if signal == PID_AVAILABLE and pod.stats and pod.stats.process_stats:
+        return pod.stats.process_stats.reached_limit
+    return pod.limits.get(resource_of(signal) or "") or None
 
 
 ROUTES = (

@@ -19,6 +19,11 @@ export function note(...content) {
   return h("p", { class: "note" }, content);
 }
 
+/** Build a note from one of evictd's messages, which put settings and commands in backticks. */
+export function messageNote(message) {
+  return note(message.split(/`([^`]+)`/).map((text, index) => (index % 2 ? h("code", {}, text) : text)));
+}
+
 export function placeholder(...content) {
   return h("p", { class: "placeholder" }, content);
 }

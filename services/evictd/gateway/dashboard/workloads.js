@@ -34,6 +34,8 @@ export function workloadsPanel(node, canWrite, state, now) {
     Priority: "number optional",
     "May be evicted": "eligibility",
   };
+  // A PID limit is known only once it is reached.
+  const noLimit = signal === "pid.available" ? "not reached" : "none";
   const writeRate = (name) => writes && formatRate(signal, writes.get(name)?.perSecond);
   const isGrowing = (name) => findForecast(detail, name) || writeRate(name);
   const urgency = (row) => isGrowing(qualifiedName(row.pod)) ? -1 : ANSWERS.indexOf(row.evictable);
@@ -50,9 +52,9 @@ export function workloadsPanel(node, canWrite, state, now) {
       const item = usageByName.get(name);
       const forecast = findForecast(detail, name);
       const cells = [
-        h("div", { class: "row" }, h("strong", {}, name), leakBadge(item) || (forecast && badge("growing", "warning"))),
+        h("div", { class: "row" }, h("strong", {}, name), leakBadge(item) || (forecast && growthBadge(forecast))),
         isStallSignal(signal) ? formatBytes(row.usage) : formatAmount(signal, row.usage),
-        row.limit === null ? h("span", { class: "note" }, "none") : formatAmount(signal, row.limit),
+        row.limit === null ? h("span", { class: "note" }, noLimit) : formatAmount(signal, row.limit),
         h("div", { class: "row" },
           writes ? writeRate(name) ?? note("–") : memoryTrend(node, row, item, state, now),
         ),
@@ -66,10 +68,16 @@ export function workloadsPanel(node, canWrite, state, now) {
     items.length > 0 && listControls(state),
     applications.length > 0 && cappedList("workload", applications, VISIBLE_ROWS, (part) => rows(part, canWrite)),
     items.every((row) => row.partOfEvictd)
-      ? placeholder("No workloads found. ", h("code", {}, "evictd doctor"), " checks the container engine.")
+      ? placeholder("No workloads found. ", items.length > 0
+        ? "Containers appear here once you start them."
+        : [h("code", {}, "evictd doctor"), " checks the container engine."])
       : matching.length === 0 && placeholder("No workload matches."),
     own.length > 0 && disclosure("own-containers", `evictd's own containers (${own.length})`, () => rows(own, false)),
   );
+}
+
+function growthBadge({ forecast }) {
+  return badge(isDiskSignal(forecast.signal) ? "filling the disk" : "growing", "warning");
 }
 
 function listControls({ workloadFilter, workloadOrder }) {
