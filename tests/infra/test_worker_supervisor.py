@@ -204,10 +204,15 @@ async def test_liveness_write_failure_is_reported_and_not_fatal(
 async def test_process_runs_and_shuts_down_when_no_thread_can_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    start_thread, is_running = threading.Thread.start, False
 
-    def start(_thread: threading.Thread) -> None:
-        raise RuntimeError("can't start new thread")
+    def start(thread: threading.Thread) -> None:
+        # The first heartbeat can precede the end of the start-up, and its thread would stay.
+        if is_running or thread.name.startswith("alive"):
+            raise RuntimeError("can't start new thread")
+        start_thread(thread)
 
+    monkeypatch.setattr(threading.Thread, "start", start)
     monkeypatch.setattr(health, "HEARTBEAT_SECONDS", 0.1)
     monkeypatch.setattr(concurrency, "THREAD_START_TIMEOUT_SECONDS", 0.05)
     notifications: list[str] = []
@@ -215,7 +220,7 @@ async def test_process_runs_and_shuts_down_when_no_thread_can_start(
         SystemdNotifier, "notify", lambda _notifier, **state: notifications.extend(state.values())
     )
     async with running(tmp_path) as counter:
-        monkeypatch.setattr(threading.Thread, "start", start)
+        is_running = True
         await until(lambda: "cannot write liveness files: can't start new thread" in notifications)
         observe(counter)
         await wait_for_count(counter, 1)
