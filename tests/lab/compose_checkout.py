@@ -26,6 +26,7 @@ from tests.lab.node import REQUESTER
 
 OWNER = 1234
 IDLE = "trap 'exit 0' TERM; sleep 600 & wait"
+LEAK_END = "the leak has ended"
 CANDIDATE = "--label=evictd.priority=low"
 CONNECT = "docker compose run --rm -T cli client-config -o script | sh"
 RESPONDERS = [
@@ -165,10 +166,14 @@ def evicted_names(events: Events) -> list[str]:
 
 
 def leak_script(stack: ComposeStack) -> str:
-    """Return a command that takes all but 420Mi at once, then leaks 8Mi/s until 40Mi are left."""
+    """Return a command that takes all but 420Mi at once, then leaks 8Mi/s until 40Mi are left.
+
+    It then prints `LEAK_END`. More is left if the kernel has reclaimed cache in the meantime.
+    """
     available = host_observation(stack)["signals"]["memory.available"]["available"] >> 20
     code = (
         f"import time; held = [b'x' * ({available - 420} << 20)]; "
-        "[(held.append(b'x' * (2 << 20)), time.sleep(0.25)) for _ in range(190)]; time.sleep(120)"
+        "[(held.append(b'x' * (2 << 20)), time.sleep(0.25)) for _ in range(190)]; "
+        f"print('{LEAK_END}', flush=True); time.sleep(120)"
     )
     return f'python3 -c "{code}"'

@@ -20,6 +20,7 @@ from tests.guest.memory_user import PREFORK_PORT
 from tests.lab.compose_checkout import (
     CANDIDATE,
     IDLE,
+    LEAK_END,
     OWNER,
     default_settings,
     evicted_names,
@@ -206,18 +207,28 @@ def test_local_file_is_reloaded_and_outlasts_a_typo(stack: ComposeStack, tmp_pat
 def test_unlabelled_leak_is_named_and_costs_at_most_one_eviction(
     stack: ComposeStack, tmp_path: Path
 ) -> None:
-    service = f"""python3 -c "import time; held = b'x' * (8 << 20); time.sleep(600)" & {IDLE}"""
+    hold = """python3 -c "import time; held = b'x' * (8 << 20); time.sleep(600)\""""
+    next_sequence = 0
+
+    def fill_memory() -> bool:
+        """Return whether under 70Mi are left. If the leak has ended short of that, add to it."""
+        nonlocal next_sequence
+        observation = host_observation(stack)
+        if observation["signals"]["memory.available"]["available"] < 70 << 20:
+            return True
+        has_ended = LEAK_END in stack.engine.docker("logs", "unlabelled")
+        if has_ended and observation["sequence"] >= next_sequence:
+            stack.engine.docker("exec", "--detach", "unlabelled", "sh", "-c", hold)
+            next_sequence = observation["sequence"] + 2
+        return False
+
     for number in range(6):
-        start_workload(stack, f"service-{number}", CANDIDATE, script=service)
+        start_workload(stack, f"service-{number}", CANDIDATE, script=f"{hold} & {IDLE}")
     defaults = default_settings(stack.engine)
     with reconfigured(stack, **defaults), subscribe(stack, tmp_path) as events:
         wait_until_observed(stack, "service-5")
         start_workload(stack, "unlabelled", script=leak_script(stack))
-        stack.until(
-            "memory is well below the hard threshold of 100Mi",
-            lambda: host_observation(stack)["signals"]["memory.available"]["available"] < 70 << 20,
-            seconds=90,
-        )
+        stack.until("memory is well below the hard threshold of 100Mi", fill_memory, seconds=150)
         stack.until(
             "the leak is named",
             lambda: any("unlabelled" in e["data"]["message"] for e in events("NothingLeftToEvict")),
