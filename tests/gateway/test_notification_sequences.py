@@ -130,3 +130,13 @@ async def test_process_is_not_said_to_be_stopped_in_observe_mode():
     events = [event(pid, "WouldEvict", f"shop/app.php-{pid}", cause) for pid in (12, 400)]
     (message,) = await receive(*events)
     assert message.title == "a runaway process in shop/app would have been ended"
+
+
+async def test_cleanups_after_each_deployment_share_one_message_an_hour():
+    cleanups = [
+        event(600 * i, reason, None, steps=[{"step": "unusedImages", "taken": [f"app:{i}"]}])
+        for i, reason in enumerate(["ImageGCFinished", "ReclaimFinished"] * 4)
+    ]
+    messages = await receive(*cleanups)
+    assert [item.seconds // HOUR for item in messages] == [0, 1]
+    assert messages[0].body.endswith("60 min, further such cleanups appear only in evictd's log")

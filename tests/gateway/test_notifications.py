@@ -118,11 +118,23 @@ def test_repeat_interval_never_hides_worse_news_about_a_disk():
     assert notices[3].title == "shop/web is filling the disk, and little time is left"
 
 
-def test_each_deleted_image_is_reported_but_a_truncated_log_only_once_per_interval():
+def test_cleanup_is_a_repeat_unless_it_deletes_another_kind_of_data_or_another_log():
+    cleanups = [
+        (0, {"buildCache": ["x"], "unusedImages": ["a:1"]}, True),
+        (1, {"unusedImages": ["a:2"], "danglingImages": []}, False),
+        (2, {"buildCache": ["y"]}, False),
+        (3, {"unusedImages": ["a:3"], "deadContainers": ["job-1"]}, True),
+        (4, {"deadContainers": ["job-2"]}, False),
+        (5, {"truncateLogs": ["shop/web", "shop/db"]}, True),
+        (6, {"truncateLogs": ["shop/web"], "buildCache": ["z"]}, False),
+        (7, {"truncateLogs": ["shop/web", "shop/app"]}, True),
+        (3_602, {"unusedImages": ["a:4"]}, False),
+        (3_603, {"unusedImages": ["a:5"]}, True),
+    ]
     repeats = RepeatFilter(3600)
-    steps = [("truncateLogs", "shop/web")] * 2 + [("unusedImages", "a:1"), ("unusedImages", "a:2")]
-    notices = [notice("ReclaimFinished", steps=[{"step": s, "taken": [n]}]) for s, n in steps]
-    assert [repeats.accept(item, 0) for item in notices] == [True, False, True, True]
+    for seconds, removed, is_news in cleanups:
+        steps = [{"step": step, "taken": names} for step, names in removed.items()]
+        assert repeats.accept(notice("ReclaimFinished", steps=steps), seconds) is is_news, seconds
 
 
 def test_long_list_of_deleted_images_does_not_displace_the_effects_of_a_truncation():

@@ -2,13 +2,14 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from math import inf
 
 import msgspec
 
 from evictd.core.advice import read_offenders
 from evictd.core.bounded import store_recent
 from evictd.core.log_advice import AFTER_TRUNCATION
-from evictd.core.orders import BUILD_CACHE
+from evictd.core.orders import TRUNCATE_LOGS
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import PID_AVAILABLE, Resource, resource_of
 from evictd.core.workload_processes import ProcessOutcome
@@ -39,14 +40,15 @@ ADDRESS_REASONS = ("AddressChanged", "ProxyReloadFailed", "ProxyReloaded")
 class Notice:
     """One occurrence to report. Notices with the same node, kind and `key` are repeats.
 
-    Those about the same `workload` count as one in a title, which a loop supplies. `may_return`
-    means that the workload's restore is automatic, and worth waiting for. A message ends with the
-    `advice` and the `note`, without repeating them.
+    With a set of keys, a notice is a repeat if each of them is. Notices about the same `workload`
+    count as one in a title, which a loop supplies. `may_return` means that the workload's restore
+    is automatic, and worth waiting for. A message ends with the `advice` and the `note`, without
+    repeating them.
     """
 
     node: str
     kind: NotificationKind
-    key: str
+    key: str | frozenset[str]
     title: str
     text: str
     workload: str = ""
@@ -66,8 +68,10 @@ def notice_for_event(node: str, event: Event) -> Notice | None:
     kind: NotificationKind
     if reason in ("Evicted", "ProcessEvicted", "EvictionLoop", "StillStopped", "StillDrained"):
         return _notice_for_stop(node, event, subject, text)
-    if reason in ("DiskFilling", "DiskFull", *RECLAIM_REASONS):
+    if reason in ("DiskFilling", "DiskFull"):
         return _notice_for_disk(node, event, text)
+    if reason in RECLAIM_REASONS:
+        return _notice_for_reclaim(node, event, text)
     if reason == "Restored":
         kind, key, title = "restored", event.id, f"{subject} is running again"
     elif reason == "NothingLeftToEvict":
@@ -153,14 +157,9 @@ def format_warnings(event: Event) -> str:
     return "; ".join(map(str, warnings))[:TEXT_LENGTH_MAX] if isinstance(warnings, list) else ""
 
 
-def _notice_for_disk(node: str, event: Event, text: str) -> Notice | None:
+def _notice_for_disk(node: str, event: Event, text: str) -> Notice:
     """The evictor warns only of news. That a further writer will be stopped too is a repeat."""
-    reason = event.data.get("reason")
-    if reason in RECLAIM_REASONS:
-        key = _identify_removed(event)
-        title = "data was deleted to free disk space"
-        return Notice(node=node, kind="reclaimed", key=key, title=title, text=text) if key else None
-    signal = str(event.data.get("signal"))
+    reason, signal = event.data.get("reason"), str(event.data.get("signal"))
     place, is_inodes = describe_place(signal), resource_of(signal) is Resource.INODES
     if reason == "DiskFull":
         title = f"no inode is left{place}" if is_inodes else f"the disk{place} is full"
@@ -175,18 +174,21 @@ def _notice_for_disk(node: str, event: Event, text: str) -> Notice | None:
     return Notice(node=node, kind="disk", key=key, title=title, text=text)
 
 
-def _identify_removed(event: Event) -> str:
-    """Return what a reclaim removed, so that only the same log or kind of cache is a repeat."""
+def _notice_for_reclaim(node: str, event: Event, text: str) -> Notice | None:
+    """A cleanup is news if it deletes another kind of data, or truncates another workload's log."""
     try:
         steps = msgspec.convert(event.data.get("steps", ()), tuple[StepOutcome, ...])
     except msgspec.ValidationError:  # Anything can be published as an event.
-        return ""
-    removed = (
-        step.step if step.step == BUILD_CACHE else " ".join(sorted(step.taken))
+        return None
+    keys = frozenset(
+        f"{step.step} {name}" if step.step == TRUNCATE_LOGS else step.step
         for step in steps
-        if step.taken and event.data.get("dryRun") is not True
+        for name in step.taken
     )
-    return " ".join(removed)
+    if not keys or event.data.get("dryRun") is True:
+        return None
+    title = "data was deleted to free disk space"
+    return Notice(node=node, kind="reclaimed", key=keys, title=title, text=text)
 
 
 def _name_spared_victim(event: Event, subject: str) -> str:
@@ -220,10 +222,14 @@ class RepeatFilter:
         self._accepted: dict[int, float] = {}
 
     def accept(self, notice: Notice, now_seconds: float) -> bool:
-        key = hash((notice.node, notice.kind, notice.key))
-        if key in self._accepted and now_seconds - self._accepted[key] < self._interval_seconds:
+        parts = (notice.key,) if isinstance(notice.key, str) else notice.key
+        keys = [hash((notice.node, notice.kind, part)) for part in parts]
+        if all(
+            now_seconds - self._accepted.get(key, -inf) < self._interval_seconds for key in keys
+        ):
             return False
-        store_recent(self._accepted, key, now_seconds, KEYS_MAX)
+        for key in keys:
+            store_recent(self._accepted, key, now_seconds, KEYS_MAX)
         return True
 
 

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from evictd.core.advice import Excess, Offender, advise, read_offenders, suggest_setting
 from evictd.core.bounded import store_recent
+from evictd.core.causes import format_period
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import is_unnamed_job
 from evictd.core.restore_outlook import Outlook
@@ -24,6 +25,7 @@ from evictd_schemas.integrations import Notifications
 RECURRENCE_SECONDS = 7 * DAY_SECONDS
 """A problem that returns within this time is a repeated one, which gets advice."""
 ENTRIES_MAX = 1_000
+RECLAIM_NOTE = "For {}, further such cleanups appear only in evictd's log"
 
 
 class NoticeSelector:
@@ -31,7 +33,8 @@ class NoticeSelector:
 
     def __init__(self, settings: Notifications) -> None:
         self._kinds = settings.events
-        self._repeats = RepeatFilter(parse_duration(settings.repeat_interval))
+        self._repeat_seconds = parse_duration(settings.repeat_interval)
+        self._repeats = RepeatFilter(self._repeat_seconds)
         self._loops = LoopFilter()
         self._images: dict[tuple[str, str], str] = {}
         self._incidents: dict[int, tuple[float, Offender]] = {}
@@ -62,6 +65,8 @@ class NoticeSelector:
         # The pods of a Kubernetes owner have changing names, so each of them is reported.
         if shows_loop(event, is_repeat=bool(offender)) and "owner" not in data:
             notice = replace(notice, note=LOOP_NOTE)
+        if notice.kind == "reclaimed" and self._repeat_seconds:
+            notice = replace(notice, note=RECLAIM_NOTE.format(format_period(self._repeat_seconds)))
         if offender and suggest_setting(offender) not in notice.text:
             name = self._identify(node, offender.workload)
             notice = replace(notice, advice=f"To fix {name}: {advise(offender)}")
