@@ -28,14 +28,15 @@ def test_eviction_is_described_in_plain_words(page: Page, evictd: WorkerProcesse
 
 
 def test_rejected_label_is_shown_as_text(page: Page, evictd: WorkerProcesses) -> None:
-    problem = "label evictd.priority=<b>critical</b>: expected an integer"
+    problem = "label evictd.priority=<b>critical</b>: expected an integer, as in `5`"
     pods = [{"namespace": "shop", "name": "web", "labelProblems": [problem]}]
     signals = {"memory.available": {"available": "2Gi", "capacity": "4Gi"}}
     visit(page, evictd, "node=demo-labels")
     evictd.send(
         "evictd/v1/demo-labels/observation", {"signals": signals, "pods": pods}, retain=False
     )
-    expect(panel(page, "Workloads")).to_contain_text(problem)
+    expect(panel(page, "Workloads")).to_contain_text(problem.replace("`", ""))
+    expect(panel(page, "Workloads").locator("code")).to_have_text("5")
     expect(panel(page, "Health")).to_contain_text("shop/web has label problems")
 
 

@@ -16,12 +16,12 @@ export function badge(text, tone = "neutral") {
 }
 
 export function note(...content) {
-  return h("p", { class: "note" }, content);
+  return h("p", { class: "note" }, content.map((part) => (typeof part === "string" ? withCode(part) : part)));
 }
 
-/** Build a note from one of evictd's messages, which put settings and commands in backticks. */
-export function messageNote(message) {
-  return note(message.split(/`([^`]+)`/).map((text, index) => (index % 2 ? h("code", {}, text) : text)));
+/** Mark up one of evictd's messages, which put settings and commands in backticks. */
+function withCode(message) {
+  return message.split(/`([^`]+)`/).map((text, index) => (index % 2 ? h("code", {}, text) : text));
 }
 
 export function placeholder(...content) {

@@ -1,6 +1,6 @@
 // The top of a node's page: its health, the next workload to be evicted, and the last 24 hours.
 
-import { age, cappedList, messageNote, note, panel } from "./components.js";
+import { age, cappedList, note, panel } from "./components.js";
 import { findCause, findFileSystem, listLowDataDisks, measureItems } from "./disks.js";
 import { h } from "./dom.js";
 import { formatAmount, formatCount, formatDay, formatMinute, qualifiedName } from "./format.js";
@@ -81,7 +81,7 @@ function health(node, now) {
   const reported = status.conditions.filter((condition) => !unreported.includes(condition));
   return [
     headline(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]),
-    noteList("stuck workload", status.stuck, ({ message }) => messageNote(message)),
+    noteList("stuck workload", status.stuck, ({ message }) => note(message)),
     status.drained && note(`${status.drained.message}. To end the drain, run `, h("code", {}, status.drained.command), "."),
     summary.health === "Healthy" && note(describeOutlook(node)),
     noteList("suspected leak", status.leaks.filter((leak) => !isForecast(leak)), (leak) => leakNote(leak, now)),
@@ -89,8 +89,8 @@ function health(node, now) {
       ? note(describeRecovery(node.detail))
       : reported.map(({ message, since }) => note(message, since && [" · began ", age(since, now)])),
     unreported.length > 0 && note(`Not reported by this node: ${unreported.map(({ type }) => RESOURCES[type] ?? type).join(" and ")} signals.`),
-    [summary.message, isUnrelieved && status.shortfall?.consumer].filter(Boolean).map(messageNote),
-    noteList("warning", status.warnings, messageNote),
+    [summary.message, isUnrelieved && status.shortfall?.consumer].filter(Boolean).map((text) => note(text)),
+    noteList("warning", status.warnings, (text) => note(text)),
     labelNote(Object.keys(status.labelProblems)),
   ];
 }
