@@ -264,14 +264,11 @@ def test_request_message_describes_writes() -> None:
             "1000Mi",
             "24Ki",
             False,
-            (
-                "shop/a wrote 24Ki in 30 s (819.2 bytes/s):"
-                " the remaining 1000Mi will last more than a day"
-            ),
+            "no workload is known to be filling the disk; stopping frees no space",
         ),
     ],
 )
-def test_reason_names_writer_that_is_not_stopped(
+def test_reason_names_only_a_writer_that_matters(
     left: str, size: str, protected: bool, why: str
 ) -> None:
     harness = EvictorHarness(rules_of(*THRESHOLDS, reclaim_steps=()))

@@ -109,7 +109,10 @@ def protected() -> str:
 
 
 def slow() -> str:
-    return grown(("1024024Ki", writer("web", "0")), ("1000Mi", writer("web", "24Ki")))
+    harness = host()
+    for size in range(0, 15_001, 300):
+        text = reason(harness, f"{1_039_000 - size}Ki", writer("web", f"{size}Ki"))
+    return text
 
 
 def ended() -> str:
@@ -152,10 +155,7 @@ REASONS: dict[Callable[[], str], str] = {
         "but it is protected"
     ),
     ended: "shop/web wrote 3Gi in 30 s (102.4Mi/s) and filled the disk, but is no longer running",
-    slow: (
-        "shop/web wrote 24Ki in 30 s (819.2 bytes/s): "
-        "the remaining 1000Mi will last more than a day"
-    ),
+    slow: "shop/web wrote 600Ki in 60 s (10Ki/s): the remaining 1000Mi will last more than a day",
     burst: (
         "shop/web wrote 300Mi in 30 s (10Mi/s): "
         "this may be a burst that fits in the remaining 1000Mi"
@@ -172,3 +172,29 @@ REASONS: dict[Callable[[], str], str] = {
 @pytest.mark.parametrize("scenario", REASONS)
 def test_each_reason_occurs(scenario: Callable[[], str]) -> None:
     assert REASONS[scenario] in scenario()
+
+
+@pytest.mark.parametrize(
+    "samples",
+    [
+        pytest.param([(0, 0), (24, 24)], id="slow"),
+        pytest.param([(0, 0), (64, 64), (64, 64)], id="ended"),
+        pytest.param([(0, 0), (500, 8)], id="unattributed"),
+        pytest.param([(64, 64), (0, 0), (0, 0), (32, 32)], id="bounded"),
+    ],
+)
+@pytest.mark.parametrize("protected", [False, True])
+def test_small_writes_are_not_blamed_for_a_disk_full_of_old_data(samples, protected):
+    harness = host()
+    for lost, size in samples:
+        pod = writer("web", f"{size}Ki", protected=protected)
+        text = reason(harness, f"{1_000_000 - lost}Ki", pod, writer("db", "9Gi"))
+        assert text.endswith(REASONS[unseen])
+
+
+def test_small_writer_is_not_named_in_place_of_one_that_has_finished():
+    harness = host()
+    for left, large, small in ((1_300_000, 0, 0), (1_000_000, 300_000, 0), (999_976, 300_000, 24)):
+        pods = writer("web", f"{large}Ki"), writer("db", f"{small}Ki")
+        text = reason(harness, f"{left}Ki", *pods)
+    assert text.endswith("shop/web wrote 293Mi in 60 s (4.9Mi/s): the growth has ended")

@@ -16,6 +16,7 @@ from evictd.core.signals.names import NODEFS_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd_schemas import Kept, StepOutcome
 
+INSPECT_ADVICE = "`evictd get disk` shows what uses the disk and how to free it"
 NAMES_MAX = 10
 """Maximum names in a message, per step. The event's data has more."""
 ACTIONS = {

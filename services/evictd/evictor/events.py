@@ -14,7 +14,12 @@ from evictd.core.formatting import describe_breach, qualified_name, threshold_ki
 from evictd.core.log_advice import AFTER_TRUNCATION
 from evictd.core.plain_words import describe_cause_first
 from evictd.core.pods import pod_reference
-from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed, has_truncated
+from evictd.core.reclaim_descriptions import (
+    INSPECT_ADVICE,
+    describe_dry_run,
+    describe_freed,
+    has_truncated,
+)
 from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.restore_outlook import suggest_restore
 from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, PSI_STARVED, resource_of
@@ -220,13 +225,14 @@ def nothing_left_to_evict(
         for row in largest
     ]
     message = f"{describe_breach(threshold)}, and {why}"
+    is_host_disk = rules.profile.plain_words and resource_of(threshold.signal) in DISK_RESOURCES
     if shortfall is not None and shortfall.cause is not None and shortfall.rule == Rule.EXEMPT:
         cause = describe_cause_first(describe_cause(threshold.signal, shortfall.cause), threshold)
         message = f"{cause}; nothing else is evicted for it. {shortfall.consumer}"
-    elif threshold.signal == PSI_STARVED or (
-        rules.profile.plain_words and resource_of(threshold.signal) in DISK_RESOURCES
-    ):
+    elif threshold.signal == PSI_STARVED or is_host_disk:
         message = f"{why}; {describe_breach(threshold)}"
+    if is_host_disk:
+        message += f". {INSPECT_ADVICE}"
     held = [qualified_name(row.pod) for row in ranking if row.verdict == Verdict.HELD]
     if held and rules.profile.plain_words:
         message += f". A hold covers {', '.join(held[:CONSUMERS_MAX])}; see `evictd status`"

@@ -21,12 +21,12 @@ from evictd.evictor.disk.selection import find_loss
 from evictd.evictor.eligibility import Verdict, eligible_uids, is_evictable
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.state import EvictorState
-from evictd_schemas import DiskDecline, DiskGrowth, Pod, RankedPod
+from evictd_schemas import DiskDecline, DiskGrowth, Pod, RankedPod, ThresholdStatus
 
 GROWING_MAX = 5
 """Number of fastest-growing workloads listed in a `NothingLeftToEvict` event."""
 NEGLIGIBLE_SHARE = 0.01
-INSPECT_ADVICE = "`evictd get disk` shows what uses the disk and how to free it"
+"""A part that is smaller than this fraction of the whole is not mentioned."""
 
 
 class Diagnosis(Struct, frozen=True):
@@ -38,17 +38,33 @@ class Diagnosis(Struct, frozen=True):
 
 
 def diagnose(
-    context: PassContext, state: EvictorState, signal: str, ranking: Sequence[RankedPod]
+    context: PassContext,
+    state: EvictorState,
+    threshold: ThresholdStatus,
+    ranking: Sequence[RankedPod],
 ) -> Diagnosis:
     """Explain why no pod is stopped for its writes; empty if there is no writer or candidate."""
-    lost = find_loss(context.layout, state, signal)
-    has_writer = lost is not None and lost.lost > 0 and bool(lost.growing)
-    if not (has_writer or eligible_uids(ranking)):
+    signal, least = threshold.signal, NEGLIGIBLE_SHARE * (threshold.available or 0)
+    lost = _drop_negligible(find_loss(context.layout, state, signal), least)
+    if not ((lost and lost.growing) or eligible_uids(ranking)):
         return Diagnosis("")
     result = Diagnosis("no workload is known to be filling the disk; stopping frees no space")
-    if lost is not None and lost.lost > 0:
+    if lost is not None:
         result = _diagnose_writers(context, lost, signal, ranking)
     return structs.replace(result, text=result.text + _describe_unmeasured(context, ranking))
+
+
+def _drop_negligible(lost: DiskDecline | None, least: float) -> DiskDecline | None:
+    """Leave out writes below `least`, unless they may fill the disk; None if no loss remains.
+
+    On a disk that is full of old data, the busiest workload is not the cause.
+    """
+    if lost is None or lost.lost <= 0:
+        return None
+    if forecast(significant_writers(lost)) in (DiskForecast.FILLING, DiskForecast.UNCONFIRMED):
+        return lost
+    growing = tuple(item for item in lost.growing if max(item.grown, item.sustained) >= least)
+    return structs.replace(lost, growing=growing) if growing or lost.lost >= least else None
 
 
 def _diagnose_writers(

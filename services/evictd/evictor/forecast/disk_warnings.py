@@ -14,6 +14,7 @@ from evictd.core.formatting import qualified_name
 from evictd.core.identity import service_key
 from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.core.pods import KUBERNETES_RUNTIME
+from evictd.core.reclaim_descriptions import INSPECT_ADVICE
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
@@ -23,7 +24,7 @@ from evictd.evictor import events
 from evictd.evictor.attribution.disk.forecast import HORIZON_SECONDS
 from evictd.evictor.attribution.disk.growth import EXPLAINED_SHARE
 from evictd.evictor.attribution.disk.trend import DiskTrend
-from evictd.evictor.disk.descriptions import INSPECT_ADVICE, format_writes, suggest_entry
+from evictd.evictor.disk.descriptions import format_writes, suggest_entry
 from evictd.evictor.disk.selection import find_loss
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.forecast.descriptions import describe_forecast

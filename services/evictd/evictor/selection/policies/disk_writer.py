@@ -64,7 +64,7 @@ def explain(subject: Subject, selection: Selection) -> NoVictim:
         return NoVictim(why="waiting for a disk usage scan", is_waiting=True)
     if (waiting := wait_for_list(subject)) is not None:
         return waiting
-    diagnosis = descriptions.diagnose(context, state, signal, selection.ranking)
+    diagnosis = descriptions.diagnose(context, state, subject.threshold, selection.ranking)
     is_filling = writers.is_disk_filling(context, state, signal)
     if _is_known_dip(subject):
         why = "this much was written and deleted again before, and its peak fits"
