@@ -24,6 +24,7 @@ from evictd_schemas import (
 
 TRUNCATION = "reclaim: {truncateLogs: {enabled: true}}\n"
 PARTS = ("logs", "volume", "deleted", "large")
+SCAN_DELAY = 8
 
 
 class Writer:
@@ -53,6 +54,8 @@ class DiskHost:
         self.shared = False
         """If true, all workloads mount the same volume."""
         self.file_system = "nodefs"
+        self.scan_seconds, self._scans = 0, [(-1e9, {})]
+        """If set, scans begin this far apart, and each result arrives `SCAN_DELAY` later."""
 
     @property
     def seconds(self):
@@ -141,10 +144,20 @@ class DiskHost:
     def _sample(self, after):
         running = {name: writer for name, writer in self.writers.items() if writer.is_running}
         self.harness.pods = [self._build_pod(name, writer) for name, writer in running.items()]
+        if self.scan_seconds:
+            self.harness.pods = self._scan(self.harness.pods, self.seconds + after)
         quantity, unit = ("inodesFree", 1_024) if self.inodes else ("available", MIB)
         signal = f"{self.file_system}.{quantity}"
         reading = SignalReading(available=int(self.free * unit), capacity=self.capacity * unit)
         return self.harness.observe(after=after, readings={signal: reading})
+
+    def _scan(self, pods, seconds):
+        """Begin a scan if one is due, and return the pods with the latest finished results."""
+        if seconds - self._scans[-1][0] >= self.scan_seconds:
+            time = START + timedelta(seconds=seconds)
+            self._scans.append((seconds, {pod.uid: _date(pod.stats, time) for pod in pods}))
+        results = next(one for began, one in self._scans[::-1] if seconds - began >= SCAN_DELAY)
+        return [structs.replace(pod, stats=results.get(pod.uid)) for pod in pods]
 
     def _build_pod(self, name, writer):
         sizes = dict.fromkeys(PARTS, 0) | {writer.part: writer.size}
@@ -183,6 +196,12 @@ class DiskHost:
             uid=uid_of(f"{name} {writer.instance}"),
             start_time=START + timedelta(seconds=writer.started),
         )
+
+
+def _date(statistics, time):
+    (container,) = statistics.containers
+    container = structs.replace(container, logs=structs.replace(container.logs, time=time))
+    return structs.replace(statistics, containers=(container,))
 
 
 def _removed(step, sizes):

@@ -226,3 +226,26 @@ def test_stopped_writer_leaves_no_unattributed_warning():
     assert len(host.stops) == 1
     assert [data["pod"]["name"] for _, data in host.reported(*WARNINGS)] == ["app"]
     assert host.messages("NothingLeftToEvict") == []
+
+
+def run_with_scan_delay(writers, free, scan_seconds, **options):
+    host = DiskHost(4 * GIB, free, {"db": Writer(size=10), **writers}, **options)
+    host.scan_seconds = scan_seconds
+    return host.run(4 * MINUTE)
+
+
+@pytest.mark.parametrize("settings", ["", TRUNCATION])
+@pytest.mark.parametrize(("scan_seconds", "free"), [(10, 545), (20, 700), (90, 700)])
+def test_log_flood_is_not_called_unattributed_between_scans(settings, scan_seconds, free):
+    writers = {"app": Writer("logs", 4.5, protected=True)}
+    host = run_with_scan_delay(writers, free, scan_seconds, settings=settings)
+    assert host.reclaims
+    assert {data["pod"]["name"] for _, data in host.reported("DiskFilling")} <= {"app"}
+
+
+@pytest.mark.parametrize("scan_seconds", [5, 10, 40])
+def test_unattributed_flood_is_reported_before_the_threshold(scan_seconds):
+    host = run_with_scan_delay({}, 1_000, scan_seconds, outside=during(4.5, 60, DAY))
+    ((seconds, data),) = host.reported("DiskFilling")
+    assert data["pod"]["name"] == "unattributed"
+    assert seconds < host.reported("EvictionThresholdMet")[0][0]

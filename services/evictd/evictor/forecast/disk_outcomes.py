@@ -1,7 +1,7 @@
 """Forecast what a disk's growth leads to, by running the selection on all of its writers."""
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from msgspec import structs
@@ -13,7 +13,12 @@ from evictd.core.pods import pod_reference
 from evictd.core.time import add_seconds
 from evictd.core.usage_history import DAY_SECONDS
 from evictd.evictor.attribution.disk import forecast as stop_rule
-from evictd.evictor.attribution.disk.growth import WINDOW_SECONDS, growth_of
+from evictd.evictor.attribution.disk.growth import (
+    EXPLAINED_SHARE,
+    SCAN_AGE_SECONDS_MAX,
+    WINDOW_SECONDS,
+    growth_of,
+)
 from evictd.evictor.attribution.disk.peaks import FITTING_SHARE
 from evictd.evictor.attribution.disk.trend import (
     TOTAL,
@@ -95,7 +100,8 @@ def _list_writers(
 ) -> list[_Writer]:
     """Return the writers, fastest first; none if most of the growth has ended with its workloads.
 
-    A job that writes in steps need not run between them.
+    A job that writes in steps need not run between them. There are also none while most of the
+    growth awaits a scan.
     """
     history, tracker = state.usage.histories.get(disk.key), state.disk.growth_tracker
     if history is None or not history.series:
@@ -107,7 +113,8 @@ def _list_writers(
     ended = {name: rates.pop(name) for name in rates.keys() - pods}
     for name in ended.keys() - state.restores.absent if trend.steps else ():
         rates[TOTAL] = rates.get(TOTAL, 0) + ended.pop(name)
-    if sum(ended.values()) >= sum(rates.values()):
+    pending = rates.pop(TOTAL) if _awaits_scan(context, state, disk, trend, rates) else 0
+    if pending + sum(ended.values()) >= sum(rates.values()):
         return []
     writers = []
     for name in sorted(rates, key=rates.__getitem__, reverse=True):
@@ -127,6 +134,26 @@ def _list_writers(
         )
         writers.append(writer)
     return writers
+
+
+def _awaits_scan(
+    context: PassContext,
+    state: EvictorState,
+    disk: Disk,
+    trend: DiskTrend,
+    rates: Mapping[str, float],
+) -> bool:
+    """Return whether growth that no workload explains may be due to the delay of their scans.
+
+    The history pairs each reading of the disk with an older scan, which can hide a writer for a few
+    samples. The disk's loss is measured between the scans themselves, so it has to agree.
+    """
+    if TOTAL not in rates or trend.spacing_seconds > SCAN_AGE_SECONDS_MAX:
+        return False
+    if (loss := find_loss(context.layout, state, disk.key)) is None:
+        tracks = state.disk.growth_tracker.tracks if state.disk.growth_tracker else {}
+        return any(track.last.held.get(disk.key) for track in tracks.values())
+    return loss.unattributed < EXPLAINED_SHARE * rates[TOTAL] * min(trend.seconds, loss.seconds)
 
 
 def _forecast_inaction(disk: Disk, grower: Grower, full_time: datetime) -> GrowthForecast:
