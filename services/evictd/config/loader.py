@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 import msgspec
-from msgspec import inspect
 
 from evictd.config.connections import resolve_tls_paths
 from evictd.config.entry_merging import without
@@ -26,6 +25,7 @@ from evictd.config.overrides import parse_environment, parse_flags, select_varia
 from evictd.config.parser import Mapping, Node, Scalar, TreeReader, parse_document, read_file
 from evictd.config.referenced_files import ReferencedFiles
 from evictd.config.validation import settings
+from evictd.core.type_info import type_info
 from evictd_schemas.configuration import Configuration
 
 NO_OVERRIDES: abc.Mapping[str, str] = {}
@@ -145,7 +145,7 @@ def _load_normalized(
     from_environment, variable_warnings = parse_environment(variables, files)
     root = merge_layers(merge_layers(base, from_environment), parse_flags(flags))
     reader = TreeReader(problems=list(normalized.errors))
-    values = reader.read(root, inspect.type_info(Configuration), ())
+    values = reader.read(root, type_info(Configuration), ())
     if values is msgspec.UNSET:
         raise ConfigurationError(sort_problems(reader.problems))
     configuration = with_kubernetes_defaults(msgspec.convert(values, Configuration))

@@ -24,6 +24,7 @@ from evictd.config.kubelet.flags import SEPARATORS, signal_map
 from evictd.config.parser import Items, Mapping, Node, Scalar, is_blank, parse_document
 from evictd.config.referenced_files import ReferencedFiles
 from evictd.core.errors import HostError
+from evictd.core.type_info import type_info
 from evictd_schemas.configuration import Configuration
 
 PREFIX = "EVICTD_"
@@ -182,7 +183,7 @@ def _read_value_file(path: Path, key: str, location: SourceLocation) -> str:
 @cache
 def _top_level_syntax() -> dict[str, str]:
     """Map each top-level key to its syntax in a variable or flag: value, list or document."""
-    information = inspect.type_info(Configuration)
+    information = type_info(Configuration)
     assert isinstance(information, inspect.StructType)  # noqa: S101 - Configuration is a Struct
     return {item.encode_name: _syntax_for_type(item.type) for item in information.fields}
 

@@ -28,6 +28,7 @@ from evictd.config.errors import (
 from evictd.config.yaml_loader import Loader
 from evictd.core.errors import Bug, InputError
 from evictd.core.signals import data_disks
+from evictd.core.type_info import type_info
 from evictd_schemas.configuration import Configuration, Signals
 
 FILE_BYTES_MAX = 1 << 20
@@ -566,7 +567,7 @@ def signal_names() -> tuple[str, ...]:
 def _sections_by_key() -> dict[str, list[KeyPath]]:
     """Map each key to the paths of the sections that accept it, outermost first."""
     sections: dict[str, list[KeyPath]] = {}
-    queue: list[tuple[KeyPath, inspect.Type]] = [((), inspect.type_info(Configuration))]
+    queue: list[tuple[KeyPath, inspect.Type]] = [((), type_info(Configuration))]
     while queue:
         path, kind = queue.pop(0)
         match kind:

@@ -52,6 +52,7 @@ from evictd.core.signals.quantities import (
     fractional_bytes_problem,
     parse_quantity,
 )
+from evictd.core.type_info import type_info
 from evictd.runtimes.cgroup.mounts import Hierarchies
 from evictd.runtimes.settings import build_settings_lookup
 from evictd.simulation.scenario import (
@@ -294,7 +295,7 @@ class _ScenarioLoader:
         return None
 
     def _read(self, node: Node, kind: type[Any], path: KeyPath = ()) -> Any:
-        return self._reader.read(expand_shorthand(node), inspect.type_info(kind), path)
+        return self._reader.read(expand_shorthand(node), type_info(kind), path)
 
     def _convert(self, values: Any, kind: type[S], path: KeyPath) -> S | None:
         """Convert parsed values to a struct, or record the error and return None.

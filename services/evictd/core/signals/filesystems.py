@@ -6,6 +6,7 @@ are derived, what can be reclaimed, and which parts of a pod's disk usage count 
 
 from collections.abc import Iterable, Mapping
 from enum import StrEnum
+from functools import lru_cache
 from typing import TypeVar
 
 import msgspec
@@ -125,6 +126,7 @@ def parts_measured(layout: Layout | None) -> dict[str, tuple[DiskPart, ...]]:
     return _index_by_signal(_MEASURED_PARTS[_table_key(layout)])
 
 
+@lru_cache(maxsize=64)
 def signals_on_same_disk(layout: Layout, signal: str) -> tuple[str, ...]:
     """Return all signals that measure the same resource on the same filesystem as `signal`."""
     image = "image" if layout.dedicated_image_fs else "node"

@@ -10,7 +10,6 @@ import re
 import sys
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from functools import cache
 from typing import Any
 from uuid import NAMESPACE_URL, uuid5
 
@@ -19,6 +18,7 @@ from msgspec import inspect
 
 from evictd.core.signals import quantities
 from evictd.core.signals.quantities import fractional_bytes_problem
+from evictd.core.type_info import type_info
 from evictd.core.validation.misspelled_fields import suggest_field
 from evictd.core.validation.misspelled_safety_fields import explain_near_miss, explain_other_target
 from evictd.core.validation_problem import Problem
@@ -50,7 +50,6 @@ _ZERO_FRACTION = re.compile(rb"\.0(?=[,\]}])")
 _WITH_ESTIMATES = (Pressure, Decision)
 """Messages with computed floats, such as a forecast for a nearly flat trend, of any finite size."""
 _MAP_KEY = re.compile(r"\[(?![0-9]+\])([^\]]*)\]")
-_type_info = cache(inspect.type_info)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -85,7 +84,7 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
         strict_problems = (_describe_error(error, payload),)
     walker = _Walker(message_type, node, time)
     try:
-        document = walker.visit(_type_info(message_type), _JSON.decode(payload), "$")
+        document = walker.visit(type_info(message_type), _JSON.decode(payload), "$")
         if strict_problems or walker.invalid_paths:
             message = msgspec.convert(document, message_type)
     except _TooManyProblemsError:
