@@ -198,3 +198,11 @@ def test_small_writer_is_not_named_in_place_of_one_that_has_finished():
         pods = writer("web", f"{large}Ki"), writer("db", f"{small}Ki")
         text = reason(harness, f"{left}Ki", *pods)
     assert text.endswith("shop/web wrote 293Mi in 60 s (4.9Mi/s): the growth has ended")
+
+
+def test_small_writes_of_many_replicas_are_not_called_unexplained():
+    harness = host()
+    for size in (0, 5, 5):
+        replicas = [writer(f"web-{number}", f"{size}Mi") for number in range(4)]
+        text = reason(harness, f"{1_000 - 4 * size}Mi", *replicas)
+    assert text.endswith(REASONS[unseen])

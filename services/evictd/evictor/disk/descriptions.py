@@ -55,7 +55,7 @@ def diagnose(
 
 
 def _drop_negligible(lost: DiskDecline | None, least: float) -> DiskDecline | None:
-    """Leave out writes below `least`, unless they may fill the disk; None if no loss remains.
+    """Leave out writes below `least`, unless they may fill the disk; None if none is left.
 
     On a disk that is full of old data, the busiest workload is not the cause.
     """
@@ -64,7 +64,7 @@ def _drop_negligible(lost: DiskDecline | None, least: float) -> DiskDecline | No
     if forecast(significant_writers(lost)) in (DiskForecast.FILLING, DiskForecast.UNCONFIRMED):
         return lost
     growing = tuple(item for item in lost.growing if max(item.grown, item.sustained) >= least)
-    return structs.replace(lost, growing=growing) if growing or lost.lost >= least else None
+    return structs.replace(lost, growing=growing) if growing or lost.unattributed > least else None
 
 
 def _diagnose_writers(
