@@ -24,7 +24,7 @@ from evictd_schemas import (
 
 TRUNCATION = "reclaim: {truncateLogs: {enabled: true}}\n"
 PARTS = ("logs", "volume", "deleted", "large")
-SCAN_DELAY = 8
+SCAN_DELAY_SECONDS = 8
 
 
 class Writer:
@@ -55,7 +55,7 @@ class DiskHost:
         """If true, all workloads mount the same volume."""
         self.file_system = "nodefs"
         self.scan_seconds, self._scans = 0, [(-1e9, {})]
-        """If set, scans begin this far apart, and each result arrives `SCAN_DELAY` later."""
+        """If set, scans begin this far apart, and each result arrives `SCAN_DELAY_SECONDS` later."""
 
     @property
     def seconds(self):
@@ -155,8 +155,12 @@ class DiskHost:
         """Begin a scan if one is due, and return the pods with the latest finished results."""
         if seconds - self._scans[-1][0] >= self.scan_seconds:
             time = START + timedelta(seconds=seconds)
-            self._scans.append((seconds, {pod.uid: _date(pod.stats, time) for pod in pods}))
-        results = next(one for began, one in self._scans[::-1] if seconds - began >= SCAN_DELAY)
+            self._scans.append(
+                (seconds, {pod.uid: _set_scan_time(pod.stats, time) for pod in pods})
+            )
+        results = next(
+            one for began, one in self._scans[::-1] if seconds - began >= SCAN_DELAY_SECONDS
+        )
         return [structs.replace(pod, stats=results.get(pod.uid)) for pod in pods]
 
     def _build_pod(self, name, writer):
@@ -198,7 +202,7 @@ class DiskHost:
         )
 
 
-def _date(statistics, time):
+def _set_scan_time(statistics, time):
     (container,) = statistics.containers
     container = structs.replace(container, logs=structs.replace(container.logs, time=time))
     return structs.replace(statistics, containers=(container,))

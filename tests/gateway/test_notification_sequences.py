@@ -132,7 +132,7 @@ async def test_process_is_not_said_to_be_stopped_in_observe_mode():
     assert message.title == "a runaway process in shop/app would have been ended"
 
 
-async def test_cleanups_after_each_deployment_share_one_message_an_hour():
+async def test_cleanups_after_each_deployment_are_reported_once_an_hour():
     cleanups = [
         event(600 * i, reason, None, steps=[{"step": "unusedImages", "taken": [f"app:{i}"]}])
         for i, reason in enumerate(["ImageGCFinished", "ReclaimFinished"] * 4)
