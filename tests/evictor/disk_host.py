@@ -55,7 +55,7 @@ class DiskHost:
         """If true, all workloads mount the same volume."""
         self.file_system = "nodefs"
         self.scan_seconds, self._scans = 0, [(-1e9, {})]
-        """If set, scans begin this far apart, and each result arrives `SCAN_DELAY_SECONDS` later."""
+        """If set, scans begin this far apart. Each result arrives `SCAN_DELAY_SECONDS` later."""
 
     @property
     def seconds(self):
