@@ -157,8 +157,13 @@ def test_check_shows_absolute_thresholds(run: Run, host_config: str, tmp_path: P
             "on this host (edge-7): profile host, mode observe, candidates labelled; "
             "conditions clear 300 s after their signals recover"
         ),
-        "reclaimed before evicting for disk pressure: danglingImages, buildCache",
-        "last resort in act mode: steer",
+        "",
+        "In act mode:",
+        "  Protected:              no workload",
+        "  May be stopped:         no workload",
+        "  Last resort:            an unlisted container, a build or a host process that",
+        "                          exhausts memory becomes the kernel's first victim",
+        "  Deleted on a low disk:  dangling images, unused build cache",
         "",
         "THRESHOLD             KIND  VALUE  CAPACITY  AVAILABLE  STATE",
         "memory.available<10%  hard  1.6Gi  16Gi      8Gi        clear",
@@ -171,7 +176,8 @@ def test_check_shows_absolute_thresholds(run: Run, host_config: str, tmp_path: P
 def test_check_shows_image_garbage_collection(run: Run, host_config: str, tmp_path: Path) -> None:
     file = tmp_path / "e.yaml"
     file.write_text(f"{host_config}reclaim: {{unusedImages: {{enabled: true}}}}\n")
-    assert "from 85% disk usage down to 80%" in run("config", "check", file).stdout
+    words = run("config", "check", file).stdout.split()
+    assert "from 85% disk usage down to 80%" in " ".join(words)
 
 
 def test_check_lists_configured_responders(run: Run, host_config: str, tmp_path: Path) -> None:

@@ -64,4 +64,4 @@ def test_report_names_the_covered_workloads(text, names):
     )
     sample = HostSample(observation=observation, failures={})
     report = format_host_report(load_text(f"{text}candidates: all", "f"), sample)
-    assert f"evictProcesses applies to {names}" in report
+    assert f"  May lose one process:   {names}" in report

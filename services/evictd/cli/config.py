@@ -22,17 +22,17 @@ from evictd.cli.config_loading import find_active_file, load_config, print_warni
 from evictd.cli.options import config_option
 from evictd.cli.output import output_option, print_notice
 from evictd.cli.rank import print_opt_in_block
+from evictd.cli.ranking_input import build_snapshot
 from evictd.config import ConfigurationError, Loaded, rules_of
 from evictd.config.validation.settings import locate_problem
-from evictd.core.compiled_config import LastResort, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.errors import HostError
-from evictd.core.reclaim_descriptions import list_names
 from evictd.infra import files, storage
 from evictd.infra.broker.acl import access_list, external_login_problem
 from evictd.views.config import host_warnings, list_settings, threshold_rows
 from evictd.views.formatting import EMPTY_CELL, STRUCTURED, Output, format_document, format_table
-from evictd.views.process_settings import list_covered
+from evictd.views.permitted_actions import format_permitted_actions
 from evictd.views.stopped_records import read_stopped_pods
 from evictd.views.ties import tie_warnings
 from evictd_schemas.configuration import Configuration
@@ -92,9 +92,9 @@ def check(
     """Validate FILE, by default the file that evictd last started with on this host.
 
     Reports every error with its line, column and a suggested fix, warns about valid but suspicious
-    settings, and shows each threshold's absolute value on this host. Also accepts a kubelet
-    configuration. Exits with code 3 if the file is invalid or, without --node, if a worker could
-    not start with it on this host.
+    settings, and shows what act mode may stop or delete, and each threshold's absolute value on
+    this host. Also accepts a kubelet configuration. Exits with code 3 if the file is invalid or,
+    without --node, if a worker could not start with it on this host.
     """
     source = find_active_file(argument or file)
     config = load_config(source, kubelet=kubelet)
@@ -178,26 +178,18 @@ def _classify_node(configuration: Configuration, node: str | None) -> NodeKind:
 
 
 def format_host_report(config: Loaded, sample: HostSample) -> Iterator[str]:
-    """Yield the local host's effective settings and a table of its thresholds."""
+    """Yield the local host's effective settings, permitted actions and thresholds."""
     rules = rules_of(config.configuration, sample.observation.node)
     yield ""
     yield f"on this host ({rules.node}): {_summarize_rules(config, rules)}"
-    if rules.reclaim_steps:
-        yield f"reclaimed before evicting for disk pressure: {', '.join(rules.reclaim_steps)}"
-    if (policy := rules.image_gc) is not None:
-        usage = f"from {policy.high_percent}% disk usage down to {policy.low_percent}%"
-        yield f"images and build cache are removed {usage}"
-    if rules.last_resort is not LastResort.NONE:
-        exempt = "".join(f", except {pattern}" for pattern in rules.last_resort_exclude)
-        yield f"last resort in act mode: {rules.last_resort}{exempt}"
-    if (covered := list_covered(rules, sample.observation)) or rules.evict_processes:
-        names = list_names(covered, len(covered)) or "no running workload"
-        yield f"evictProcesses applies to {names}"
     if config.configuration.responders:
         names = ", ".join(entry.name for entry in config.configuration.responders)
         yield f"responders that run before a workload is stopped: {names}"
     for source, reason in sorted(sample.failures.items()):
         yield f"{source} cannot be read: {reason}"
+    yield ""
+    snapshot = build_snapshot(config.configuration, sample.observation)
+    yield from format_permitted_actions(snapshot, config.configuration.reclaim)
     yield ""
     rows = list(threshold_rows(rules, sample.observation))
     table = [

@@ -1,0 +1,106 @@
+"""Summarize what a configuration lets evictd stop and delete in act mode, and what it spares."""
+
+import textwrap
+from collections.abc import Iterator
+
+from evictd.core.compiled_config import LastResort, Rules
+from evictd.core.formatting import qualified_name, sanitize_text
+from evictd.core.orders import (
+    BUILD_CACHE,
+    DANGLING_IMAGES,
+    DEAD_CONTAINERS,
+    TRUNCATE_LOGS,
+    UNUSED_IMAGES,
+)
+from evictd.core.restart_level import has_restart_level
+from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.evictor.eligibility import VerdictCode
+from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
+from evictd.views.process_settings import list_covered
+from evictd.views.ranking import OWN_COMPONENTS, explain_only_as_cause, number_candidates
+from evictd_schemas.reclaim import Reclaim
+
+HEADING = "In act mode:"
+"""`./install` prints the paragraph that starts with this line."""
+LINE_WIDTH = 80
+LABEL_WIDTH = 24
+
+STOPPED = "May be stopped"
+STOPPED_AS_CAUSE = "Only as the cause"
+PROTECTED = "Protected"
+UNLISTED = "Unlisted, left running"
+
+LAST_RESORTS = {
+    LastResort.STEER: "becomes the kernel's first victim",
+    LastResort.EVICT: "is stopped",
+}
+
+
+def format_permitted_actions(snapshot: NodeSnapshot, reclaim: Reclaim) -> Iterator[str]:
+    """Yield a paragraph that names the running workloads and the data that evictd may act on."""
+    rules, observation = snapshot.rules, snapshot.update.observation
+    groups = _group_workloads(snapshot)
+    restarted = (qualified_name(pod) for pod in observation.pods or () if has_restart_level(pod))
+    rows = {
+        PROTECTED: groups[PROTECTED] or ["no workload"],
+        STOPPED: groups[STOPPED] or ["no workload"],
+        STOPPED_AS_CAUSE: groups[STOPPED_AS_CAUSE],
+        UNLISTED: groups[UNLISTED],
+        "May lose one process": list_covered(rules, observation),
+        "Has a restartAbove": sorted(restarted),
+        "Last resort": [*_describe_last_resort(rules)],
+        "Deleted on a low disk": [*_describe_deletions(rules, reclaim)] or ["nothing"],
+    }
+    yield HEADING
+    for label, items in rows.items():
+        yield from textwrap.wrap(
+            sanitize_text(", ".join(items)),
+            LINE_WIDTH,
+            initial_indent=f"  {label + ':':<{LABEL_WIDTH}}",
+            subsequent_indent=" " * (LABEL_WIDTH + 2),
+            break_long_words=False,
+            break_on_hyphens=False,
+        )
+
+
+def _group_workloads(snapshot: NodeSnapshot) -> dict[str, list[str]]:
+    """Sort the names of the workloads, except evictd's own, by what memory pressure can do."""
+    explanation = explain_ranking(snapshot, MEMORY_AVAILABLE)
+    candidates = number_candidates(explanation)
+    pods = {entry.pod.uid: entry.pod for entry in explanation.entries}
+    groups: dict[str, list[str]] = {STOPPED: [], STOPPED_AS_CAUSE: [], PROTECTED: [], UNLISTED: []}
+    for row in explanation.ranking:
+        pod = pods[row.pod.uid]
+        if pod.managed_by in OWN_COMPONENTS:
+            continue
+        if pod.uid in candidates:
+            label = STOPPED
+        elif explain_only_as_cause(snapshot.rules, pod, row, MEMORY_AVAILABLE):
+            label = STOPPED_AS_CAUSE
+        else:
+            label = UNLISTED if row.code == VerdictCode.NOT_OPTED_IN else PROTECTED
+        groups[label].append(qualified_name(pod))
+    return {label: sorted(names) for label, names in groups.items()}
+
+
+def _describe_last_resort(rules: Rules) -> Iterator[str]:
+    if effect := LAST_RESORTS.get(rules.last_resort):
+        yield f"an unlisted container, a build or a host process that exhausts memory {effect}"
+        yield from (f"except {pattern}" for pattern in rules.last_resort_exclude)
+
+
+def _describe_deletions(rules: Rules, reclaim: Reclaim) -> Iterator[str]:
+    """Describe each enabled reclaim step. The kubelet's steps obey the same switches."""
+    images = "unused tagged images"
+    if (policy := rules.image_gc) is not None:
+        images += f" (also from {policy.high_percent}% disk usage down to {policy.low_percent}%)"
+    steps = {
+        DANGLING_IMAGES: (reclaim.dangling_images.enabled, "dangling images"),
+        BUILD_CACHE: (reclaim.build_cache.enabled, "unused build cache"),
+        UNUSED_IMAGES: (reclaim.unused_images.enabled, images),
+        DEAD_CONTAINERS: (reclaim.dead_containers.enabled, "exited containers"),
+        TRUNCATE_LOGS: (rules.log_truncation is not None, "the contents of unrotated logs"),
+    }
+    for step, (is_enabled, description) in steps.items():
+        if is_enabled and (rules.reclaim_steps is None or step in rules.reclaim_steps):
+            yield description
