@@ -1,8 +1,10 @@
-"""`keep` lists, from the configuration's text to what the engine is asked to delete."""
+"""`keep` lists and reloads, from the configuration's text to what the engine is asked to delete."""
 
 from contextlib import asynccontextmanager
 
+import anyio
 import pytest
+from msgspec import structs
 from tests.runtimes.docker.image_engine import ImageEngine
 
 from evictd.app.keep_checks import find_keep_warnings
@@ -10,6 +12,7 @@ from evictd.app.live_configuration import LiveConfiguration
 from evictd.app.runtimes import runtimes
 from evictd.config import load_text
 from evictd.infra.concurrency import in_thread
+from evictd.runtimes.docker import image_usage_file
 
 IMAGE, DANGLING, DIGEST = "0123" * 16, "4e56" * 16, "abcd" * 16
 EVERYTHING = {"shop/report:1", "sha256:4e564e564e56", "sha256:other", "_/job-a", "_/job-b"}
@@ -46,9 +49,8 @@ def load(store, tmp_path):
 @asynccontextmanager
 async def open_runtime(loaded):
     live = LiveConfiguration(loaded.configuration, "edge")
-    docker = await in_thread(
-        lambda: next(runtimes(live.current, live.settings_for, live.keep_lists))
-    )
+    docker = await in_thread(lambda: next(runtimes(live.current, live.settings_for)))
+    live.subscribe_runtime(docker)
     try:
         yield docker, live
     finally:
@@ -109,6 +111,62 @@ async def test_reload_ends_a_step_that_was_planned_with_the_old_list(load, store
 
         await docker.reclaim("deadContainers", stopped=(), should_continue=reload)
     assert store.deleted == []
+
+
+def replace_steps(live, steps):
+    reclaim = load_text(f"reclaim: {{{steps}}}", "f").configuration.reclaim
+    live.replace(structs.replace(live.current, reclaim=reclaim))
+
+
+async def test_reload_turns_steps_off_and_on(load):
+    async with open_runtime(load()) as (docker, live):
+        replace_steps(live, "danglingImages: {enabled: false}, truncateLogs: {enabled: true}")
+        assert docker.reclaim_steps == {"buildCache", "truncateLogs"}
+        assert (await docker.list_storage()).cleanup.enabled == docker.reclaim_steps
+        assert (await reclaim(docker))[0] == EVERYTHING
+        live.replace(load().configuration)
+        assert await reclaim(docker) == (set(), [])
+
+
+@pytest.mark.parametrize("step", ["danglingImages", "unusedImages", "deadContainers"])
+async def test_step_that_is_turned_off_after_its_plan_deletes_nothing(load, store, step):
+    async with open_runtime(load()) as (docker, live):
+
+        async def reload():
+            replace_steps(live, "danglingImages: {enabled: false}")
+            return True
+
+        outcome = await docker.reclaim(step, stopped=(), should_continue=reload)
+        assert step not in docker.reclaim_steps
+    assert (store.deleted, outcome.error) == ([], None)
+
+
+async def test_running_step_continues_with_the_new_settings(load):
+    async with open_runtime(load()) as (docker, live):
+
+        async def reload():
+            live.replace(load(containers="job-a").configuration)
+            return True
+
+        outcome = await docker.reclaim("deadContainers", stopped=(), should_continue=reload)
+    assert outcome.taken == ("_/job-b",)
+
+
+async def test_image_usage_is_tracked_only_while_its_step_is_enabled(load, store, tmp_path):
+    saved = anyio.Path(tmp_path / image_usage_file.FILE_NAME)
+    async with open_runtime(load()) as (docker, live), anyio.create_task_group() as tasks:
+        replace_steps(live, "danglingImages: {enabled: false}")
+        tasks.start_soon(docker.track_usage)
+        await anyio.wait_all_tasks_blocked()
+        assert store.calls == []
+        with anyio.fail_after(10):
+            replace_steps(live, "danglingImages: {enabled: false}, unusedImages: {enabled: true}")
+            await store.replayed.wait()
+            replace_steps(live, "")
+            while not await saved.exists():  # noqa: ASYNC110 - the tracker saves when it ends
+                await anyio.sleep(0.01)
+        tasks.cancel_scope.cancel()
+    assert IMAGE in await saved.read_text()
 
 
 async def test_entry_that_matches_nothing_gets_a_warning(load, store):

@@ -38,10 +38,9 @@ async def docker(tmp_path, live):
         docker = DockerRuntime(
             Engine(store.address),
             settings_for=live.settings_for,
-            reclaims=compile_reclaim_settings(live.current, live.keep_lists),
-            keep_lists=live.keep_lists,
+            reclaims=compile_reclaim_settings(live.current),
         )
-        live.subscribe(docker.drop_cached_settings)
+        live.subscribe_runtime(docker)
         yield docker
         await docker.close()
 

@@ -25,7 +25,9 @@ def warnings(text: str) -> list[str]:
 
 def test_optional_steps_are_disabled_by_default() -> None:
     assert load_reclaim_options("") == ReclaimOptions()
-    assert load_reclaim_options("reclaim: {unusedImages: {keep: [a]}}") == ReclaimOptions()
+    assert load_reclaim_options("reclaim: {unusedImages: {keep: [a]}}") == ReclaimOptions(
+        keep_lists={"unusedImages": KeepList(patterns=("a",))}
+    )
 
 
 def test_ages_default_to_one_week() -> None:

@@ -16,7 +16,7 @@ def test_eviction_settings_are_applied_and_the_rest_waits_for_a_restart():
     rules = "mode: act\nevictionHard: {memory.available: 1Gi}\nlastResort: none\n"
     running = parse("brokerPassword: old\nbroker: mqtt://a:1\n")
     loaded = parse(f"{rules}brokerPassword: new\nbroker: mqtt://a:1\ngateway: {{enabled: false}}")
-    updated = apply_reloadable(running, loaded, "edge")
+    updated = apply_reloadable(running, loaded)
     assert rules_of(updated, "edge") == rules_of(parse(rules), "edge")
     assert (updated.broker_password, updated.gateway) == ("old", running.gateway)
     assert list_pending_keys(updated, loaded) == ("brokerPassword", "gateway")
@@ -29,7 +29,7 @@ def test_eviction_settings_are_applied_and_the_rest_waits_for_a_restart():
 
 def test_removed_setting_returns_to_its_default():
     running = parse("mode: act\nworkloads: {a: {}}")
-    assert apply_reloadable(running, parse(""), "edge") == parse("")
+    assert apply_reloadable(running, parse("")) == parse("")
 
 
 @pytest.mark.parametrize(
@@ -51,49 +51,43 @@ def test_kubernetes_defaults_are_not_applied_to_a_host():
     loaded = parse("mode: act\nnode: n1\nsources: {runtimes: {kubernetes: {enabled: true}}}")
     assert structs.replace(loaded, sources=running.sources, node=None) != running
     with pytest.raises(InputError, match="restart evictd"):
-        apply_reloadable(running, loaded, "edge")
+        apply_reloadable(running, loaded)
 
 
-CLEANUP = "reclaim: {unusedImages: {enabled: true, remove: [shop/*]}}"
-NARROWER_CLEANUP = "reclaim: {unusedImages: {enabled: true, remove: [shop/web]}}"
-CLEANUP_WITH_KEEP = "reclaim: {unusedImages: {enabled: true, remove: [shop/*], keep: [shop/db]}}"
-
-
-@pytest.mark.parametrize("act", ["mode: act", "nodes: [{match: edge, mode: act}]"])
-@pytest.mark.parametrize("cleanup", [NARROWER_CLEANUP, ""])
-def test_act_mode_does_not_start_with_outdated_cleanup_settings(act, cleanup):
-    with pytest.raises(InputError, match=r"previous reclaim settings.*restart evictd"):
-        apply_reloadable(parse(CLEANUP), parse(f"{act}\n{cleanup}"), "edge")
+CLEANUP = "reclaim: {unusedImages: {enabled: true, remove: [shop/*], keep: [shop/db]}}"
 
 
 @pytest.mark.parametrize(
-    ("old", "new"),
+    "new",
     [
-        ("mode: act", "mode: observe"),
-        ("mode: act", "mode: act\nworkloads: {db: {protect: true}}"),
-        ("mode: observe", "mode: dry-run"),
-        ("mode: observe", "nodes: [{match: other, mode: act}]"),
+        "mode: act",
+        "mode: act\nreclaim: {unusedImages: {enabled: true, remove: [shop/web]}}",
+        "mode: act\nlastResort: evict\nreclaim: {truncateLogs: {enabled: true}}",
+        f"{CLEANUP}\nimageGCHighThresholdPercent: 60\nimageGCLowThresholdPercent: 50",
+        "notifications: {urls: ['ntfy://host/topic']}",
     ],
 )
-def test_outdated_cleanup_settings_block_no_other_change(old, new):
-    running, loaded = parse(f"{old}\n{CLEANUP}"), parse(f"{new}\n{NARROWER_CLEANUP}")
-    assert apply_reloadable(running, loaded, "edge") == parse(f"{new}\n{CLEANUP}")
+def test_cleanup_and_notification_settings_need_no_restart(new):
+    assert apply_reloadable(parse(CLEANUP), parse(new)) == parse(new)
 
 
-def test_image_cleanup_thresholds_are_applied():
-    loaded = parse(f"{CLEANUP}\nimageGCHighThresholdPercent: 60\nimageGCLowThresholdPercent: 50")
-    assert apply_reloadable(parse(CLEANUP), loaded, "edge") == loaded
+def test_changed_steps_are_named_but_urls_are_not():
+    old = parse(f"{CLEANUP}\nnotifications: {{urls: ['ntfy://host/old']}}")
+    new = parse(
+        "reclaim: {unusedImages: {remove: [shop/*]}, truncateLogs: {enabled: true}}\n"
+        "notifications: {urls: ['ntfy://host/new'], repeatInterval: 2h}"
+    )
+    assert [*describe_changes(old, new)] == [
+        "reclaim.unusedImages.enabled: true -> false",
+        "reclaim.unusedImages.keep: now empty",
+        "reclaim.truncateLogs.enabled: false -> true",
+        "notifications.urls: changed",
+        "notifications.repeatInterval: 1h -> 2h",
+    ]
 
 
-@pytest.mark.parametrize(
-    ("old", "new", "applied"),
-    [
-        (CLEANUP, CLEANUP_WITH_KEEP, CLEANUP_WITH_KEEP),
-        (CLEANUP_WITH_KEEP, CLEANUP, CLEANUP),
-        (CLEANUP_WITH_KEEP, NARROWER_CLEANUP, CLEANUP_WITH_KEEP),
-        (CLEANUP_WITH_KEEP, "", CLEANUP_WITH_KEEP),
-        (CLEANUP, "reclaim: {unusedImages: {keep: [shop/db]}}", CLEANUP_WITH_KEEP),
-    ],
-)
-def test_keep_list_is_applied_but_only_grows_while_its_step_awaits_a_restart(old, new, applied):
-    assert apply_reloadable(parse(old), parse(new), "edge") == parse(applied)
+@pytest.mark.parametrize("section", ["{{events: [{}]}}", "{{repeatInterval: {}}}", "{{{}: x}}"])
+def test_error_hides_a_misplaced_notification_url(section):
+    with pytest.raises(InputError, match=r"ntfy://\(not shown\)") as caught:
+        parse("notifications: " + section.format("'ntfy://host/topic'"))
+    assert "topic" not in str(caught.value)

@@ -51,7 +51,7 @@ def run_monitored_node(directory: Path, **sections: object) -> Iterator[Monitore
 
 
 @contextmanager
-def run_webhook():
+def run_webhook(port=0):
     """Yield an Apprise URL and the messages that it has received."""
     messages = []
 
@@ -61,7 +61,7 @@ def run_webhook():
             self.send_response(200)
             self.end_headers()
 
-    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+    with HTTPServer(("127.0.0.1", port), Handler) as server:
         threading.Thread(target=server.serve_forever).start()
         try:
             yield f"json://127.0.0.1:{server.server_port}/hook", messages

@@ -228,7 +228,7 @@ def test_malformed_keep_entry_fails_only_the_check_and_suspends_its_step(node):
         assert "deadContainers.keep[0]: 'a, b' can never match a container" in check.stderr
 
         edit(node, reclaim=keep("a", "b"))
-        assert node.call("reload").stdout.endswith("applied:       reclaim: keep changed\n")
+        assert node.call("reload").stdout.endswith(" reclaim.deadContainers.keep: changed\n")
         assert "warning:" not in node.call("status").stdout
 
         edit(node)

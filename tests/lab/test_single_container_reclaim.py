@@ -62,10 +62,10 @@ def shop(built: ComposeStack, host: Host) -> Iterator[SingleContainer]:
         host.docker("rmi", "--force", image)
 
 
-def restart_with(shop: SingleContainer, **settings: Any) -> None:
+def reload_with(shop: SingleContainer, **settings: Any) -> None:
     document = {"mode": "act", "lastResort": "none", **settings}
     shop.configuration.write_text(yaml.safe_dump(document))
-    shop.restart()
+    assert "needs restart" not in shop.evictd("reload")
 
 
 def leave_free(host: Host, size: int) -> None:
@@ -83,7 +83,7 @@ def run_doctor(shop: SingleContainer) -> str:
 
 
 def test_protected_log_is_truncated_on_a_full_disk(shop: SingleContainer, host: Host) -> None:
-    restart_with(shop, reclaim=TRUNCATION)
+    reload_with(shop, reclaim=TRUNCATION)
     log_from(shop, "shop-proxy-1", FLOOD.format(40))
     followed = host.directory / "followed"
     follow = ("docker", "logs", "--follow", "--tail=0", "shop-proxy-1")
@@ -112,7 +112,7 @@ def test_keep_covers_every_replica_of_a_service(shop: SingleContainer, host: Hos
     replicas = ("shop-proxy-1", "shop-proxy-2")
     settings = {"enabled": True, "above": "1Mi", "keep": ["shop/proxy"]}
     malformed = {"enabled": True, "keep": ["a, b"]}
-    restart_with(shop, reclaim={"truncateLogs": settings, "deadContainers": malformed})
+    reload_with(shop, reclaim={"truncateLogs": settings, "deadContainers": malformed})
     shop.evictd("wait")
     assert "reclaim.deadContainers is suspended" in shop.evictd("status")
     shop.compose("up", "-d", "--no-recreate", "--scale=proxy=2")
@@ -140,7 +140,7 @@ def test_service_of_an_earlier_release_is_given_the_missing_lines(
     with shop.edit_service() as service:
         service["cap_add"].remove("SYS_PTRACE")
         service["volumes"].pop()
-    restart_with(shop, reclaim=TRUNCATION)
+    reload_with(shop, reclaim=TRUNCATION)
     line = f"{shop.variables['DOCKER_CONTAINERS']}:/engine/containers"
     doctor = run_doctor(shop)
     assert "note log rotation no log rotation for shop/proxy impact" in doctor
@@ -167,7 +167,7 @@ def test_dangling_images_are_deleted_on_a_disk_that_starts_91_percent_full(
     host.load(30 * MIB)
     [dangling] = host.docker("images", "--quiet", "--filter=dangling=true").split()
     leave_free(host, free := DISK_MIB * MIB * 9 // 100)
-    restart_with(shop)
+    reload_with(shop)
     named = f"deleted the dangling image sha256:{dangling};"
     shop.until("the image is named", lambda: named in shop.read_log())
     assert host.available_bytes() > free + 20 * MIB
@@ -192,7 +192,7 @@ def test_manuals_example_frees_the_space_of_releases_after_their_grace_period(
     for number in range(7, 10):
         build_release(host, number, size)
     leave_free(host, size)
-    restart_with(shop, **CLEANUP_EXAMPLE)
+    reload_with(shop, **CLEANUP_EXAMPLE)
     shop.until("the cache is pruned", lambda: "build cache record" in shop.read_log())
     # The log is polled, since the containerd store fails to list images while it deletes one.
     named = r"deleted the images? shop/web:1\b.*; reclaimed [\d.]+Mi"

@@ -31,7 +31,6 @@ from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.health import report_nothing
 from evictd.infra.worker.supervisor import Process, Worker, WorkerSpec, run_workers
 from evictd.runtimes import Runtime
-from evictd.runtimes.interface import SettingsCache
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ALL, Role
 
@@ -76,8 +75,7 @@ class Application:
                 stack.enter_context(protect_process(warns_of_locking=warns))
             for runtime in runtimes:
                 stack.push_async_callback(runtime.close)
-                if isinstance(runtime, SettingsCache):
-                    self.live.subscribe(runtime.drop_cached_settings)
+                self.live.subscribe_runtime(runtime)
             explain_unready: Callable[[], str] = report_nothing
             if Role.RESPONDER in self.roles and self.configuration.responders:
                 explain_unready = await stack.enter_async_context(self._run_responders(broker))
@@ -118,7 +116,7 @@ class Application:
             return ()
         from evictd.app.runtimes import runtimes
 
-        return tuple(runtimes(self.configuration, self.live.settings_for, self.live.keep_lists))
+        return tuple(runtimes(self.configuration, self.live.settings_for))
 
     def _get_excluded_processes(self) -> tuple[str, ...]:
         """Exclude every host process from evictions unless `lastResort` asks for them."""

@@ -61,9 +61,11 @@ def examine_config(
     *,
     kubelet: bool = False,
     reads_tls: bool = True,
+    is_reload: bool = False,
 ) -> AcceptedConfig | RejectedConfig:
     """Read and validate a file. Without one, an invalid variable or flag is raised."""
-    text, load = None, partial(_load, flags=flags, kubelet=kubelet, reads_tls=reads_tls)
+    text = None
+    load = partial(_load, flags=flags, kubelet=kubelet, reads_tls=reads_tls, is_reload=is_reload)
     try:
         text = None if file is None else config_files.read_config(file)
         usable = load(text)
@@ -85,11 +87,16 @@ def examine_config(
 
 
 def _load(
-    text: ConfigText | None, *, flags: Mapping[str, str | None], kubelet: bool, reads_tls: bool
+    text: ConfigText | None,
+    *,
+    flags: Mapping[str, str | None],
+    kubelet: bool,
+    reads_tls: bool,
+    is_reload: bool,
 ) -> UsableConfig:
     may_have_copies = text or list_value_files(os.environ) or config_files.keeps_last_valid()
     saved = read_references(text.text if text else "") if may_have_copies else {}
-    usable = load_with_substitutes(text, flags, saved, kubelet=kubelet)
+    usable = load_with_substitutes(text, flags, saved, kubelet=kubelet, is_reload=is_reload)
     # A command lacks the variable of a systemd unit, but must reach the workers as they do.
     has_fallback = config_files.keeps_last_valid() or bool(saved)
     return check_tls_files(usable, saved) if reads_tls and has_fallback else usable

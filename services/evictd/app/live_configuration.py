@@ -7,7 +7,12 @@ from evictd.config import rules_for, rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind
 from evictd.infra.worker.node_ownership import NODES_MAX
-from evictd.runtimes.settings import WorkloadSettings, build_settings_lookup, compile_keep_lists
+from evictd.runtimes.interface import ConfigurableReclaimer, Runtime, SettingsCache
+from evictd.runtimes.settings import (
+    WorkloadSettings,
+    build_settings_lookup,
+    compile_reclaim_settings,
+)
 from evictd_schemas.configuration import Configuration
 
 RULES_CACHE_MAX = 4 * NODES_MAX
@@ -22,8 +27,6 @@ class LiveConfiguration:
     def __init__(self, configuration: Configuration, home: str) -> None:
         self.home = home
         self._listeners: list[Callable[[], None]] = []
-        self.keep_lists = compile_keep_lists(configuration)
-        """Shared with the runtimes, and updated in place."""
         self.replace(configuration)
 
     def replace(self, configuration: Configuration) -> None:
@@ -32,14 +35,21 @@ class LiveConfiguration:
         self._served = lru_cache(RULES_CACHE_MAX)(partial(rules_for, configuration, self.home))
         self._displayed = lru_cache(DISPLAYED_RULES_CACHE_MAX)(partial(rules_of, configuration))
         self._settings_for = build_settings_lookup(configuration)
-        for step, kept in compile_keep_lists(configuration).items():
-            self.keep_lists[step].patterns = kept.patterns
         for listener in self._listeners:
             listener()
 
     def subscribe(self, listener: Callable[[], None]) -> None:
         """Call `listener` after each replacement. It must not block."""
         self._listeners.append(listener)
+
+    def subscribe_runtime(self, runtime: Runtime) -> None:
+        """Apply each replacement to a runtime's cached workloads and reclaim steps."""
+        if isinstance(runtime, SettingsCache):
+            self.subscribe(runtime.drop_cached_settings)
+        if isinstance(runtime, ConfigurableReclaimer):
+            self.subscribe(
+                lambda: runtime.configure_reclaim(compile_reclaim_settings(self.current))
+            )
 
     def rules_for(self, node: str, kind: NodeKind | None = None) -> Rules | None:
         """Return a node's rules, or None if this process makes no decisions for it."""

@@ -74,8 +74,12 @@ def load_with_substitutes(
     saved: Mapping[str, str],
     *,
     kubelet: bool = False,
+    is_reload: bool = False,
 ) -> UsableConfig:
-    """Load the settings with as few substitutes as possible. Raises the error if none helps."""
+    """Load the settings with as few substitutes as possible. Raises the error if none helps.
+
+    A file that has become empty counts as damaged, except that a reload turns notifications off.
+    """
     value_files = list_value_files(os.environ)
     optional = {key: name for key, name in value_files.items() if key in INTEGRATIONS}
 
@@ -89,10 +93,13 @@ def load_with_substitutes(
             file, text=content, variables=os.environ, flags=flags, kubelet=kubelet, files=files
         )
         for key, name in value_files.items():
-            if files.contents.get(name) == "" and saved.get(name):
-                raise InputError(
-                    f"{name} is empty, but last set {key}; restore it, or unset its variable"
-                )
+            if files.contents.get(name) != "" or not saved.get(name):
+                continue
+            problem = f"{name} is empty, but last set {key}; restore it"
+            if key != "notifications":
+                raise InputError(f"{problem}, or unset its variable")
+            if not is_reload:
+                raise InputError(f"{problem}, or run `evictd reload` to turn them off")
         replaced = tuple(name for name in files.contents if name in substitutes)
         usable = UsableConfig(text=text, loaded=loaded, contents=files.contents, replaced=replaced)
         return _turn_off(usable, *omitted)

@@ -77,7 +77,7 @@ class ConfigReloader:
         try:
             text, usable = await in_thread(partial(self._load, request.file_version))
             loaded = usable.loaded.configuration
-            updated = apply_reloadable(running, loaded, self._live.home)
+            updated = apply_reloadable(running, loaded)
         except EvictdError as error:
             problem = _format_error(str(error))
             log.warning("failed to reload the configuration", problem=problem)
@@ -114,7 +114,7 @@ class ConfigReloader:
             raise InputError("evictd was started without a file; restart it with --config FILE")
         text = config_files.read_config_again(Path(self.status.file), validated_version)
         config_files.refuse_blank(text)
-        usable = load_with_substitutes(text, self._flags, self._contents)
+        usable = load_with_substitutes(text, self._flags, self._contents, is_reload=True)
         if usable.errors:
             raise usable.errors[0]
         if config_files.keeps_last_valid():

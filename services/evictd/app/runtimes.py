@@ -17,10 +17,8 @@ from evictd.runtimes import Runtime
 from evictd.runtimes.builds.runtime import BuildRuntime
 from evictd.runtimes.cgroup.runtime import CgroupPaths, CgroupRuntime
 from evictd.runtimes.settings import (
-    KeepLists,
     SettingsFor,
     build_settings_lookup,
-    compile_keep_lists,
     compile_reclaim_settings,
 )
 from evictd_schemas.configuration import Configuration
@@ -29,11 +27,10 @@ from evictd_schemas.configuration import Configuration
 def runtimes(
     configuration: Configuration,
     settings_for: SettingsFor | None = None,
-    keep_lists: KeepLists | None = None,
 ) -> Iterator[Runtime]:
     """Create the configured backends that list and stop workloads.
 
-    `settings_for` and `keep_lists` replace the parts of `configuration` that can be reloaded.
+    `settings_for` replaces the `workloads` of `configuration`, which can be reloaded.
     """
     settings_for = settings_for or build_settings_lookup(configuration)
     sources = configuration.sources
@@ -42,8 +39,7 @@ def runtimes(
 
         yield create_runtime(configuration, settings_for)
     if (address := engine_address(configuration)) is not None:
-        keep_lists = keep_lists or compile_keep_lists(configuration)
-        yield _create_docker_runtime(configuration, address, settings_for, keep_lists)
+        yield _create_docker_runtime(configuration, address, settings_for)
         yield BuildRuntime(
             Path(sources.cgroup_path), scope=sources.memory.cgroup, settings_for=settings_for
         )
@@ -61,7 +57,7 @@ def runtimes(
 
 
 def _create_docker_runtime(
-    configuration: Configuration, address: str, settings_for: SettingsFor, keep_lists: KeepLists
+    configuration: Configuration, address: str, settings_for: SettingsFor
 ) -> Runtime:
     from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine, image_usage_file
     from evictd.runtimes.systemd import Manager, Systemctl
@@ -78,8 +74,7 @@ def _create_docker_runtime(
             root=Path(sources.root_path),
         ),
         settings_for=settings_for,
-        reclaims=compile_reclaim_settings(configuration, keep_lists),
-        keep_lists=keep_lists,
+        reclaims=compile_reclaim_settings(configuration),
         image_memory=state_directory_of(configuration) / image_usage_file.FILE_NAME,
     )
 

@@ -1,14 +1,21 @@
 """`evictd reload`: apply the edited configuration file to the running workers."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 import click
 
 from evictd.app import config_files
+from evictd.app.config_examination import examine_config
 from evictd.app.host_discovery import local_node_name
 from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.startup_requirements import find_startup_problems
-from evictd.cli.config_loading import find_active_file, load_config_quietly, print_warnings
+from evictd.cli.config_loading import (
+    find_active_file,
+    load_config_quietly,
+    print_warnings,
+    select_running_config,
+)
 from evictd.cli.connection import BusOptions, bus_options, run_async
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.config.keep_lists import describe_suspensions
@@ -31,8 +38,8 @@ RELOAD_SECONDS = 30.0
 def reload_command(bus: BusOptions, output: str) -> None:
     """Apply the edited configuration file without a restart, and print what changed.
 
-    The mode, thresholds, `workloads`, `keep` lists and the other eviction settings take effect at
-    once. Keys such as `broker`, `sources`, `responders`, `gateway` and the rest of `reclaim` need a
+    The mode, thresholds, `workloads`, the other eviction settings, `reclaim` and `notifications`
+    take effect at once. Keys such as `broker`, `sources`, `responders` and `gateway` need a
     restart. If the file is invalid, empty or missing, the running configuration stays and the exit
     code is 3.
     """
@@ -54,6 +61,8 @@ def reload_command(bus: BusOptions, output: str) -> None:
         configuration, version = loaded.configuration, text.version
     if configuration.node == CENTRAL_NODE:
         raise InputError("a node's configuration is reloaded on that node, not through the fleet")
+    examined = examine_config(bus.file, {"broker": bus.broker}, is_reload=True)
+    bus = replace(bus, loaded=select_running_config(bus.file, examined, bus.broker))
     result, observation = run_async(
         _reload(bus, bus.node or local_node_name(configuration), version)
     )

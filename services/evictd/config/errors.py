@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from difflib import get_close_matches
 
 from evictd.core.errors import InputError
-from evictd.core.redaction import redact
+from evictd.core.redaction import redact, redact_quoted_urls
 
 KeyPath = tuple[str | int, ...]
 """Keys and indices from the top of the configuration down to one value."""
@@ -47,7 +47,10 @@ class ConfigProblem:
 
     def __str__(self) -> str:
         where = path_text(self.path)
-        return f"{self.place}: " + redact(f"{where}: {self.text}" if where else self.text)
+        message = f"{where}: {self.text}" if where else self.text
+        if self.path[:1] == ("notifications",):
+            message = redact_quoted_urls(message)  # Any part of a misplaced URL can be a token.
+        return f"{self.place}: {redact(message)}"
 
 
 class ConfigurationError(InputError):

@@ -1,12 +1,10 @@
-"""Validate and reload the `keep` lists of the `reclaim` section.
+"""Validate the `keep` lists of the `reclaim` section.
 
 An entry that can never match does not make the file unusable, since that would end all protection
 at the next start. It fails `config check`, and suspends its step.
 """
 
 from collections.abc import Iterator
-
-from msgspec import structs
 
 from evictd.config.errors import Note
 from evictd.core.keep_entries import can_match, explain_suspension
@@ -43,17 +41,3 @@ def describe_suspensions(reclaim: Reclaim) -> str:
     sections = get_keep_sections(reclaim).items()
     reasons = (explain_suspension(step, item.keep) for step, item in sections if item.enabled)
     return "; ".join(filter(None, reasons))
-
-
-def reload_keep_lists(running: Reclaim, loaded: Reclaim) -> Reclaim:
-    """Return the running settings with the loaded `keep` lists.
-
-    While other changes to a step await a restart, its old entries stay too. They may have been
-    dropped only because the new settings delete less.
-    """
-    sections = {}
-    for field in FIELDS.values():
-        old, new = getattr(running, field), getattr(loaded, field)
-        merged = structs.replace(old, keep=tuple(dict.fromkeys((*old.keep, *new.keep))))
-        sections[field] = new if structs.replace(old, keep=new.keep) == new else merged
-    return structs.replace(running, **sections)

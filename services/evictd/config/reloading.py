@@ -2,43 +2,33 @@
 
 from collections.abc import Iterator, Mapping
 
-from msgspec import structs
+from msgspec import Struct, structs
 
-from evictd.config.compile import rules_of
-from evictd.config.keep_lists import reload_keep_lists
-from evictd.core.compiled_config import Mode
 from evictd.core.errors import InputError
 from evictd_schemas.configuration import Configuration, NodeSettings, Workload
 
+SECTIONS = ("reclaim", "notifications")
+"""The reloadable settings whose changes are described key by key."""
 RELOADABLE_FIELDS = frozenset(
     (
         *NodeSettings.__struct_fields__,
         *("workloads", "budgets", "nodes", "last_resort", "last_resort_exclude"),
         *("image_gc_high_threshold_percent", "image_gc_low_threshold_percent", "evict_processes"),
+        *SECTIONS,
     )
 )
-"""The settings that are looked up for each decision. Of the others, only `keep` lists reload."""
 
 
-def apply_reloadable(running: Configuration, loaded: Configuration, node: str) -> Configuration:
+def apply_reloadable(running: Configuration, loaded: Configuration) -> Configuration:
     """Return the running configuration with the reloadable settings of a newly loaded one.
 
-    Raises `InputError` if the new settings include the defaults of another kind of node, or if
-    `node` would start to delete data with `reclaim` settings that the file no longer has.
+    Raises `InputError` if the new settings include the defaults of another kind of node.
     """
     if running.sources.runtimes.kubernetes.enabled != loaded.sources.runtimes.kubernetes.enabled:
         raise InputError(
             "sources.runtimes.kubernetes.enabled changes the default rules; restart evictd instead"
         )
-    starts_acting = _is_acting(loaded, node) and not _is_acting(running, node)
-    reclaim = reload_keep_lists(running.reclaim, loaded.reclaim)
-    if starts_acting and reclaim != loaded.reclaim:
-        raise InputError(
-            "mode act would delete data with the previous reclaim settings, which a reload "
-            "cannot change; restart evictd instead"
-        )
-    fields = {name: getattr(loaded, name) for name in RELOADABLE_FIELDS}
-    return structs.replace(running, reclaim=reclaim, **fields)
+    return structs.replace(running, **{name: getattr(loaded, name) for name in RELOADABLE_FIELDS})
 
 
 def list_pending_keys(running: Configuration, loaded: Configuration) -> tuple[str, ...]:
@@ -52,22 +42,34 @@ def list_pending_keys(running: Configuration, loaded: Configuration) -> tuple[st
 
 
 def describe_changes(old: Configuration, new: Configuration) -> Iterator[str]:
-    """Yield a line for each reloadable setting that differs. None of these holds a secret."""
+    """Yield a line for each reloadable setting that differs.
+
+    The items of a list are never shown, because notification URLs are secrets.
+    """
     for field in structs.fields(Configuration):
         before, after = getattr(old, field.name), getattr(new, field.name)
         if field.name == "workloads":
             yield from _describe_workloads(before, after)
-        elif field.name == "reclaim" and before != after:
-            yield "reclaim: keep changed"
-        elif field.name in RELOADABLE_FIELDS and before != after:
-            if all(isinstance(value, str | int | float | None) for value in (before, after)):
-                yield f"{field.encode_name}: {_format_scalar(before)} -> {_format_scalar(after)}"
-            else:
-                yield f"{field.encode_name}: changed"
+        elif field.name in SECTIONS:
+            yield from _describe_section(field.encode_name, before, after)
+        elif field.name in RELOADABLE_FIELDS:
+            yield from _describe_value(field.encode_name, before, after)
 
 
-def _is_acting(configuration: Configuration, node: str) -> bool:
-    return rules_of(configuration, node).mode is Mode.ACT
+def _describe_section(key: str, old: Struct, new: Struct) -> Iterator[str]:
+    for field in structs.fields(old):
+        before, after = getattr(old, field.name), getattr(new, field.name)
+        describe = _describe_section if isinstance(before, Struct) else _describe_value
+        yield from describe(f"{key}.{field.encode_name}", before, after)
+
+
+def _describe_value(key: str, old: object, new: object) -> Iterator[str]:
+    if old == new:
+        return
+    if all(isinstance(value, str | int | float | None) for value in (old, new)):
+        yield f"{key}: {_format_scalar(old)} -> {_format_scalar(new)}"
+    else:
+        yield f"{key}: {'now empty' if new == () else 'changed'}"
 
 
 def _describe_workloads(old: Mapping[str, Workload], new: Mapping[str, Workload]) -> Iterator[str]:

@@ -12,6 +12,7 @@ REDACTED = "(not shown)"
 
 _SCHEME = re.compile(r"[A-Za-z][A-Za-z0-9+.-]{0,31}://")
 _URL_IN_TEXT = re.compile(rf"{_SCHEME.pattern}(?:{re.escape(REDACTED)}|\S)+")
+_QUOTED_URL = re.compile(rf"""(['"])[^'"]{{0,64}}?({_SCHEME.pattern}).*\1""")
 _PASSWORD_AS_PORT = re.compile(r"^([^:/\[]*:)(?!(?:[0-9]*|port)\W*(?:/|$)).+", re.IGNORECASE)
 """`user:password` without `@host`, as left by a shell or by a YAML comment in the password."""
 _PATH_TOKEN = re.compile(r"(?<=/)(?=[^/]*[0-9A-Z])[^/]{20,}")
@@ -54,6 +55,11 @@ def redact_url(url: str) -> str:
 def redact(text: str) -> str:
     """Hide credentials in the URLs of a text, and named ones such as `password=...`."""
     return _NAMED_SECRET.sub(rf"\1{REDACTED}", _URL_IN_TEXT.sub(_redact_match, text))
+
+
+def redact_quoted_urls(text: str) -> str:
+    """Hide all but the scheme of each URL in quotes."""
+    return _QUOTED_URL.sub(rf"\1\2{REDACTED}\1", text)
 
 
 def redact_arguments(arguments: Sequence[str]) -> list[str]:

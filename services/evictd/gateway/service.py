@@ -82,16 +82,14 @@ class Gateway:
             Metrics(self.state).route,
         ]
         self._tasks: list[Callable[[], Awaitable[None]]] = [self.state.cache.run, self._stream.run]
-        self._notifier = (
-            Notifier(self.state, self._directory) if configuration.notifications.urls else None
-        )
-        if self._notifier is not None:
-            self._tasks.append(self._notifier.run)
+        self._notifier = Notifier(self.state, self._directory)
+        live.subscribe(self._notifier.configure)
+        self._tasks.append(self._notifier.run)
         if configuration.home_assistant.broker:
             self._tasks.append(Publisher(self.state).run)
 
     def get_gateway_status(self) -> GatewayStatus:
-        if self._notifier is None or self._status.error:
+        if self._status.error:
             return self._status
         return GatewayStatus(serving=self._status.serving, error=self._notifier.problem)
 

@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StopOutcome, StopResult
 from evictd.infra.scheduling import URGENCY, Urgency
+from evictd.runtimes.settings import ReclaimOptions
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome
 
 KILLED_EXIT_CODE = 137
@@ -289,6 +290,15 @@ class SpaceReclaimer(Protocol):
 
     async def track_usage(self) -> None:
         """Run the background tracking that reclaim steps need, such as image usage."""
+        ...
+
+
+@runtime_checkable
+class ConfigurableReclaimer(Protocol):
+    """A runtime whose reclaim steps follow the `reclaim` section."""
+
+    def configure_reclaim(self, options: ReclaimOptions) -> None:
+        """Replace the settings, also for the steps that are running. Does not block."""
         ...
 
 

@@ -5,7 +5,7 @@ MQTT message can trigger them.
 """
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import TypeAlias
 
 import msgspec
@@ -33,22 +33,13 @@ DANGLING_GRACE_SECONDS = 300.0
 """The default for the longest silence of a build or deployment, such as while it pulls an image."""
 
 
-class KeepList(Struct, kw_only=True):
-    """The names, patterns and IDs that a reclaim step must spare. A reload replaces `patterns`."""
+class KeepList(Struct, frozen=True, kw_only=True):
+    """The names, patterns and IDs that a reclaim step must spare."""
 
     patterns: tuple[str, ...] = ()
 
     def covers(self, container: Pod) -> bool:
         return any(keeps_container(entry, container) for entry in self.patterns)
-
-
-KeepLists: TypeAlias = Mapping[str, KeepList]
-"""The list of each step that has one, even if the step is disabled."""
-
-
-def compile_keep_lists(configuration: Configuration) -> KeepLists:
-    sections = get_keep_sections(configuration.reclaim)
-    return {step: KeepList(patterns=section.keep) for step, section in sections.items()}
 
 
 class UnusedImages(Struct, frozen=True, kw_only=True):
@@ -86,13 +77,17 @@ class ReclaimOptions(Struct, frozen=True, kw_only=True):
     build_cache_seconds: float = 0.0
     dangling_images: bool = True
     dangling_grace_seconds: float = DANGLING_GRACE_SECONDS
+    keep_lists: dict[str, KeepList] = {}
+    """The lists that have entries, by step. Advice respects those of disabled steps too."""
+
+    def get_keep_list(self, step: str) -> KeepList:
+        return self.keep_lists.get(step, KeepList())
 
 
-def compile_reclaim_settings(
-    configuration: Configuration, kept: KeepLists | None = None
-) -> ReclaimOptions:
+def compile_reclaim_settings(configuration: Configuration) -> ReclaimOptions:
     """Convert the validated `reclaim:` section to seconds and bytes."""
-    reclaim, kept = configuration.reclaim, kept or compile_keep_lists(configuration)
+    reclaim = configuration.reclaim
+    kept = {step: KeepList(patterns=item.keep) for step, item in get_keep_sections(reclaim).items()}
     images, dead, logs = reclaim.unused_images, reclaim.dead_containers, reclaim.truncate_logs
     return ReclaimOptions(
         dangling_images=reclaim.dangling_images.enabled,
@@ -110,6 +105,7 @@ def compile_reclaim_settings(
         long_logs=LongLogs(above_bytes=bytes_of(logs.above) or 0, kept=kept[TRUNCATE_LOGS])
         if logs.enabled
         else None,
+        keep_lists={step: item for step, item in kept.items() if item.patterns},
     )
 
 

@@ -48,7 +48,7 @@ TRUNCATION_COMMENT = f"""\
 # As an emergency measure under disk pressure, evictd can empty unrotated logs above 100Mi, also
 # those of protected and unlisted containers. Their log lines are lost. `docker logs --tail` and
 # `--follow` can then hang, and dockerd can occupy a core, until you restart the container and its
-# log viewers. Restart evictd after changing this.
+# log viewers.
 # reclaim: {{truncateLogs: {{enabled: true}}}}
 """
 DEMO_COMMENT = "# The entry for demo-* applies only to simulated nodes, never to this host."

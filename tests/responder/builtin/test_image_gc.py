@@ -156,3 +156,14 @@ async def test_reload_starts_collection_without_a_back_off(before: dict[str, Any
         node.rules = acting
         await asyncio.sleep(5)
     assert store.steps["unusedImages"] == []
+
+
+async def test_reload_that_enables_the_step_starts_collection() -> None:
+    node, store = build_node(100, 200)
+    images = store.steps.pop("unusedImages")
+    async with node.run_responder() as responder:
+        await asyncio.sleep(700)
+        store.steps["unusedImages"] = images
+        responder.on_reload()
+        await asyncio.sleep(5)
+    assert images == []

@@ -218,15 +218,13 @@ class RepeatFilter:
     """Accepts each notice at most once per interval."""
 
     def __init__(self, interval_seconds: float) -> None:
-        self._interval_seconds = interval_seconds
+        self.interval_seconds = interval_seconds
         self._accepted: dict[int, float] = {}
 
     def accept(self, notice: Notice, now_seconds: float) -> bool:
         parts = (notice.key,) if isinstance(notice.key, str) else notice.key
         keys = [hash((notice.node, notice.kind, part)) for part in parts]
-        if all(
-            now_seconds - self._accepted.get(key, -inf) < self._interval_seconds for key in keys
-        ):
+        if all(now_seconds - self._accepted.get(key, -inf) < self.interval_seconds for key in keys):
             return False
         for key in keys:
             store_recent(self._accepted, key, now_seconds, KEYS_MAX)

@@ -37,40 +37,72 @@ log = structlog.get_logger(__name__)
 
 
 class Notifier:
-    """Create it before the gateway's state receives messages, so that it misses no event."""
+    """Create it before the gateway's state receives messages, so that it misses no event.
+
+    Without a URL it ignores everything, so that nothing counts as reported.
+    """
 
     def __init__(self, state: GatewayState, directory: Path) -> None:
         self._state = state
-        settings = state.configuration.notifications
-        self._selector = NoticeSelector(settings)
+        self._selector = NoticeSelector(state.configuration.notifications)
         self._limitations = Limitations(directory, self._add)
         self._drains = DrainSummaries()
         self._drain_began = asyncio.Event()
         self._sending = anyio.Lock()  # one child process at a time, since memory may be scarce
-        self._outboxes = [
-            Outbox(apprise_process.describe_target(index, url), partial(self._deliver, url))
-            for index, url in enumerate(settings.urls)
-        ]
+        self._outboxes: dict[str, Outbox] = {}
+        self._reconfigured = asyncio.Event()
         self.problem = ""
         """Why no notification can be sent, or empty."""
         state.subscribe(self._handle_change)
+        self.configure()
+
+    def configure(self) -> None:
+        """Apply the current settings. A URL that stays keeps its waiting notices and rate limit."""
+        settings = self._state.configuration.notifications
+        self._selector.configure(settings)
+        previous, self._outboxes = self._outboxes, {}
+        for index, url in enumerate(settings.urls):
+            name = apprise_process.describe_target(index, url)
+            self._outboxes[url] = previous.get(url) or Outbox(name, partial(self._deliver, url))
+            self._outboxes[url].name = name
+        self._reconfigured.set()
 
     async def run(self) -> None:
-        if not await in_thread(apprise_installation.is_installed):
-            self.problem = f"cannot send notifications: {apprise_installation.NOT_INSTALLED}"
-            log.error("cannot send notifications", problem=apprise_installation.NOT_INSTALLED)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._limitations.run)
-            for outbox in self._outboxes:
-                tasks.start_soon(outbox.run)
+            tasks.start_soon(self._run_outboxes)
             tasks.start_soon(self._summarize_drains)
             await self._watch_health()
+
+    async def _run_outboxes(self) -> None:
+        """Run each outbox for as long as its URL is configured."""
+        scopes: dict[Outbox, anyio.CancelScope] = {}
+        async with anyio.create_task_group() as tasks:
+            while True:
+                self._reconfigured.clear()
+                for outbox in scopes.keys() - self._outboxes.values():
+                    scopes.pop(outbox).cancel()
+                for outbox in self._outboxes.values():
+                    if outbox not in scopes:
+                        scopes[outbox] = anyio.CancelScope()
+                        tasks.start_soon(_run_in_scope, outbox, scopes[outbox])
+                await self._check_installation()
+                await self._reconfigured.wait()
+
+    async def _check_installation(self) -> None:
+        if not self._outboxes or await in_thread(apprise_installation.is_installed):
+            self.problem = ""
+        else:
+            self.problem = f"cannot send notifications: {apprise_installation.NOT_INSTALLED}"
+            log.error("cannot send notifications", problem=apprise_installation.NOT_INSTALLED)
 
     async def _deliver(self, url: str, title: str, body: str, severity: str) -> str | None:
         async with self._sending:
             return await apprise_process.deliver(url, title, body, severity)
 
     def _handle_change(self, change: Change) -> None:
+        if not self._outboxes:
+            return
         if change.place.kind is topics.OBSERVATION and change.found is not None:
             self._selector.observe(change.place.node, change.found.message.pods or ())
         if change.place.kind is not topics.EVENT or change.found is None or change.listed:
@@ -104,7 +136,8 @@ class Notifier:
         failed_checks: dict[tuple[str, str], int] = {}
         while True:
             await anyio.sleep(HEALTH_CHECK_SECONDS)
-            failed_checks = {key: failed_checks.get(key, 0) + 1 for key in self._find_problems()}
+            problems = self._find_problems() if self._outboxes else ()
+            failed_checks = {key: failed_checks.get(key, 0) + 1 for key in problems}
             for (node, problem), count in failed_checks.items():
                 if count == 2:
                     self._add(degraded_notice(node, problem, problem[:TEXT_LENGTH_MAX]))
@@ -129,5 +162,10 @@ class Notifier:
             # A demo shows that notifications work, but it can repeat its evictions forever.
             notice = replace(notice, key="demo")
         if self._selector.accept(notice, time.monotonic()):
-            for outbox in self._outboxes:
+            for outbox in self._outboxes.values():
                 outbox.add(notice)
+
+
+async def _run_in_scope(outbox: Outbox, scope: anyio.CancelScope) -> None:
+    with scope:
+        await outbox.run()

@@ -32,7 +32,7 @@ class Outbox:
     """Keeps notices until they are delivered. Those that have to wait share one message."""
 
     def __init__(self, name: str, deliver: Deliver) -> None:
-        self._name = name
+        self.name = name
         self._deliver = deliver
         self._notices: list[Notice] = []
         self._count = 0
@@ -71,7 +71,7 @@ class Outbox:
         self._added.clear()
         problem = await self._deliver(*compose(notices, count - len(notices)))
         if problem is not None:
-            log.warning("failed to send a notification", to=self._name, problem=redact(problem))
+            log.warning("failed to send a notification", to=self.name, problem=redact(problem))
             self._notices = (notices + self._notices)[-NOTICES_MAX:]
             self._count += count
         return problem is None

@@ -32,12 +32,17 @@ class NoticeSelector:
     """Turns events into notices (`build`), and drops the unwanted and repeated ones (`accept`)."""
 
     def __init__(self, settings: Notifications) -> None:
-        self._kinds = settings.events
-        self._repeat_seconds = parse_duration(settings.repeat_interval)
-        self._repeats = RepeatFilter(self._repeat_seconds)
+        self._repeats = RepeatFilter(0.0)
         self._loops = LoopFilter()
         self._images: dict[tuple[str, str], str] = {}
         self._incidents: dict[int, tuple[float, Offender]] = {}
+        self.configure(settings)
+
+    def configure(self, settings: Notifications) -> None:
+        """Apply the settings, and keep the record of what has been reported."""
+        self._kinds = settings.events
+        self._repeat_seconds = parse_duration(settings.repeat_interval)
+        self._repeats.interval_seconds = self._repeat_seconds
 
     def observe(self, node: str, pods: Iterable[Pod]) -> None:
         """Note the images of unnamed jobs, whose events can arrive after they are gone."""

@@ -4,6 +4,7 @@ This runs before there is pressure, so it involves neither the evictor nor any w
 node's mode is `act`, it only reports what it would remove.
 """
 
+import asyncio
 from collections.abc import Sequence
 from typing import Any
 
@@ -54,17 +55,21 @@ class ImageGarbageCollector:
         self._hold_file = hold_file
         self._reported: list[tuple[str | None, set[str]]] | None = None
         """The last errors and reasons for keeping images, which are not reported again."""
+        self._reloaded = asyncio.Event()
         self.layout = Layout()
         """The latest observed layout, which says where the images are."""
 
+    def on_reload(self) -> None:
+        """Try the new settings without waiting for a back-off to end."""
+        self._reloaded.set()
+
     async def run(self) -> None:
-        """Serve until cancelled. Returns at once if image removal is disabled or unsupported."""
-        if not self._reclaimer.supports(UNUSED_IMAGES):
-            return
+        """Serve until cancelled. While image removal is disabled or unsupported, nothing polls."""
         tried_percent, retry_at, delay = 0, 0.0, RETRY_SECONDS
         settings = None
         while True:
-            await anyio.sleep(POLL_SECONDS)
+            if await self._wait_for_poll():
+                tried_percent = 0
             rules = self._context.rules(self._context.node)  # a reload replaces them
             if rules is None:
                 continue
@@ -92,6 +97,16 @@ class ImageGarbageCollector:
             is_soon = has_risen or any(GRACE_PERIOD in kept for _, kept in self._reported or ())
             delay = RETRY_SECONDS if is_soon else doubled_seconds(delay, RETRY_SECONDS_MAX, 1)
             retry_at = anyio.current_time() + delay
+
+    async def _wait_for_poll(self) -> bool:
+        """Wait until the disk is to be measured, and return whether a reload has happened."""
+        await anyio.sleep(POLL_SECONDS)
+        while not self._reclaimer.supports(UNUSED_IMAGES):
+            self._reloaded.clear()
+            await self._reloaded.wait()
+        was_reloaded = self._reloaded.is_set()
+        self._reloaded.clear()
+        return was_reloaded
 
     async def _collect(
         self, signal: str, policy: ImageGCPolicy, mode: Mode, before: FreeSpace

@@ -253,6 +253,9 @@ class DefaultResponder:
             topics.STOPPED.everywhere(node),
         )
 
+    def on_reload(self) -> None:
+        self._image_gc.on_reload()
+
     def list_file_holds(self) -> tuple[OperatorCommand, ...] | None:
         """Return the holds in the hold file, for the worker status."""
         return self._hold_file.list_holds()

@@ -42,6 +42,9 @@ class ImageActivity:
         self._holds = ImageHolds(grace_seconds)
         self._information = EngineInfo()
 
+    def set_grace_period(self, seconds: float) -> None:
+        self._holds.grace_seconds = seconds
+
     async def watch(self) -> None:
         """Follow events until cancelled. The engine retains too few to ask for them later."""
         since, started = SINCE_BEGINNING, time.time_ns()

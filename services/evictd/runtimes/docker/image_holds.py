@@ -41,7 +41,7 @@ class ImageHolds:
     """Remembers recent arrivals and build steps, and holds images for `grace_seconds` after one."""
 
     def __init__(self, grace_seconds: float) -> None:
-        self._grace_seconds = grace_seconds
+        self.grace_seconds = grace_seconds
         self._tagged: dict[str, None] = {}
         self._arrivals: dict[str, float] = {}
         self._held_since: dict[str, float] = {}
@@ -87,7 +87,7 @@ class ImageHolds:
         """Return whether an image must stay. A replaced one does so only while a step runs."""
         if self._is_recent(self._arrivals.get(image.id, -inf), now):
             return True
-        limit = self._held_since.get(image.id, now) + max(HOLD_SECONDS, self._grace_seconds)
+        limit = self._held_since.get(image.id, now) + max(HOLD_SECONDS, self.grace_seconds)
         latest = BuildStep(started=self._last_start, ended=inf)
         steps = (*self._steps, latest) if latest.started >= self._surveyed else self._steps
         return image.is_legacy_built and any(
@@ -100,4 +100,4 @@ class ImageHolds:
         return image.was_tagged or image.id in self._tagged
 
     def _is_recent(self, time: float, now: float) -> bool:
-        return now - time < self._grace_seconds
+        return now - time < self.grace_seconds

@@ -5,14 +5,17 @@ containers and truncating logs are opt-in. Volumes, images in use and running co
 removed. The caller chooses the steps and decides before each item whether to continue.
 """
 
-from collections.abc import Collection, Sequence
-from contextlib import suppress
+import asyncio
+from collections.abc import Callable, Collection, Coroutine, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
 import anyio
+from anyio.lowlevel import checkpoint_if_cancelled
 
 from evictd.core.errors import EvictdError
+from evictd.core.keep_entries import explain_suspension
 from evictd.core.orders import (
     BUILD_CACHE,
     DANGLING_IMAGES,
@@ -44,6 +47,8 @@ DRY_RUN_KEPT_SECONDS = 20.0
 REPORT_SECONDS = 0.5
 """A step ends this long before the caller's deadline, so that its removals are still reported."""
 
+Watcher = Callable[[], Coroutine[None, None, None]]
+
 
 class EngineReclaimer:
     """Frees disk space on one container engine by removing images, cache, containers or logs."""
@@ -58,12 +63,40 @@ class EngineReclaimer:
         *,
         host_root: Path = Path("/"),
     ) -> None:
+        self._engine = engine
+        self._check_protection = check_protection
+        self._usage_store = usage_store
+        self._run_blocking = run_blocking
         self._list_untruncated = partial(list_untruncated, engine, host_root, run_blocking)
         self._tracker: ImageUsageTracker | None = None
         self._activity = ImageActivity(engine, options.dangling_grace_seconds)
+        self._running: set[anyio.CancelScope] = set()
+        self._reconfigured = asyncio.Event()
+        self.options = options
+        self._build_steps()
+
+    def configure(self, options: ReclaimOptions) -> None:
+        """Switch to other settings. A running step starts over, if it is still enabled."""
+        if options == self.options:
+            return
+        self.options = options
+        self._activity.set_grace_period(options.dangling_grace_seconds)
+        self._build_steps()
+        for scope in self._running:
+            scope.cancel()
+        self._reconfigured.set()
+        self._reconfigured = asyncio.Event()
+
+    def _build_steps(self) -> None:
+        """Create the enabled steps. Image usage is kept for as long as a step needs it."""
+        engine, options, run_blocking = self._engine, self.options, self._run_blocking
         unused = None
-        if (images := options.unused_images) is not None:
-            self._tracker = ImageUsageTracker(engine, ImageUses(), usage_store, run_blocking)
+        if (images := options.unused_images) is None:
+            self._tracker = None
+        else:
+            self._tracker = self._tracker or ImageUsageTracker(
+                engine, ImageUses(), self._usage_store, run_blocking
+            )
             unused = UnusedImagesStep(engine, images, self._tracker)
         steps: dict[str, ReclaimStep] = {}
         if options.dangling_images:
@@ -73,7 +106,7 @@ class EngineReclaimer:
         if unused is not None:
             steps[UNUSED_IMAGES] = unused
         if (dead := options.dead_containers) is not None:
-            steps[DEAD_CONTAINERS] = DeadContainersStep(engine, dead, check_protection)
+            steps[DEAD_CONTAINERS] = DeadContainersStep(engine, dead, self._check_protection)
         if (logs := options.long_logs) is not None:
             steps[TRUNCATE_LOGS] = TruncateLogsStep(engine, logs, run_blocking)
         self._steps = steps
@@ -86,10 +119,21 @@ class EngineReclaimer:
     async def track_usage(self) -> None:
         """Follow the engine's events until cancelled, as far as the enabled steps need them."""
         async with anyio.create_task_group() as tasks:
-            if DANGLING_IMAGES in self._steps:
-                tasks.start_soon(self._activity.watch)
-            if self._tracker is not None:
-                tasks.start_soon(self._tracker.track_usage)
+            tasks.start_soon(
+                self._run_watcher,
+                lambda: self._activity.watch if self.options.dangling_images else None,
+            )
+            await self._run_watcher(lambda: self._tracker.track_usage if self._tracker else None)
+
+    async def _run_watcher(self, select: Callable[[], Watcher | None]) -> None:
+        """Run the watcher that the settings select, and replace it when they select another."""
+        while True:
+            async with anyio.create_task_group() as tasks:
+                if (watcher := select()) is not None:
+                    tasks.start_soon(watcher)
+                while select() == watcher:
+                    await self._reconfigured.wait()
+                tasks.cancel_scope.cancel()
 
     def reserve_image(self, runtime_id: str, container: ContainerDetails) -> None:
         """Keep a container's image while its workload is stopped, even if the container is gone."""
@@ -98,8 +142,9 @@ class EngineReclaimer:
 
     async def dry_run(self, step: str, stopped: Collection[str] | None) -> StepOutcome:
         """Report what a reclaim step would remove and keep. Errors are returned in the outcome."""
-        if (handler := self._steps.get(step)) is None:
-            return _unsupported_outcome(step)
+        if obstacle := self._explain_obstacle(step):
+            return StepOutcome(step=step, error=obstacle)
+        handler = self._steps[step]
         try:
             candidates = await handler.list_candidates(stopped)
         except EvictdError as error:
@@ -111,26 +156,39 @@ class EngineReclaimer:
         self, step: str, stopped: Collection[str] | None, should_continue: ShouldContinue
     ) -> StepOutcome:
         """Run a reclaim step, and return what it removed and kept. A failed item is skipped."""
-        if (handler := self._steps.get(step)) is None:
-            return _unsupported_outcome(step)
+        if obstacle := self._explain_obstacle(step):
+            return StepOutcome(step=step, error=obstacle)
         reclaimed: list[ReclaimItem] = []
         errors: list[str] = []
         with anyio.CancelScope(deadline=anyio.current_effective_deadline() - REPORT_SECONDS):
-            try:
-                items = await handler.plan(stopped)
-            except EvictdError as error:
-                return _build_outcome(step, (), [str(error)])
-            errors += handler.problems
-            for index, item in enumerate(items):
-                if not ((index and handler.runs_to_completion) or await should_continue()):
-                    break
-                try:
-                    reclaimed += await handler.reclaim(item)
-                except EvictdError as error:
-                    errors.append(str(error))
-            kept = await self._list_kept(step, stopped, KEPT_SECONDS)
-            return _build_outcome(step, reclaimed, errors, kept)
+            while not self._explain_obstacle(step):
+                with self._cancel_on_reload():
+                    handler = self._steps[step]
+                    try:
+                        items = await handler.plan(stopped)
+                    except EvictdError as error:
+                        return _build_outcome(step, reclaimed, [str(error)])
+                    errors += handler.problems
+                    await _remove(handler, items, should_continue, reclaimed, errors)
+                    kept = await self._list_kept(step, stopped, KEPT_SECONDS)
+                    return _build_outcome(step, reclaimed, errors, kept)
+            return _build_outcome(step, reclaimed, errors)
         return _build_outcome(step, reclaimed, ["reclaim step timed out", *errors])
+
+    @contextmanager
+    def _cancel_on_reload(self) -> Iterator[None]:
+        with anyio.CancelScope() as scope:
+            self._running.add(scope)
+            try:
+                yield
+            finally:
+                self._running.remove(scope)
+
+    def _explain_obstacle(self, step: str) -> str:
+        """Return why a step cannot run, or an empty string if it can."""
+        if step not in self._steps:
+            return "not supported by docker"
+        return explain_suspension(step, self.options.get_keep_list(step).patterns)
 
     async def _list_kept(
         self, step: str, stopped: Collection[str] | None, seconds: float
@@ -140,11 +198,31 @@ class EngineReclaimer:
         A disabled step has no outcome, so the first step also reports the logs that stay.
         """
         kept: list[Kept] = []
+        steps = self._steps  # A reload may replace them meanwhile.
         with suppress(EvictdError), anyio.move_on_after(seconds):
-            if step == self.steps[0] and TRUNCATE_LOGS not in self._steps:
+            if step == next(iter(steps), None) and TRUNCATE_LOGS not in steps:
                 kept += await self._list_untruncated(stopped)
-            kept += await self._steps[step].list_kept(stopped)
+            if step in steps:
+                kept += await steps[step].list_kept(stopped)
         return kept
+
+
+async def _remove(
+    handler: ReclaimStep,
+    items: Sequence[ReclaimItem],
+    should_continue: ShouldContinue,
+    reclaimed: list[ReclaimItem],
+    errors: list[str],
+) -> None:
+    """Remove planned items. The results go into the caller's lists, which outlast cancellation."""
+    for index, item in enumerate(items):
+        if not ((index and handler.runs_to_completion) or await should_continue()):
+            break
+        await checkpoint_if_cancelled()  # An open connection sends a request without waiting.
+        try:
+            reclaimed += await handler.reclaim(item)
+        except EvictdError as error:
+            errors.append(str(error))
 
 
 def _build_outcome(
@@ -167,7 +245,3 @@ def _build_outcome(
         error=" ".join(errors[0].split()) + more if errors else None,
         kept=tuple(kept),
     )
-
-
-def _unsupported_outcome(step: str) -> StepOutcome:
-    return StepOutcome(step=step, error="not supported by docker")

@@ -1,6 +1,6 @@
 """Find out what the reclaim steps keep, so that the disk inventory does not advise deleting it."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 
 from msgspec import structs
 
@@ -10,7 +10,7 @@ from evictd.runtimes.docker.container_to_pod import identify_listed
 from evictd.runtimes.docker.dead_containers import ProtectionCheck, find_removal_obstacle
 from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary
 from evictd.runtimes.docker.naming import WorkloadName
-from evictd.runtimes.settings import KeepList, KeepLists
+from evictd.runtimes.docker.reclaim import EngineReclaimer
 from evictd.runtimes.storage import CleanupPolicy, Retention
 from evictd_schemas import Pod
 
@@ -18,11 +18,8 @@ from evictd_schemas import Pod
 class RetentionReader:
     """Combines the `keep` lists with what the inspections of containers have shown."""
 
-    def __init__(
-        self, steps: Collection[str], keep_lists: KeepLists, check_protection: ProtectionCheck
-    ) -> None:
-        self._steps = frozenset(steps)
-        self._keep_lists = keep_lists
+    def __init__(self, reclaimer: EngineReclaimer, check_protection: ProtectionCheck) -> None:
+        self._reclaimer = reclaimer
         self._check_protection = check_protection
         self._inspected: dict[str, Retention] = {}
 
@@ -39,8 +36,8 @@ class RetentionReader:
         pods = identify_listed(summaries)
         self._inspected = {key: item for key, item in self._inspected.items() if key in pods}
         return CleanupPolicy(
-            enabled=self._steps,
-            has_kept_images=bool(self._keep_lists.get(UNUSED_IMAGES, KeepList()).patterns),
+            enabled=frozenset(self._reclaimer.steps),
+            has_kept_images=bool(self._reclaimer.options.get_keep_list(UNUSED_IMAGES).patterns),
             retention={
                 pods[key].runtime_name: structs.replace(
                     item,
@@ -52,7 +49,7 @@ class RetentionReader:
         )
 
     def _explain_keep(self, step: str, pod: Pod) -> str:
-        kept = self._keep_lists.get(step, KeepList())
+        kept = self._reclaimer.options.get_keep_list(step)
         if kept.covers(pod):
             return f"reclaim.{step}.keep lists it"
         return explain_suspension(step, kept.patterns)

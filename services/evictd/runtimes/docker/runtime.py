@@ -18,7 +18,6 @@ from msgspec import structs
 from evictd.core.backoff import BackOff
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError, PeerError
-from evictd.core.keep_entries import explain_suspension
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.workload_kinds import Kind
 from evictd.infra.concurrency import RunBlocking, in_thread
@@ -61,7 +60,7 @@ from evictd.runtimes.interface import (
     Proxy,
     ShouldContinue,
 )
-from evictd.runtimes.settings import KeepList, KeepLists, ReclaimOptions, SettingsFor, no_settings
+from evictd.runtimes.settings import ReclaimOptions, SettingsFor, no_settings
 from evictd.runtimes.storage import EngineStorage, EngineUsage, UsagePart
 from evictd.runtimes.systemd import Manager
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome
@@ -109,7 +108,6 @@ class DockerRuntime:
         paths: DockerPaths | None = None,
         settings_for: SettingsFor = no_settings,
         reclaims: ReclaimOptions | None = None,
-        keep_lists: KeepLists | None = None,
         image_memory: Path | None = None,
         run_blocking: RunBlocking = in_thread,
     ) -> None:
@@ -140,9 +138,8 @@ class DockerRuntime:
             host_root=paths.root,
         )
         self._settings_for = settings_for
-        self._keep_lists = keep_lists or {}
         self._statistics = StatsReader(engine=engine)
-        retention = RetentionReader(self._reclaimer.steps, self._keep_lists, self._check_removal)
+        retention = RetentionReader(self._reclaimer, self._check_removal)
         self._storage = StorageReader(engine, self._cache, retention, paths.proc, run_blocking)
 
     @property
@@ -354,24 +351,18 @@ class DockerRuntime:
         """The names of the enabled disk cleanup steps, such as pruning dangling images."""
         return frozenset(self._reclaimer.steps)
 
+    def configure_reclaim(self, options: ReclaimOptions) -> None:
+        """Replace the settings of the reclaim steps, also for those that are running."""
+        self._reclaimer.configure(options)
+
     async def reclaim(
         self, step: str, *, stopped: Collection[str] | None, should_continue: ShouldContinue
     ) -> StepOutcome:
         """Run a reclaim step. Never removes a volume, an image in use or a running container."""
-        if reason := self._explain_suspension(step):
-            return StepOutcome(step=step, error=reason)
-        kept = self._keep_lists.get(step, KeepList())
-        planned_with = kept.patterns
-
-        async def should_follow_plan() -> bool:
-            return await should_continue() and kept.patterns == planned_with
-
-        return await self._reclaimer.reclaim(step, stopped, should_follow_plan)
+        return await self._reclaimer.reclaim(step, stopped, should_continue)
 
     async def preview_reclaim(self, step: str, *, stopped: Collection[str] | None) -> StepOutcome:
         """Dry-run a reclaim step, reporting what it would remove."""
-        if reason := self._explain_suspension(step):
-            return StepOutcome(step=step, error=reason)
         return await self._reclaimer.dry_run(step, stopped)
 
     async def track_usage(self) -> None:
@@ -382,9 +373,6 @@ class DockerRuntime:
         """Close the connections to the engine."""
         await self._late_stops.close()
         await self._engine.close()
-
-    def _explain_suspension(self, step: str) -> str:
-        return explain_suspension(step, self._keep_lists.get(step, KeepList()).patterns)
 
     async def _wait_until_running(self, name: WorkloadName) -> None:
         """Wait up to `CONFIRM_SECONDS` for a container with this name to be running."""
