@@ -50,6 +50,7 @@ x-engine-client: &engine-client
 
 x-environment: &environment
   EVICTD_BROKER: ${EVICTD_BROKER:-mqtt://bus:1883}
+  EVICTD_STACK_BROKER: mqtt://bus:1883 # demo nodes are served by default only on this broker
   EVICTD_CONFIG: /etc/evictd/evictd.yaml
   EVICTD_LOCAL_CONFIG: /etc/evictd/deploy/evictd.local.yaml # used instead once it exists
   EVICTD_KEEP_LAST_VALID_CONFIG: "true" # a typo and a restart must not end the protection

@@ -341,7 +341,8 @@ class Configuration(NodeSettings, frozen=True, kw_only=True):
     """
     serve: tuple[str, ...] | None = None
     """Name patterns of other nodes that this evaluator, evictor, controller and gateway also serve.
-    Default `["demo-*"]` on a loopback broker, where a demo is harmless; otherwise none.
+    Default `["demo-*"]` on a loopback broker or the Compose stack's own, where a demo is harmless;
+    otherwise none.
     """
     broker: str | None = None
     """The broker URL (`mqtt://host:1883`), or `owned` (`owned:1883` with a port) to have evictd

@@ -1,5 +1,6 @@
 """`evictd init` writes a valid configuration and loses no existing settings."""
 
+import os
 import re
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -7,12 +8,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 from click.testing import Result
 from msgspec import structs
 
 from evictd.app.host_sample import HostSample, sample_host
 from evictd.cli import init
-from evictd.config import load
+from evictd.config import load, rules_for
+from evictd.core.compiled_config import Mode
 from evictd.runtimes.settings import apply_settings, build_settings_lookup, find_settings
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Workload
@@ -57,10 +60,9 @@ def test_suggests_an_entry_per_unconfigured_workload(offline_run: Run, pods: lis
     assert offline_run("init", "-").stdout == FILE.read_text()
 
 
-def test_comments_recommend_truncation_and_explain_the_demo_entry(offline_run: Run) -> None:
+def test_comments_recommend_truncation(offline_run: Run) -> None:
     offline_run("init", "--config", str(SHIPPED))
     text = FILE.read_text()
-    assert "never to this host.\nnodes:\n" in text
     assert "log lines are lost" in text
     assert not load(FILE).configuration.reclaim.truncate_logs.enabled
     FILE.write_text(text.replace("# reclaim:", "reclaim:"))
@@ -438,3 +440,75 @@ def test_only_postgresql_servers_get_their_own_setting(offline_run: Run, pods: l
     offline_run("init")
     assert tuple(item.image for item in pods if read_settings(item).evict_processes) == servers
     assert FILE.read_text().count("a runaway query") == len(servers)
+
+
+def use_compose_environment(monkeypatch: pytest.MonkeyPatch, file: str, broker: str) -> None:
+    shared = yaml.safe_load((SHIPPED.parents[1] / file).read_text())["x-environment"]
+    monkeypatch.setenv("EVICTD_STACK_BROKER", shared["EVICTD_STACK_BROKER"])
+    monkeypatch.setenv("EVICTD_BROKER", broker or shared["EVICTD_BROKER"].partition(":-")[2][:-1])
+
+
+def read_demo_rules(file: Path) -> Any:
+    return rules_for(load(file, variables=os.environ).configuration, "edge", "demo-1")
+
+
+@pytest.mark.parametrize("compose", [None, "docker-compose.yml", "compose.small.yml"])
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ("new.yaml", "--config", str(SHIPPED.parent / "container/default.yaml")),
+        ("evictd.local.yaml",),
+        ("evictd.yaml", "--update"),
+    ],
+    ids=["single container", "checkout", "systemd"],
+)
+def test_demo_nodes_work_without_settings_in_the_new_file(
+    offline_run: Run,
+    pods: list[Pod],
+    monkeypatch: pytest.MonkeyPatch,
+    arguments: tuple[str, ...],
+    compose: str | None,
+) -> None:
+    pods.append(pod("web"))
+    FILE.write_text(SHIPPED.read_text())
+    if compose:
+        use_compose_environment(monkeypatch, compose, "")
+    assert offline_run("init", *arguments).exit_code == 0
+    target = Path(arguments[0])
+    assert yaml.safe_load(target.read_text()).keys() <= {"mode", "evictProcesses", "workloads"}
+    assert "demo" not in target.read_text()
+    rules = read_demo_rules(target)
+    assert (rules.mode, rules.simulated) == (Mode.ACT, True)
+    assert rules.thresholds == read_demo_rules(SHIPPED).thresholds
+    loaded = load(target, variables=os.environ)
+    own = rules_for(loaded.configuration, "demo-1", "demo-1")
+    assert own is not None
+    assert (own.mode, loaded.warnings) == (Mode.OBSERVE, ())
+
+
+@pytest.mark.parametrize("target", ["new.yaml", "evictd.local.yaml"])
+@pytest.mark.parametrize(
+    ("text", "kept"),
+    [
+        (SHIPPED.read_text() + "# mine\nlastResort: none\n", set()),
+        (SHIPPED.read_text().replace("\n", "\r\n"), set()),
+        (SHIPPED.read_text() + "evictionHard: {memory.available: 1Gi}\n", {"nodes"}),
+        (SHIPPED.read_text() + "broker: mqtt://shared\n", {"serve"}),
+        (SHIPPED.read_text().replace("500Mi", "1Gi"), {"nodes"}),
+        (SHIPPED.read_text().replace('["demo-*"]', "[]"), {"serve"}),
+    ],
+    ids=["unrelated", "CRLF", "thresholds", "shared broker", "edited entry", "own serve"],
+)
+def test_demo_settings_stay_only_where_the_defaults_differ(
+    offline_run: Run, monkeypatch: pytest.MonkeyPatch, target: str, text: str, kept: set[str]
+) -> None:
+    monkeypatch.delenv("EVICTD_BROKER", raising=False)
+    FILE.write_bytes(text.encode())
+    assert offline_run("init", target, "--config", FILE).exit_code == 0
+    assert yaml.safe_load(Path(target).read_text()).keys() & {"serve", "nodes"} == kept
+
+
+def test_stack_on_a_shared_broker_serves_no_demo_nodes(monkeypatch: pytest.MonkeyPatch) -> None:
+    use_compose_environment(monkeypatch, "docker-compose.yml", "mqtt://shared:1883")
+    FILE.write_text("mode: act")
+    assert read_demo_rules(FILE) is None

@@ -21,6 +21,8 @@ from evictd.cli.output import print_notice
 from evictd.cli.ranking_input import apply_workload_settings
 from evictd.config import load, rules_of
 from evictd.config.credential_redaction import redact_for_display
+from evictd.config.demo_settings import has_only_demo_settings, list_redundant_keys
+from evictd.config.file_editing import remove_settings
 from evictd.config.loader import load_text
 from evictd.config.parser import read_file
 from evictd.config.validation.patterns import coverage_warnings
@@ -60,7 +62,8 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
     FILE defaults to evictd.yaml; `-` means stdout. A new file sets `mode: observe` and
     `evictProcesses: true`, and keeps the other settings of --config. With --update, an existing
     file gains entries for new workloads and keeps its mode, comments and everything else. A new
-    evictd.local.yaml continues the evictd.yaml that it replaces in the same way.
+    evictd.local.yaml continues the evictd.yaml that it replaces in the same way. A new or unedited
+    file drops the shipped settings for demo nodes, since they are the defaults.
     """
     exists = target != STDOUT and os.path.lexists(target)
     if exists and not force:
@@ -73,12 +76,15 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
     node = node_name_for_checks(configuration)
     base, observation = load(file), _observe_workloads(configuration, node)
     pods = observation.pods or ()
+    is_new = continued != target or has_only_demo_settings(base.configuration)
+    redundant = list_redundant_keys(base.configuration, configuration, os.environ) if is_new else []
     if not exists and (continued is None or _is_unconfigured(configuration, node)):
         base = with_new_file_defaults(base)
     if continued is None:
-        text, summary = format_starter_config(base, pods), f"wrote {target}"
+        text, summary = format_starter_config(base, pods, redundant), f"wrote {target}"
     else:
         text, count = add_new_workloads(read_file(continued), base, pods)
+        text = remove_settings(text, redundant) if count or not exists else text
         summary = f"wrote {target}, with {count} new {'entry' if count == 1 else 'entries'}"
     is_acting = _print_warnings(text, target, node, observation)
     if (logs := asyncio.run(probe_logs(configuration))) is not None and logs.unrotated:
@@ -87,7 +93,7 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
         redacted = replace(base, configuration=redact_for_display(base.configuration))
         if redacted != base:
             print_notice("warning: credentials are hidden on stdout; name a FILE to keep them")
-        click.echo(format_starter_config(redacted, pods), nl=False)
+        click.echo(format_starter_config(redacted, pods, redundant), nl=False)
         return
     if continued == target and text == read_file(target):
         click.echo(f"{target} is unchanged, because there are no new workloads")

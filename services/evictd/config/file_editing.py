@@ -55,6 +55,29 @@ def append_settings(text: str, block: str) -> str:
     return replace_settings(text, {(key,): value for key, value in added.items()})
 
 
+def remove_settings(text: str, keys: Sequence[str]) -> str:
+    """Return the text without the lines of these top-level keys.
+
+    A key stays if other settings share its lines or its YAML anchors, or if it is the only one.
+    """
+    for key in keys:
+        root = yaml.compose(text, Loader)
+        entries = root.value if isinstance(root, yaml.MappingNode) else ()
+        name, value = next((item for item in entries if item[0].value == key), (None, None))
+        if name is None or value is None:
+            continue
+        end = _find_end_of_content(text, value.end_mark.index)
+        before = text[: name.start_mark.index - name.start_mark.column]
+        after = text[end - 1 :].partition("\n")[2]
+        edited = before + (after.lstrip("\r\n") if before.endswith(("\n\n", "\n\r\n")) else after)
+        with suppress(InputError):
+            if _load(edited) == {
+                other: item for other, item in _load(text).items() if other != key
+            }:
+                text = edited
+    return text
+
+
 def _keep_comments(text: str) -> str:
     return "".join(line for line in text.splitlines(keepends=True) if line.lstrip()[:1] == "#")
 

@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 
 from evictd.config.connections import resolve_tls_paths
+from evictd.config.demo_settings import with_stack_defaults
 from evictd.config.entry_merging import without
 from evictd.config.errors import (
     ConfigProblem,
@@ -166,6 +167,7 @@ def _load_normalized(
     )
     if errors:
         raise ConfigurationError(errors, warnings)
+    configuration = with_stack_defaults(configuration, variables)
     return Loaded(configuration=configuration, places=reader.places, warnings=tuple(warnings))
 
 

@@ -45,6 +45,7 @@ NON_CONFIG_VARIABLES = (
     "EVICTD_PORT",
     "EVICTD_QUIET_STARTUP",
     "EVICTD_SINGLE_CONTAINER",
+    "EVICTD_STACK_BROKER",
     "EVICTD_WORKER_STATE",
 )
 """Environment variables used by the CLI and the Compose files that are not configuration keys."""

@@ -64,7 +64,7 @@ KUBELET_HARD: Mapping[str, str] = {
 OWNED = "owned"
 """The `broker` value that makes evictd start its own broker."""
 DEFAULT_SERVED_PATTERNS = (DEMO_PATTERN,)
-"""The default for `serve` when the broker is on a loopback address."""
+"""The default for `serve` when the broker is on a loopback address, or the Compose stack's own."""
 DEMO_ENTRY = NodeOverride(
     match=DEMO_PATTERN,
     demo=True,

@@ -72,13 +72,13 @@ def with_new_file_defaults(base: Loaded) -> Loaded:
     return replace(base, configuration=structs.replace(configuration, evict_processes=True))
 
 
-def format_starter_config(base: Loaded, pods: Sequence[Pod]) -> str:
+def format_starter_config(base: Loaded, pods: Sequence[Pod], omitted: Sequence[str] = ()) -> str:
     """Return the YAML that `evictd init` writes: existing settings plus entries for new workloads.
 
-    The file sets `mode: observe`, which disables evictions.
+    The file sets `mode: observe`, which disables evictions, and lacks the `omitted` keys.
     """
     kept = _keep_explicit(msgspec.to_builtins(base.configuration), base, ())
-    kept.pop("mode", None)
+    kept = {key: value for key, value in kept.items() if key not in ("mode", *omitted)}
     header = HEADER if "lastResort" in kept else f"{HEADER}\n{LAST_RESORT_COMMENT}"
     if base.configuration.evict_processes:
         kept.pop("evictProcesses", None)
