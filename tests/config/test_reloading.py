@@ -27,6 +27,11 @@ def test_eviction_settings_are_applied_and_the_rest_waits_for_a_restart():
     ]
 
 
+def test_serve_needs_a_restart_only_if_it_selects_other_nodes():
+    assert list_pending_keys(parse("serve: [demo-*]"), parse("")) == ()
+    assert list_pending_keys(parse("serve: []"), parse("")) == ("serve",)
+
+
 def test_removed_setting_returns_to_its_default():
     running = parse("mode: act\nworkloads: {a: {}}")
     assert apply_reloadable(running, parse("")) == parse("")

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec import Struct, structs
 
+from evictd.config.compile import served_patterns
 from evictd.core.errors import InputError
 from evictd_schemas.configuration import Configuration, NodeSettings, Workload
 
@@ -33,6 +34,8 @@ def apply_reloadable(running: Configuration, loaded: Configuration) -> Configura
 
 def list_pending_keys(running: Configuration, loaded: Configuration) -> tuple[str, ...]:
     """Return the top-level keys that have changed but take effect only after a restart."""
+    if served_patterns(running) == served_patterns(loaded):  # One of them may be the default.
+        loaded = structs.replace(loaded, serve=running.serve)
     return tuple(
         field.encode_name
         for field in structs.fields(Configuration)
