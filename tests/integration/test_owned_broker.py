@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import pwd
 import signal
 import socket
 import subprocess
@@ -20,7 +21,7 @@ from tests.waiting import until
 from evictd.client import connect as connect_cache
 from evictd.core.errors import HostError, InputError, PeerError
 from evictd.core.topic_templates import TopicPair
-from evictd.infra.broker import OwnedBroker, access_list, mosquitto, owned_address
+from evictd.infra.broker import OwnedBroker, access_list, account, mosquitto, owned_address
 from evictd.infra.broker.acl import USERS, TopicResponder
 from evictd.infra.broker.directory import BrokerDirectory
 from evictd.infra.bus.address import Address
@@ -257,12 +258,58 @@ async def test_broker_files_are_private(broker: OwnedBroker, directory: Path) ->
     assert broker.port > 0
 
 
-async def test_broker_runs_as_mosquitto_or_current_user(
-    broker: OwnedBroker, directory: Path
+def find_broker_uid() -> int:
+    return pwd.getpwnam("mosquitto").pw_uid if os.geteuid() == 0 else os.geteuid()
+
+
+async def read_uid(broker: OwnedBroker) -> int:
+    return (await asyncio.to_thread(os.stat, f"/proc/{broker.pid}")).st_uid
+
+
+async def test_broker_runs_as_mosquitto_or_current_user(broker: OwnedBroker) -> None:
+    assert await read_uid(broker) == await asyncio.to_thread(find_broker_uid)
+
+
+async def test_root_broker_in_a_private_state_directory_becomes_unprivileged(
+    directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    account = await asyncio.to_thread(BrokerDirectory(directory).account)
-    owner = await asyncio.to_thread(os.stat, f"/proc/{broker.pid}")
-    assert owner.st_uid == (os.geteuid() if account is None else account.pw_uid)
+    """The directory stays closed, and the broker both reads and saves its retained messages."""
+    await asyncio.to_thread(directory.mkdir, 0o700)
+    with monkeypatch.context() as patch:
+        patch.setattr(account, "USER", "no-such-user")
+        async with OwnedBroker(directory) as first, client(first.address("operator")) as operator:
+            assert await read_uid(first) == os.geteuid()
+            await operator.publish(OBSERVATION, b"old", qos=1, retain=True)
+    async with OwnedBroker(directory) as second, client(second.address("operator")) as operator:
+        assert await read_uid(second) == await asyncio.to_thread(find_broker_uid)
+        await operator.publish(DECISION, b"new", qos=1, retain=True)
+    async with OwnedBroker(directory) as third:
+        assert await retained(third) == {OBSERVATION: b"old", DECISION: b"new"}
+    for path in (directory, directory / "broker"):
+        assert (await asyncio.to_thread(path.stat)).st_mode & 0o777 == 0o700
+
+
+@pytest.mark.parametrize(
+    ("held", "uid_map", "mode"),
+    [("a3", "0 0 65536", 0o755), ("e3", "0 1000 1", 0o755), ("e3", "0 0 65536", 0o700)],
+    ids=["without CAP_SETGID", "unmapped account", "private program"],
+)
+def test_broker_keeps_the_user_if_it_could_not_run_as_another(
+    directory: Path, monkeypatch: pytest.MonkeyPatch, held: str, uid_map: str, mode: int
+) -> None:
+    def find(held: str, uid_map: str, mode: int) -> object:
+        (directory / "status").write_text(f"CapEff:\t{held}\n")
+        (directory / "uid_map").write_text(uid_map)
+        directory.chmod(mode)
+        return account.find_account(program)
+
+    directory.mkdir()
+    (program := directory / "mosquitto").touch()
+    program.chmod(0o755)
+    monkeypatch.setattr(account, "OWN_PROCESS", directory)
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    assert find("e3", "0 0 65536", 0o755) == pwd.getpwnam("mosquitto")
+    assert find(held, uid_map, mode) is None
 
 
 async def test_crashed_broker_is_restarted(broker: OwnedBroker) -> None:

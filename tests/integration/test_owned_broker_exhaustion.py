@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import os
+import shutil
 import signal
 import tempfile
 from collections.abc import Iterator
@@ -11,6 +12,14 @@ from typing import Any
 
 import pytest
 from aiomqtt import Client, ProtocolVersion
+from tests.integration.test_owned_broker import (
+    DECISION,
+    OBSERVATION,
+    client,
+    find_broker_uid,
+    read_uid,
+    retained,
+)
 from tests.waiting import until
 
 from evictd.infra import files
@@ -71,8 +80,30 @@ async def test_first_start_on_a_full_disk_uses_the_runtime_directory(
     async with OwnedBroker(directory) as second:
         assert second.address("operator") == address
         full_disks.clear()
-        await until(lambda: asyncio.to_thread((directory / "broker/mosquitto.conf").exists))
-    assert await asyncio.to_thread((directory / "broker/mosquitto.db").exists)
+        await until(lambda: asyncio.to_thread((directory / "broker/mosquitto.db").exists))
+
+
+@pytest.mark.parametrize("recovers_while_running", [True, False])
+async def test_unprivileged_broker_keeps_its_messages_through_a_full_disk(
+    directory: Path, full_disks: set[Path], *, recovers_while_running: bool
+) -> None:
+    """Both directories are private. A new port needs a new configuration, which finds no room."""
+    for path in (directory, directory.with_name("run")):
+        await asyncio.to_thread(path.mkdir, 0o700)
+    async with OwnedBroker(directory) as first, client(first.address("operator")) as operator:
+        await operator.publish(OBSERVATION, b"old", qos=1, retain=True)
+        port = mosquitto.find_free_port(None)
+    full_disks.add(directory)
+    async with OwnedBroker(directory, port) as second, client(second.address("operator")) as other:
+        assert await read_uid(second) == await asyncio.to_thread(find_broker_uid)
+        await other.publish(DECISION, b"new", qos=1, retain=True)
+        if recovers_while_running:
+            full_disks.clear()
+    if recovers_while_running:
+        await asyncio.to_thread(shutil.rmtree, directory.with_name("run"))  # as at a reboot
+    full_disks.clear()
+    async with OwnedBroker(directory) as third:
+        assert await retained(third) == {OBSERVATION: b"old", DECISION: b"new"}
 
 
 async def test_broker_starts_once_any_disk_has_room(directory: Path, full_disks: set[Path]) -> None:

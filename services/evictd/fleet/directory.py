@@ -29,8 +29,8 @@ from evictd.core.errors import HostError, InputError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.fleet.certificates import create_certificates, renew_certificates
 from evictd.fleet.logins import Login, LoginRole
+from evictd.infra.broker.account import find_account
 from evictd.infra.broker.acl import OPERATOR, new_password, password_line
-from evictd.infra.broker.directory import BrokerDirectory
 from evictd.infra.bus.address import Address, parse_address
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.files import sync_directory, write_atomically
@@ -132,7 +132,7 @@ class FleetDirectory:
                     raise InputError(f"{self.path / name} already exists; choose a new directory")
             pem = create_certificates(address.host)
             self._broker.mkdir(mode=0o700, parents=True, exist_ok=True)
-            if (account := BrokerDirectory(self.path).account()) is not None:
+            if (account := find_account(self.path)) is not None:
                 os.chown(self._broker, account.pw_uid, account.pw_gid)
             for name in ("server.crt", "server.key"):
                 _write(self._broker / name, pem[name])

@@ -25,6 +25,7 @@ from evictd.core.backoff import BackOff
 from evictd.core.errors import EvictdError, HostError, InputError, PeerError
 from evictd.core.hosts import LOOPBACK
 from evictd.infra.broker import apparmor
+from evictd.infra.broker.account import find_account
 from evictd.infra.broker.acl import TopicResponder
 from evictd.infra.broker.bridge import BridgeSettings
 from evictd.infra.broker.directory import BrokerDirectory, NoStorageError
@@ -133,9 +134,8 @@ class OwnedBroker:
         self._lock = ExitStack()
         self._logins: dict[str, str] = {}
         self._programs = ("", "")
-        self._command: tuple[str, ...] = ()
         self._is_on_disk = True
-        """Whether the state directory has the current configuration."""
+        """Whether the broker's files are in the state directory."""
         self._process: Process | None = None
         self._supervisor: asyncio.Task[None] | None = None
         self._reader: asyncio.Task[None] | None = None
@@ -196,22 +196,25 @@ class OwnedBroker:
         self.port = self._requested_port or find_free_port(record.get("port"))
         self._logins = self._directory.create_logins(with_workload=bool(self._responders))
 
-    def _configure(self) -> None:
-        """Write the configuration, and build the command that starts Mosquitto with it."""
+    def _configure(self) -> tuple[tuple[str, ...], Path]:
+        """Write the configuration. Return the command that starts Mosquitto, and its directory."""
         program, setpriv = self._programs
+        account = find_account(Path(program))
         self._is_on_disk = False
-        file = self._directory.write(self.port, self._logins, self._responders, self._bridge)
+        file = self._directory.write(
+            self.port, self._logins, self._responders, self._bridge, account
+        )
         self._is_on_disk = file == self._directory.configuration
-        user_options = _setpriv_user_options(self._directory.account(file.parent))
-        self._command = (setpriv, "--pdeathsig=TERM", *user_options, program, "-c", str(file))
+        options = ("--pdeathsig=TERM", *_setpriv_user_options(account))
+        return (setpriv, *options, program, "-c", file.name), file.parent
 
     async def _start(self) -> None:
         """Start Mosquitto. If it rejects its database, discard that and try once more."""
         try:
             await self._spawn()
         except PeerError as error:
-            reason, database = str(error), self._directory.database
-            if await in_thread(database.exists) and DATABASE_ERROR.search(reason):
+            reason = str(error)
+            if DATABASE_ERROR.search(reason):
                 await in_thread(lambda: self._directory.discard_database(reason))
                 await self._spawn()
             elif remedy := await in_thread(lambda: apparmor.find_remedy(self._directory.path)):
@@ -227,11 +230,16 @@ class OwnedBroker:
         Must run on the event loop's thread: the parent-death signal fires when the spawning thread
         exits.
         """
-        await in_thread(self._configure)
+        command, directory = await in_thread(self._configure)
         self._lines.clear()
         is_port_taken = _try_bind(self.port) is None
         self._process = await asyncio.create_subprocess_exec(
-            *self._command, stdin=DEVNULL, stdout=PIPE, stderr=STDOUT, start_new_session=True
+            *command,
+            cwd=directory,
+            stdin=DEVNULL,
+            stdout=PIPE,
+            stderr=STDOUT,
+            start_new_session=True,
         )
         self._reader = asyncio.create_task(self._forward_output(self._process))
         if is_port_taken:
@@ -288,12 +296,12 @@ class OwnedBroker:
                 log.error("failed to restart the broker", reason=str(error))  # noqa: TRY400 - retried
 
     async def _wait_for_exit(self, process: Process) -> int:
-        """Return the exit code. Meanwhile, retry to write the directory of Mosquitto's database."""
+        """Return the exit code. Meanwhile, move each database that is saved in memory to disk."""
         while not self._is_on_disk and process.returncode is None:
             with suppress(TimeoutError):
                 await asyncio.wait_for(process.wait(), DISK_RETRY_SECONDS)
             with suppress(*START_ERRORS):
-                await in_thread(self._configure)
+                await in_thread(self._directory.store_database)
         return await process.wait()
 
     async def _shut_down(self) -> None:
@@ -307,6 +315,9 @@ class OwnedBroker:
         if self._reader is not None:
             await asyncio.wait([self._reader])
         self._process = None
+        if not self._is_on_disk:
+            with suppress(*START_ERRORS):
+                await in_thread(self._directory.store_database)
         self._lock.close()
 
 
@@ -349,4 +360,4 @@ def _find_program(name: str, package: str) -> str:
     executable = shutil.which(name, path=path)
     if executable is None:
         raise PeerError(MISSING_PROGRAM.format(program=name, package=package))
-    return executable
+    return str(Path(executable).absolute())
