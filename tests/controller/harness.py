@@ -67,6 +67,8 @@ class TargetHarness:
         self.wall_seconds = 0.0
         self.pod = pod
         self.reasons: list[str] = []
+        self.messages: dict[str, str] = {}
+        """The message of the latest event with each reason."""
         self._wake_at: float | None = None
 
     def time(self, seconds: float = 0) -> datetime:
@@ -82,6 +84,7 @@ class TargetHarness:
                 self._wake_at = effect.boot_seconds
             elif isinstance(effect, Emit):
                 self.reasons.append(effect.event.data["reason"])
+                self.messages[self.reasons[-1]] = effect.event.data["message"]
         return effects
 
     def advance(self, seconds: float) -> None:

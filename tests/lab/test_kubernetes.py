@@ -214,6 +214,7 @@ def test_blocked_pod_gives_way_under_pressure(
         assert namespace.get_pod("batch")["metadata"]["deletionGracePeriodSeconds"] == 30
         wait_for(bus, "a PodDisruptionBudget blocked its eviction")
         wait_for(bus, "CanceledDueToNoRequesters")
+        wait_for(bus, "remains; it was blocked: ")
         namespace.remove_pod("batch")
         wait_for(bus, "PodDeleted")
         wait_for(bus, "waiting for the last eviction to free its resources")

@@ -411,6 +411,9 @@ def _failed_event(rules: ControllerRules, eviction: Eviction, cause: str, now: N
     message = "" if condition is None else condition.message
     if cause == ConditionReason.CANCELED:
         message = f"no request to evict {_subject(eviction)} remains"
+        entry = responder_status(eviction.status.responders, DEFAULT_RESPONDER)
+        if entry is not None and entry.setback is not None and entry.message:
+            message += f"; it was blocked: {entry.message[:EXPLANATION_LENGTH_MAX]}"
     return _eviction_event(
         rules,
         eviction,
