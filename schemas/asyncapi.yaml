@@ -4193,7 +4193,12 @@ components:
         in for them.
 
         `suspended` says which reclaim steps do not run because of an error in their
-        `keep` list.'
+        `keep` list.
+
+        `detectedEngine` is the URL of the container engine that the worker found
+        at its start, and
+
+        empty if it found none. It is null if the worker did not look for one.'
       type: object
       properties:
         file:
@@ -4224,6 +4229,11 @@ components:
         suspended:
           type: string
           default: ''
+        detectedEngine:
+          anyOf:
+          - type: string
+          - type: 'null'
+          default: null
       required: []
     GatewayStatus:
       title: GatewayStatus

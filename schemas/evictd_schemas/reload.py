@@ -22,6 +22,8 @@ class ConfigurationStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     reload applied, and `needs_restart` lists the keys whose new values are not in effect.
     `reference_error` says which referenced files are unusable, and what stands in for them.
     `suspended` says which reclaim steps do not run because of an error in their `keep` list.
+    `detected_engine` is the URL of the container engine that the worker found at its start, and
+    empty if it found none. It is null if the worker did not look for one.
     """
 
     file: str = ""
@@ -32,3 +34,4 @@ class ConfigurationStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     needs_restart: tuple[str, ...] = ()
     reference_error: str = ""
     suspended: str = ""
+    detected_engine: str | None = None

@@ -16,6 +16,7 @@ from evictd.app.host_sample import HostSample, sample_host
 from evictd.cli import init
 from evictd.config import load, rules_for
 from evictd.core.compiled_config import Mode
+from evictd.doctor.probes import processes
 from evictd.runtimes.settings import apply_settings, build_settings_lookup, find_settings
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Workload
@@ -39,6 +40,7 @@ def pods(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[Pod]:
         return HostSample(observation=observation, failures={})
 
     monkeypatch.setattr(init, "sample_host", sample)
+    monkeypatch.setattr(processes, "list_processes", lambda _proc: ())
     monkeypatch.chdir(tmp_path)
     return running
 
@@ -416,14 +418,17 @@ def test_new_file_evicts_processes_unless_its_base_decides(
 @pytest.mark.parametrize(
     ("target", "text", "expected"),
     [
-        pytest.param("evictd.yaml", SHIPPED.read_text(), (False, None), id="shipped"),
+        pytest.param("evictd.yaml", SHIPPED.read_text(), (True, True), id="shipped"),
+        pytest.param(
+            "evictd.yaml", f"{SHIPPED.read_text()}lastResort: none", (False, None), id="edited"
+        ),
         ("evictd.yaml", "evictProcesses: false", (False, None)),
         ("evictd.yaml", "evictProcesses: true", (True, True)),
         ("evictd.local.yaml", "mode: act", (False, None)),
         ("evictd.local.yaml", "workloads: {web: {}}", (False, None)),
     ],
 )
-def test_update_never_turns_process_eviction_on(
+def test_update_turns_process_eviction_on_only_in_the_shipped_file(
     offline_run: Run, pods: list[Pod], target: str, text: str, expected: tuple[bool, bool | None]
 ) -> None:
     pods.append(pod("db", image="postgres:16"))

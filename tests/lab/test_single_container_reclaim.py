@@ -18,8 +18,7 @@ from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 from tests.lab.single_container import SingleContainer, run_single_container
 from tests.rigs.images.host import Host, connect
 
-from evictd.doctor.checks.logs import CAP_SYS_PTRACE
-from evictd.doctor.probes.processes import read_capabilities
+from evictd.infra.capabilities import CAP_SYS_PTRACE, read_capabilities
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

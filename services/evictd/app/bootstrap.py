@@ -10,8 +10,15 @@ from pathlib import Path
 from typing import Any
 
 from evictd.app.credentials import state_directory_of
+from evictd.app.detected_engine import EngineReportingReloader
 from evictd.app.extensions import NodeExtensions
-from evictd.app.host_discovery import boot_id, engine_address, host_identity, local_node_name
+from evictd.app.host_discovery import (
+    boot_id,
+    detect_engine,
+    engine_address,
+    host_identity,
+    local_node_name,
+)
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.app.reloader import ConfigReloader, StartupConfig
 from evictd.config import served_patterns
@@ -66,6 +73,9 @@ class Application:
     async def run(self, broker: Address) -> None:
         """Run the workers until a stop signal arrives, propagating errors from `run_workers`."""
         await in_thread(name_process)
+        detected = (
+            None if RUNTIME_ROLES.isdisjoint(self.roles) else detect_engine(self.configuration)
+        )
         runtimes = self._create_runtimes()
         async with AsyncExitStack() as stack:
             stack.enter_context(collect_periodically())
@@ -96,6 +106,9 @@ class Application:
                 process = replace(process, explain_unhealthy=explain)
             if self.reloader is not None:
                 await self.reloader.save()
+                if detected is not None:
+                    reloader = EngineReportingReloader(self.reloader, self.live, detected)
+                    process = replace(process, reloader=reloader)
             await run_workers(process, (*self._build_worker_specs(runtimes), *self.extra_workers))
 
     def _run_responders(self, broker: Address) -> AbstractAsyncContextManager[Callable[[], str]]:

@@ -156,6 +156,24 @@ def engine_address(configuration: Configuration) -> str | None:
     return f"unix://{socket_path}" if exists or docker.enabled else None
 
 
+def detect_engine(configuration: Configuration) -> str | None:
+    """Return the URL of the engine that evictd finds by itself, or "" if it finds none.
+
+    Returns None if a setting or a variable selects the engine, or disables it.
+    """
+    runtimes = configuration.sources.runtimes
+    is_selected = runtimes.docker.socket != DOCKER_SOCKET or address_from_environment(os.environ)
+    if is_selected or runtimes.docker.enabled is False or runtimes.kubernetes.enabled:
+        return None
+    return engine_address(configuration) or ""
+
+
+def is_same_engine(first: str, second: str) -> bool:
+    """Compare two results of `detect_engine`. Docker's socket may be a link to Podman's."""
+    paths = (address.removeprefix("unix://") for address in (first, second))
+    return len({path and os.path.realpath(path) for path in paths}) == 1
+
+
 def host_identity() -> str:
     """Return a hash that distinguishes hosts with the same name without exposing the machine ID."""
     texts = ((mounts.try_read_text(path) or "").strip() for path in MACHINE_ID_PATHS)

@@ -11,14 +11,23 @@ from tempfile import TemporaryDirectory, mkstemp
 
 import click
 from click.core import ParameterSource
+from msgspec import structs
 
-from evictd.app.config_files import is_default
+from evictd.app.config_files import is_default, list_alternatives, select_file
 from evictd.app.host_discovery import node_name_for_checks
 from evictd.app.host_sample import sample_host
+from evictd.app.unread_file import INIT_FILE, is_read_in_place_of
 from evictd.cli.config_loading import load_config_quietly
 from evictd.cli.options import config_option
 from evictd.cli.output import print_notice
 from evictd.cli.ranking_input import apply_workload_settings
+from evictd.cli.service_notices import (
+    describe_missed_containers,
+    explain_process_eviction,
+    find_service_file,
+    find_writable_path,
+    format_command,
+)
 from evictd.config import load, rules_of
 from evictd.config.credential_redaction import redact_for_display
 from evictd.config.demo_settings import has_only_demo_settings, list_redundant_keys
@@ -31,6 +40,7 @@ from evictd.core.errors import HostError
 from evictd.core.log_advice import ROTATION_ADVICE
 from evictd.doctor.checks.logs import describe_unrotated
 from evictd.doctor.probes.logs import probe_logs
+from evictd.views.process_settings import list_covered
 from evictd.views.starter_config import (
     add_new_workloads,
     format_starter_config,
@@ -51,7 +61,7 @@ LIST_SECONDS = 15.0
 @click.argument(
     "target",
     metavar="[FILE]",
-    default="evictd.yaml",
+    default=str(INIT_FILE),
     type=click.Path(dir_okay=False, allow_dash=True, path_type=Path),
 )
 @config_option
@@ -62,12 +72,15 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
     FILE defaults to evictd.yaml; `-` means stdout. A new file sets `mode: observe` and
     `evictProcesses: true`, and keeps the other settings of --config. With --update, an existing
     file gains entries for new workloads and keeps its mode, comments and everything else. A new
-    evictd.local.yaml continues the evictd.yaml that it replaces in the same way. A new or unedited
-    file drops the shipped settings for demo nodes, since they are the defaults.
+    evictd.local.yaml continues the evictd.yaml that it replaces in the same way. The shipped file
+    counts as new until you add a setting to it. A new file drops the shipped settings for demo
+    nodes, since they are the defaults.
     """
     exists = target != STDOUT and os.path.lexists(target)
     if exists and not force:
-        raise HostError(f"{target} already exists; use --update to add new workloads to it")
+        problem = f"{target} already exists; use --update to add new workloads to it"
+        advice = _advise_service_file(target, load_config_quietly(None))
+        raise HostError(f"{problem}\n{advice}".rstrip())
     if file is not None and not exists and file.absolute() == target.absolute():
         file = None  # EVICTD_CONFIG may already name the file that is about to be created.
     continued = _find_continued_file(target, file)
@@ -78,13 +91,14 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
     pods = observation.pods or ()
     is_new = continued != target or has_only_demo_settings(base.configuration)
     redundant = list_redundant_keys(base.configuration, configuration, os.environ) if is_new else []
-    if not exists and (continued is None or _is_unconfigured(configuration, node)):
+    is_shipped = continued == target and "nodes" in redundant
+    if (is_shipped or not exists) and (continued is None or _is_unconfigured(configuration, node)):
         base = with_new_file_defaults(base)
     if continued is None:
         text, summary = format_starter_config(base, pods, redundant), f"wrote {target}"
     else:
         text, count = add_new_workloads(read_file(continued), base, pods)
-        text = remove_settings(text, redundant) if count or not exists else text
+        text = remove_settings(text, redundant) if count or is_shipped or not exists else text
         summary = f"wrote {target}, with {count} new {'entry' if count == 1 else 'entries'}"
     is_acting = _print_warnings(text, target, node, observation)
     if (logs := asyncio.run(probe_logs(configuration))) is not None and logs.unrotated:
@@ -97,16 +111,39 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
         return
     if continued == target and text == read_file(target):
         click.echo(f"{target} is unchanged, because there are no new workloads")
+        if advice := _advise_service_file(target, configuration):
+            print_notice(f"warning: {advice}")
         return
     _write(target, text, file, is_replaced=exists and continued is None)
     click.echo(summary)
-    start = f", or start `evictd up --config {shlex.quote(str(target))}`"
-    print_notice(f"Review it, then run `evictd reload`{'' if is_default(target) else start}.")
+    _print_next_steps(target, configuration, is_acting=is_acting)
+
+
+def _print_next_steps(target: Path, configuration: Configuration, *, is_acting: bool) -> None:
+    if advice := _advise_service_file(target, configuration):
+        print_notice(f"warning: {advice}")
+        return
+    is_in_use = is_default(target) or find_service_file(configuration) is not None
+    start = "" if is_in_use else f", or start `evictd up --config {shlex.quote(str(target))}`"
+    print_notice(f"Review it, then run `{format_command('reload')}`{start}.")
     if not is_acting:
         print_notice(
             "After a few days, `evictd report` shows what would have been evicted. Then set "
             "`mode: act` and reload again."
         )
+
+
+def _advise_service_file(target: Path, configuration: Configuration) -> str:
+    """Give the command for the file that evictd reads on this host; empty if that is `target`."""
+    service = find_service_file(configuration)
+    if service is None or is_read_in_place_of(target, service):
+        return ""
+    editable = find_writable_path(list_alternatives(service)[0])
+    command = format_command("init", "--update", editable, writes=editable)
+    return (
+        f"evictd on this host reads {select_file(service)}, so {target} has no effect on it. "
+        f"To list the workloads for it, run:\n  {command}"
+    )
 
 
 def _find_continued_file(target: Path, file: Path | None) -> Path | None:
@@ -143,6 +180,9 @@ def _print_warnings(text: str, target: Path, node: str, observation: Observation
             f"warning: the replicas of {service} are protected one by one, so a further replica "
             f"would not be; the entry {service!r} covers them all"
         )
+    covered = list_covered(rules, structs.replace(observation, pods=configured))
+    if (covered or rules.evict_processes) and (obstacle := explain_process_eviction(result)):
+        print_notice(f"warning: {obstacle}")
     if rules.mode is Mode.ACT:
         print_notice(
             "warning: this host is in act mode, so the listed workloads can be evicted as soon as "
@@ -173,7 +213,9 @@ def _observe_workloads(configuration: Configuration, node: str) -> Observation:
     if not sample.observation.pods_complete:
         causes = "; ".join(f"{source}: {cause}" for source, cause in sample.failures.items())
         raise HostError(f"cannot list all workloads ({causes or 'timed out'}); run `evictd doctor`")
-    if not sample.observation.pods:
+    if missed := describe_missed_containers(configuration):
+        print_notice(f"warning: {missed}")
+    elif not sample.observation.pods:
         print_notice("warning: no workloads found; start them first, or run `evictd doctor`")
     return sample.observation
 

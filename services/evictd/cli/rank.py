@@ -1,22 +1,26 @@
 """The `rank` and `explain` commands, which preview the eviction order."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import click
 
+from evictd.app.host_discovery import node_name_for_checks
+from evictd.cli.config_loading import load_active_config
 from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option
 from evictd.cli.ranking_input import build_snapshot, load_snapshot, snapshot_options
+from evictd.cli.service_notices import explain_process_eviction
 from evictd.config import rules_of
 from evictd.core.errors import NotFoundError
 from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.evictor.eligibility import is_evictable
-from evictd.evictor.selection.explanation import Explanation, explain_ranking
+from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
 from evictd.operations.name_lookup import find_one, pod_names, resolve_container
 from evictd.views.config import requires_opt_in
 from evictd.views.formatting import STRUCTURED, Output, format_document
 from evictd.views.node_snapshot import parse_signal
+from evictd.views.process_settings import list_covered
 from evictd.views.ranking import (
     build_explanation_document,
     build_ranking_document,
@@ -52,7 +56,10 @@ def rank_command(output: str, signal: str | None, namespace: str | None, **sourc
             for row in filter_namespace(list_candidates(explanation), namespace)
         ]
     else:
-        lines = [*format_ranking(snapshot, explanation, namespace, wide=output == Output.WIDE)]
+        wide, obstacle = output == Output.WIDE, _find_process_obstacle(snapshot, source)
+        lines = [
+            *format_ranking(snapshot, explanation, namespace, wide=wide, process_obstacle=obstacle)
+        ]
     for line in lines:
         click.echo(line)
 
@@ -82,7 +89,18 @@ def explain_command(pod: str, signal: str | None, output: str, **source: Any) ->
             format_document(build_explanation_document(snapshot, explanation, index), output)
         )
     else:
-        click.echo("\n".join(map(sanitize_text, format_explanation(snapshot, explanation, index))))
+        obstacle = _find_process_obstacle(snapshot, source)
+        lines = format_explanation(snapshot, explanation, index, process_obstacle=obstacle)
+        click.echo("\n".join(map(sanitize_text, lines)))
+
+
+def _find_process_obstacle(snapshot: NodeSnapshot, source: Mapping[str, Any]) -> str:
+    """Say why `evictProcesses` has no effect. The rights are known only for this host's workers."""
+    if source["observation"] or not list_covered(snapshot.rules, snapshot.update.observation):
+        return ""
+    configuration = load_active_config(source["file"], source["broker"])
+    is_local = source["node"] is None or source["node"] == node_name_for_checks(configuration)
+    return explain_process_eviction(configuration) if is_local else ""
 
 
 def find_rank_index(explanation: Explanation, text: str, node: str) -> int:

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from msgspec import structs
@@ -19,6 +19,7 @@ from evictd.doctor.checks.broker import BrokerFacts
 from evictd.doctor.checks.certificates import CertificateFacts, check_certificates
 from evictd.doctor.checks.disks import ImageFacts, StateFacts
 from evictd.doctor.checks.engine import EngineFacts, EvictdInstance, OnlineWorker
+from evictd.doctor.checks.engine_choice import EngineChoiceFacts, check_engine_choice
 from evictd.doctor.checks.findings import Finding
 from evictd.doctor.checks.host import CgroupFacts, ClockFacts, EnvironmentFacts, PsiFacts, Sysctls
 from evictd.doctor.checks.kubernetes import KubernetesFacts, check_kubernetes
@@ -31,6 +32,7 @@ from evictd.doctor.checks.stop_signals import LostSignal, check_stop_signals
 from evictd.doctor.probes import config, host, processes
 from evictd.doctor.probes.bridge import probe_bridge
 from evictd.doctor.probes.broker import gather_broker_facts, read_broker_config, read_stack
+from evictd.doctor.probes.broker_processes import find_broker_processes
 from evictd.doctor.probes.certificates import probe_certificates
 from evictd.doctor.probes.config import ConfigProbe
 from evictd.doctor.probes.engine import (
@@ -39,10 +41,12 @@ from evictd.doctor.probes.engine import (
     needs_host_access,
     query_engine,
 )
+from evictd.doctor.probes.engine_choice import probe_engine_choice
 from evictd.doctor.probes.kubernetes import probe_kubernetes
 from evictd.doctor.probes.logs import is_single_container, probe_logs
 from evictd.doctor.probes.processes import Process
 from evictd.doctor.probes.stop_signals import find_lost_signals
+from evictd.infra.capabilities import read_capabilities
 from evictd.runtimes import Listing
 from evictd_schemas.configuration import Configuration
 
@@ -80,6 +84,8 @@ class InstallationFacts:
     kubernetes: KubernetesFacts | None = None
     logs: LogFacts | None = None
     collector_capabilities: int | None = None
+    engine_choice: EngineChoiceFacts = field(default_factory=EngineChoiceFacts)
+    owned_broker_uids: tuple[int | None, ...] = ()
 
 
 def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> InstallationFacts:
@@ -111,7 +117,8 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
         mode = None if resolved.errors else rules.mode
         stack = asyncio.run(read_stack(configuration, node, mode))
     information = engine_facts.sight.information
-    essential = tuple(processes.find_essential_processes(running, proc, cgroup))
+    brokers = find_broker_processes(configuration, running, listing)
+    essential = tuple(processes.find_essential_processes(running, proc, cgroup, brokers))
     config_probe = config.probe_config(resolved, node)
     responder_rights = processes.read_rights(running, proc, "responder")
     return InstallationFacts(
@@ -125,7 +132,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
         engine=engine_facts,
         label_problems=tuple(text for text in problems if "label" in text),
         broker=broker_facts,
-        broker_file=read_broker_config(configuration, mosquitto, running),
+        broker_file=read_broker_config(configuration, mosquitto, brokers),
         state=host.probe_state_directory(state_directory_of(configuration), proc),
         images=host.probe_image_storage(
             sources,
@@ -139,6 +146,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
             swap_total=host.read_swap_total(proc),
             acts=engine_settings.acts,
             on_bus=bool(stack and stack.running),
+            owns_broker=broker_facts.owned,
         ),
         last_resort=LastResortFacts(
             setting=rules.last_resort,
@@ -156,12 +164,14 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
         ),
         killers=processes.find_oom_killers(running),
         instances=tuple(processes.find_evictd_instances(running)),
-        stack=stack,
+        stack=stack and config.probe_unread_file(stack, file),
         bridge=asyncio.run(probe_bridge(configuration)),
         certificates=probe_certificates(configuration),
         kubernetes=asyncio.run(probe_kubernetes(configuration, node)),
         logs=log_facts,
-        collector_capabilities=processes.read_capabilities(collector),
+        collector_capabilities=read_capabilities(collector),
+        engine_choice=probe_engine_choice(configuration, running, stack.running if stack else ()),
+        owned_broker_uids=tuple(item.uid for item in brokers if broker_facts.owned),
     )
 
 
@@ -197,6 +207,7 @@ def run_checks(facts: InstallationFacts) -> Iterator[Finding]:
         yield from disks.check_image_storage(facts.images)
     yield from host_checks.check_clock(facts.clock)
     yield from broker.check_broker(facts.broker)
+    yield from broker.check_broker_user(facts.owned_broker_uids)
     if facts.broker_file is not None:
         yield from broker.check_mosquitto_config(*facts.broker_file)
     if facts.bridge is not None:
@@ -213,6 +224,7 @@ def _check_host(facts: InstallationFacts) -> Iterator[Finding]:
     yield from host_checks.check_starvation(facts.stalls)
     yield from host_checks.check_sysctls(facts.sysctls)
     yield from engine.check_engine(facts.engine)
+    yield from check_engine_choice(facts.engine_choice)
     yield from engine.check_engine_info(probe)
     yield from engine.check_labels(probe, facts.label_problems)
     yield from engine.check_restart_tools(probe)

@@ -22,7 +22,10 @@ PAUSE_SECONDS = 0.2
 class Reloader(Protocol):
     """Applies the configuration file to a running process."""
 
-    status: ConfigurationStatus
+    @property
+    def status(self) -> ConfigurationStatus:
+        """The file in use, and the result of the last reload."""
+        ...
 
     async def reload(self, request: ReloadRequest) -> None:
         """Reload the file and update `status`. An invalid file changes nothing else."""

@@ -141,8 +141,12 @@ def format_ranking(
     namespace: str | None = None,
     *,
     wide: bool = False,
+    process_obstacle: str = "",
 ) -> Iterator[str]:
-    """Yield the candidates in eviction order, then the workloads that cannot be evicted."""
+    """Yield the candidates in eviction order, then the workloads that cannot be evicted.
+
+    `process_obstacle` says why `evictProcesses` has no effect, and is empty if it has one.
+    """
     yield from format_node_summary(snapshot, explanation.signal)
     yield from disk_usage.describe_pressure(snapshot, explanation)
     yield from format_relief(
@@ -187,16 +191,18 @@ def format_ranking(
     )
     if resource_of(explanation.signal) is Resource.MEMORY:
         yield from _format_scopes(
-            snapshot, [pods[row.pod.uid] for row in shown if row.pod.uid in pods]
+            snapshot, [pods[row.pod.uid] for row in shown if row.pod.uid in pods], process_obstacle
         )
 
 
-def _format_scopes(snapshot: NodeSnapshot, pods: Sequence[Pod]) -> Iterator[str]:
+def _format_scopes(snapshot: NodeSnapshot, pods: Sequence[Pod], obstacle: str) -> Iterator[str]:
     """Yield the workloads that lose one process before any workload is stopped for them."""
     cells = [
         (qualified_name(pod), text) for pod in pods if (text := _describe_scope(snapshot, pod))
     ]
-    if cells:
+    if cells and obstacle:
+        yield from ("", f"warning: {sanitize_text(obstacle)}")
+    elif cells:
         yield from ("", "If they cause the pressure, evictProcesses tries to end just one process:")
         yield from format_table(("WORKLOAD", "PROCESS"), cells, indent=4)
 
@@ -431,7 +437,7 @@ def summarize_position(explanation: Explanation, index: int) -> str:
 
 
 def format_explanation(
-    snapshot: NodeSnapshot, explanation: Explanation, index: int
+    snapshot: NodeSnapshot, explanation: Explanation, index: int, *, process_obstacle: str = ""
 ) -> Iterator[str]:
     """Yield a workload's rank, comparisons with its neighbours and settings that would move it."""
     row = explanation.ranking[index]
@@ -453,7 +459,7 @@ def format_explanation(
             yield f"  lastResort: if it causes memory pressure in act mode, {LAST_RESORTS[setting]}"
     if (hold := snapshot.state.hold(pod, hard=False, now=snapshot.now)) and not hold.include_hard:
         yield f"  {sanitize_text(describe_hold(hold))}"
-    yield from _describe_settings(snapshot, pod)
+    yield from _describe_settings(snapshot, pod, process_obstacle)
     if row.expected_relief is not None:
         yield f"  expected relief: {format_amount(explanation.signal, row.expected_relief)}"
     for line in disk_usage.describe_disk_growth(snapshot, explanation, row.pod.uid):
@@ -470,9 +476,11 @@ def format_explanation(
         yield f"  {change.setting}: {change.outcome}"
 
 
-def _describe_settings(snapshot: NodeSnapshot, pod: Pod) -> Iterator[str]:
+def _describe_settings(snapshot: NodeSnapshot, pod: Pod, process_obstacle: str) -> Iterator[str]:
     yield from (f"  warning: {sanitize_text(text)}" for text in pod.label_problems)
-    if process := _describe_scope(snapshot, pod):
+    if (process := _describe_scope(snapshot, pod)) and process_obstacle:
+        yield f"  warning: {sanitize_text(process_obstacle)}"
+    elif process:
         yield f"  evictProcesses: if it causes memory pressure, evictd tries one process: {process}"
     if pod.restart_above:
         why = describe_ignored_level(pod)

@@ -18,6 +18,7 @@ from evictd.doctor.probes.engine_api import (
 
 FIXTURES = Path(__file__).parents[2] / "fixtures" / "docker"
 SOCKET = "/var/run/docker.sock"
+PODMAN = "/run/podman/podman.sock"
 PROXY = "tcp://engine-to-read:2375"
 
 
@@ -39,6 +40,31 @@ def load_engine_info(name: str) -> EngineProbe:
     """Build a probe result from a recorded `/info` response."""
     read = msgspec.json.decode((FIXTURES / name).read_bytes(), type=EngineCapabilities)
     return EngineProbe(information=read)
+
+
+@pytest.mark.parametrize(("version", "advised"), [("1", True), (None, True), ("2", False)])
+def test_swap_accounting_is_advised_only_without_cgroup_v2(
+    version: str | None, *, advised: bool
+) -> None:
+    probe = EngineProbe(information=EngineCapabilities(cgroup_version=version, swap_limit=False))
+    assert any("swapaccount" in item.remedy for item in engine.check_engine_info(probe)) == advised
+
+
+@pytest.mark.parametrize(
+    "facts",
+    [
+        EngineFacts(has_podman=True),
+        EngineFacts(has_podman=True, wanted=True),
+        EngineFacts(address=f"unix://{SOCKET}", socket=SocketFacts(path=SOCKET), has_podman=True),
+        EngineFacts(address=f"unix://{PODMAN}", socket=SocketFacts(path=PODMAN)),
+        EngineFacts(
+            address=f"unix://{PODMAN}", socket=SocketFacts(path=PODMAN, exists=True, usable=True)
+        ),
+    ],
+    ids=["not found", "wanted", "enabled", "named", "left over"],
+)
+def test_podman_without_a_socket_leads_to_its_unit(facts: EngineFacts) -> None:
+    assert "systemctl enable --now podman.socket" in findings_by_check(facts)["engine"].remedy
 
 
 def test_missing_engine_is_a_problem_only_if_configured() -> None:

@@ -1,6 +1,9 @@
 """Doctor's report on the rights that `evictProcesses` needs, from the workers' files in /proc."""
 
+import subprocess
+
 import pytest
+from tests.doctor.host_processes import write_service
 
 from evictd.doctor.checks.findings import Severity
 from evictd.doctor.checks.process_eviction import ProcessEvictionFacts, check_process_eviction
@@ -68,3 +71,14 @@ def test_worker_of_a_guest_is_examined_only_from_within(tmp_path, host, guest):
     (tmp_path / guest / "cgroup").write_text("0::/guest\n")
     (tmp_path / "self").symlink_to(guest)
     assert processes.find_worker(running, tmp_path, "responder") == tmp_path / guest
+
+
+def test_unit_gets_the_exact_drop_in(tmp_path):
+    write_service(tmp_path, tmp_path / "evictd.yaml")
+    collector = processes.read_rights(processes.list_processes(tmp_path), tmp_path, "collector")
+    (finding,) = check_process_eviction(ProcessEvictionFacts(is_enabled=True, collector=collector))
+    commands = finding.remedy.split("`")[1].split(" && ")
+    printed, _, written = commands[1].partition(" | ")
+    content = subprocess.check_output(["sh", "-c", printed], text=True)
+    assert content == "[Service]\nCapabilityBoundingSet=CAP_SYS_PTRACE\n"
+    assert written == "sudo tee /etc/systemd/system/evictd.service.d/ptrace.conf"

@@ -2,6 +2,7 @@
 
 import errno
 import os
+from contextlib import chdir
 from pathlib import Path
 
 import pytest
@@ -11,8 +12,9 @@ from evictd.doctor.checks.findings import Severity, note
 from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import host
 from evictd.doctor.probes.broker_connection import BrokerProbe
+from evictd.doctor.probes.config import probe_unread_file
 from evictd.infra.files import quarantine_path
-from evictd_schemas import Pod, WorkerStatus
+from evictd_schemas import ConfigurationStatus, Pod, WorkerStatus
 from evictd_schemas.sources import FileSystemSources, Sources
 
 READY = WorkerStatus(worker="all", status="ready")
@@ -120,3 +122,28 @@ def test_trigger_probe_falls_back_from_a_read_only_mount(
 def test_credentials_are_redacted() -> None:
     url = "tcp://me:hunter2@engine:2375"
     assert "hunter2" not in repr(note("engine", url, means=url, remedy=url).redacted())
+
+
+@pytest.mark.parametrize(
+    ("name", "is_given", "text", "states"),
+    [
+        ("evictd.yaml", False, "mode: act", [Severity.PROBLEM]),
+        ("other.yaml", True, "mode: act", [Severity.PROBLEM]),
+        ("evictd.yaml", False, "mode: observe", [Severity.NOTE]),
+        ("evictd.yaml", False, "mdoe: act", [Severity.NOTE]),
+        ("other.yaml", False, "mode: act", []),
+        ("service.yaml", True, "mode: act", []),
+    ],
+)
+def test_file_that_the_workers_do_not_read_is_reported(
+    tmp_path: Path, name: str, text: str, states: list[Severity], *, is_given: bool
+) -> None:
+    (tmp_path / "service.yaml").write_text("{}")
+    (tmp_path / name).write_text(text)
+    status = ConfigurationStatus(file=str(tmp_path / "service.yaml"))
+    worker = WorkerStatus(worker="all", status="ready", configuration=status)
+    facts = StackFacts(node="vm", workers=(worker,), running_mode="observe")
+    with chdir(tmp_path):
+        facts = probe_unread_file(facts, Path(name) if is_given else None)
+    findings = running_workers.check_stack(facts)
+    assert [item.state for item in findings if item.check == "unread file"] == states

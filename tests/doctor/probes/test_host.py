@@ -250,14 +250,18 @@ def test_evictd_broker_and_engine_are_essential_processes(write_tree: WriteTree)
             "cgroup/system.slice/evictd.service/memory.low": "134217728\n",
             "cgroup/system.slice/evictd.service/memory.min": "0\n",
             **process(21, "mosquitto", "mosquitto", "-c", "/m.conf", oom_score_adj="0"),
+            **process(24, "mosquitto", "mosquitto", "-c", "/other.conf", oom_score_adj="0"),
             **process(22, "dockerd", "/usr/bin/dockerd", status="Name:\t²\nVmSwap:\t² kB\n"),
             **process(23, "evictd", "/bin/python3", "-m", "evictd", "doctor"),
         }
     )
     running = processes.list_processes(root / "proc")
+    brokers = [item for item in running if item.pid == 21]
     result = {
         item.part: item
-        for item in processes.find_essential_processes(running, root / "proc", root / "cgroup")
+        for item in processes.find_essential_processes(
+            running, root / "proc", root / "cgroup", brokers
+        )
     }
     assert {part: item.pid for part, item in result.items()} == {
         "evictd": 20,
@@ -272,7 +276,7 @@ def test_evictd_broker_and_engine_are_essential_processes(write_tree: WriteTree)
     )
     assert (result["broker"].oom_score_adj, result["engine"].oom_score_adj) == (0, None)
     shutil.rmtree(root / "proc/21")
-    left = processes.find_essential_processes(running, root / "proc", root / "cgroup")
+    left = processes.find_essential_processes(running, root / "proc", root / "cgroup", brokers)
     assert {item.part for item in left} == {"evictd", "engine"}, "exited processes are skipped"
 
 

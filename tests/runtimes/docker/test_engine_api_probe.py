@@ -43,7 +43,7 @@ async def test_probe_mutates_only_a_nonexistent_id(double: EngineDouble) -> None
         f"POST containers/{NONEXISTENT_ID}/stop",
         f"POST containers/{NONEXISTENT_ID}/start",
         f"DELETE images/sha256:{NONEXISTENT_ID}",
-        f"DELETE images/{NONEXISTENT_ID}",
+        f"DELETE images/localhost/evictd-doctor:{NONEXISTENT_ID}",
         f"DELETE containers/{NONEXISTENT_ID}",
     ]
 
@@ -155,3 +155,11 @@ async def test_malformed_info_is_treated_as_missing(
     probe = await probe_engine(double.address)
     assert statuses(probe)["GET /info"] == 200
     assert probe.information is None
+
+
+async def test_no_image_is_probed_by_a_bare_id(double: EngineDouble) -> None:
+    """Podman 5 answers that with HTTP 500 instead of 404."""
+    await probe_engine(double.address, dangling=True, images=True)
+    names = [line.split("/")[1] for line in double.calls if " images/" in line]
+    assert f"sha256:{NONEXISTENT_ID}" in names
+    assert NONEXISTENT_ID not in names

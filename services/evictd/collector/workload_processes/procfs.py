@@ -91,10 +91,18 @@ class ProcessFiles:
         held = {target for _, target in self._list_descriptors(pid) if target.startswith("socket:")}
         return held and held & {f"socket:[{inode}]" for inode in self._list_listening_inodes(pid)}
 
-    def _list_listening_inodes(self, pid: int) -> Iterator[str]:
+    def list_listening_ports(self, pid: int) -> set[int]:
+        """Return the TCP ports on which a process listens."""
+        held = {target for _, target in self._list_descriptors(pid)}
+        rows = (row for row in self._list_tcp_listeners(pid) if f"socket:[{row[9]}]" in held)
+        return {int(row[1].rpartition(":")[2], 16) for row in rows}
+
+    def _list_tcp_listeners(self, pid: int) -> Iterator[list[str]]:
         for table in ("tcp", "tcp6"):  # The kernel lists the listening sockets first.
-            rows = takewhile(lambda row: row[3] == TCP_LISTEN, self._read_sockets(pid, table))
-            yield from (row[9] for row in rows)
+            yield from takewhile(lambda row: row[3] == TCP_LISTEN, self._read_sockets(pid, table))
+
+    def _list_listening_inodes(self, pid: int) -> Iterator[str]:
+        yield from (row[9] for row in self._list_tcp_listeners(pid))
         yield from (row[6] for row in self._read_sockets(pid, "unix") if row[3:4] == [UNIX_LISTEN])
 
     def _read_sockets(self, pid: int, table: str) -> Iterator[list[str]]:

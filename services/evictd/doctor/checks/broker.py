@@ -4,7 +4,7 @@ An incorrect ACL and a truncated retained message snapshot both fail silently, s
 by probing. The configuration checks cover mistakes found in real mosquitto.conf files.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from msgspec import Struct
 
@@ -87,6 +87,21 @@ def check_broker(facts: BrokerFacts) -> Iterator[Finding]:
     yield from _check_acl(facts, facts.trial)
     yield from _check_anonymous_access(facts)
     yield from _check_location(facts)
+
+
+def check_broker_user(uids: Collection[int | None]) -> Iterator[Finding]:
+    """Check the user IDs of the processes that run the managed broker."""
+    if 0 in uids:
+        yield problem(
+            "broker user",
+            "evictd's broker runs as root",
+            means="a flaw in Mosquitto would give any client all of evictd's privileges",
+            remedy="restart evictd; if the broker stays root, create its account with "
+            "`sudo useradd --system mosquitto`, install Mosquitto where every user can run it, and "
+            "leave evictd CAP_CHOWN, CAP_DAC_OVERRIDE, CAP_KILL, CAP_SETGID and CAP_SETUID",
+        )
+    elif uids and None not in uids:
+        yield ok("broker user", "evictd's broker does not run as root")
 
 
 def _diagnose_unreachable(facts: BrokerFacts, failure: str) -> Finding:

@@ -13,6 +13,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from evictd.app.host_discovery import PODMAN_SOCKET
+from evictd.doctor.checks.engine_choice import ENABLE_PODMAN
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.doctor.probes.engine_api import Container, EndpointResult, EngineProbe, environment
 from evictd.runtimes import engine_socket
@@ -432,6 +434,7 @@ class EngineFacts(Struct, frozen=True, kw_only=True):
     - `named`: `DOCKER_HOST` is set.
     - `dangling`, `images`, `containers`: removal of dangling images, unused images or dead
       containers is enabled.
+    - `has_podman`: Podman is installed.
     - `sight`: the results of the API probe, made as the local `user`.
     - `acts`: the mode is `act`, so a denied stop is a problem rather than a note.
     - `stops`: the worker being diagnosed may have to stop workloads.
@@ -445,6 +448,7 @@ class EngineFacts(Struct, frozen=True, kw_only=True):
     images: bool = False
     containers: bool = False
     socket: SocketFacts | None = None
+    has_podman: bool = False
     sight: EngineProbe = EngineProbe()
     user: str = ""
     acts: bool = False
@@ -475,19 +479,21 @@ def _check_missing_engine(facts: EngineFacts) -> Iterator[Finding]:
         yield ok("engine", "not used, because sources.runtimes.docker.enabled is false")
         return
     setting = "sources.runtimes.docker.socket"
+    podman = f"for Podman, {ENABLE_PODMAN}; otherwise, " if facts.has_podman else ""
     if facts.wanted:
         yield problem(
             "engine",
             "the container engine is enabled, but its socket was not found",
             means="containers cannot be monitored or stopped",
-            remedy=f"start the engine, or specify its socket with {setting} or DOCKER_HOST",
+            remedy=f"{podman}start the engine, or specify its socket with {setting} or DOCKER_HOST",
         )
         return
     location = "" if facts.socket is None else f" at {facts.socket.path}"
     yield note(
         "engine",
         f"no container engine found{location}: containers are not monitored or stopped",
-        remedy=f"if an engine is installed, specify its socket with {setting} or DOCKER_HOST",
+        remedy=f"{podman}if an engine is installed, specify its socket with {setting} "
+        "or DOCKER_HOST",
     )
 
 
@@ -496,12 +502,15 @@ def _diagnose_unreachable(facts: EngineFacts, result: EndpointResult) -> Finding
     socket, means = facts.socket, "containers cannot be monitored or stopped"
     if socket is not None and socket.loss:
         return problem("engine", socket.loss, means=means, remedy=engine_socket.REMEDY)
+    is_podman_socket = socket is not None and socket.path.endswith(PODMAN_SOCKET)
     if socket is not None and not socket.exists:
+        may_be_podman = is_podman_socket or facts.has_podman
         return problem(
             "engine",
             f"{socket.path} does not exist",
             means=means,
             remedy="start the engine"
+            + (f"; for Podman, {ENABLE_PODMAN}" if may_be_podman else "")
             + ("; the socket path comes from DOCKER_HOST" if facts.named else "")
             + "; in a container, mount the socket",
         )
@@ -517,6 +526,7 @@ def _diagnose_unreachable(facts: EngineFacts, result: EndpointResult) -> Finding
             ),
         )
     hint = "the address comes from DOCKER_HOST; " if facts.named else ""
+    hint += f"{ENABLE_PODMAN}; otherwise, " if is_podman_socket else ""
     return problem(
         "engine",
         f"{facts.address} is not responding: {result.why or 'unknown error'}",
@@ -581,12 +591,13 @@ def check_engine_info(probe: EngineProbe) -> Iterator[Finding]:
             means="workloads cannot be ranked by PID usage",
             remedy="enable the pids cgroup (`cgroup_enable=pids` at boot on older kernels)",
         )
-    if info.swap_limit is False:
+    # cgroup v2 has no such switch, and Podman reports false there although it counts swap.
+    if info.swap_limit is False and info.cgroup_version != "2":
         yield note(
             "engine swap",
             "container swap accounting is disabled",
             means="swapped-out memory is ignored when ranking containers",
-            remedy="on cgroup v1, add swapaccount=1 to the kernel command line",
+            remedy="add swapaccount=1 to the kernel command line",
         )
     if info.images > max(IMAGE_WARNING_COUNT, 5 * info.containers):
         yield note(

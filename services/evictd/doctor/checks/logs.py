@@ -7,7 +7,7 @@ from msgspec import Struct
 from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.core.reclaim_descriptions import list_names
 from evictd.doctor.checks.findings import Finding, note, ok, problem
-from evictd.doctor.checks.rights import CAP_SYS_PTRACE
+from evictd.infra.capabilities import CAP_SYS_PTRACE
 
 TRUNCATION = "log truncation"
 FLOOD_IMPACT = "a protected or unlisted container can fill the disk with its log"

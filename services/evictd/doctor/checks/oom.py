@@ -305,12 +305,14 @@ class ProtectionFacts(Struct, frozen=True, kw_only=True):
     """The processes that need OOM protection, and the host's total swap in bytes.
 
     `acts`: the mode is `act`. `on_bus`: workers of this node are connected to the broker.
+    `owns_broker`: evictd starts the broker, which inherits its score.
     """
 
     processes: tuple[EssentialProcess, ...] = ()
     swap_total: int = 0
     acts: bool = False
     on_bus: bool = False
+    owns_broker: bool = False
 
 
 def check_oom_protection(facts: ProtectionFacts) -> Iterator[Finding]:
@@ -328,7 +330,7 @@ def check_oom_protection(facts: ProtectionFacts) -> Iterator[Finding]:
     for process in facts.processes:
         groups.setdefault((process.part, process.oom_score_adj), []).append(process)
     for (part, score), group in groups.items():
-        yield _check_oom_score(part, score, _format_pids(group), acts=facts.acts)
+        yield _check_oom_score(part, score, _format_pids(group), facts)
     yield from _check_memory_lock(facts.processes)
     for process in facts.processes:
         yield from _check_swap_protection(process, facts.swap_total)
@@ -341,7 +343,7 @@ def _format_pids(group: list[EssentialProcess]) -> str:
     return f"process{plural} {shown}" + (f" and {rest} more" if rest > 0 else "")
 
 
-def _check_oom_score(part: str, score: int | None, names: str, *, acts: bool) -> Finding:
+def _check_oom_score(part: str, score: int | None, names: str, facts: ProtectionFacts) -> Finding:
     check = f"protection of {part}"
     if score is None:
         return note(check, f"{names}: this user cannot read oom_score_adj")
@@ -349,9 +351,10 @@ def _check_oom_score(part: str, score: int | None, names: str, *, acts: bool) ->
     if score <= SAFE_SCORE:
         return ok(check, text)
     means = "the kernel may kill this process before the workload that is exhausting memory"
-    if part == "evictd" and acts:
-        return problem(check, text, means=means, remedy=REMEDIES[part])
-    return note(check, text, means=means, remedy=REMEDIES[part])
+    remedy = REMEDIES["evictd" if part == "broker" and facts.owns_broker else part]
+    if part == "evictd" and facts.acts:
+        return problem(check, text, means=means, remedy=remedy)
+    return note(check, text, means=means, remedy=remedy)
 
 
 def _check_memory_lock(processes: tuple[EssentialProcess, ...]) -> Iterator[Finding]:

@@ -28,7 +28,7 @@ def check_process_eviction(facts: ProcessEvictionFacts) -> Iterator[Finding]:
     """Report missing rights as notes, because evictions still protect the host without them."""
     if not (facts.is_enabled or facts.covered):
         return
-    missing = list(_list_missing_rights(facts))
+    missing = list(list_missing_rights(facts))
     for text, remedy in missing:
         yield note(CHECK, text, means=IMPACT, remedy=f"{remedy}; or remove `evictProcesses`")
     if not missing and facts.collector and facts.responder:
@@ -36,7 +36,8 @@ def check_process_eviction(facts: ProcessEvictionFacts) -> Iterator[Finding]:
         yield ok(CHECK, f"evictd has the rights for evictProcesses, which applies to {names}")
 
 
-def _list_missing_rights(facts: ProcessEvictionFacts) -> rights.MissingRights:
+def list_missing_rights(facts: ProcessEvictionFacts) -> rights.MissingRights:
+    """Yield what the visible workers lack, whether or not the setting is in use."""
     if facts.collector is not None:
         yield from rights.list_missing_to_see(facts.collector)
         yield from rights.list_missing_to_inspect(facts.collector)

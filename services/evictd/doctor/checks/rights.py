@@ -5,8 +5,21 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-CAP_DAC_OVERRIDE, CAP_DAC_READ_SEARCH, CAP_KILL, CAP_SYS_PTRACE = 1, 2, 5, 19
+from evictd.infra.capabilities import (
+    CAP_DAC_OVERRIDE,
+    CAP_DAC_READ_SEARCH,
+    CAP_KILL,
+    CAP_SYS_PTRACE,
+)
+
 RUN_AS_ROOT = "run it as root with that capability"
+PTRACE_DROP_IN = (
+    "sudo mkdir -p /etc/systemd/system/evictd.service.d && "
+    r"printf '[Service]\nCapabilityBoundingSet=CAP_SYS_PTRACE\n' | "
+    "sudo tee /etc/systemd/system/evictd.service.d/ptrace.conf && "
+    "sudo systemctl daemon-reload && sudo systemctl restart evictd"
+)
+"""Adds the capability to those of the shipped unit."""
 
 MissingRights: TypeAlias = Iterator[tuple[str, str]]
 """What is missing, and the remedy."""
@@ -16,13 +29,15 @@ class WorkerRights(Struct, frozen=True, kw_only=True):
     """What the process that runs `worker` may do to others.
 
     `capabilities` is its effective set as a bit mask. `apparmor_profile` is None unless one is
-    enforced.
+    enforced. `is_in_unit` means that it runs as `evictd.service`.
     """
 
     worker: str
     capabilities: int
     sees_host_processes: bool = True
     apparmor_profile: str | None = None
+    is_root: bool = True
+    is_in_unit: bool = False
 
     def has(self, capability: int) -> bool:
         return bool(self.capabilities >> capability & 1)
@@ -48,6 +63,8 @@ def list_missing_to_inspect(rights: WorkerRights) -> MissingRights:
     """Check the access to `/proc/PID/exe` and `/proc/PID/fd`."""
     if not rights.has(CAP_SYS_PTRACE):
         remedy = f"{RUN_AS_ROOT} (`cap_add`, or `CapabilityBoundingSet=` under systemd)"
+        if rights.is_in_unit and rights.is_root:
+            remedy = f"run `{PTRACE_DROP_IN}`, which also weakens the unit's sandbox"
         yield f"the {rights.worker} lacks CAP_SYS_PTRACE to recognize a server's workers", remedy
     if not (rights.has(CAP_DAC_OVERRIDE) or rights.has(CAP_DAC_READ_SEARCH)):
         yield _describe_capability(rights, "CAP_DAC_READ_SEARCH", "can inspect"), RUN_AS_ROOT

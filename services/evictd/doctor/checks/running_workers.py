@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
+from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.doctor.checks.findings import Finding, note, ok, problem
@@ -20,7 +21,8 @@ class StackFacts(Struct, frozen=True, kw_only=True):
     """A node's worker statuses, eviction mode, responders and workloads, for `evictd doctor`.
 
     A mode is None if it is unknown. `is_served_remotely` means that another node's workers make the
-    eviction decisions for this one.
+    eviction decisions for this one. `unread_file` is a configuration file that the operator seems
+    to mean but the workers do not read, and `unread_mode` its mode.
     """
 
     node: str
@@ -32,6 +34,14 @@ class StackFacts(Struct, frozen=True, kw_only=True):
     responders: tuple[str, ...] = ()
     responder_warnings: tuple[str, ...] = ()
     pods: tuple[Pod, ...] = ()
+    unread_file: str = ""
+    unread_mode: str | None = None
+
+    @property
+    def files(self) -> tuple[str, ...]:
+        """The configuration files of the connected workers."""
+        statuses = filter(None, (status.configuration for status in self.running))
+        return tuple(sorted({status.file for status in statuses if status.file}))
 
     @property
     def running(self) -> tuple[WorkerStatus, ...]:
@@ -52,6 +62,8 @@ def check_stack(facts: StackFacts) -> Iterator[Finding]:
         )
         return
     yield from _check_workers(facts)
+    if facts.unread_file:
+        yield _report_unread_file(facts)
     if facts.running_mode and facts.configured_mode not in (None, facts.running_mode):
         yield note(
             "running mode",
@@ -66,6 +78,19 @@ def check_stack(facts: StackFacts) -> Iterator[Finding]:
     if facts.responders and not facts.responder_warnings:
         yield ok("responders", f"running: {', '.join(facts.responders)}")
     yield from _check_disk_usage(facts.pods)
+
+
+def _report_unread_file(facts: StackFacts) -> Finding:
+    """Report a problem if the file would protect a host that the workers leave unprotected."""
+    files = ", ".join(facts.files)
+    text = f"the workers read {files}, not {facts.unread_file}"
+    remedy = f"put the settings into {files}, and run `evictd reload`"
+    if facts.unread_mode == Mode.ACT and facts.running_mode not in (None, Mode.ACT):
+        means = "its `mode: act` is not in effect, so this host is not protected"
+        return problem(
+            "unread file", text, means=means, remedy=f"{remedy}; or delete the other file"
+        )
+    return note("unread file", text, means="that file has no effect", remedy=remedy)
 
 
 def _check_workers(facts: StackFacts) -> Iterator[Finding]:

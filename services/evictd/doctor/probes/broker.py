@@ -15,7 +15,7 @@ from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import processes
 from evictd.doctor.probes.broker_connection import probe_broker
 from evictd.doctor.probes.broker_features import probe_features
-from evictd.doctor.probes.processes import BROKERS, Process, read_regular_file
+from evictd.doctor.probes.processes import Process, read_regular_file
 from evictd.evictor.mode import find_configured_mode
 from evictd.infra.broker import apparmor
 from evictd.infra.broker.directory import BrokerDirectory
@@ -72,22 +72,19 @@ def _is_local(address: Address) -> bool | None:
 
 
 def read_broker_config(
-    configuration: Configuration, explicit_path: Path | None, all_processes: Iterable[Process]
+    configuration: Configuration, explicit_path: Path | None, brokers: Iterable[Process]
 ) -> tuple[str, str] | None:
     """Return the text and path of a Mosquitto configuration, or None if none is readable.
 
-    Tries `explicit_path` first, then the file of the managed broker or of a local Mosquitto.
+    Tries `explicit_path` first, then the file of the managed broker or of one of `brokers`, the
+    processes that run the configured one.
     """
     paths = [explicit_path]
     if is_owned(configuration.broker):
         paths.append(BrokerDirectory(state_directory_of(configuration)).configuration)
     else:
-        running = (
-            process.option("-c")
-            for process in all_processes
-            if process.name in BROKERS and not process.container
-        )
-        paths += [Path(path) for path in running if path]
+        files = (Path(process.option("-c")) for process in brokers if not process.container)
+        paths += [file for file in files if file.is_absolute()]
     for path in paths:
         if path is not None and (text := read_regular_file(path)) is not None:
             return text, str(path)

@@ -6,12 +6,15 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from msgspec import structs
+
 from evictd.app.config_examination import AcceptedConfig, examine_config
 from evictd.app.host_sample import HostSample, sample_host
 from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.last_used_file import find_last_used_file
 from evictd.app.reference_fallback import UNUSABLE
 from evictd.app.startup_requirements import find_startup_problems
+from evictd.app.unread_file import find_unread_file
 from evictd.config import Loaded, load, rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE, SWAP_AVAILABLE
@@ -19,6 +22,7 @@ from evictd.core.signals.thresholds import Threshold
 from evictd.doctor.checks.config import ConfigFacts
 from evictd.doctor.checks.disks import FileSystemFacts
 from evictd.doctor.checks.oom import HardThresholds
+from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import host
 from evictd.doctor.probes.processes import Process
 from evictd.evaluator.reading_plausibility import effective_readings
@@ -81,6 +85,16 @@ def _find_worker_config(worker: Process | None) -> Path | None:
     file = Path(worker.option("--config"))
     readable = os.access(file, os.R_OK)  # does not raise for an inaccessible directory
     return file if readable and file.is_absolute() and file.is_file() else None
+
+
+def probe_unread_file(stack: StackFacts, given: Path | None) -> StackFacts:
+    """Add the file that the workers do not read, if `--config` or the working directory has one."""
+    if (file := find_unread_file(given, stack.files)) is None:
+        return stack
+    mode = None
+    with suppress(*UNUSABLE):
+        mode = rules_of(load(file).configuration, stack.node).mode
+    return structs.replace(stack, unread_file=str(file), unread_mode=mode)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -3,6 +3,7 @@
 import getpass
 import grp
 import os
+import shutil
 from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -64,6 +65,7 @@ def locate_engine(configuration: Configuration, rules: Rules, container: str) ->
         images=configuration.reclaim.unused_images.enabled,
         containers=configuration.reclaim.dead_containers.enabled,
         socket=None if socket is None else probe_socket(Path(socket)),
+        has_podman=shutil.which("podman") is not None,
         user=_current_user(),
         acts=rules.mode is Mode.ACT,
         stops=needs_stop_permission(configuration, container),

@@ -28,7 +28,10 @@ RESPONSE_BYTES_MAX = 16 << 20
 ERROR_CHARACTERS_MAX = 200
 NONEXISTENT_ID = "0" * 64
 """An ID that no container has, well-formed so that it matches a proxy's allow rules."""
-
+NONEXISTENT_DIGEST = f"sha256:{NONEXISTENT_ID}"
+"""Podman 5 answers an unknown image ID without this prefix with HTTP 500."""
+NONEXISTENT_IMAGE = f"localhost/evictd-doctor:{NONEXISTENT_ID}"
+"""Unused images are removed by name, which a rule for digests does not allow."""
 
 PAST_EVENTS = "/events?since=1&until=2"
 """Requests events from 1970, so that the stream is empty and ends immediately."""
@@ -53,6 +56,7 @@ class EngineCapabilities(Struct, frozen=True, kw_only=True, rename="pascal"):
     """
 
     docker_root_dir: str | None = None
+    cgroup_version: str | None = None
     memory_limit: bool | None = None
     swap_limit: bool | None = None
     pids_limit: bool | None = None
@@ -167,7 +171,7 @@ class _Prober:
         await self._get(
             "/containers/{id}/stats", f"/containers/{NONEXISTENT_ID}/stats?stream=false"
         )
-        await self._get("/images/{id}/json", f"/images/{NONEXISTENT_ID}/json")
+        await self._get("/images/{id}/json", f"/images/{NONEXISTENT_DIGEST}/json")
         await self._get("/images/json", "/images/json")
         await self._get("/events", PAST_EVENTS)
         for action in ("stop", "start"):
@@ -175,9 +179,9 @@ class _Prober:
                 "POST", f"/containers/{{id}}/{action}", f"/containers/{NONEXISTENT_ID}/{action}"
             )
         if dangling:
-            await self._probe("DELETE", "/images/sha256:{id}", f"/images/sha256:{NONEXISTENT_ID}")
+            await self._probe("DELETE", "/images/sha256:{id}", f"/images/{NONEXISTENT_DIGEST}")
         if images:
-            await self._probe("DELETE", "/images/{id}", f"/images/{NONEXISTENT_ID}")
+            await self._probe("DELETE", "/images/{id}", f"/images/{NONEXISTENT_IMAGE}")
         if containers:
             await self._probe("DELETE", "/containers/{id}", f"/containers/{NONEXISTENT_ID}")
         return EngineProbe(

@@ -4,9 +4,8 @@ Paths in process arguments are untrusted: any user can start a process under a k
 it at a pipe or an endless device. Only regular files are read, up to a size limit.
 """
 
-import re
 import stat
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path, PurePath
 
 from msgspec import Struct
@@ -16,6 +15,7 @@ from evictd.core.errors import HostError
 from evictd.doctor.checks.engine import EvictdInstance
 from evictd.doctor.checks.oom import KILLER_CHECKS, EssentialProcess, OomKiller
 from evictd.doctor.checks.rights import WorkerRights
+from evictd.infra.capabilities import read_capabilities
 from evictd.infra.files import PROCESS_ID_MAX, split_lines, try_parse_number
 from evictd.infra.kernel_values import read_kernel_value
 from evictd.runtimes.cgroup.mounts import exists, locate, try_read_text
@@ -44,7 +44,7 @@ KILLER_CONFIG_PATHS: dict[str, tuple[str, ...]] = {
 """Configuration files of each OOM killer. Later files override earlier ones."""
 UNKNOWN_CONTAINER = "a container"
 """Placeholder for a container ID that is not in the cgroup path, as in a cgroup namespace."""
-CAPABILITIES = re.compile(r"^CapEff:\s*([0-9a-f]{1,16})$", re.MULTILINE)
+UNIT_CGROUP = "/system.slice/evictd.service"
 CONFIG_FLAGS = ("--config", "-c")
 
 
@@ -70,6 +70,14 @@ class Process(Struct, frozen=True, kw_only=True):
     environment: dict[str, str] = {}
     container: str = ""
     parent_pid: int | None = None
+    uid: int | None = None
+    is_in_unit: bool = False
+    """Whether its cgroup is that of `evictd.service`."""
+
+    @property
+    def is_evictd_unit(self) -> bool:
+        """Whether this is the `evictd up` of the shipped systemd unit, on this host itself."""
+        return self.is_in_unit and not self.container and self.evictd_command[:1] == ("up",)
 
     @property
     def basenames(self) -> tuple[str, ...]:
@@ -107,18 +115,28 @@ def read_process(directory: Path) -> Process | None:
     pid = try_parse_number(directory.name, PROCESS_ID_MAX)
     if name is None or command is None or pid is None:
         return None
-    group = CONTAINER_ID.search(try_read_text(directory / "cgroup") or "")
+    group, status = (
+        CONTAINER_ID.search(try_read_text(directory / "cgroup") or ""),
+        _read_status(directory),
+    )
     variables = (
         entry.partition("=") for entry in (try_read_text(directory / "environ") or "").split("\0")
     )
     return Process(
         pid=pid,
-        parent_pid=_read_status(directory).get("PPid"),
+        parent_pid=status.get("PPid"),
+        uid=status.get("Uid"),
+        is_in_unit=_is_in_unit(directory),
         name=name.strip(),
         arguments=tuple(word for word in command.split("\0") if word),
         environment={key: value for key, _, value in variables if key.startswith("EVICTD_")},
         container=UNKNOWN_CONTAINER * _is_nested(directory) if group is None else group.group(),
     )
+
+
+def _is_in_unit(directory: Path) -> bool:
+    groups = split_lines(try_read_text(directory / "cgroup") or "")
+    return any(group.endswith(UNIT_CGROUP) for group in groups)
 
 
 def _is_nested(directory: Path) -> bool:
@@ -155,11 +173,14 @@ def _read_killer_config(name: str, process: Process, directory: Path) -> str:
 
 
 def find_essential_processes(
-    running: Iterable[Process], proc: Path, cgroup: Path
+    running: Iterable[Process], proc: Path, cgroup: Path, brokers: Collection[Process] = ()
 ) -> Iterator[EssentialProcess]:
-    """Yield the OOM score and memory protection of each evictd, broker and engine process."""
+    """Yield the OOM score and memory protection of each evictd, broker and engine process.
+
+    `brokers` are the processes that run evictd's broker.
+    """
     for process in running:
-        if (part := _component_name(process)) is None:
+        if (part := "broker" if process in brokers else _component_name(process)) is None:
             continue
         path = proc / str(process.pid)
         status = _read_status(path)
@@ -198,13 +219,6 @@ def find_worker(running: Iterable[Process], proc: Path, worker: str) -> Path | N
     )
 
 
-def read_capabilities(process: Path | None) -> int | None:
-    """Return a process's effective capabilities as a bit mask; None if they are unknown."""
-    status = None if process is None else try_read_text(process / "status")
-    found = CAPABILITIES.search(status or "")
-    return None if found is None else int(found[1], 16)
-
-
 def read_rights(running: Iterable[Process], proc: Path, worker: str) -> WorkerRights | None:
     """Return the rights of the process that runs a worker; None if none is visible."""
     path = find_worker(running, proc, worker)
@@ -215,6 +229,8 @@ def read_rights(running: Iterable[Process], proc: Path, worker: str) -> WorkerRi
         capabilities=capabilities,
         sees_host_processes=not _is_nested(path),
         apparmor_profile=read_apparmor_profile(path),
+        is_root=not _read_status(path).get("Uid"),
+        is_in_unit=_is_in_unit(path),
     )
 
 
@@ -230,8 +246,6 @@ def read_apparmor_profile(process: Path) -> str | None:
 def _component_name(process: Process) -> str | None:
     if process.evictd_command[:1] in (("up",), ("run",)):
         return "evictd"
-    if process.name in BROKERS:
-        return "broker"
     return "engine" if process.name in ENGINES else None
 
 

@@ -1,0 +1,33 @@
+"""Recognize a configuration file that the running workers do not read. All functions block."""
+
+import os
+from collections.abc import Collection
+from contextlib import suppress
+from pathlib import Path
+
+from evictd.app.config_files import select_file
+
+INIT_FILE = Path("evictd.yaml")
+"""The file that `evictd init` writes by default, in the working directory."""
+
+
+def is_read_in_place_of(file: Path, service_file: Path) -> bool:
+    """Return whether a reload reads `file`, which may be a link or the local alternative."""
+    with suppress(OSError):
+        return file.samefile(select_file(service_file))
+    return False
+
+
+def find_unread_file(given: Path | None, in_use: Collection[str]) -> Path | None:
+    """Return a command's file, or else `INIT_FILE`, if it exists but no worker reads it.
+
+    `in_use` has the workers' files. One that is not visible here, as in a container, may be either.
+    """
+    files = [Path(name) for name in in_use]
+    if not files or not all(map(os.path.isfile, files)):
+        return None
+    for candidate in filter(None, (given, INIT_FILE)):
+        is_read = any(is_read_in_place_of(candidate, file) for file in files)
+        if os.path.isfile(candidate) and not is_read:  # noqa: PTH113 - never raises
+            return candidate.absolute()
+    return None
