@@ -80,4 +80,13 @@ PROCESSES = replace(
     scenarios=("tests/guest/scenario_processes.py",),
     counts_instructions=True,  # evictd gives a worker only seconds to exit and be replaced
 )
-BOOTS = {boot.name: boot for boot in (PLAIN, SYSTEMD, COMPOSE, SINGLE, PROCESSES)}
+INSTALLATION = Boot(
+    name="installation",
+    init="/sbin/init",
+    memory_mib=1280,
+    scenarios=("tests/guest/scenario_installation.py",),
+    seconds_max=2400,
+    extra_paths=tuple(PROJECT / name for name in ("README.md", "constraints.txt")),
+    is_exclusive=True,  # evictd races against a leak
+)
+BOOTS = {boot.name: boot for boot in (PLAIN, SYSTEMD, INSTALLATION, COMPOSE, SINGLE, PROCESSES)}

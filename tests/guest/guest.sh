@@ -22,6 +22,7 @@ KERNEL=linux-image-cloud-amd64
 INCLUDED=python3,python3-pip,ca-certificates,mosquitto,mosquitto-clients,docker.io,docker-cli
 INCLUDED+=,docker-compose,apparmor,iptables,podman,crun
 INCLUDED+=,systemd-sysv,dbus,iproute2,procps,kmod,e2fsprogs
+INCLUDED+=,sudo,python3-venv,git # for the commands of docs/deployments/installation.md
 # Modules needed to mount the virtio root disk.
 DISK_MODULES=(virtio/virtio_ring virtio/virtio virtio/virtio_pci_legacy_dev virtio/virtio_pci_modern_dev
   virtio/virtio_pci block/virtio_blk)
@@ -115,6 +116,7 @@ make() { # DIRECTORY
 }
 
 # Installs Debian with a kernel, engines and Python packages. Scenarios start services as needed.
+# A directory of wheels stands in for the package index.
 system() { # DIRECTORY ROOT
   local index
   index=${PIP_INDEX_URL:-$("$PYTHON" -m pip config get global.index-url 2>/dev/null || true)}
@@ -130,6 +132,9 @@ depmod "\$(ls /lib/modules)"
 export PIP_CERT=$TRUSTED ${index:+PIP_INDEX_URL=$index}
 python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore --break-system-packages \
   --no-cache-dir --ignore-installed --constraint constraints.txt --requirement python.txt
+python3 -m pip download --quiet --disable-pip-version-check --no-cache-dir --dest /var/cache/wheels \
+  --constraint constraints.txt --requirement python.txt hatchling
+printf '[global]\nno-index = true\nfind-links = /var/cache/wheels\n' >/etc/pip.conf
 systemctl disable --quiet apparmor.service docker.service docker.socket containerd.service mosquitto.service \\
   podman.service podman.socket podman-auto-update.timer podman-restart.service podman-clean-transient.service
 systemctl mask --quiet serial-getty@ttyS0.service getty@tty1.service

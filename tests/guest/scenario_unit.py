@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 from tests.guest.machine import available_mib, host_process, oom_score_adj, raised_scores
-from tests.guest.units import systemctl, unit_property
+from tests.guest.units import list_broker_users, systemctl, unit_property
 
 UNITS = Path("/run/systemd/system")
 SETTINGS = Path("/etc/evictd/evictd.yaml")
@@ -138,6 +138,7 @@ def test_unit_starts_and_protects_on_a_failed_disk(
 ) -> None:
     systemctl("start", "evictd")
     wait_for(lambda: "cannot store" in status(), "the disk was not reported")
+    assert list_broker_users() == ["mosquitto"]
     others = start_memory_hog(available_mib() - THRESHOLD_MIB + 40)
     try:
         wait_for(

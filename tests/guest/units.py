@@ -45,3 +45,10 @@ def is_ignoring_sigterm(process_id: str) -> bool:
 
 def unit_property(name: str, key: str = "ActiveState") -> str:
     return systemctl("show", f"--property={key}", "--value", name).strip()
+
+
+def list_broker_users() -> list[str]:
+    """Return the user of each Mosquitto process that evictd's unit has started."""
+    command = ("ps", "--ppid", unit_property("evictd", "MainPID"), "-o", "comm=,user:32=")
+    rows = subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines()
+    return [user for name, user in map(str.split, rows) if name == "mosquitto"]
