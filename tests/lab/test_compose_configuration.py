@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.compose_checkout import OWNER, run_cli, run_on_host
+from tests.lab.compose_checkout import CONNECT, OWNER, run_cli, run_on_host
 from tests.lab.compose_stack import FULL, ROOT, ComposeStack, build_stack
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
@@ -108,3 +108,26 @@ def test_malformed_keep_entry_fails_config_check_but_not_up(stack: ComposeStack)
     assert "'shop/absent' matches no image" in stack.compose("logs", *stack.workers)
     check = stack.attempt(*stack.command, "run", "--rm", "-T", "cli", "config", "check")
     assert (check.returncode, "can never match" in check.stderr) == (3, True)
+
+
+def test_new_file_serves_demo_nodes_and_needs_no_restart(stack: ComposeStack) -> None:
+    shutil.copytree(ROOT / "examples/messages", stack.checkout / "examples/messages")
+    variables = {**stack.variables, "XDG_CONFIG_HOME": str(stack.checkout / "clients")}
+    stack = replace(stack, variables=variables)
+    stack.compose("up", "-d", "--no-build")
+    run_cli(stack, "init", LOCAL, "--update")
+    text = (stack.checkout / LOCAL).read_text()
+    assert "demo" not in text
+    text += "reclaim: {deadContainers: {enabled: true}}\n"
+    (stack.checkout / LOCAL).write_text(text + "notifications: {urls: ['json://127.0.0.1:1']}\n")
+    output = run_cli(stack, "reload")
+    assert "reclaim.deadContainers.enabled: false -> true" in output
+    assert "notifications.urls: changed" in output
+    assert "needs restart" not in output
+
+    stack.compose("restart", *stack.workers)
+    run_cli(stack, "wait")
+    readme = (ROOT / "README.md").read_text()
+    publish = re.findall(r"^mosquitto_pub .*examples/messages/.*$", readme, re.MULTILINE)[0]
+    run_on_host(stack, f"{CONNECT}\n{publish}")
+    stack.until("the demo evicts", lambda: "shop/web" in run_cli(stack, "get", "evictions"))
