@@ -29,7 +29,7 @@ ERRORS = {
     ),
     "settleSeconds: soon": "f:1:16: settleSeconds: 'soon' is not a number",
     "cgroupPath: /a": "f:1:1: cgroupPath: belongs under sources; did you mean sources.cgroupPath?",
-    "match: demo-*": 'f:1:1: match: belongs under nodes["*"]; did you mean nodes["*"].match?',
+    "match: demo-*": "f:1:1: match: belongs in an entry under nodes, as in nodes: [{match: ...}]",
     "evictionHard: {mode: act}": (
         "f:1:16: evictionHard.mode: belongs at the top level; is it indented too far?"
     ),

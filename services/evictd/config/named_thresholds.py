@@ -3,9 +3,9 @@
 import re
 from collections.abc import Iterator, Sequence
 
+from evictd.config.disk_signal_names import suggest_disk_signal
 from evictd.config.errors import KeyPath, Note, did_you_mean
 from evictd.config.validation.quantities import describe_fault
-from evictd.core.signals.data_disks import name_disk, signals_of
 from evictd.core.signals.names import SIGNALS, find_signal
 from evictd.core.signals.threshold_settings import Fault, parse_grace_period, parse_host_threshold
 from evictd.core.signals.thresholds import Part, Threshold, Value
@@ -37,9 +37,8 @@ def list_values(entries: Sequence[NamedThreshold]) -> Iterator[tuple[KeyPath, st
 
 
 def _suggest_signal(text: str) -> str:
-    if text.startswith(("/", "disk")):
-        example = " or ".join(signals_of(name_disk("/mnt/data.1")))
-        return f"; for /mnt/data.1, write {example} (`evictd doctor` prints the names)"
+    if (advice := suggest_disk_signal(text)) is not None:
+        return f"; {advice}"
     return did_you_mean(text, tuple(SIGNALS)) or f"; use {', '.join(SIGNALS)}"
 
 

@@ -11,12 +11,14 @@ import unicodedata
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cache
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, TypeAlias
 
 import yaml
 from msgspec import UNSET, inspect, structs
 
+from evictd.config.disk_signal_names import suggest_disk_signal
 from evictd.config.errors import (
     ConfigProblem,
     ConfigurationError,
@@ -29,7 +31,7 @@ from evictd.config.yaml_loader import Loader
 from evictd.core.errors import Bug, InputError
 from evictd.core.signals import data_disks
 from evictd.core.type_info import type_info
-from evictd_schemas.configuration import Configuration, Signals
+from evictd_schemas.configuration import Configuration, Signals, Workload
 
 FILE_BYTES_MAX = 1 << 20
 """A larger file is unlikely to be a configuration file."""
@@ -41,6 +43,13 @@ NEAR_MISS_SIMILARITY = 0.85
 """A key this similar to one of its own section is a typo, even if another section accepts it."""
 LISTED_KEYS_MAX = 10
 """An error lists the keys of a section that has at most this many."""
+
+WORD = re.compile(r"[A-Z]?[a-z0-9]+|[A-Z]+(?![a-z])")
+TYPE_WORDS = frozenset(
+    ("args", "cmd", "command", "commands", "exec", "hook", "on", "script", "url")
+)
+"""Words that operators add to a key, but that do not select a setting."""
+UNDO_SYNONYMS = frozenset(("cancel", "canceled", "resume", "reverse", "revert", "rollback"))
 
 TOO_DEEP = "YAML is nested too deeply or expands to too many values"
 MERGE_KEY = "<<"
@@ -399,6 +408,10 @@ class TreeReader:
                 # Listing a workload opts it in, which commenting out `protect` must not do.
                 problem = ConfigProblem(place=key.place, path=(*path, key.text), text=EMPTY_ENTRY)
                 self.warnings.append(problem)
+            elif path == ("workloads",) and _is_workload_setting(key.text, value):
+                self.reject(
+                    key.place, (*path, key.text), _describe_entry_key((*path, "*", key.text))
+                )
             else:
                 read[key.text] = self._read_entry(key, value, value_type, path)
         return {name: value for name, value in read.items() if value is not UNSET}
@@ -448,6 +461,12 @@ class TreeReader:
         self.reject(key.place, (*path, key.text), _describe_unknown_key(key.text, path, fields))
 
 
+def _is_workload_setting(name: str, value: Node) -> bool:
+    """Return whether what stands in place of a workload's entry is one of its settings."""
+    keys = (item.encode_name for item in structs.fields(Workload))
+    return not isinstance(value, Mapping) and name in keys
+
+
 def _suggest_section(node: Node, keys: Collection[str]) -> str:
     """Return a hint for a section that was given a single value, or an empty string."""
     if not isinstance(node, Scalar):
@@ -467,15 +486,37 @@ def _describe_unknown_key(name: str, path: KeyPath, keys: Collection[str]) -> st
     if hidden := next((character for character in name if not character.isprintable()), None):
         kind = unicodedata.name(hidden, "control character").lower()
         return f"contains U+{ord(hidden):04X} ({kind}); retype the line with ordinary spaces"
-    if name.startswith(data_disks.PREFIX):
-        return "a data disk's threshold goes under `thresholds`; `evictd doctor` prints it"
+    is_signal = name.startswith(data_disks.PREFIX) or signal_names()[0] in keys
+    if is_signal and (advice := suggest_disk_signal(name)) is not None:
+        is_main = "nodefs." in advice
+        return advice if is_main else f"a data disk's threshold goes under `thresholds`; {advice}"
     first, _, rest = name.partition(".")
     if first in keys and rest and name not in signal_names():
         inner = [rest] if rest in signal_names() else rest.split(".")
         return f"nest the keys, as in {': {'.join((first, *inner))}: ...{'}' * len(inner)}"
     is_near_miss = did_you_mean(name, keys, NEAR_MISS_SIMILARITY)
-    misplaced = None if is_near_miss else _describe_misplaced_key(name, path)
+    meant = name if is_near_miss else _find_meant_key(name)
+    if meant in keys:
+        return f"unknown key; did you mean {meant}?"
+    misplaced = None if is_near_miss else _describe_misplaced_key(meant, path)
     return misplaced or f"unknown key{did_you_mean(name, keys) or _list_keys(keys)}"
+
+
+def _find_meant_key(name: str) -> str:
+    """Return the key of any section that a name such as `undoCommand` stands for, or the name.
+
+    A comparison of spellings would go by the longer word, which only gives the value's type.
+    """
+    words = [word.lower() for word in WORD.findall(name)]
+    subject = "".join(word for word in words if word not in TYPE_WORDS)
+    subject = subject or ("exec" if "exec" in words else "")
+    if name in _sections_by_key() or not subject:
+        return name
+    if subject in UNDO_SYNONYMS:
+        return "undo"
+    by_folded = {key.lower(): key for key in _sections_by_key()}
+    spellings = ("".join(words), subject, f"{subject}command")
+    return next((by_folded[item] for item in spellings if item in by_folded), name)
 
 
 def _has_default(item: inspect.Field) -> bool:
@@ -553,8 +594,25 @@ def _describe_misplaced_key(name: str, path: KeyPath) -> str | None:
         return "belongs at the top level; is it indented too far?"
     if len(sections) > 1 and path:  # A common key, such as `enabled`, could be meant for any.
         return None
+    if "*" in sections[0]:
+        return _describe_entry_key((*sections[0], name))
     section = path_text(sections[0])
     return f"belongs under {section}; did you mean {path_text((*sections[0], name))}?"
+
+
+def _describe_entry_key(path: KeyPath) -> str:
+    """Show a key inside an entry, for which `path` has `*`. That pattern would match everything."""
+    is_proxy = path[-1] == "reloadCommand"
+    example = "..."
+    for parent, step in reversed([*pairwise(("", *path))]):
+        if step != "*":
+            example = f"{{{step}: {example}}}"
+        elif parent == "workloads":
+            example = f"{{shop/{'proxy' if is_proxy else 'web'}: {example}}}"
+        else:
+            example = f"[{example}]"
+    entry = "the proxy's entry" if is_proxy else "an entry"
+    return f"belongs in {entry} under {path[0]}, as in {example[1:-1]}"
 
 
 @cache
