@@ -24,7 +24,6 @@ def test_applies_to_replicas_without_opting_them_in() -> None:
     [
         ("[]", "must name a program"),
         ('[" ", reload]', "must name a program"),
-        ("[nginx -s reload]", "separate the arguments with commas"),
         ("nginx -s reload", "list"),
     ],
 )

@@ -234,3 +234,11 @@ def test_malformed_keep_entry_fails_only_the_check_and_suspends_its_step(node):
         edit(node)
         assert warning in node.call("reload").stderr
         assert warning in node.call("status").stdout
+
+
+def test_command_that_cannot_work_is_reported_everywhere_but_does_not_prevent_the_start(node):
+    node.settings["workloads"] = {"pods/web": {"reloadCommand": ["nginx -s reload"]}}
+    with node.running("up"):
+        results = (node.call("config", "check"), node.ends("doctor"), node.call("reload"))
+        for output in (node.log("up"), *(result.stdout + result.stderr for result in results)):
+            assert "write [nginx, -s, reload]" in " ".join(output.split())

@@ -12,7 +12,8 @@ from evictd.app.host_discovery import engine_address, local_node_name
 from evictd.cli.config_loading import find_active_file, load_client_config
 from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Duration
-from evictd.config.validation.responders import command_problems, exec_problem, webhook_problem
+from evictd.config.validation.commands import command_problems
+from evictd.config.validation.responders import exec_problem, webhook_problem
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.protocol.responders import REGISTERED_PRIORITY

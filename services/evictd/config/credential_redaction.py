@@ -66,6 +66,7 @@ def _redact_responders(
             webhook=responder.webhook and url(responder.webhook),
             command=responder.command and tuple(command(responder.command)),
             exec=responder.exec and tuple(command(responder.exec)),
+            undo=responder.undo and tuple(command(responder.undo)),
         )
         for responder in configuration.responders
     )

@@ -1,10 +1,10 @@
 """Validate the `responders` section, and derive its registrations and topics."""
 
-import re
 from collections.abc import Iterator, Sequence
 from urllib.parse import urlsplit
 
-from evictd.config.errors import KeyPath, Note, validate_entry_names
+from evictd.config.errors import Note, validate_entry_names
+from evictd.config.validation.commands import command_problems
 from evictd.core.protocol.constants import PresenceStatus
 from evictd.core.redaction import ambiguous_login_problem
 from evictd.core.topic_templates import TopicPair, can_overlap, template_problem
@@ -16,8 +16,6 @@ RESPONDERS_MAX = 100
 """Bounded because each configured responder opens its own broker connection."""
 ANSWER_LEVEL = "answer"
 """The topic level appended to `topic` to form the default `answerTopic`."""
-
-SHELL_OPERATOR = re.compile(r"&&?|\|\|?|;|<|[12&]?>>?(&[12]|/dev/null)?")
 
 
 def validate_responders(configuration: Configuration) -> Iterator[Note]:
@@ -46,29 +44,6 @@ def exec_problem(configuration: Configuration) -> str | None:
         "needs pods/exec on Kubernetes; set the chart's allowExec, or grant get and create on "
         "pods/exec and set sources.runtimes.kubernetes.allowExec"
     )
-
-
-def command_problems(arguments: Sequence[str], example: str) -> Iterator[str]:
-    """Yield the reasons why a list of arguments cannot be run."""
-    if not arguments or not arguments[0].strip():
-        yield f"the first item must name a program, as in {example}"
-    if any("\0" in argument for argument in arguments):
-        yield "must not contain a NUL character"
-
-
-def warn_about_shell_syntax(configuration: Configuration) -> Iterator[Note]:
-    """Warn about shell operators in commands, which reach the program as plain arguments."""
-    commands: dict[KeyPath, Sequence[str] | None] = {
-        ("workloads", pattern, "reloadCommand"): workload.reload_command
-        for pattern, workload in configuration.workloads.items()
-    }
-    for index, entry in enumerate(configuration.responders):
-        commands["responders", index, "exec"] = entry.exec
-        commands["responders", index, "command"] = entry.command
-        commands["responders", index, "undo"] = entry.undo
-    for path, arguments in commands.items():
-        if operator := next(filter(SHELL_OPERATOR.fullmatch, arguments or ()), None):
-            yield path, f'gets no shell, so {operator} is only an argument; write [sh, -c, "..."]'
 
 
 def build_registration(entry: ConfiguredResponder) -> Registration:

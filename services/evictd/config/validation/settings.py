@@ -33,7 +33,7 @@ from evictd.config.profiles import (
     resolve_thresholds,
     seconds_of,
 )
-from evictd.config.validation import budgets, reclaim, responders, units, workloads
+from evictd.config.validation import budgets, commands, reclaim, responders, units, workloads
 from evictd.config.validation.ineffective import (
     warn_about_disabled_defaults,
     warn_about_global_settings,
@@ -173,7 +173,7 @@ def _collect_warnings(configuration: Configuration, *, kubelet: bool) -> Iterato
     yield from budgets.warn_about_budgets(configuration)
     yield from warn_about_gateway(configuration.gateway)
     yield from workloads.warn_about_workloads(configuration)
-    yield from responders.warn_about_shell_syntax(configuration)
+    yield from commands.warn_about_commands(configuration)
     yield from reclaim.warn_about_reclaim(configuration)
     yield from warn_about_image_cleanup(configuration, kubelet=kubelet)
     for base, settings in _list_scopes(configuration):

@@ -7,8 +7,8 @@ import msgspec
 
 from evictd.config.errors import Note
 from evictd.config.profiles import bytes_of
+from evictd.config.validation.commands import command_problems
 from evictd.config.validation.reclaim import size_problem
-from evictd.config.validation.responders import command_problems
 from evictd.core.restart_level import RestartLevelError, parse_restart_level
 from evictd.core.signals.quantities import MEBIBYTE
 from evictd.core.validation.messages import declared_responder_problems
@@ -31,8 +31,9 @@ def validate_workloads(configuration: Configuration) -> Iterator[Note]:
                 parse_restart_level(workload.restart_above)
             except RestartLevelError as error:
                 yield ("workloads", pattern, "restartAbove"), str(error)
-        for text in _validate_reload_command(workload.reload_command):
-            yield ("workloads", pattern, "reloadCommand"), text
+        if workload.reload_command is not None:
+            for text in command_problems(workload.reload_command, RELOAD_EXAMPLE):
+                yield ("workloads", pattern, "reloadCommand"), text
 
 
 def warn_about_workloads(configuration: Configuration) -> Iterator[Note]:
@@ -45,6 +46,9 @@ def warn_about_workloads(configuration: Configuration) -> Iterator[Note]:
             yield (*path, "action"), text
         if workload.reload_command and configuration.sources.runtimes.kubernetes.enabled:
             yield (*path, "reloadCommand"), "has no effect on Kubernetes pods; remove it"
+        elif workload.reload_command and not pattern.strip("*/"):
+            text = "would run in every container; move it to the proxy's entry, such as shop/proxy"
+            yield (*path, "reloadCommand"), text
         if workload.enable is False and workload.protect is False:
             yield (
                 (*path, "protect"),
@@ -73,13 +77,6 @@ def _validate_workload(workload: Workload) -> Iterator[Note]:
     for index, name in enumerate(workload.depends_on or ()):
         if DEPENDENCY_NAME.fullmatch(name) is None:
             yield ("dependsOn", index), f"{name!r} is neither a name nor a namespace/name"
-
-
-def _validate_reload_command(command: tuple[str, ...] | None) -> Iterator[str]:
-    if command is not None:
-        yield from command_problems(command, RELOAD_EXAMPLE)
-        if len(command) == 1 and len(command[0].split()) > 1:
-            yield f"gets no shell; separate the arguments with commas, as in {RELOAD_EXAMPLE}"
 
 
 def _is_priority(value: int | str) -> bool:
