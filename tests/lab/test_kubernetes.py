@@ -215,6 +215,8 @@ def test_blocked_pod_gives_way_under_pressure(
         wait_for(bus, "a PodDisruptionBudget blocked its eviction")
         wait_for(bus, "CanceledDueToNoRequesters")
         wait_for(bus, "remains; it was blocked: ")
+        (canceled, *_) = (item for item in bus.messages if item.topic.endswith("/EvictionCanceled"))
+        assert "disruption budget database" in canceled.content["data"]["message"]
         namespace.remove_pod("batch")
         wait_for(bus, "PodDeleted")
         wait_for(bus, "waiting for the last eviction to free its resources")
