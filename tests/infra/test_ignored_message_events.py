@@ -9,9 +9,14 @@ from tests.infra.test_messaging import NODE, WISH, MessagingHarness
 from evictd.infra.bus import Delivery
 from evictd.infra.bus.unknown_topic_monitor import TopicMonitor
 from evictd.infra.clock import LoopClock
-from evictd.infra.ignored_message_events import NOTICES_PER_WINDOW_MAX, WINDOW_SECONDS, Notices
+from evictd.infra.ignored_message_events import (
+    NOTICES_PER_WINDOW_MAX,
+    TOTAL_PER_WINDOW_MAX,
+    WINDOW_SECONDS,
+    Notices,
+)
 from evictd.infra.worker.decoder import LIVE_REPEAT_SECONDS
-from evictd_schemas import WorkerStatus
+from evictd_schemas import AcceptedHolds, DiskInventory, WorkerStatus
 from evictd_schemas.topics import ROOT, Role
 
 pytestmark = pytest.mark.looptime
@@ -32,6 +37,28 @@ async def test_notices_are_limited_per_topic_and_in_total() -> None:
     await asyncio.sleep(WINDOW_SECONDS + 1)
     monitor.inspect(reported[0], b"{}")
     assert len(harness.subscriber.events()) == NOTICES_PER_WINDOW_MAX + 1
+
+
+async def test_noisy_node_does_not_silence_others_and_the_total_is_limited() -> None:
+    harness = MessagingHarness()
+    monitor = make_monitor(harness)
+    for number in range(200):
+        monitor.inspect(f"{ROOT}/a/typo-{number}", b"{}")
+    assert "further warnings are dropped" in harness.subscriber.events()[-1].data["message"]
+    for number in range(200):
+        monitor.inspect(f"{ROOT}/node-{number}/typo", b"{}")
+    assert len(harness.subscriber.events()) == TOTAL_PER_WINDOW_MAX
+
+
+async def test_output_of_a_worker_gets_no_notice() -> None:
+    harness = MessagingHarness()
+    monitor = make_monitor(harness)
+    monitor.inspect(f"{ROOT}/a/pressure", b'{"addedLater":1,"epoch":17,"rev":1}')
+    monitor.inspect(f"{ROOT}/a/pressure", b"")
+    monitor.inspect(f"{ROOT}/a/holds", msgspec.json.encode(AcceptedHolds()))
+    inventory = DiskInventory(time=LoopClock().now().utc)
+    monitor.inspect(f"{ROOT}/a/disk", msgspec.json.encode(inventory))
+    assert harness.subscriber.events() == []
 
 
 async def test_notice_of_another_evaluator_is_not_repeated() -> None:

@@ -158,6 +158,81 @@ def test_near_misses_are_reported_by_the_worker_that_reads_the_message(
         assert hint in await_event(deployment, user.node, "MessageIgnored", number)["message"]
 
 
+def start_eviction(deployment: Deployment) -> tuple[NodeClient, Any]:
+    user = NodeClient(deployment=deployment)
+    drain = {"name": "acme.io/drain", "priority": 10000}
+    user.observe({**WEB, "uid": uid("web"), "evictionResponders": [drain]})
+    user.await_decision()
+    user.request("move")
+    until(
+        "the responder is Active",
+        lambda: deployment.subscriber.events(user.node, "ResponderActive"),
+    )
+    return user, user.await_eviction()
+
+
+def test_messages_on_the_workers_topics_name_the_topic_to_use(deployment: Deployment) -> None:
+    user, edited = start_eviction(deployment)
+    edited["status"]["responders"][0]["completionTime"] = edited["metadata"]["creationTimestamp"]
+    policy = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "web"}}
+    pressure = {"conditions": [{"type": "MemoryPressure", "status": "True"}]}
+    for number, (path, message, hint) in enumerate(
+        (
+            ("evictions/shop/pod-1-web", edited, topics.REPORT.path),
+            ("evictions/default/web", policy, topics.REQUEST.path),
+            ("pressure", pressure, user.topic("observation")),
+        ),
+        start=1,
+    ):
+        deployment.publish(user.topic(path), message, retain=True)
+        assert hint in await_event(deployment, user.node, "MessageIgnored", number)["message"]
+    assert (
+        user.topic("observation")
+        in await_event(deployment, user.node, "MessageRejected")["message"]
+    )
+    table = deployment.call("get", "evictions", "--node", user.node).stdout
+    assert table.count("Running") == 1
+
+
+def test_ignored_parts_are_reported_only_in_hand_written_messages(deployment: Deployment) -> None:
+    user, eviction = start_eviction(deployment)
+    report = {"evictionUid": eviction["metadata"]["uid"]}
+    report_topic = user.topic("evictions/shop/pod-1-web/responders/acme.io/drain")
+    deployment.publish(report_topic, report | {"epoch": 7, "rev": 1, "addedLater": 1})
+    deployment.publish(
+        user.topic("wishes/evictd.io/cli/a"), {"verb": "Forget", "target": "a/b", "addedLater": 1}
+    )
+    for number, (fields, hint) in enumerate(
+        (
+            ({"state": "Completed"}, "set completionTime"),
+            ({"failed": True}, "without completionTime"),
+        ),
+        start=1,
+    ):
+        deployment.publish(report_topic, report | fields)
+        assert hint in await_event(deployment, user.node, "MessageIgnored", number)["message"]
+    user.request("move", deadlineSeconds=30)
+    assert "SoftWithDeadline" in await_event(deployment, user.node, "MessageIgnored", 3)["message"]
+    user.observe({**WEB, "uid": uid("web"), "stats": {"memory": {"usageBytes": 1}}})
+    assert "workingSetBytes" in await_event(deployment, user.node, "MessageIgnored", 4)["message"]
+    assert len(deployment.subscriber.events(user.node, "MessageIgnored")) == 4
+
+
+@pytest.mark.parametrize(
+    "mark",
+    [
+        {"priorityClassName": "system-node-critical"},
+        {"labels": {"evictd.protect": "true"}},
+        {"labels": {"evictd.priority": "high"}},
+    ],
+)
+def test_marked_pod_is_spared(deployment: Deployment, mark: dict[str, Any]) -> None:
+    user = NodeClient(deployment=deployment)
+    large = {**WEB, **mark, "name": "db", "stats": {"memory": {"workingSetBytes": "2Gi"}}}
+    deployment.publish(user.topic("observation"), {**SHORTHAND, "pods": [large, WEB]})
+    assert user.await_evicted()["data"]["pod"]["name"] == "web"
+
+
 def test_wish_with_a_mistyped_target_is_rejected(deployment: Deployment) -> None:
     wish = {"verb": "Hold", "workload": "shop/web", "includeHard": True}
     deployment.publish("evictd/v1/demo-wish/wishes/acme.io/ann/hold", wish)

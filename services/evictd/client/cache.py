@@ -19,11 +19,12 @@ from evictd.core import bridge_topics
 from evictd.core.errors import PeerError
 from evictd.core.protocol.constants import PresenceStatus
 from evictd.core.validation.decoding import Decoded, decode
+from evictd.core.validation.topic_advice import explain_output_topic
 from evictd.infra.bus import Bus, Delivery, RetainedSnapshot, Router
 from evictd.infra.bus.address import Address, parse_address
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.bus.retained_loss_detection import Revision, read_revision
-from evictd_schemas import Registration, topics
+from evictd_schemas import Eviction, Registration, topics
 from evictd_schemas.topics import ParsedTopic, Topic
 
 M = TypeVar("M")
@@ -213,11 +214,11 @@ class Cache:
 
     def _store(self, parsed_topic: ParsedTopic[Any], delivery: Delivery) -> None:
         decoded = self._decode(parsed_topic, delivery)
-        if decoded.problems:
+        reason = "; ".join(f"{problem.field}: {problem.reason}" for problem in decoded.problems)
+        if not reason and _is_other_object(decoded.message):
+            reason = explain_output_topic(parsed_topic)
+        if reason:
             if len(self.unreadable) < UNREADABLE_MAX:
-                reason = "; ".join(
-                    f"{problem.field}: {problem.reason}" for problem in decoded.problems
-                )
                 self.unreadable[delivery.topic] = Unreadable(topic=delivery.topic, reason=reason)
             return
         # The evaluator republishes a shorthand observation in full.
@@ -250,6 +251,13 @@ class Cache:
                 queue.get_nowait()
                 self.missed += 1
             queue.put_nowait(change)
+
+
+def _is_other_object(message: object) -> bool:
+    """Return whether a message decodes as an Eviction only because all its fields are optional."""
+    return isinstance(message, Eviction) and (
+        message.kind != "Eviction" or message.spec.target.pod is None or not message.metadata.name
+    )
 
 
 @asynccontextmanager

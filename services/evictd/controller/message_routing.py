@@ -11,6 +11,7 @@ The controller reconciles each target (one workload instance on one node) separa
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
 from typing import Any
 
 from msgspec import Struct, json, structs
@@ -21,7 +22,7 @@ from evictd.controller.progress_report_merging import (
     classify_report,
     find_eviction,
 )
-from evictd.controller.request_sync import awaits_observation
+from evictd.controller.request_sync import awaits_observation, is_settled
 from evictd.controller.state import (
     ControllerInput,
     NodeExpired,
@@ -37,14 +38,15 @@ from evictd.core.compiled_config import ControllerRules, PodList
 from evictd.core.host_processes import process_pods
 from evictd.core.observations import (
     is_duplicate,
-    is_hand_published,
     merge_observation,
     observation_problems,
 )
+from evictd.core.protocol.conditions import has_eviction_intent
 from evictd.core.protocol.constants import ONLINE_STATUSES, PRESSURE_REQUESTERS, PresenceStatus
 from evictd.core.protocol.metadata import next_number
 from evictd.core.protocol.responders import active_responder
 from evictd.core.time import Now, observation_moment
+from evictd.core.validation.authorship import is_hand_published
 from evictd.core.validation.fields import too_many
 from evictd.core.validation.messages import (
     published_request_problems,
@@ -84,6 +86,8 @@ ORPHAN_BYTES_MAX = 16 << 20
 """The total size of the Evictions that are kept for a minute after their requests were deleted."""
 REQUESTS_OF_TARGET_MAX = 100
 """The most requests per target. Its Eviction lists them all and must fit in one message."""
+SEARCHED_TARGETS_MAX = 200
+"""The most targets searched for the request that a misaddressed withdrawal was meant for."""
 
 
 class TargetKey(Struct, frozen=True, kw_only=True):
@@ -477,6 +481,31 @@ class MessageRouter:
             requester, namespace, name = request_levels(decoded.parsed_topic)
             update = RequestDeleted(requester=requester, namespace=namespace, name=name)
             yield InboxEntry(key=key, update=update, slot=("withdrawn", topic))
+
+    def list_active_requests(
+        self, parsed: ParsedTopic[Any], withdrawal: EvictionRequest | None
+    ) -> list[str]:
+        """Return the other topics that a withdrawal or deletion (None) may have been meant for.
+
+        These have unfinished requests for a workload of that name. A deletion has no target, so its
+        name is taken for the workload's, or else for a mistyped name of the same requester.
+        """
+        own_topic, name = topics.REQUEST.at(parsed.node, **parsed.names), parsed.names["name"]
+        keys = set(islice(self.index.keys_of(parsed.node), SEARCHED_TARGETS_MAX))
+        if withdrawal is not None:
+            keys.add(_request_key(parsed, withdrawal))
+            name = (withdrawal.spec.target.pod or PodTarget()).name
+        elif self.index.request(own_topic) is not None:
+            return []
+        found = (
+            request_topic(parsed.node, tracked)
+            for key in keys
+            for tracked in self._state(key).requests
+            if has_eviction_intent(tracked.request) and not is_settled(tracked)
+            if parse_key(key).name == name
+            or (withdrawal is None and tracked.request.spec.requester == parsed.participant)
+        )
+        return sorted(topic for topic in found if topic != own_topic)
 
     def route_present_request(
         self, topic: str, decoded: DecodedMessage, status: RequestStatus | None

@@ -15,19 +15,26 @@ import anyio
 from msgspec import structs
 
 from evictd.controller.clock_jumps import has_plausible_times
-from evictd.controller.events import status_topic
+from evictd.controller.events import request_topic, status_topic
 from evictd.controller.heartbeat_deadlines import SNAPSHOT_GRACE_SECONDS
+from evictd.controller.ignored_input import (
+    describe_unused_results,
+    describe_unused_terms,
+    explain_missed_withdrawal,
+)
 from evictd.controller.message_routing import InboxEntry, MessageRouter, parse_key, target_key
 from evictd.controller.progress_report_merging import ReportDisposition
 from evictd.controller.reconcile import reconcile
+from evictd.controller.request_retention import RequestRetention
 from evictd.controller.state import ControllerInput, EvictionsRecovered, RequestUpdate, TargetState
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import ControllerEffect, Retract, SaveToHistory, Tick, without_revision
 from evictd.core.observations import NODE_EXPIRY_SECONDS
-from evictd.core.protocol.conditions import is_pressure_request
+from evictd.core.protocol.conditions import has_eviction_intent, is_pressure_request
 from evictd.core.protocol.constants import EVICTD
 from evictd.core.protocol.metadata import eviction_topic
 from evictd.core.time import Now
+from evictd.core.validation.authorship import is_hand_written
 from evictd.core.validation.messages import eviction_problems
 from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
@@ -196,6 +203,9 @@ class Controller:
         """The number of responder reports dropped without a rejection, such as late ones."""
         self.revisions = RevisionTracker()
         self._router = MessageRouter(self.cases)
+        self._retention = RequestRetention(
+            context, self.notices, self._router.index.request, self.publisher.published.get
+        )
         self._queue = TargetQueue(context.inbox)
         self._nodes: dict[str, float] = {}
         """When each node was last observed (or else first seen), in seconds since boot."""
@@ -218,7 +228,16 @@ class Controller:
             topics.REGISTRATION,
             topics.OBSERVATION,
         )
-        return tuple(kind.everywhere(scope) for kind in kinds)
+        return (self._retention.bridge_topic, *(kind.everywhere(scope) for kind in kinds))
+
+    @property
+    def retain_flag_filter(self) -> str:
+        """The topic filter of the requests, which must be retained to outlast a restart."""
+        return topics.REQUEST.everywhere(self._context.scope)
+
+    def observe_retain_flag(self, topic: str, payload: bytes, *, is_retained: bool) -> None:
+        """Note whether the broker retains a request, withdrawal or deletion."""
+        self._retention.observe(topic, payload, is_retained=is_retained)
 
     async def run(self) -> None:
         """Serve until the inbox is closed or the task is cancelled."""
@@ -242,15 +261,20 @@ class Controller:
     def deliver(self, delivery: Delivery) -> None:
         """Decode an MQTT message and queue an update for each workload that it affects."""
         parsed = topics.parse(delivery.topic)
-        if parsed is None or not self._serves(parsed.node):
-            return
+        if parsed is None:
+            self._retention.observe_bridge(delivery)
+        elif delivery.topic != self._retention.writing_topic and self._serves(parsed.node):
+            self._route(parsed, delivery)
+
+    def _route(self, parsed: ParsedTopic[Any], delivery: Delivery) -> None:
         self._track_report(parsed, delivery)
         if self._startup.buffer(parsed.kind, delivery):
             return
         decoded = self.decoder.open(delivery)
-        if decoded is None or not self._is_current(delivery.topic, decoded):
+        if decoded is None or not self._is_current(delivery, decoded):
             return
         if parsed.kind is topics.REQUEST:
+            self._explain_request(delivery.topic, decoded)
             self._queue.add(self._router.route_request(delivery.topic, decoded))
         elif parsed.kind is topics.REPORT:
             self._handle_report(delivery, decoded)
@@ -264,6 +288,7 @@ class Controller:
             if decoded.message is None:
                 self._release_node(parsed.node)
         elif decoded.listed:
+            self._retention.compare_status(delivery.topic, delivery.payload)
             self._recover(delivery.topic, decoded)
 
     def _track_report(self, parsed: ParsedTopic[Any], delivery: Delivery) -> None:
@@ -273,6 +298,8 @@ class Controller:
     def listed(self, listing: RetainedSnapshot) -> None:
         """Process the retained messages once all have arrived, then resume responder deadlines."""
         self._flush_buffered()
+        for topic, renewal in self._retention.release(listing):
+            self._queue.add(self._router.route_request(topic, renewal))
         if not self._startup.complete:
             self._startup.complete = True
             missing = self._startup.missing_topics
@@ -288,6 +315,7 @@ class Controller:
 
     async def _restore(self) -> None:
         """Load the journal and republish its objects in case the broker lost them."""
+        self._retention.withdrawals.load(await self._context.journal.records())
         for row in await self._context.journal.rows():
             if row.state is None:
                 continue
@@ -296,6 +324,7 @@ class Controller:
             self._queue.update_priority(row.key, row.state)
             node = parse_key(row.key).node
             for tracked in row.state.requests:
+                self._retention.restore(request_topic(node, tracked), tracked.request)
                 self.publisher.publish(status_topic(node, tracked), tracked.status)
             for eviction in row.state.evictions:
                 self.publisher.publish(eviction_topic(node, eviction), eviction)
@@ -336,13 +365,28 @@ class Controller:
         """Validate lazily, so that each request counts toward the limits of the next one."""
         for delivery in deliveries:
             decoded = self.decoder.open(delivery)
-            if decoded is not None and self._is_current(delivery.topic, decoded):
+            if decoded is not None and self._is_current(delivery, decoded):
                 yield delivery, decoded
 
-    def _is_current(self, topic: str, decoded: DecodedMessage) -> bool:
-        """Return False for a duplicate or out-of-order revision of a request or report."""
-        has_revision = decoded.parsed_topic.kind in (topics.REQUEST, topics.REPORT)
-        return not has_revision or self.revisions.is_newer(topic, decoded.message)
+    def _is_current(self, delivery: Delivery, decoded: DecodedMessage) -> bool:
+        """Return False for a duplicate, out-of-order or outdated request or report."""
+        kind = decoded.parsed_topic.kind
+        if kind not in (topics.REQUEST, topics.REPORT):
+            return True
+        is_newer = self.revisions.is_newer(delivery.topic, decoded.message)
+        return is_newer and (kind is topics.REPORT or self._retention.admit(delivery, decoded))
+
+    def _explain_request(self, topic: str, decoded: DecodedMessage) -> None:
+        """Say why a live, hand-written request or withdrawal does less than it seems to."""
+        parsed, request = decoded.parsed_topic, decoded.message
+        if decoded.listed or not is_hand_written(parsed, request):
+            return
+        if request is not None and has_eviction_intent(request):
+            self.notices.publish_all(topic, "InvalidValue", describe_unused_terms(request.spec))
+        elif topic not in self._retention.withdrawals:
+            active = self._router.list_active_requests(parsed, request)
+            if active:
+                self.notices.publish(topic, "UnknownRequest", explain_missed_withdrawal(active))
 
     def _handle_report(self, delivery: Delivery, decoded: DecodedMessage) -> None:
         """Queue, ignore or reject a responder's report.
@@ -359,6 +403,9 @@ class Controller:
         disposition, entry = self._router.route_report(delivery.topic, decoded, recovered_key, now)
         if disposition is ReportDisposition.ACCEPTED:
             self._queue.add((entry,))
+            if not decoded.listed and is_hand_written(parsed, decoded.message):
+                unused = describe_unused_results(parsed.participant, decoded.message)
+                self.notices.publish_all(delivery.topic, "InvalidValue", unused)
         elif disposition is ReportDisposition.IGNORED or not self._startup.complete:
             self.ignored += 1
             eviction = None if decoded.listed else self._router.eviction(parsed)

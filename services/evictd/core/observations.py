@@ -126,11 +126,6 @@ def sequence_of(observation: Observation) -> int:
     return int(observation.time.timestamp() * 1000)
 
 
-def is_hand_published(observation: Observation) -> bool:
-    """Whether the observation lacks the fields that collectors set."""
-    return observation.boot_id is None and observation.interval_seconds is None
-
-
 def has_gap(earlier: Observation, later: Observation) -> bool:
     """Whether sampling was interrupted between two observations, for example by a suspend.
 

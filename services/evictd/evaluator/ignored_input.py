@@ -5,16 +5,16 @@ from itertools import islice
 
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
-from evictd.core.observations import is_hand_published
 from evictd.core.pods import FINAL_PHASES, MEMORY, STORAGE
 from evictd.core.restart_level import RestartLevelError, parse_restart_level
 from evictd.core.signals.filesystems import with_containerfs
 from evictd.core.signals.names import SIGNALS
+from evictd.core.validation.authorship import is_hand_published
 from evictd.core.validation.hand_published_samples import describe_unknown_signals
 from evictd.core.validation.misspelled_fields import find_similar
 from evictd.core.workload_policy import EvictionAction, RestorePolicy
 from evictd.evaluator.reading_plausibility import effective_readings
-from evictd_schemas import Observation, Pod
+from evictd_schemas import MemoryStatistics, Observation, Pod
 
 EXPLANATIONS_MAX = 10
 """Explanations per cause."""
@@ -61,8 +61,25 @@ def _describe_invalid_values(rules: Rules, observation: Observation) -> Iterator
     for name in sorted(observation.signals.keys() - effective_readings(rules, observation).keys()):
         yield f"{name} is not evaluated: available must be between 0 and a positive capacity"
     for pod in (observation.pods or ())[:PODS_MAX]:
-        for field, problem in _check_pod(pod):
+        unranked = _check_usage(pod) if is_hand_published(observation) else ()
+        for field, problem in (*_check_pod(pod), *unranked):
             yield f"{field} of {qualified_name(pod)} has no effect: {problem}"
+
+
+def _check_usage(pod: Pod) -> Iterator[tuple[str, str]]:
+    """Yield each usage that is given only in a field by which no victim is chosen."""
+    if (stats := pod.stats) is None:
+        return
+    memory, remedy = stats.memory or MemoryStatistics(), "use stats.memory.workingSetBytes"
+    if memory.working_set_bytes is None:
+        if memory.usage_bytes is not None:
+            yield "stats.memory.usageBytes", remedy
+        elif memory.rss_bytes is not None:
+            yield "stats.memory.rssBytes", remedy
+        elif any(container.memory for container in stats.containers):
+            yield "stats.containers[].memory", remedy
+    if stats.ephemeral_storage and not (stats.containers or stats.volume or pod.limits):
+        yield "stats.ephemeral-storage", "use stats.containers[].rootfs"
 
 
 def _check_pod(pod: Pod) -> Iterator[tuple[str, str]]:

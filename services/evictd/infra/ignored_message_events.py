@@ -1,5 +1,8 @@
 """Publish rate-limited `MessageIgnored` events that explain why an MQTT message had no effect."""
 
+from collections.abc import Iterable
+from itertools import islice
+
 from msgspec import structs
 
 from evictd.core.effects import emit
@@ -10,7 +13,10 @@ from evictd_schemas.topics import ROOT, Role, segment_problem
 REASON = "MessageIgnored"
 WINDOW_SECONDS = 60.0
 NOTICES_PER_WINDOW_MAX = 20
+"""The limit for one node, so that a noisy sender does not silence the answers to others."""
+TOTAL_PER_WINDOW_MAX = 60
 TEXT_CHARACTERS_MAX = 2_000
+EXPLANATIONS_MAX = 20
 
 
 class Notices:
@@ -27,10 +33,21 @@ class Notices:
         """Return whether the rate limit allows another event, and count it if so."""
         now_seconds = self._clock.now().boot_seconds
         self._expiry = {key: end for key, end in self._expiry.items() if end > now_seconds}
-        if (topic, cause) in self._expiry or len(self._expiry) >= NOTICES_PER_WINDOW_MAX:
+        if (topic, cause) in self._expiry or self._is_exhausted(topic):
             return False
         self._expiry[topic, cause] = now_seconds + WINDOW_SECONDS
         return True
+
+    def _is_exhausted(self, topic: str) -> bool:
+        if len(self._expiry) >= TOTAL_PER_WINDOW_MAX:
+            return True
+        prefix = "/".join(topic.split("/")[:3]) + "/"
+        return sum(other.startswith(prefix) for other, _ in self._expiry) >= NOTICES_PER_WINDOW_MAX
+
+    def publish_all(self, topic: str, cause: str, explanations: Iterable[str]) -> None:
+        """Publish one event for the ignored parts of a message, if it has any."""
+        if text := "; ".join(islice(explanations, EXPLANATIONS_MAX)):
+            self.publish(topic, cause, text, variant=text)
 
     def publish(self, topic: str, cause: str, explanation: str, *, variant: str = "") -> None:
         """Publish a rate-limited `MessageIgnored` event explaining why a message had no effect.
@@ -41,6 +58,9 @@ class Notices:
         topic = topic[:TEXT_CHARACTERS_MAX]
         if not self.reserve(topic, cause + variant[:TEXT_CHARACTERS_MAX]):
             return
+        explanation = explanation[:TEXT_CHARACTERS_MAX]
+        if self._is_exhausted(topic):
+            explanation += " (further warnings are dropped for up to a minute)"
         levels = topic.split("/")
         has_node = len(levels) > 3 and segment_problem(levels[2]) is None
         time = self._clock.now().utc
@@ -48,7 +68,7 @@ class Notices:
             node=levels[2] if has_node else self._node,
             worker=self._role,
             reason=REASON,
-            message=f"{topic}: {explanation[:TEXT_CHARACTERS_MAX]}",
+            message=f"{topic}: {explanation}",
             time=time,
             about=topic,
             transition=f"{cause}{variant} {time}",

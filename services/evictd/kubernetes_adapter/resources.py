@@ -12,7 +12,11 @@ import msgspec
 
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.conditions import is_condition_true, is_request_finished
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, RequestConditionType
+from evictd.core.protocol.constants import (
+    DEFAULT_RESPONDER,
+    KUBERNETES_REQUEST_PREFIX,
+    RequestConditionType,
+)
 from evictd.core.protocol.responders import active_responder
 from evictd.core.validation.messages import published_request_problems
 from evictd_schemas import (
@@ -30,8 +34,6 @@ Resource: TypeAlias = dict[str, Any]
 GROUP = "evictd.io"
 API_VERSION = f"{GROUP}/v1alpha1"
 NODE_LABEL = f"{GROUP}/node"
-NAME_PREFIX = "kubernetes:"
-"""Marks a request on the bus as the copy of a custom resource."""
 PROGRESS_FIELDS = (
     "heartbeatTime",
     "expectedCompletionTime",
@@ -60,7 +62,9 @@ def unique_name(metadata: Metadata | ObjectReference) -> str:
 def request_name(resource: Resource) -> str:
     """Return the name of an EvictionRequest on the bus."""
     metadata = resource["metadata"]
-    return NAME_PREFIX + unique_name(Metadata(name=metadata["name"], uid=metadata["uid"]))
+    return KUBERNETES_REQUEST_PREFIX + unique_name(
+        Metadata(name=metadata["name"], uid=metadata["uid"])
+    )
 
 
 def node_label(node: str) -> str:

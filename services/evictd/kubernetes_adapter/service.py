@@ -19,7 +19,7 @@ from msgspec import UNSET, Raw, UnsetType
 from evictd.client import Cache, Change
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.conditions import apply_verdict, failure
-from evictd.core.protocol.constants import ConditionReason, Intent
+from evictd.core.protocol.constants import KUBERNETES_REQUEST_PREFIX, ConditionReason, Intent
 from evictd.core.protocol.metadata import merge_labels
 from evictd.core.time import truncate_to_second
 from evictd.infra.bus import RetainedSnapshot, Router
@@ -27,7 +27,7 @@ from evictd.infra.bus.address import Address
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.kubernetes_adapter import resources
 from evictd.kubernetes_adapter.pod_events import build_events
-from evictd.kubernetes_adapter.resources import API_VERSION, NAME_PREFIX, NODE_LABEL, Resource
+from evictd.kubernetes_adapter.resources import API_VERSION, NODE_LABEL, Resource
 from evictd.runtimes.kubernetes.client import ApiError, api_path
 from evictd.runtimes.kubernetes.informer import Informer
 from evictd.runtimes.kubernetes.nodes import read_node
@@ -186,7 +186,7 @@ class Adapter:
         forwarded = [entry.place.names for entry in self._bus.objects(topics.REQUEST)]
         forwarded += [entry.place.names for entry in self._bus.objects(topics.REQUEST_STATUS)]
         for names in forwarded:
-            if names["name"].startswith(NAME_PREFIX) and matches(names["name"]):
+            if names["name"].startswith(KUBERNETES_REQUEST_PREFIX) and matches(names["name"]):
                 self._bus.clear(topics.REQUEST, self._node, **names)
 
     async def _claim(self, name: str, request: Resource) -> None:
@@ -271,7 +271,7 @@ class Adapter:
             for entry in self._bus.objects(topics.REQUEST)
             if entry.message.spec.intent == Intent.EVICTION
         }
-        if any(name.startswith(NAME_PREFIX) for name in forwarded - wanted):
+        if any(name.startswith(KUBERNETES_REQUEST_PREFIX) for name in forwarded - wanted):
             await self._attempt(self._reread_evictions(latest))
         for entry in self._bus.objects(topics.EVICTION):
             self._forward_report(entry.message, latest.get(_resource_key(entry.message)))

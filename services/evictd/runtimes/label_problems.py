@@ -1,26 +1,16 @@
 """Find misspelt names among a workload's labels or annotations, and bound the reports."""
 
-import re
 from collections.abc import Collection, Iterable, Mapping
 from difflib import get_close_matches
 
 from evictd.core.formatting import sanitize_text
+from evictd.core.label_values import BOOLEANS, NEAR_PREFIX, unquote
 
-BOOLEANS = {"true": True, "yes": True, "on": True, "1": True, "": True} | dict.fromkeys(
-    ("false", "no", "off", "0"), False
-)
-NEAR_PREFIX = re.compile(r"\s*(?:io\.)?evictd(?:\.io)?[-_./]", re.IGNORECASE)
-"""Spellings of the prefix in container labels, Kubernetes annotations and environment variables."""
 SIMILARITY = 0.75
 """From this `difflib` ratio on, a name counts as a misspelling. `project` is excluded by name."""
 PROBLEMS_MAX = 20
 """Problems reported per workload. Each is part of every observation."""
 PROBLEM_LENGTH_MAX = 300
-
-
-def unquote(value: str) -> str:
-    """Remove white space, and the quotes that Compose's list form keeps in `name="value"`."""
-    return value.strip().strip("\"'").strip()
 
 
 def find_misspelt_protection(unknown: Mapping[str, str]) -> dict[str, str]:

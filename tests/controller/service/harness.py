@@ -4,7 +4,7 @@ Tests act as the collector, requesters and responders.
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -13,6 +13,7 @@ import msgspec
 from evictd.controller.service import Controller
 from evictd.controller.state import TargetState
 from evictd.core.compiled_config import Mode, Rules
+from evictd.core.effects import OwnedMessage
 from evictd.infra.bus import Delivery, Listener, RetainedSnapshot, Router
 from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
@@ -58,6 +59,12 @@ class CrashingJournal:
     async def rows(self) -> Sequence[Row[TargetState, Any]]:
         return await self._inner.rows()
 
+    async def records(self) -> Mapping[str, OwnedMessage]:
+        return await self._inner.records()
+
+    def hold(self, topic: str, message: OwnedMessage | None) -> None:
+        self._inner.hold(topic, message)
+
     async def commit(self, rows: Sequence[Row[TargetState, Any]]) -> None:
         self._injector.checkpoint()
         await self._inner.commit(rows)
@@ -76,6 +83,9 @@ class CrashingBus:
     ) -> None:
         self._inner.publish(topic, payload, retain=retain, publisher=publisher)
         self._injector.checkpoint()
+
+    def relay(self, topic: str, payload: bytes, *, retain: bool) -> None:
+        self._inner.relay(topic, payload, retain=retain)
 
     def attach(self, listener: Listener) -> None:
         self._inner.attach(listener)
@@ -210,6 +220,8 @@ class ControllerHarness:
     async def publish(self, topic: str, message: dict[str, Any] | None) -> None:
         payload = b"" if message is None else msgspec.json.encode(message)
         self.router.publish(topic, payload, retain=True)
+        if self._task is not None and topics.matches(self.worker.retain_flag_filter, topic):
+            self.worker.observe_retain_flag(topic, payload, is_retained=True)
         await self.settle()
 
     def time(self, seconds: float = 0) -> str:

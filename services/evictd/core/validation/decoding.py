@@ -1,8 +1,8 @@
 """Decode a JSON payload and report all of its structural errors.
 
 msgspec stops at the first error and skips unknown fields. Payloads that evictd wrote need nothing
-more. Any other payload is also walked field by field to collect every error, to find near misses
-of known fields, and to expand the shorthand that hand-written observations may use.
+more. Any other payload is also walked field by field to collect every error, to find unknown
+fields, and to expand the shorthand that hand-written observations may use.
 """
 
 import json
@@ -19,8 +19,13 @@ from msgspec import inspect
 from evictd.core.signals import quantities
 from evictd.core.signals.quantities import fractional_bytes_problem
 from evictd.core.type_info import type_info
+from evictd.core.validation.authorship import is_hand_published
+from evictd.core.validation.json_syntax import explain_other_format
+from evictd.core.validation.kubernetes_fields import is_kubernetes_field
 from evictd.core.validation.misspelled_fields import suggest_field
 from evictd.core.validation.misspelled_safety_fields import explain_near_miss, explain_other_target
+from evictd.core.validation.protection_hints import CLASS_FIELD, LABEL_MARKER, apply_hints
+from evictd.core.validation.unknown_fields import suggest_remedy
 from evictd.core.validation_problem import Problem
 from evictd_schemas import Decision, Observation, OperatorCommand, Pod, Pressure
 from evictd_schemas.common import Timestamp
@@ -67,6 +72,8 @@ class Decoded:
     invalid_paths: tuple[str, ...] = ()
     near_misses: tuple[str, ...] = ()
     """Describes the ignored fields that were probably meant to be known ones."""
+    unknown_fields: tuple[str, ...] = ()
+    """Describes the other ignored fields, which are mistakes only in a hand-written message."""
 
     def is_placeholder(self, field: str) -> bool:
         """Return whether `field` failed to decode, so that rules about its value do not apply."""
@@ -78,14 +85,14 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
     strict_problems: tuple[Problem, ...] = ()
     try:
         message: Any = msgspec.json.decode(payload, type=message_type)
-        if _is_encoding_of(message, payload) and not _may_be_out_of_range(message, payload):
+        if _is_encoding_of(message, payload) and not _needs_walk(message, payload):
             return Decoded(message=message)
     except _ERRORS as error:
         strict_problems = (_describe_error(error, payload),)
     walker = _Walker(message_type, node, time)
     try:
         document = walker.visit(type_info(message_type), _JSON.decode(payload), "$")
-        if strict_problems or walker.invalid_paths:
+        if strict_problems or walker.invalid_paths or walker.has_hints:
             message = msgspec.convert(document, message_type)
     except _TooManyProblemsError:
         return Decoded(problems=tuple(walker.problems))
@@ -99,6 +106,7 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
         default_uids=frozenset(walker.default_uids),
         invalid_paths=tuple(walker.invalid_paths),
         near_misses=tuple(walker.near_misses),
+        unknown_fields=tuple(walker.unknown_fields),
     )
 
 
@@ -111,6 +119,12 @@ def _is_encoding_of(message: object, payload: bytes) -> bool:
     return encoded == payload or _ZERO_FRACTION.sub(b"", encoded) == _ZERO_FRACTION.sub(
         b"", payload
     )
+
+
+def _needs_walk(message: object, payload: bytes) -> bool:
+    """Return whether a payload in a worker's encoding may still be invalid or incomplete."""
+    is_by_hand = isinstance(message, Observation) and is_hand_published(message)
+    return (is_by_hand and LABEL_MARKER in payload) or _may_be_out_of_range(message, payload)
 
 
 def _may_be_out_of_range(message: object, payload: bytes) -> bool:
@@ -132,6 +146,8 @@ def _describe_error(error: Exception, payload: bytes) -> Problem:
         return Problem(field="$", reason="the payload is not valid UTF-8; save it as UTF-8")
     if isinstance(error, RecursionError):
         return Problem(field="$", reason="nested too deeply")
+    if not isinstance(error, msgspec.ValidationError) and (remedy := explain_other_format(payload)):
+        return Problem(field="$", reason=remedy)
     text, _, path = str(error).partition(" - at `")
     return Problem(field=path.rstrip("`") or "$", reason=text)
 
@@ -156,7 +172,11 @@ class _Walker:
         self.is_shorthand = False
         self.has_default_time = False
         self.near_misses: list[str] = []
-        self._unknown_fields: set[tuple[type, str]] = set()
+        self.unknown_fields: list[str] = []
+        self.has_hints = False
+        """A pod's priority class or labels have changed its fields."""
+        self._reads_hints = False
+        self._noted: set[tuple[type, str]] = set()
         self._lacks_target = False
 
     def visit(self, expected: inspect.Type, value: Any, path: str) -> Any:
@@ -209,6 +229,11 @@ class _Walker:
 
     def _visit_struct(self, expected: inspect.StructType, value: dict[str, Any], path: str) -> Any:
         remaining = value | self._defaults(expected.cls, value, path)
+        if expected.cls is Observation:  # as in `is_hand_published`
+            self._reads_hints = value.get("bootId") is None and value.get("intervalSeconds") is None
+        elif expected.cls is Pod and self._reads_hints:
+            remaining |= self._read_hints(value, path)
+            remaining.pop(CLASS_FIELD, None)
         result = {}
         for field in expected.fields:
             name = field.encode_name
@@ -221,20 +246,35 @@ class _Walker:
         self._lacks_target = expected.cls is OperatorCommand and value.get("target") is None
         self._check_unknown(remaining, path, nested=False)
         for key in remaining:
-            self._note_near_miss(expected, value, key, path)
+            self._note_unknown(expected, value, key, path)
         return result
 
-    def _note_near_miss(
+    def _read_hints(self, pod: dict[str, Any], path: str) -> dict[str, Any]:
+        changes, notes = apply_hints(pod)
+        self.has_hints |= bool(changes)
+        for note in notes:
+            if self._is_first_note(Pod, note):
+                self.unknown_fields.append(f"{path.removeprefix('$.')}: {note}")
+        return changes
+
+    def _note_unknown(
         self, struct: inspect.StructType, fields: dict[str, Any], key: str, path: str
     ) -> None:
-        """Describe an unknown field that resembles a known one, once per type of object."""
-        seen = self._unknown_fields
-        if (struct.cls, key) in seen or len(seen) >= UNKNOWN_FIELDS_MAX:
+        """Describe an unknown field with its remedy, once per type of object."""
+        if not self._is_first_note(struct.cls, key):
             return
-        seen.add((struct.cls, key))
-        if intended := suggest_field(struct, fields, key, fields[key]):
-            field = f"{path}.{key}".removeprefix("$.")
+        field, value = f"{path}.{key[:80]}".removeprefix("$."), fields[key]
+        if intended := suggest_field(struct, fields, key, value):
             self.near_misses.append(f"unknown field {field} is ignored; did you mean {intended}?")
+        elif not is_kubernetes_field(struct.cls, key, value):
+            remedy = suggest_remedy(self._message_type, struct, key, value)
+            self.unknown_fields.append(f"unknown field {field} is ignored; {remedy}")
+
+    def _is_first_note(self, struct: type, subject: str) -> bool:
+        if (struct, subject) in self._noted or len(self._noted) >= UNKNOWN_FIELDS_MAX:
+            return False
+        self._noted.add((struct, subject))
+        return True
 
     def _defaults(self, struct: type, value: dict[str, Any], path: str) -> dict[str, Any]:
         defaults: dict[str, Any] = {}

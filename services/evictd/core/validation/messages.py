@@ -45,6 +45,7 @@ from evictd_schemas import (
     Report,
     RetryableFailure,
     Target,
+    topics,
 )
 
 DECLARED_RESPONDERS_MAX = 10
@@ -64,6 +65,8 @@ CAUSE_LENGTH_MAX = 100
 """The longest `setback.cause` in a responder's report, in characters."""
 CLOCK_SKEW_SECONDS_MAX = 30.0
 """How far in the future a report's heartbeat or completion time may be."""
+
+_RESEND_REQUEST = "send the whole request again; to withdraw it, change only its intent"
 
 
 def request_problems(
@@ -213,11 +216,37 @@ def published_request_problems(
     yield from _topic_mismatch_problems("metadata.name", request.metadata.name, name)
     yield from _topic_mismatch_problems("spec.requester", request.spec.requester, requester)
     named = structs.replace(request, metadata=Metadata(namespace=namespace, name=name))
-    yield from request_problems(rules.policy, named, previous)
+    yield from _problems_with_remedies(rules, named, previous)
     if request.spec.type == RequestType.HARD and requester not in rules.hard_requesters:
         yield forbidden(
             "spec.type", f"{requester} may not request a Hard eviction; it is not in hardRequesters"
         )
+
+
+def _problems_with_remedies(
+    rules: ControllerRules, request: EvictionRequest, previous: EvictionRequest | None
+) -> Iterator[Problem]:
+    """Validate a request, and say how to complete it or to withdraw the previous one."""
+    spec, pod = request.spec, request.spec.target.pod
+    is_withdrawal = spec.intent == Intent.WITHDRAWN
+    is_partial = pod is None or not (pod.name and pod.uid and spec.requester)
+    is_patch = is_partial and (is_withdrawal or previous is not None)
+    problems = request_problems(rules.policy, request, None if is_partial else previous)
+    for index, problem in enumerate(problems):
+        reason = problem.reason
+        if is_withdrawal:  # Another request name would not withdraw the previous request.
+            reason = reason.replace(fields.REPLACE_REQUEST, _RESEND_REQUEST)
+        if is_patch and index == 0:
+            reason = f"{reason}; {_RESEND_REQUEST}"
+        if problem.field == "spec.target.pod.uid" and pod is not None:
+            reason = f"{reason}; {_locate_uid(rules, request.metadata.namespace, pod.name)}"
+        yield structs.replace(problem, reason=reason)
+
+
+def _locate_uid(rules: ControllerRules, namespace: str, name: str) -> str:
+    pod = None if rules.pod_list is None else rules.pod_list.pods.get((namespace, name))
+    current = "" if pod is None else f", where it is now {pod.uid}"
+    return f"copy it from pods[].uid in {topics.OBSERVATION.at(rules.node)}{current}"
 
 
 def report_problems(

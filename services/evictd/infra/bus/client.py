@@ -201,16 +201,19 @@ async def subscribe(
     *,
     no_local: bool,
     listing: bool = True,
+    keeps_flag: bool = False,
     qos: int = 1,
     seconds: float = CONNECT_SECONDS,
 ) -> None:
     """Subscribe to MQTT topic filters, also requesting retained messages if `listing` is true.
 
+    With `keeps_flag`, a live message arrives as `listed` if it was published with the retain flag.
     Raises `SubscriptionRefusedError` if the broker refuses any filter.
     """
     options = SubscribeOptions(
         qos=qos,
         noLocal=no_local,
+        retainAsPublished=keeps_flag,
         retainHandling=SubscribeOptions.RETAIN_SEND_ON_SUBSCRIBE
         if listing
         else SubscribeOptions.RETAIN_DO_NOT_SEND,

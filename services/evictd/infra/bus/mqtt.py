@@ -40,6 +40,7 @@ from evictd.infra.bus.receive_queue import ReceiveQueue
 from evictd.infra.bus.retained_loss_detection import Revision, RevisionLedger
 from evictd.infra.bus.retained_message_sync import (
     ConflictHandler,
+    EditHandler,
     Intake,
     Outbox,
     UrgencyTest,
@@ -104,8 +105,8 @@ class MqttLink:
 
     Without `presence`, the link acts as a reader and publishes no status. `on_conflict` is called
     when another client publishes a higher revision on a topic this process owns, and `validate`
-    reports errors in such clients' messages. `known` holds the revisions that the broker
-    acknowledged before the last restart.
+    reports errors in such clients' messages. `report_edit` answers a changed copy of this process's
+    message. `known` holds the revisions that the broker acknowledged before the last restart.
     """
 
     def __init__(
@@ -118,6 +119,7 @@ class MqttLink:
         known: Mapping[str, Revision] | None = None,
         on_conflict: ConflictHandler = lambda _topic, _revision: True,
         validate: ValidationHandler = skip_validation,
+        report_edit: EditHandler = lambda _topic: None,
         is_urgent: UrgencyTest = is_never_urgent,
     ) -> None:
         self._router = router
@@ -132,7 +134,13 @@ class MqttLink:
         self.outbox = Outbox(is_urgent)
         self.ledger = RevisionLedger(known)
         self.intake = Intake(
-            router, self.ledger, self.outbox, presence, on_conflict, validate=validate
+            router,
+            self.ledger,
+            self.outbox,
+            presence,
+            on_conflict,
+            validate=validate,
+            report_edit=report_edit,
         )
         self.connected = asyncio.Event()
         """Set while the link is connected and has received all retained messages."""

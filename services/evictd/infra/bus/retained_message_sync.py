@@ -16,6 +16,7 @@ import structlog
 from evictd.core import bridge_topics
 from evictd.core.bounded import store_recent
 from evictd.core.protocol.constants import CLI_PARTICIPANT
+from evictd.core.validation.authorship import OUTPUT_TOPICS
 from evictd.infra.bus.presence import Presence, StatusVerdict
 from evictd.infra.bus.receive_queue import CONGESTED_LENGTH
 from evictd.infra.bus.retained_loss_detection import Revision, RevisionLedger, read_revision
@@ -39,6 +40,9 @@ Returns True to keep the topic and republish it.
 
 ValidationHandler = Callable[[Delivery], None]
 """Reports errors in another client's message on an owned topic, without acting on the message."""
+
+EditHandler = Callable[[str], None]
+"""Called with the topic on which another client has published its version of a worker's message."""
 
 UrgencyTest = Callable[[str, bytes], bool]
 """Returns whether a message, given by its topic and payload, may overtake a backlog."""
@@ -179,6 +183,7 @@ class Intake:
         on_conflict: ConflictHandler,
         *,
         validate: ValidationHandler = skip_validation,
+        report_edit: EditHandler = lambda _topic: None,
     ) -> None:
         self._router = router
         self._ledger = ledger
@@ -186,8 +191,10 @@ class Intake:
         self._presence = presence
         self._on_conflict = on_conflict
         self._validate = validate
+        self._report_edit = report_edit
         self._unconfirmed: set[str] = set()
         self._superseded: dict[str, bytes] = {}
+        self._superseded_statuses: dict[str, bytes] = {}
         self._republish_at: dict[str, float] = {}
         self._authoritative: bool | None = None
         self.marker: bytes | None = None
@@ -237,6 +244,8 @@ class Intake:
             and payload != self._router.retained.get(topic, b"")
         ):
             self._router.disown(topic)  # Repairing it would undo another command's withdrawal.
+        if payload and not listed and self._is_edit(parsed, topic, payload):
+            self._report_edit(topic)
         if topic in self._router.own:
             self._handle_owned(parsed, topic, payload, listed=listed)
         elif payload and not listed and self._is_sole_writer(parsed):
@@ -269,9 +278,13 @@ class Intake:
             if topic in self._router.retained or topic in self._ledger.received:
                 self._republish(topic)
         superseded, self._superseded = self._superseded, {}
+        statuses, self._superseded_statuses = self._superseded_statuses, {}
         self._router.listing(
             RetainedSnapshot(
-                authoritative=self._authoritative, unconfirmed=unconfirmed, superseded=superseded
+                authoritative=self._authoritative,
+                unconfirmed=unconfirmed,
+                superseded=superseded,
+                superseded_statuses=statuses,
             )
         )
 
@@ -288,6 +301,23 @@ class Intake:
             if topic not in self._router.own
             and any(topics.matches(topic_filter, topic) for topic_filter in filters)
         ]
+
+    def _is_edit(self, parsed: ParsedTopic[Any], topic: str, payload: bytes) -> bool:
+        """Return whether a message is a changed copy of this process's, or replaces its request.
+
+        Such a copy has this process's epoch. Messages of other workers have their own.
+        """
+        if self._presence is None or payload == self._router.retained.get(topic):
+            return False
+        epochs = [self._presence.epoch.epoch]
+        if parsed.kind is topics.REQUEST and topic in self._router.own:
+            epochs.append(0)
+        elif (
+            parsed.kind not in OUTPUT_TOPICS
+            or parsed.kind.writer not in self._presence.identity.roles
+        ):
+            return False
+        return (read_revision(parsed, payload) or Revision()).epoch in epochs
 
     def _is_sole_writer(self, parsed: ParsedTopic[Any]) -> bool:
         """Return whether this process is the only one allowed to publish on the topic.
@@ -345,6 +375,8 @@ class Intake:
         if listed:
             if parsed.kind is topics.DECISION and payload:
                 self._superseded[topic] = payload
+            elif parsed.kind is topics.REQUEST_STATUS and payload:
+                self._superseded_statuses[topic] = payload
             return  # Owned topics are republished after the snapshot anyway.
         self._validate(Delivery(topic=topic, payload=payload))
         if keeps_topic:

@@ -45,11 +45,13 @@ class RetainedSnapshot(Struct, frozen=True, kw_only=True):
 
     `superseded` has, by topic, the Decisions that the broker still held although this process had
     already published its own. They are not delivered, and are about to be overwritten.
+    `superseded_statuses` has the same for the statuses of requests.
     """
 
     authoritative: bool
     unconfirmed: frozenset[str] = frozenset()
     superseded: dict[str, bytes] = {}
+    superseded_statuses: dict[str, bytes] = {}
 
 
 class Listener(Protocol):

@@ -7,6 +7,7 @@ from typing import Any
 import msgspec
 from msgspec import Raw, structs
 
+from evictd.core.validation.authorship import is_hand_published
 from evictd.core.validation.decoding import Decoded, decode
 from evictd.infra.bus import Delivery
 from evictd.infra.concurrency import DECODE_ERRORS
@@ -26,6 +27,7 @@ class ObservationDecoder:
 
     def __init__(self) -> None:
         self._node = ""
+        self._is_by_hand = False
         self._pods: dict[bytes, Pod] = {}
 
     def decode(self, payload: bytes, node: str, now: datetime) -> Decoded:
@@ -49,6 +51,13 @@ class ObservationDecoder:
         reduced = msgspec.json.encode({**fields, "pods": list(map(Raw, changed))})
         decoded = decode(Observation, reduced, self._node, now)
         if decoded.problems or decoded.is_shorthand or decoded.near_misses:
+            return None
+        was_by_hand, self._is_by_hand = self._is_by_hand, is_hand_published(decoded.message)
+        # The same pod decodes differently if it is hand-written, because its labels then count.
+        if (self._pods and was_by_hand != self._is_by_hand) or (
+            self._is_by_hand and decoded.unknown_fields
+        ):
+            self._pods = {}
             return None
         known = self._pods | dict(zip(changed, decoded.message.pods, strict=True))
         self._pods = {text: known[text] for text in texts}

@@ -16,8 +16,15 @@ from evictd.core.effects import (
     emit,
 )
 from evictd.core.time import Now
+from evictd.core.validation.authorship import (
+    INPUT_TOPICS,
+    OUTPUT_TOPICS,
+    is_hand_written,
+    is_hand_written_output,
+)
 from evictd.core.validation.decoding import PROBLEMS_MAX, Decoded
 from evictd.core.validation.hand_published_samples import check_time
+from evictd.core.validation.topic_advice import explain_output_topic
 from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery
 from evictd.infra.bus.tombstones import Tombstones
@@ -40,21 +47,13 @@ LIVE_REPEAT_SECONDS = 1.0
 """Minimum time between rejection events for a payload that a client keeps publishing."""
 TEXT_CHARACTERS_MAX = 500
 """Fields and reasons can quote the payload; they are cut so that the event can be published."""
+HINTS_MAX = 3
+"""Number of unknown fields that a rejection mentions."""
 REJECTIONS_BURST = 100
 REJECTIONS_PER_SECOND = 10.0
 """Rate limit of a worker's rejection events. The next event counts the `suppressed` ones."""
 REJECTIONS_MAX = 10_000
 """Number of rejected payloads remembered for rate limiting. The oldest is dropped first."""
-REVISIONED_TOPICS = (
-    topics.PRESSURE,
-    topics.DECISION,
-    topics.REQUEST_STATUS,
-    topics.EVICTION,
-    topics.ORDER,
-    topics.ORDER_STATUS,
-    topics.STOPPED,
-)
-"""Topics that only evictd's workers write, and whose messages carry `epoch` and `rev`."""
 
 Validator = Callable[[ParsedTopic[Any], Any], Sequence[Problem]]
 """Checks the values in a decoded message and returns the problems found."""
@@ -154,7 +153,7 @@ class MessageDecoder:
         self.rejected = 0
         """Number of invalid messages received since startup."""
         self.notices: Notices | None = None
-        """Reports misspelled fields in the live messages that this worker validates, if set."""
+        """Reports ignored fields in the live messages that this worker validates, if set."""
 
     def open(self, delivery: Delivery) -> DecodedMessage | None:
         """Decode and validate a message.
@@ -169,17 +168,19 @@ class MessageDecoder:
             return DecodedMessage(parsed_topic=parsed_topic, message=None, listed=delivery.listed)
         decoded = self._decode(parsed_topic, delivery)
         if decoded.problems:
-            self.reject(parsed_topic, delivery, decoded.problems)
+            hints = decoded.near_misses + decoded.unknown_fields
+            self.reject(parsed_topic, delivery, decoded.problems, hints)
             return None
         if (message := decoded.message) is None:
             return None
-        if parsed_topic.kind in REVISIONED_TOPICS and self._revisions.is_older(
-            delivery.topic, message
-        ):
+        if parsed_topic.kind in OUTPUT_TOPICS and self._revisions.is_older(delivery.topic, message):
             return None
         is_judge = parsed_topic.kind.judge is self._role and not delivery.listed
-        if self.notices and is_judge and (text := "; ".join(decoded.near_misses)):
-            self.notices.publish(delivery.topic, "UnknownField", text, variant=text)
+        if self.notices and is_judge and parsed_topic.kind in INPUT_TOPICS:
+            ignored = decoded.near_misses
+            if is_hand_written(parsed_topic, message):
+                ignored += decoded.unknown_fields
+            self.notices.publish_all(delivery.topic, "UnknownField", ignored)
         return DecodedMessage(
             parsed_topic=parsed_topic,
             message=message,
@@ -188,12 +189,16 @@ class MessageDecoder:
         )
 
     def reject(
-        self, parsed_topic: ParsedTopic[Any], delivery: Delivery, problems: Sequence[Problem]
+        self,
+        parsed_topic: ParsedTopic[Any],
+        delivery: Delivery,
+        problems: Sequence[Problem],
+        hints: Sequence[str] = (),
     ) -> None:
         """Count an invalid MQTT message and report its errors in a `MessageRejected` event.
 
         Only the worker responsible for validating the topic publishes the event, which avoids
-        duplicates.
+        duplicates. `hints` describe unknown fields, which often explain a missing one.
         """
         self.rejected += 1
         if parsed_topic.kind.judge is not self._role:
@@ -211,6 +216,10 @@ class MessageDecoder:
         ]
         first = problems[0]
         summary = "; ".join(f"{problem.field}: {problem.reason}" for problem in problems)
+        if is_hand_written_output(parsed_topic, delivery.payload):
+            summary = f"{explain_output_topic(parsed_topic)}; {summary}"
+        elif parsed_topic.kind in INPUT_TOPICS:
+            summary = "; ".join((summary, *hints[:HINTS_MAX]))
         suppressed, self._suppressed = self._suppressed, 0
         if suppressed:
             summary += f" ({suppressed} earlier rejections were not reported)"

@@ -19,10 +19,12 @@ import structlog
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind
 from evictd.core.errors import Bug, EvictdError, HostError
+from evictd.core.validation.topic_advice import explain_output_topic
 from evictd.infra.bus import Delivery, Listener, Router
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.bus.presence import Presence, ProcessIdentity, output_filters
+from evictd.infra.bus.retain_flag_monitor import RetainFlagListener, monitor_retain_flags
 from evictd.infra.bus.retained_loss_detection import Revision
 from evictd.infra.bus.unknown_topic_monitor import TopicMonitor
 from evictd.infra.clock import Clock, SystemClock
@@ -275,6 +277,7 @@ class _Supervisor:
                 if self._link is not None:
                     background.start_soon(self._link.run)
                     background.start_soon(self._monitor_topics)
+                    background.start_soon(self._monitor_retain_flags)
                 await self._run_until_stopped()
                 background.cancel_scope.cancel()
         except BaseExceptionGroup as group:
@@ -296,6 +299,11 @@ class _Supervisor:
         evaluator, address = self._workers.get(Role.EVALUATOR), self._process.address
         if isinstance(evaluator, NoticeSource) and address is not None:
             await TopicMonitor(self._process.node, self._served, evaluator.notices).run(address)
+
+    async def _monitor_retain_flags(self) -> None:
+        controller, address = self._workers.get(Role.CONTROLLER), self._process.address
+        if isinstance(controller, RetainFlagListener) and address is not None:
+            await monitor_retain_flags(address, controller)
 
     async def _run_until_stopped(self) -> None:
         async with anyio.create_task_group() as working:
@@ -403,6 +411,7 @@ class _Supervisor:
             known=known,
             on_conflict=self._resolve_conflict,
             validate=self._validate_only,
+            report_edit=self._report_edit,
             is_urgent=self._process.extensions.is_urgent,
         )
 
@@ -464,6 +473,15 @@ class _Supervisor:
         validator = self._workers.get(parsed_topic.kind.judge)
         if isinstance(validator, ValidatingWorker):
             validator.decoder.open(delivery)
+
+    def _report_edit(self, topic: str) -> None:
+        """Tell a client that changed one of this process's messages where to publish instead."""
+        parsed_topic = topics.parse(topic)
+        for worker in self._workers.values():
+            notices = worker.decoder.notices if isinstance(worker, ValidatingWorker) else None
+            if notices is not None and parsed_topic is not None:
+                notices.publish(topic, "OutputTopic", explain_output_topic(parsed_topic))
+                return
 
     def _save_epoch(self) -> None:
         for journal in self._journals.values():

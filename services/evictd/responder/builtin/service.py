@@ -23,6 +23,7 @@ from evictd.core.validation import fields
 from evictd.core.validation_problem import Problem
 from evictd.core.workload_processes import is_process
 from evictd.infra.bus import Delivery, RetainedSnapshot
+from evictd.infra.ignored_message_events import Notices
 from evictd.infra.journal.interface import Row
 from evictd.infra.scheduling import Urgency
 from evictd.infra.worker.context import WorkerContext
@@ -204,6 +205,7 @@ class DefaultResponder:
         self.decoder = MessageDecoder(
             Role.RESPONDER, self.publisher, context.clock, validate_message
         )
+        self.decoder.notices = Notices(context.node, Role.RESPONDER, self.publisher, context.clock)
         self._process_stops = ProcessStops(context, runtimes)
         self.executor = self._process_stops.executor
         self.states: dict[str, StopState] = {}

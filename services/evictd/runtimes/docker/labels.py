@@ -12,6 +12,7 @@ from msgspec import Struct
 
 from evictd.config import seconds_of
 from evictd.config.validation.workloads import DEPENDENCY_NAME
+from evictd.core.label_values import BOOLEANS, unquote
 from evictd.core.observations import PRIORITY_MAX
 from evictd.core.restart_level import RestartLevelError, normalize_level, parse_restart_level
 from evictd.core.workload_policy import (
@@ -21,7 +22,7 @@ from evictd.core.workload_policy import (
     parse_priority,
     qualify_names,
 )
-from evictd.runtimes.label_problems import BOOLEANS, find_misspelt_protection, suggest_name, unquote
+from evictd.runtimes.label_problems import find_misspelt_protection, suggest_name
 from evictd.runtimes.settings import parse_responders
 from evictd_schemas import DeclaredResponder
 

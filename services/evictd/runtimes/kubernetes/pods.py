@@ -10,12 +10,13 @@ import msgspec
 from msgspec import Struct, structs
 
 from evictd.core.formatting import qualified_name
+from evictd.core.label_values import NEAR_PREFIX
 from evictd.core.observations import AMOUNT_MAX
 from evictd.core.pods import KUBERNETES_RUNTIME, MIRROR_ANNOTATION, SOURCE_ANNOTATION
 from evictd.core.signals.quantities import QuantityError, parse_quantity, round_away
 from evictd.core.workload_policy import RestorePolicy
 from evictd.runtimes.interface import KILLED_EXIT_CODE
-from evictd.runtimes.label_problems import NEAR_PREFIX, find_misspelt_protection, limit_problems
+from evictd.runtimes.label_problems import find_misspelt_protection, limit_problems
 from evictd.runtimes.settings import SettingsFor, apply_settings, parse_responders
 from evictd_schemas import Container, DeclaredResponder, Pod, PodResources, Resources, Volume
 

@@ -1,0 +1,41 @@
+"""Explain which parts of a valid, hand-written request or report have no effect."""
+
+from collections.abc import Iterator
+
+from evictd.core.protocol.constants import DEFAULT_RESPONDER, RequestType
+from evictd_schemas import EvictionRequestSpec, Report
+
+LISTED_REQUESTS_MAX = 3
+
+
+def describe_unused_terms(spec: EvictionRequestSpec) -> Iterator[str]:
+    """Describe the fields of a request that do not apply to its type."""
+    if spec.deadline_seconds is not None and spec.type == RequestType.SOFT:
+        yield (
+            "spec.deadlineSeconds has no effect on a Soft request;"
+            f" set spec.type to {RequestType.SOFT_WITH_DEADLINE}"
+        )
+
+
+def describe_unused_results(responder: str, report: Report) -> Iterator[str]:
+    """Describe the fields of a report that look like a result, but do not end the work."""
+    if report.failed and report.completion_time is None:
+        yield "failed has no effect without completionTime, so the responder stays Active; set both"
+    flags = {
+        "targetGone": report.target_gone,
+        "restarting": report.restarting,
+        "oomKilled": report.oom_killed,
+        "killed": report.killed,
+    }
+    for name, is_set in flags.items():
+        if is_set and responder != DEFAULT_RESPONDER:
+            yield f"{name} counts only from the built-in responder; to finish, set completionTime"
+
+
+def explain_missed_withdrawal(active_topics: list[str]) -> str:
+    """Explain a withdrawal on a topic without a request, given the requests that continue."""
+    listed = " and ".join(active_topics[:LISTED_REQUESTS_MAX])
+    return (
+        "there is no request to withdraw on this topic, so the eviction continues;"
+        f" publish the withdrawal to {listed}"
+    )

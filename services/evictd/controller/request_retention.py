@@ -1,0 +1,252 @@
+"""Keep the broker's retained requests equal to those that the controller has accepted.
+
+After a restart or reconnect, the retained messages say which requests exist. Two things keep them
+from undoing what the controller has acknowledged:
+
+1. A message that was accepted without the retain flag is published again with it.
+2. A retained request that contradicts a recorded withdrawal counts as a renewal only if the broker
+   is known to have replaced the withdrawal with it.
+
+A message arrives twice, in either order: on the main connection (`admit`), and with its retain flag
+on a second one (`observe`). The evictor's requests are exempt, since it repairs them itself.
+"""
+
+import asyncio
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, field
+from hashlib import blake2b
+from math import inf
+from typing import Any
+
+from msgspec import json
+
+from evictd.controller.withdrawals import Retention, Withdrawals
+from evictd.core import bridge_topics
+from evictd.core.bounded import store_recent
+from evictd.core.protocol.conditions import has_eviction_intent
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS
+from evictd.infra.bus import Delivery, RetainedSnapshot
+from evictd.infra.concurrency import DECODE_ERRORS
+from evictd.infra.ignored_message_events import Notices
+from evictd.infra.worker.context import WorkerContext
+from evictd.infra.worker.decoder import DecodedMessage
+from evictd_schemas import EvictionRequest, Metadata, RequestStatus, topics
+
+TOPICS_MAX = 1_000
+"""Number of topics whose latest messages are compared. The least recently used is dropped."""
+DIGESTS_MAX = 8
+"""Number of messages per topic by which one connection may be ahead of the other."""
+ECHO_SECONDS = 5.0
+"""A retained copy that has not come back after this long was refused by the broker."""
+BRIDGE_LISTING_SECONDS = 10.0
+"""For this long after a bridge connects, a live request may be the central broker's old copy."""
+
+_USE_FLAG = "publish it again with the retain flag (mosquitto_pub -r)"
+
+
+@dataclass
+class _Digests:
+    """The digests of one topic's recent messages."""
+
+    accepted: bytes | None = None
+    retained: bytes | None = None
+    """The last message, if its publisher has retained it."""
+    unretained: list[bytes] = field(default_factory=list)
+    """Messages to retain as soon as they are accepted."""
+    in_flight: list[bytes] = field(default_factory=list)
+    """The controller's copies that have not come back from the broker."""
+
+
+class RequestRetention:
+    """Retains accepted requests, and holds back outdated copies of withdrawn ones.
+
+    `find_request` and `find_published` return the controller's current request and its own
+    message on a topic.
+    """
+
+    def __init__(
+        self,
+        context: WorkerContext[Any, Any, Any],
+        notices: Notices,
+        find_request: Callable[[str], EvictionRequest | None],
+        find_published: Callable[[str], object],
+    ) -> None:
+        self._context = context
+        self._notices = notices
+        self._find_request = find_request
+        self._find_published = find_published
+        self._rolled_back: set[str] = set()
+        """Topics whose status in the current snapshot is from before their withdrawal."""
+        self._topics: dict[str, _Digests] = {}
+        self._held: dict[str, DecodedMessage] = {}
+        self._is_bridged = False
+        self._bridge_connected_seconds = -inf
+        self.bridge_topic = bridge_topics.build(context.node, bridge_topics.STATE)
+        self.withdrawals = Withdrawals(context.journal.hold)
+        self.writing_topic: str | None = None
+        """Set while the bus delivers the controller's own copy back to it."""
+
+    def restore(self, topic: str, request: EvictionRequest) -> None:
+        """Record a withdrawn request from the journal of a release that kept no such records."""
+        if not (has_eviction_intent(request) or topic in self.withdrawals or _is_exempt(topic)):
+            self.withdrawals.add(topic, request.spec.target, self._context.clock.now().utc)
+
+    def admit(self, delivery: Delivery, decoded: DecodedMessage) -> bool:
+        """Return whether to apply a valid request or deletion. Call this before applying it."""
+        topic, request = delivery.topic, decoded.message
+        if decoded.parsed_topic.participant in PRESSURE_REQUESTERS:
+            return True
+        self._held.pop(topic, None)
+        if request is None or not has_eviction_intent(request):
+            previous = self._find_request(topic)
+            if previous is not None and has_eviction_intent(previous):
+                self.withdrawals.add(topic, previous.spec.target, self._context.clock.now().utc)
+        elif not self.withdrawals.covers(topic, request.spec.target):
+            self.withdrawals.discard(topic)
+        elif delivery.listed:
+            self._held[topic] = decoded
+            return False
+        elif self._may_be_central_copy(topic):
+            self._restore_withdrawal(topic)
+            return False
+        else:
+            self.withdrawals.discard(topic)
+        if delivery.listed:
+            self._confirm_own_copy(topic)
+        else:
+            self._track(topic).accepted = _digest(delivery.payload)
+            self._compare(topic, delivery.payload)
+        return True
+
+    def compare_status(self, status_topic: str, payload: bytes) -> None:
+        """Note if the broker's retained status of a withdrawn request predates the withdrawal.
+
+        The broker has then returned to an older database, and its request is no renewal.
+        """
+        topic, own = status_topic.removesuffix("/status"), self._find_published(status_topic)
+        if topic in self.withdrawals:
+            with suppress(*DECODE_ERRORS):
+                generation = json.decode(payload, type=RequestStatus).generation
+                if not isinstance(own, RequestStatus) or generation < own.generation:
+                    self._rolled_back.add(topic)
+
+    def release(self, snapshot: RetainedSnapshot) -> Iterator[tuple[str, DecodedMessage]]:
+        """Yield the held requests that were renewed while the controller was disconnected."""
+        for status_topic, payload in snapshot.superseded_statuses.items():
+            self.compare_status(status_topic, payload)
+        held, self._held = self._held, {}
+        rolled_back, self._rolled_back = self._rolled_back, set()
+        for topic, decoded in held.items():
+            is_confirmed = self.withdrawals.get_retention(topic) == Retention.CONFIRMED
+            if snapshot.authoritative and is_confirmed and topic not in rolled_back:
+                self.withdrawals.discard(topic)
+                yield topic, decoded
+            else:
+                self._restore_withdrawal(topic)
+
+    def observe(self, topic: str, payload: bytes, *, is_retained: bool) -> None:
+        """Record a message on a request topic, in the order in which the broker received it."""
+        if _is_exempt(topic):
+            return
+        digests, digest = self._track(topic), _digest(payload)
+        if digest in digests.in_flight:
+            del digests.in_flight[: digests.in_flight.index(digest) + 1]
+            if digest == digests.accepted:
+                self._confirm_own_copy(topic)
+            return
+        if is_retained and not digests.in_flight:  # A copy in flight would overwrite the message.
+            digests.retained, digests.unretained = digest, []
+        else:
+            digests.retained, digests.unretained = None, [*digests.unretained, digest]
+            del digests.unretained[:-DIGESTS_MAX]
+        self._compare(topic, payload)
+
+    def observe_bridge(self, state: Delivery) -> None:
+        """Record the state of the local node's bridge to a central broker."""
+        if state.topic != self.bridge_topic:
+            return
+        self._is_bridged = bool(state.payload)
+        if state.payload == bridge_topics.CONNECTED:
+            self._bridge_connected_seconds = self._context.clock.now().boot_seconds
+
+    def _compare(self, topic: str, payload: bytes) -> None:
+        """Act on a message once it has arrived on both connections."""
+        digests, digest = self._track(topic), _digest(payload)
+        if digest != digests.accepted:
+            return
+        if digest == digests.retained:
+            self.withdrawals.set_retention(topic, Retention.CONFIRMED)
+        elif digest in digests.unretained:
+            del digests.unretained[: digests.unretained.index(digest) + 1]
+            self.withdrawals.set_retention(topic, Retention.MISSING)
+            self._write(topic, payload)
+            if self._has_central_copy(topic):
+                explanation = (
+                    f"the message applies, but the central broker does not keep it; {_USE_FLAG}"
+                )
+                self._notices.publish(topic, "NotRetained", explanation)
+
+    def _confirm_own_copy(self, topic: str) -> None:
+        """Record that the local broker has the withdrawal, which says nothing of a central one."""
+        if not self._has_central_copy(topic):
+            self.withdrawals.set_retention(topic, Retention.CONFIRMED)
+
+    def _restore_withdrawal(self, topic: str) -> None:
+        current, payload = self._find_request(topic), b""
+        if current is None:
+            self._context.bus.relay(f"{topic}/status", b"", retain=True)
+        else:
+            metadata = Metadata(deletion_timestamp=current.metadata.deletion_timestamp)
+            payload = json.encode(EvictionRequest(spec=current.spec, metadata=metadata))
+        self._track(topic).accepted = _digest(payload)
+        self.withdrawals.set_retention(topic, Retention.MISSING)
+        self._write(topic, payload)
+        explanation = (
+            "the broker still had this request, but it was withdrawn and stays so;"
+            " to renew it, publish it again"
+        )
+        self._notices.publish(topic, "WithdrawnRequest", explanation)
+
+    def _write(self, topic: str, payload: bytes) -> None:
+        digests, digest = self._track(topic), _digest(payload)
+        digests.in_flight = [*digests.in_flight, digest][-DIGESTS_MAX:]
+        self.writing_topic = topic
+        try:
+            self._context.bus.relay(topic, payload, retain=True)
+        finally:
+            self.writing_topic = None
+        asyncio.get_running_loop().call_later(ECHO_SECONDS, self._report_refusal, topic, digest)
+
+    def _report_refusal(self, topic: str, digest: bytes) -> None:
+        digests = self._topics.get(topic)
+        if digests is None or digest not in digests.in_flight:
+            return
+        digests.in_flight.remove(digest)
+        explanation = (
+            f"the message applies, but the broker did not let the controller retain it; {_USE_FLAG}"
+        )
+        self._notices.publish(topic, "NotRetained", explanation)
+
+    def _may_be_central_copy(self, topic: str) -> bool:
+        """Return whether a bridge may be repeating a request that the center still retains."""
+        seconds = self._context.clock.now().boot_seconds - self._bridge_connected_seconds
+        is_missing = self.withdrawals.get_retention(topic) == Retention.MISSING
+        return is_missing and self._has_central_copy(topic) and seconds < BRIDGE_LISTING_SECONDS
+
+    def _has_central_copy(self, topic: str) -> bool:
+        return self._is_bridged and topic.startswith(bridge_topics.build(self._context.node, ""))
+
+    def _track(self, topic: str) -> _Digests:
+        digests = self._topics.get(topic) or _Digests()
+        store_recent(self._topics, topic, digests, TOPICS_MAX)
+        return digests
+
+
+def _is_exempt(topic: str) -> bool:
+    parsed = topics.parse(topic)
+    return parsed is None or parsed.participant in PRESSURE_REQUESTERS
+
+
+def _digest(payload: bytes) -> bytes:
+    return blake2b(payload, digest_size=16).digest()

@@ -1,0 +1,65 @@
+"""Tell the author of a hand-written message what to use instead of an unknown field."""
+
+import re
+from collections.abc import Iterator, Mapping
+from itertools import islice
+
+from msgspec import inspect
+
+from evictd.core.validation.misspelled_fields import KEY_LENGTH_MAX
+from evictd.core.validation.misspelled_safety_fields import explain_near_miss, normalize_key
+from evictd_schemas import EvictionRequest, EvictionRequestSpec, Observation, Pod, Report
+from evictd_schemas.common import PodTarget, Target
+from evictd_schemas.observation import MemoryStatistics, PodStatistics
+
+LISTED_FIELDS_MAX = 15
+"""The fields of a larger object are not listed."""
+NESTED_KEYS_MAX = 20
+"""Keys of an unknown object that are compared with the safety fields."""
+
+_REQUEST = {
+    r"(is)?(cancel|withdraw|abort|revoke|delete$|deleted).*": "to withdraw the request, set"
+    " spec.intent to Withdrawn",
+    r"force.*|hard|immediate.*|now": "to skip the responders, set spec.type to Hard",
+    r"timeout.*": "for a deadline, set spec.type to SoftWithDeadline and spec.deadlineSeconds",
+    r"namespace|node(name)?": "the topic names the node and the namespace",
+}
+_MEMORY = {r"mem.+|mem|ram.*|rss|workingset.*": "use stats.memory.workingSetBytes"}
+_REMEDIES: Mapping[type, Mapping[str, str]] = {
+    EvictionRequest: _REQUEST,
+    EvictionRequestSpec: _REQUEST,
+    Target: _REQUEST,
+    PodTarget: _REQUEST,
+    Report: {
+        r"state|status|phase|result|succeeded|conditions": "to finish, set completionTime, and"
+        " also failed if the work failed"
+    },
+    Observation: {
+        r"(node)?conditions?|.*pressure": "evictd derives conditions from signals, such as"
+        " memory.available"
+    },
+    Pod: _MEMORY,
+    PodStatistics: _MEMORY,
+    MemoryStatistics: {r"bytes|used.*|current|value": "use workingSetBytes"},
+}
+"""What to do instead, by type of object and a pattern of the normalized key."""
+
+
+def suggest_remedy(message_type: type, struct: inspect.StructType, key: str, value: object) -> str:
+    """Return the advice for an unknown field of `struct` that resembles no known one."""
+    names = [field.encode_name for field in struct.fields]
+    fallback = "docs/reference/mqtt-protocol.md describes the fields"
+    if len(names) <= LISTED_FIELDS_MAX:
+        listed = (name for name in names if name not in ("epoch", "rev"))
+        fallback = f"the fields here are {', '.join(listed)}"
+    return next(_list_remedies(message_type, struct.cls, key, value), fallback)
+
+
+def _list_remedies(message_type: type, struct: type, key: str, value: object) -> Iterator[str]:
+    for inner in islice(value, NESTED_KEYS_MAX) if isinstance(value, dict) else ():
+        if reason := explain_near_miss(message_type, inner[:KEY_LENGTH_MAX]):
+            yield f"its {inner[:KEY_LENGTH_MAX]} is a {reason}"
+    word = normalize_key(key[:KEY_LENGTH_MAX])
+    for pattern, remedy in _REMEDIES.get(struct, {}).items():
+        if re.fullmatch(pattern, word):
+            yield remedy
