@@ -96,3 +96,14 @@ def test_error_hides_a_misplaced_notification_url(section):
     with pytest.raises(InputError, match=r"ntfy://\(not shown\)") as caught:
         parse("notifications: " + section.format("'ntfy://host/topic'"))
     assert "topic" not in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("content", "url", "count"), [("", "a://own", 0), ("urls: ['a://other']", "a://other", 1)]
+)
+def test_urls_that_the_notifications_file_replaces_get_a_warning(tmp_path, content, url, count):
+    (tmp_path / "urls").write_text(content)
+    variables = {"EVICTD_NOTIFICATIONS_FILE": str(tmp_path / "urls")}
+    loaded = load_text("notifications: {urls: ['a://own']}", "f", variables=variables)
+    assert loaded.configuration.notifications.urls == (url,)
+    assert ["is ignored because" in item.text for item in loaded.warnings] == [True] * count

@@ -112,7 +112,11 @@ def test_malformed_keep_entry_fails_config_check_but_not_up(stack: ComposeStack)
 
 def test_new_file_serves_demo_nodes_and_needs_no_restart(stack: ComposeStack) -> None:
     shutil.copytree(ROOT / "examples/messages", stack.checkout / "examples/messages")
-    variables = {**stack.variables, "XDG_CONFIG_HOME": str(stack.checkout / "clients")}
+    variables = {
+        **stack.variables,
+        "COMPOSE_PROJECT_NAME": stack.project,
+        "XDG_CONFIG_HOME": str(stack.checkout / "clients"),
+    }
     stack = replace(stack, variables=variables)
     stack.compose("up", "-d", "--no-build")
     run_cli(stack, "init", LOCAL, "--update")

@@ -23,7 +23,7 @@ from evictd.config.kubelet.flags import SEPARATORS, signal_map
 from evictd.config.kubelet.formats import NormalizedTree, normalize_text, normalize_tree
 from evictd.config.kubernetes import with_kubernetes_defaults
 from evictd.config.overrides import parse_environment, parse_flags, select_variables
-from evictd.config.parser import Mapping, Node, Scalar, TreeReader, parse_document, read_file
+from evictd.config.parser import Items, Mapping, Node, Scalar, TreeReader, parse_document, read_file
 from evictd.config.referenced_files import ReferencedFiles
 from evictd.config.validation import settings
 from evictd.core.type_info import type_info
@@ -213,7 +213,7 @@ def merge_layers(lower: Node, upper: Node) -> Node:
 
 
 def override_warnings(lower: Node, upper: Node, path: KeyPath = ()) -> Iterator[ConfigProblem]:
-    """Warn when an environment variable discards a file's per-signal setting or `sources` value.
+    """Warn when an environment variable discards a file's signal, `sources` value or URLs.
 
     This is easy to miss: the Compose files set `sources` paths without the operator doing so.
     """
@@ -225,6 +225,9 @@ def override_warnings(lower: Node, upper: Node, path: KeyPath = ()) -> Iterator[
                 elif len(path) == 1 and path[0] in SEPARATORS:
                     text = f"is ignored because {upper.place} replaces all of {path[0]}"
                     yield ConfigProblem(place=key.place, path=(*path, key.text), text=text)
+        case Items(items=items), Items() if items and path == ("notifications", "urls"):
+            text = f"is ignored because {upper.place} also sets it; keep all URLs in one place"
+            yield ConfigProblem(place=lower.place, path=path, text=text)
         case Scalar(text=old), Scalar(text=new) if path[:1] == ("sources",) and old != new:
             text = f"is ignored because {upper.place} sets it to {new}"
             yield ConfigProblem(place=lower.place, path=path, text=text)
