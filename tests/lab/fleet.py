@@ -91,11 +91,12 @@ class Client:
         """The command for a `MosquittoSubscriber`, without topic filters."""
         return (*self.network.prefix, "mosquitto_sub", *self.options)
 
-    def publish(self, topic: str, content: Any) -> bool:
-        """Retain JSON, or delete the topic for None. Return whether the broker accepted it."""
+    def publish(self, topic: str, content: Any, *, retain: bool = True) -> bool:
+        """Publish JSON, or delete the topic for None. Return whether the broker accepted it."""
         payload = ("-n",) if content is None else ("-m", json.dumps(content))
+        flags = ("-r",) if retain else ()
         result = self.network.run(
-            "mosquitto_pub", *self.options, "-r", "-q", "1", "-t", topic, *payload
+            "mosquitto_pub", *self.options, *flags, "-q", "1", "-t", topic, *payload
         )
         return result.returncode == 0 and not result.stderr
 

@@ -112,6 +112,27 @@ def test_center_that_lost_its_database_takes_its_messages_along(fleet: Fleet) ->
     assert node.cgroups.workloads["withdrawn"].sigterm_count == 0
 
 
+def test_unretained_withdrawal_outlasts_the_centers_copy_of_the_request(fleet: Fleet) -> None:
+    node = fleet.nodes["a"]
+    node.call("hold", "1h", "--file")
+    (observation,) = fleet.login().retained(f"{node.root}/observation").values()
+    pod = next(pod for pod in observation["pods"] if pod["name"] == "withdrawn")
+    path, message = request(pod)
+    topic = f"{node.root}/{path}"
+    assert fleet.login().publish(topic, message)
+    wait("the request is accepted", lambda: node.client.retained(f"{topic}/status"))
+    assert fleet.login().publish(topic, request(pod, intent="Withdrawn")[1], retain=False)
+    until("the flag is asked for", lambda: "central broker does not keep it" in node.log("up"))
+
+    node.end()
+    node.start("up")
+    until("the center's copy is ignored", lambda: "was withdrawn and stays so" in node.log("up"))
+    node.call("hold", "--end", "--file")
+    assert "was evicted" in call(fleet, "request", "late", "--wait")
+    assert node.client.retained(topic)[topic]["spec"]["intent"] == "Withdrawn"
+    assert node.cgroups.workloads["withdrawn"].sigterm_count == 0
+
+
 def test_request_expires_during_an_outage(fleet: Fleet) -> None:
     node = fleet.nodes["a"]
     with cut_bridge(fleet):

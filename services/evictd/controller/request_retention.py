@@ -98,6 +98,8 @@ class RequestRetention:
         if decoded.parsed_topic.participant in PRESSURE_REQUESTERS:
             return True
         self._held.pop(topic, None)
+        if request is None and self._find_request(topic) is None and topic not in self.withdrawals:
+            return True  # Copying deletions of arbitrary topics would be unbounded.
         if request is None or not has_eviction_intent(request):
             previous = self._find_request(topic)
             if previous is not None and has_eviction_intent(previous):

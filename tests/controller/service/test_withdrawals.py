@@ -96,6 +96,14 @@ async def test_reconnecting_bridge_does_not_revive_a_request(harness: Controller
     assert harness.names() == ["pod-1-web", "pod-2-web"]
 
 
+async def test_deletion_of_an_unknown_request_is_not_copied(harness: ControllerHarness) -> None:
+    await harness.begin()
+    harness.router.retained[TOPIC] = b"rejected"
+    await deliver(harness, b"")
+    observe(harness, b"", is_retained=False)
+    assert harness.router.retained[TOPIC] == b"rejected"
+
+
 async def test_records_are_bounded(
     harness: ControllerHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
