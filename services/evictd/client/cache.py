@@ -255,7 +255,9 @@ class Cache:
 
 def _is_other_object(message: object) -> bool:
     """Return whether a message decodes as an Eviction only because all its fields are optional."""
-    return isinstance(message, Eviction) and (
+    if not isinstance(message, Eviction) or message.epoch:  # A controller wrote it.
+        return False
+    return (
         message.kind != "Eviction" or message.spec.target.pod is None or not message.metadata.name
     )
 
