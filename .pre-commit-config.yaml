@@ -35,3 +35,8 @@ repos:
         entry: .ci/tool actionlint
         language: system
         files: ^\.github/workflows/
+      - id: shellcheck
+        name: ShellCheck
+        entry: .ci/tool shellcheck
+        language: system
+        files: ^(install|deploy/evictd-command\.sh)$

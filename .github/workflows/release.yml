@@ -1,4 +1,5 @@
-# Builds the files of a tagged release and keeps them as workflow artifacts. Nothing is published.
+# Builds the files of a tagged release and keeps them as workflow artifacts. Only if the repository
+# variable RELEASE_IMAGE is set does it also push the image.
 name: release
 
 on:
@@ -61,3 +62,24 @@ jobs:
           name: image
           path: ${{ runner.temp }}/evictd-image.tar
           if-no-files-found: error
+
+  push:
+    if: vars.RELEASE_IMAGE != ''
+    needs: [test, image]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      packages: write
+    steps:
+      - uses: actions/download-artifact@v8
+        with:
+          name: image
+      - name: Push the archive that was built
+        env:
+          RELEASE_IMAGE: ${{ vars.RELEASE_IMAGE }}
+          REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
+          # The workflow's own token goes to no registry but GitHub's.
+          REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN || startsWith(vars.RELEASE_IMAGE, 'ghcr.io/') && github.token || '' }}
+        run: |
+          printenv REGISTRY_TOKEN | skopeo login --username "$REGISTRY_USER" --password-stdin "${RELEASE_IMAGE%%/*}"
+          skopeo copy --all oci-archive:evictd-image.tar "docker://$RELEASE_IMAGE:${GITHUB_REF_NAME#v}"

@@ -27,7 +27,7 @@ services:
     command: [python3, server.py, green]
 
   proxy:
-    image: nginx:1.28-alpine
+    image: nginx:1.30-alpine
     volumes: ["./nginx.conf:/etc/nginx/nginx.conf:ro,z"]
 
   client:

@@ -15,6 +15,7 @@ LINTERS = [
     "ruff format --check .",
     "tool biome lint --error-on-warnings",
     "tool actionlint",
+    "tool shellcheck install deploy/evictd-command.sh",
     "mypy",
     "lint-imports",
     "mkdocs build --strict",
@@ -113,3 +114,11 @@ def test_workflow_tests_the_image_and_its_python() -> None:
     assert jobs["deployments"]["steps"][-3:] == [
         {"run": f".ci/deployments {step}"} for step in ("build", "stack", "single")
     ]
+
+
+def test_release_pushes_only_a_tested_image_and_only_if_the_owner_asks() -> None:
+    workflow = yaml.safe_load((ROOT / ".github/workflows/release.yml").read_text())
+    push = workflow["jobs"].pop("push")
+    assert (push["if"], push["needs"]) == ("vars.RELEASE_IMAGE != ''", ["test", "image"])
+    assert workflow["permissions"] == {"contents": "read"}
+    assert not re.search(r"permissions|secrets|login|--push", yaml.safe_dump(workflow["jobs"]))
