@@ -37,6 +37,7 @@ repos:
         files: ^\.github/workflows/
       - id: shellcheck
         name: ShellCheck
-        entry: .ci/tool shellcheck
+        entry: .ci/tool shellcheck --external-sources --check-sourced install deploy/evictd-command.sh
         language: system
-        files: ^(install|deploy/evictd-command\.sh)$
+        files: ^(install$|deploy/installer/|deploy/evictd-command)
+        pass_filenames: false

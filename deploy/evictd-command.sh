@@ -30,4 +30,6 @@ echo "warning: the container 'evictd' is $status, so this host is not protected;
 cd "$(docker container inspect --format '{{index .Config.Labels "com.docker.compose.project.working_dir"}}' evictd)"
 unset COMPOSE_FILE COMPOSE_PROJECT_NAME
 $interactive || exec </dev/null
-exec docker compose run --rm --no-deps --label evictd.role=command evictd "${@:-status}"
+set -- --rm --no-deps --label evictd.role=command evictd "${@:-status}"
+$terminal || set -- -T "$@"
+exec docker compose run "$@"

@@ -15,7 +15,7 @@ LINTERS = [
     "ruff format --check .",
     "tool biome lint --error-on-warnings",
     "tool actionlint",
-    "tool shellcheck install deploy/evictd-command.sh",
+    "tool shellcheck --external-sources --check-sourced install deploy/evictd-command.sh",
     "mypy",
     "lint-imports",
     "mkdocs build --strict",

@@ -1,0 +1,88 @@
+# shellcheck shell=sh
+# Starts evictd with a new image, or returns to the old one.
+
+# The tag keeps the old image from being reclaimed while it may still be needed.
+PREVIOUS_IMAGE=evictd:previous
+
+start_service() { docker compose up --detach --no-deps evictd && evictd wait >/dev/null; }
+
+obtain_image() {
+  if [ -z "$published" ]; then
+    step "Building the image"
+    docker build --tag "$IMAGE" "$CHECKOUT" || fail "the image could not be built"
+    return
+  fi
+  step "Pulling $published"
+  docker pull "$published" || add_note "$published could not be pulled, so its local copy was used."
+  docker tag "$published" "$IMAGE" 2>/dev/null || fail "found no image $published"
+}
+
+check_configuration() {
+  step "Checking the configuration"
+  if [ -e "$NEEDS_INIT" ] && [ ! -e evictd-config/evictd.yaml ]; then
+    run_once evictd init >"$work/output" 2>&1 || { cat "$work/output" >&2 && fail "'evictd init' failed"; }
+    grep '^warning' "$work/output" || true
+  fi
+  rm -f "$NEEDS_INIT"
+  run_once evictd config check >/dev/null ||
+    fail "the new image cannot use the configuration. Messages call $directory/evictd-config /etc/evictd."
+}
+
+# Undoes a failed or interrupted run, and says whether evictd is running.
+roll_back() {
+  status=$?
+  trap '' INT TERM HUP PIPE
+  set +e
+  [ -z "$is_replacing" ] || docker logs --tail 20 evictd >&2
+  rm -f "evictd-config/$URLS.new"
+  for file in compose.yml .env; do
+    if [ -e "$work/$file" ]; then cmp -s "$work/$file" "$file" || cat "$work/$file" >"$file"; else rm -f "$file"; fi
+  done
+  rm -rf "$work"
+  [ -z "$previous" ] || { docker tag "$PREVIOUS_IMAGE" "$IMAGE" && docker image rm "$PREVIOUS_IMAGE"; } >/dev/null
+  if [ -n "$is_replacing" ] && [ -n "$previous" ] && start_service; then
+    say "The upgrade failed. evictd runs with the previous image again." >&2
+  elif [ -z "$is_replacing" ] && [ "$(inspect '{{.State.Status}}')" = running ]; then
+    say "The running evictd was not changed." >&2
+  elif [ -n "$previous" ]; then
+    say "This host may be unprotected. See 'docker logs evictd'." >&2
+  else
+    [ -z "$is_replacing" ] || docker compose rm --stop --force evictd >/dev/null 2>&1
+    say "evictd is not running, so this host is not protected." >&2
+  fi
+  exit "$status"
+}
+
+deploy() {
+  work=$(mktemp -d) is_replacing='' previous=$(inspect '{{.Image}}')
+  [ -n "$previous" ] || [ -e "$NEEDS_INIT" ] || previous=$(docker images --quiet "$IMAGE")
+  # With the containerd image store, an image can be gone while its container still runs.
+  if [ -n "$previous" ] && ! docker tag "$previous" "$PREVIOUS_IMAGE" 2>/dev/null; then
+    say "warning: the running image no longer exists, so a failed start cannot be undone" >&2
+    previous=''
+  fi
+  cp compose.yml "$work"
+  [ ! -e .env ] || cp .env "$work"
+  trap roll_back EXIT
+  update_files
+  obtain_image
+  check_configuration
+  [ -z "$notify" ] || save_url
+  step "Starting evictd"
+  is_replacing=yes
+  start_service || fail "evictd did not start"
+  trap - EXIT
+  rm -rf "$work"
+  cp "$SHIPPED" "$BASELINE"
+  [ -z "$previous" ] || docker image rm "$PREVIOUS_IMAGE" >/dev/null 2>&1 || true
+  # Compose keeps a container whose image is unchanged, although its files may have been edited.
+  reload_configuration
+}
+
+reload_configuration() {
+  reloaded=$(evictd reload 2>&1) || fail "evictd runs, but did not accept its configuration: $reloaded"
+  case $reloaded in *"needs restart"*)
+    add_note "Some edited settings need 'docker restart evictd'. 'evictd reload' lists them."
+    ;;
+  esac
+}
