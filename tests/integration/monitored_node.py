@@ -51,14 +51,14 @@ def run_monitored_node(directory: Path, **sections: object) -> Iterator[Monitore
 
 
 @contextmanager
-def run_webhook(port=0):
+def run_webhook(port=0, status=200):
     """Yield an Apprise URL and the messages that it has received."""
     messages = []
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self):
             messages.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
-            self.send_response(200)
+            self.send_response(status)
             self.end_headers()
 
     with HTTPServer(("127.0.0.1", port), Handler) as server:

@@ -6,6 +6,7 @@ import msgspec
 from tests.integration.deployment import LOCAL_NODE, until
 from tests.integration.monitored_node import run_monitored_node, run_webhook
 
+from evictd.gateway.notifications.apprise_process import deliver
 from evictd_schemas import Event
 
 
@@ -32,6 +33,15 @@ def test_eviction_is_delivered_although_another_url_fails(tmp_path):
     assert "notifications.urls[1] (json): sent" in result.stdout
     assert "failed to send a notification" in log
     assert "hunter2" not in log + result.stdout + result.stderr
+
+
+async def test_reason_for_a_refusal_does_not_quote_the_secret_topic():
+    with run_webhook(status=403) as (url, messages):
+        url = url.replace("json://", "ntfy://").replace("/hook", "/my-secret-topic")
+        reason = await deliver(url, "title", "body", "info")
+    assert [item["topic"] for item in messages] == ["my-secret-topic"]
+    assert "topic '(not shown)'" in reason
+    assert "403" in reason
 
 
 def test_restart_does_not_repeat_a_notification(tmp_path):

@@ -7,14 +7,19 @@ on standard input.
 
 import json
 import logging
+import re
 import sys
+from urllib.parse import unquote
 
 import anyio
 
+from evictd.core.redaction import REDACTED
 from evictd.infra.apprise_installation import NOT_INSTALLED, is_installed
 
 TIMEOUT_SECONDS = 60.0
 REASON_LENGTH_MAX = 300
+URL_PART = re.compile(r"[^/:@?&=#]{4,}")
+"""Shorter parts are no secrets, and could match a status code."""
 
 
 def describe_target(index: int, url: str) -> str:
@@ -38,7 +43,17 @@ async def deliver(url: str, title: str, body: str, severity: str) -> str | None:
     if result.returncode == 0:
         return None
     lines = result.stderr.decode(errors="replace").splitlines()
-    return lines[-1][:REASON_LENGTH_MAX] if lines else f"exit status {result.returncode}"
+    if not lines:
+        return f"exit status {result.returncode}"
+    return _hide_url(lines[-1], url)[:REASON_LENGTH_MAX]
+
+
+def _hide_url(reason: str, url: str) -> str:
+    """Remove each part of the URL. Depending on the service, any of them can be the secret."""
+    parts = set(URL_PART.findall(url.partition("://")[2]))
+    longest_first = sorted({*parts, *map(unquote, parts)}, key=len, reverse=True)
+    pattern = "|".join(map(re.escape, longest_first))
+    return re.sub(rf"(?<![^\W_])(?:{pattern})(?![^\W_])", REDACTED, reason) if parts else reason
 
 
 def _main() -> int | str:
