@@ -66,9 +66,11 @@ def test_dependency_of_a_protected_workload_is_not_listed_as_stoppable():
             "reclaim: {buildCache: {enabled: false}, truncateLogs: {enabled: true}}",
             "dangling images, the contents of unrotated logs",
         ),
+        ("profile: kubelet\nreclaim: {deadContainers: {enabled: true}}", "nothing"),
         (
-            "profile: kubelet\nreclaim: {deadContainers: {enabled: true}}",
-            "dangling images, unused build cache, exited containers",
+            "profile: kubelet\n"
+            "reclaim: {unusedImages: {enabled: true}, buildCache: {enabled: false}}",
+            "dangling images, unused tagged images (from 85% disk usage down to 80%)",
         ),
     ],
 )

@@ -30,6 +30,13 @@ STOPPED_AS_CAUSE = "Only as the cause"
 PROTECTED = "Protected"
 UNLISTED = "Unlisted, left running"
 
+DELETED_DATA = {
+    DANGLING_IMAGES: "dangling images",
+    BUILD_CACHE: "unused build cache",
+    UNUSED_IMAGES: "unused tagged images",
+    DEAD_CONTAINERS: "exited containers",
+    TRUNCATE_LOGS: "the contents of unrotated logs",
+}
 LAST_RESORTS = {
     LastResort.STEER: "becomes the kernel's first victim",
     LastResort.EVICT: "is stopped",
@@ -90,17 +97,17 @@ def _describe_last_resort(rules: Rules) -> Iterator[str]:
 
 
 def _describe_deletions(rules: Rules, reclaim: Reclaim) -> Iterator[str]:
-    """Describe each enabled reclaim step. The kubelet's steps obey the same switches."""
-    images = "unused tagged images"
-    if (policy := rules.image_gc) is not None:
-        images += f" (also from {policy.high_percent}% disk usage down to {policy.low_percent}%)"
-    steps = {
-        DANGLING_IMAGES: (reclaim.dangling_images.enabled, "dangling images"),
-        BUILD_CACHE: (reclaim.build_cache.enabled, "unused build cache"),
-        UNUSED_IMAGES: (reclaim.unused_images.enabled, images),
-        DEAD_CONTAINERS: (reclaim.dead_containers.enabled, "exited containers"),
-        TRUNCATE_LOGS: (rules.log_truncation is not None, "the contents of unrotated logs"),
-    }
-    for step, (is_enabled, description) in steps.items():
-        if is_enabled and (rules.reclaim_steps is None or step in rules.reclaim_steps):
-            yield description
+    """Describe each enabled reclaim step."""
+    steps, policy = rules.reclaim_steps, rules.image_gc
+    if steps is None:  # No engine has the kubelet's steps, which leaves image garbage collection.
+        switches = {
+            DANGLING_IMAGES: reclaim.dangling_images.enabled,
+            BUILD_CACHE: reclaim.build_cache.enabled,
+            UNUSED_IMAGES: True,
+        }
+        steps = tuple(step for step, is_on in switches.items() if is_on and policy is not None)
+    for step in steps:
+        text = DELETED_DATA[step]
+        if step == UNUSED_IMAGES and policy is not None:
+            text += f" (from {policy.high_percent}% disk usage down to {policy.low_percent}%)"
+        yield text
