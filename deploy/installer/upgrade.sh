@@ -3,8 +3,23 @@
 
 # The tag keeps the old image from being reclaimed while it may still be needed.
 PREVIOUS_IMAGE=evictd:previous
+# Longer than the timeout of `evictd wait`, which explains what is missing.
+START_SECONDS=200
 
-start_service() { docker compose up --detach --no-deps evictd && evictd wait >/dev/null; }
+read_state() { inspect '{{.State.Status}} {{.State.StartedAt}}'; }
+
+# Fails as soon as the container exits, since the host is then unprotected. The engine may never
+# end an exec in such a container, so the wait runs in the background.
+start_service() {
+  docker compose up --detach --no-deps evictd || return
+  started=$(read_state)
+  timeout "$START_SECONDS" docker exec evictd evictd wait >/dev/null &
+  while kill -0 $! 2>/dev/null; do
+    [ "$(read_state)" = "running ${started#* }" ] || kill $! 2>/dev/null || true
+    sleep 1
+  done
+  wait $! 2>/dev/null
+}
 
 obtain_image() {
   if [ -z "$published" ]; then
@@ -40,7 +55,8 @@ roll_back() {
   done
   rm -rf "$work"
   [ -z "$previous" ] || { docker tag "$PREVIOUS_IMAGE" "$IMAGE" && docker image rm "$PREVIOUS_IMAGE"; } >/dev/null
-  if [ -n "$is_replacing" ] && [ -n "$previous" ] && start_service; then
+  # After a lost SSH connection, Compose would end at its first line of output.
+  if [ -n "$is_replacing" ] && [ -n "$previous" ] && start_service >/dev/null 2>&1; then
     say "The upgrade failed. evictd runs with the previous image again." >&2
   elif [ -z "$is_replacing" ] && [ "$(inspect '{{.State.Status}}')" = running ]; then
     say "The running evictd was not changed." >&2
