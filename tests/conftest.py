@@ -63,6 +63,8 @@ LONG_MODULES = (
     "lab/test_compose.py",
     "lab/test_single_container.py",
     "lab/test_fresh_clone.py",
+    "lab/test_install.py",
+    "lab/test_install_safeguards.py",
     "lab/test_first_host.py",
     "lab/test_example_projects.py",
     "lab/test_smoke.py",

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
 from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, DockerEngine, run_builder
@@ -195,6 +196,22 @@ def build_stack(engine: Any) -> ComposeStack:
     with run_builder() as builder:
         engine.docker("load", f"--input={_build_archive(builder)}", seconds=PREPARATION_SECONDS)
     return ComposeStack(engine=engine, variables={"DOCKER_SOCKET": str(engine.socket)})
+
+
+def load_release(engine: Any, commit: str) -> str:
+    """Give the engine the image of an earlier commit, and return its name. Needs the Git history."""
+    image = f"evictd:{commit}"
+    with TemporaryDirectory() as directory, run_builder() as builder:
+        checkout, archive = Path(directory, "checkout"), Path(directory, "image.tar")
+        builder.run("git", "-c", "safe.directory=*", "clone", "--quiet", str(ROOT), str(checkout))
+        builder.run("git", "checkout", "--quiet", commit, directory=checkout)
+        files, variables = (*FULL, "tests/lab/engine/compose.build.yml"), {"EVICTD_IMAGE": image}
+        stack = ComposeStack(engine=builder, variables=variables, files=files, checkout=checkout)
+        stack.compose("build", seconds=PREPARATION_SECONDS)
+        builder.docker("save", f"--output={archive}", image, seconds=PREPARATION_SECONDS)
+        builder.docker("image", "rm", image)
+        engine.docker("load", f"--input={archive}", seconds=PREPARATION_SECONDS)
+    return image
 
 
 def build_image(builder: DockerEngine) -> None:

@@ -8,6 +8,7 @@ the host, and `lastResort` is `none`, because the container sees the machine's r
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -25,7 +26,10 @@ from tests.lab.single_container import SingleContainer
 BUILT_IMAGE = "evictd:built"
 SHOP = {"shop-app-1", "shop-db-1", "shop-worker-1"}
 SCRIPT_SECONDS = 300
-FILES_UNDER_TEST = ("install", "deploy/compose.single.yml", "deploy/evictd-command.sh")
+FILES_UNDER_TEST = (
+    *(ROOT / name for name in ("install", "deploy/compose.single.yml", "deploy/evictd-command.sh")),
+    *(ROOT / "deploy/installer").iterdir(),
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -79,11 +83,22 @@ class Operator:
             "memory": {"cgroup": f"/{self.host.engine.cgroup}"},
         }
         settings = f"ENV EVICTD_LAST_RESORT=none EVICTD_SOURCES='{json.dumps(sources)}'"
-        (self.clone / "Dockerfile").write_text("\n".join((f"FROM {base}", settings, *instructions)))
+        lines = (f"FROM {base}", settings, *instructions)
+        (self.clone / "Dockerfile").write_text("\n".join(lines) + "\n")
 
     def inspect(self, template: str, container: str = "evictd") -> str:
         output = self.host.engine.docker("container", "inspect", f"--format={template}", container)
         return str(output.strip())
+
+    def describe_state(self) -> tuple[str, str, list[str]]:
+        """Return the history, the broker's login and the stopped workloads."""
+        evictd = self.host.evictd
+        stopped = re.findall(r"^stopped: +(\S+/\S+)", evictd("status"), re.MULTILINE)
+        return evictd("history", "-o", "json"), evictd("client-config"), stopped
+
+    def stop_worker(self) -> None:
+        self.host.evictd("request", "shop/worker", "--wait")
+        self.host.until("the stop is recorded", lambda: self.describe_state()[2])
 
     def read_files(self) -> dict[str, bytes]:
         """Return the content of every file in the installation's directory."""
@@ -103,8 +118,8 @@ def prepare_operator(engine: Any, home: Path) -> Iterator[Operator]:
     """Clone the repository and start the project `shop`. Leaves only images on the engine."""
     clone = home / "clone"
     engine.run("git", "-c", "safe.directory=*", "clone", "--quiet", str(ROOT), str(clone))
-    for name in FILES_UNDER_TEST:  # with uncommitted changes, but the committed permissions
-        shutil.copyfile(ROOT / name, clone / name)
+    for file in FILES_UNDER_TEST:  # with uncommitted changes, but the committed permissions
+        shutil.copyfile(file, clone / file.relative_to(ROOT))
     # An evictd in the test's own virtual environment would count as another program.
     path = engine.environment["PATH"].split(":")
     path = [f"{home}/.local/bin", *(item for item in path if not Path(item, "evictd").exists())]

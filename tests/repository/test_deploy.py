@@ -289,7 +289,7 @@ def test_shipped_configuration_is_frozen() -> None:
 def test_manual_has_no_copy_of_the_single_container_that_could_become_outdated() -> None:
     pages = (ROOT / "README.md", *ROOT.glob("docs/**/*.md"))
     assert [page.name for page in pages if "container_name: evictd" in page.read_text()] == []
-    assert f"cp {SINGLE} " in (ROOT / "docs/operating/protect-your-first-host.md").read_text()
+    assert f"cp {SINGLE} " in (ROOT / "docs/deployments/the-single-container.md").read_text()
 
 
 def test_single_container_starts_with_the_default_stacks_settings() -> None:

@@ -15,18 +15,15 @@ from tests.lab.compose_checkout import (
     start_workload,
     wait_until_observed,
 )
-from tests.lab.compose_stack import FULL, ROOT, ComposeStack, build_stack
+from tests.lab.compose_stack import ROOT, build_stack, load_release
 from tests.lab.conftest import (  # noqa: F401  # for the fixture
     ENGINE_SCRIPT,
-    PREPARATION_SECONDS,
     docker_engine,
-    run_builder,
 )
 
 pytestmark = pytest.mark.timeout(1800)
 
-RELEASES = ("27bd78b2", "3bd8c0e5")
-RELEASED_IMAGE = "evictd:released"
+RELEASES = ("27bd78b2", "ec25783d")
 COMMENT = "# written by the operator"
 LEAK = "import time; held = b'x' * (250 << 20); time.sleep(600)"
 
@@ -35,14 +32,7 @@ def install_release(current, checkout, commit):
     """Check out the release, and give the engine its image."""
     subprocess.run(["git", "clone", "-q", ROOT, checkout], check=True)
     subprocess.run(["git", "-C", checkout, "reset", "-q", "--hard", commit], check=True)
-    variables, archive = {"EVICTD_IMAGE": RELEASED_IMAGE}, checkout.with_suffix(".tar")
-    with run_builder() as builder:
-        files = (*FULL, "tests/lab/engine/compose.build.yml")
-        build = ComposeStack(engine=builder, variables=variables, files=files, checkout=checkout)
-        build.compose("build", seconds=PREPARATION_SECONDS)
-        builder.docker("save", f"--output={archive}", RELEASED_IMAGE, seconds=PREPARATION_SECONDS)
-        builder.docker("rmi", RELEASED_IMAGE)
-    current.engine.docker("load", f"--input={archive}", seconds=PREPARATION_SECONDS)
+    variables = {"EVICTD_IMAGE": load_release(current.engine, commit)}
     return replace(current, checkout=checkout, variables=current.variables | variables)
 
 
