@@ -37,8 +37,8 @@ def test_eviction_is_delivered_although_another_url_fails(tmp_path):
 
 async def test_reason_for_a_refusal_does_not_quote_the_secret_topic():
     with run_webhook(status=403) as (url, messages):
-        url = url.replace("json://", "ntfy://").replace("/hook", "/my-secret-topic")
-        reason = await deliver(url, "title", "body", "info")
+        ntfy = url.replace("json://", "ntfy://").replace("/hook", "/my-secret-topic")
+        reason = await deliver(ntfy, "title", "body", "info")
     assert [item["topic"] for item in messages] == ["my-secret-topic"]
     assert "topic '(not shown)'" in reason
     assert "403" in reason

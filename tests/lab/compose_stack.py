@@ -199,7 +199,7 @@ def build_stack(engine: Any) -> ComposeStack:
 
 
 def load_release(engine: Any, commit: str) -> str:
-    """Give the engine the image of an earlier commit, and return its name. Needs the Git history."""
+    """Give the engine the image of an earlier commit, from the Git history. Return its name."""
     image = f"evictd:{commit}"
     with TemporaryDirectory() as directory, run_builder() as builder:
         checkout, archive = Path(directory, "checkout"), Path(directory, "image.tar")

@@ -31,7 +31,7 @@ RELEASE = "ec25783d"
 """The last release without the script, whose guide set the directory up by hand."""
 SETTLING_TIME = timedelta(seconds=40)
 """Keeps a leak apart from the growth at start-up, so that the normal usage is known."""
-SECRET = "it's-a-$ecret"
+TOPIC = "it's-a-$ecret"
 
 
 @pytest.fixture(scope="module", params=ENGINES)
@@ -53,7 +53,7 @@ def test_two_commands_protect_a_host_from_a_leak(operator: Operator, tmp_path: P
     host = operator.host
     first, second = find_example((ROOT / "README.md").read_text(), "./install").splitlines()
     with receive_notifications(tmp_path / "notifications", host) as (url, read_messages):
-        output = operator.run(first, stdin=f"{url}/{SECRET}\r\n")
+        output = operator.run(first, stdin=f"{url}/{TOPIC}\r\n")
         assert "in mode observe; the dashboard is at http://127.0.0.1:18880/" in output
         assert output.endswith("review the settings, and run ./install --act\n")
         assert "Notifications work" in read_messages()
@@ -79,7 +79,7 @@ def test_two_commands_protect_a_host_from_a_leak(operator: Operator, tmp_path: P
     assert "shop/app" in operator.run("evictd history")
 
     secret_file = operator.directory / "evictd-config/notifications.yaml"
-    assert yaml.safe_load(secret_file.read_text()) == {"urls": [f"{url}/{SECRET}"]}
+    assert yaml.safe_load(secret_file.read_text()) == {"urls": [f"{url}/{TOPIC}"]}
     assert stat.S_IMODE(secret_file.stat().st_mode) == 0o600
     assert [name for name, data in files.items() if b"ecret" in data] == [
         "evictd-config/notifications.yaml"
@@ -98,7 +98,7 @@ def set_up_by_hand(operator: Operator, url: str) -> None:
     shipped = operator.run(f"git show {RELEASE}:deploy/compose.single.yml")
     edited = shipped.replace("mem_limit: 384m", "mem_limit: 512m # raised by the operator").replace(
         "services:\n",
-        f"services:\n  other: {{image: '{engine.image}', command: sleep 900, network_mode: none}}\n",
+        f"services:\n  other: {{image: {engine.image}, command: sleep 900, network_mode: none}}\n",
     )
     (operator.directory / "evictd-config").mkdir(parents=True)
     (operator.directory / "compose.yml").write_text(edited)

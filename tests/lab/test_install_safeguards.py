@@ -32,7 +32,7 @@ def operator(engine: Any, tmp_path: Path) -> Iterator[Operator]:
 
 
 def assert_refused(operator: Operator, command: str, message: str, stdin: str = "") -> str:
-    """Check that a command fails, and leaves the files, the image and the container as they were."""
+    """Check that a command fails, and changes neither the files, the image nor the container."""
 
     def describe() -> tuple[dict[str, bytes], str, str]:
         image = operator.host.engine.docker("images", "--quiet", IMAGE)

@@ -15,6 +15,7 @@ workloads:
   shop/web: {priority: normal}
   shop/db: {protect: true, restartAbove: 2Gi}
 """
+GC_RANGE = "(from 85% disk usage down to 80%)"
 PODS = (
     *(pod_of(name) for name in ("web", "db", "unlisted")),
     pod_of("evictd", protected=True, managed_by="evictd"),
@@ -68,9 +69,8 @@ def test_dependency_of_a_protected_workload_is_not_listed_as_stoppable():
         ),
         ("profile: kubelet\nreclaim: {deadContainers: {enabled: true}}", "nothing"),
         (
-            "profile: kubelet\n"
-            "reclaim: {unusedImages: {enabled: true}, buildCache: {enabled: false}}",
-            "dangling images, unused tagged images (from 85% disk usage down to 80%)",
+            "profile: kubelet\nreclaim: {unusedImages: {enabled: true}}",
+            f"dangling images, unused build cache, unused tagged images {GC_RANGE}",
         ),
     ],
 )
