@@ -81,7 +81,7 @@ LONG_MODULES = (
     "integration/scenarios/test_holds.py",
     "integration/test_notifications.py",
     "integration/test_usage_history.py",
-    "evictor/test_last_resort.py",
+    "evictor/pressure/test_last_resort.py",
     "evictor/test_restore_plans.py",
     "simulation/test_properties.py",
     "integration/test_readme.py",

@@ -19,7 +19,7 @@ from benchmarks.reaction.measurement import (
 )
 from benchmarks.sandbox import CGROUPS
 from benchmarks.workloads import CgroupLauncher, Launcher, SystemdLauncher
-from evictd.infra.process_protection import lock_memory
+from evictd.infra.tuning.process_protection import lock_memory
 
 WORKLOADS = 50
 RATES = [50.0] * 5

@@ -27,7 +27,7 @@ from evictd.fleet.directory import Registry
 from evictd.infra.concurrency import in_thread
 from evictd.infra.journal.sqlite import SqliteJournal
 from evictd.responder.builtin.policy.state import ResponderEffect, StopState
-from evictd.runtimes.docker.image_usage_file import ImageUsageStore, _Content, _File
+from evictd.runtimes.docker.reclaim.image_usage_file import ImageUsageStore, _Content, _File
 from evictd.runtimes.systemd.dependents import DependentsStore, StopRecord
 from evictd.simulation.recording import RecordedMessage, RecordingHeader, parse_recording
 from evictd.simulation.replay import replay

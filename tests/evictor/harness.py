@@ -20,7 +20,6 @@ from evictd.core.signals.thresholds import Amount, Threshold
 from evictd.core.time import Now
 from evictd.evaluator.state import EvaluatorState, ObservationUpdate, ReclaimUpdate
 from evictd.evaluator.step import evaluate
-from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.inputs import (
     EvictorInput,
     OrderStatusUpdate,
@@ -29,6 +28,7 @@ from evictd.evictor.inputs import (
     RequestStatusUpdate,
     RetainedRequest,
 )
+from evictd.evictor.reporting.decision import ROWS_MAX
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
 from evictd_schemas import (

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 from msgspec import structs
 from tests.evictor.harness import START, EvictorHarness, amount, pod_of, rules_of, threshold, uid_of
+from tests.evictor.pressure.test_reclaim import limited
 from tests.evictor.restore_harness import restore_harness, restored_names
 from tests.evictor.test_disk_victim_selection import DISK, host, observe_disk, writer
-from tests.evictor.test_reclaim import limited
 
 from evictd.core import pods
 from evictd.core.effects import Emit

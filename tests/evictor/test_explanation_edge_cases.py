@@ -3,7 +3,7 @@
 import pytest
 from msgspec import structs
 from tests.evictor.harness import EvictorHarness, amount, pod_of, rules_of
-from tests.evictor.test_decision_message import STALL, SWAP, reason_of, rules_with
+from tests.evictor.reporting.test_decision_message import STALL, SWAP, reason_of, rules_with
 from tests.evictor.test_disk_victim_selection import DISK
 from tests.evictor.test_ranking_explanation import snapshot_of
 

@@ -9,8 +9,8 @@ from evictd.core.compiled_config import HOST, Candidates, Mode, Rules
 from evictd.core.time import Now
 from evictd.evaluator.state import EvaluatorState, ObservationUpdate
 from evictd.evaluator.step import evaluate
-from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.inputs import PressureUpdate
+from evictd.evictor.reporting.decision import ROWS_MAX
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
 from evictd_schemas import MemoryStatistics, Observation, Pod, PodStatistics, SignalReading

@@ -2,7 +2,7 @@
 
 import pytest
 from tests.evictor.default_host import DefaultHost, bump, flat, leak, ramp
-from tests.evictor.test_last_resort import host_with, steered
+from tests.evictor.pressure.test_last_resort import host_with, steered
 
 from evictd.evictor.selection.policies.cause.delays import DELAY_SECONDS_MAX
 

@@ -15,10 +15,11 @@ import pytest
 from tests.waiting import until
 
 from evictd.infra.concurrency import in_thread
-from evictd.runtimes.docker import Engine, image_usage, image_usage_file
-from evictd.runtimes.docker.image_usage import ImageUsageTracker
-from evictd.runtimes.docker.image_usage_file import ImageUsageStore
-from evictd.runtimes.docker.image_uses import ImageUses
+from evictd.runtimes.docker import Engine
+from evictd.runtimes.docker.reclaim import image_usage, image_usage_file
+from evictd.runtimes.docker.reclaim.image_usage import ImageUsageTracker
+from evictd.runtimes.docker.reclaim.image_usage_file import ImageUsageStore
+from evictd.runtimes.docker.reclaim.image_uses import ImageUses
 
 DAY_SECONDS = 86_400.0
 

@@ -11,7 +11,7 @@ import pytest
 ROOT = Path(__file__).parents[2]
 PURE = re.compile(
     r"services/evictd/(core/|responder/handler_state_machine|responder/builtin/policy/"
-    r"|(evaluator|evictor|controller)/(?!service|message_routing|holds|hold_store))"
+    r"|(evaluator|evictor|controller)/(?!service|message_routing|commands/hold))"
 )
 
 

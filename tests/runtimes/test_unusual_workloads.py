@@ -14,7 +14,8 @@ from evictd.core.effects import StopResult
 from evictd.core.errors import HostError, PeerError
 from evictd.core.observations import observation_problems
 from evictd.runtimes.cgroup import runtime
-from evictd.runtimes.docker import DockerRuntime, Engine, container_to_pod, log_truncation
+from evictd.runtimes.docker import DockerRuntime, Engine, container_to_pod
+from evictd.runtimes.docker.reclaim import log_truncation
 from evictd.runtimes.settings import WorkloadSettings
 from evictd_schemas import Observation
 

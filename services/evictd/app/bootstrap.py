@@ -27,13 +27,13 @@ from evictd.core.effects import ControllerEffect
 from evictd.core.errors import HostError
 from evictd.core.signals.filesystems import filesystem_paths
 from evictd.infra import logs, storage
-from evictd.infra.allocator import use_single_arena
 from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import in_thread
-from evictd.infra.gc_tuning import collect_periodically
-from evictd.infra.lazy_imports import import_aiohttp_without_certificates, read_version
-from evictd.infra.process_protection import name_process, protect_process
 from evictd.infra.runtime_directory import runtime_directory
+from evictd.infra.tuning.allocator import use_single_arena
+from evictd.infra.tuning.gc_tuning import collect_periodically
+from evictd.infra.tuning.lazy_imports import import_aiohttp_without_certificates, read_version
+from evictd.infra.tuning.process_protection import name_process, protect_process
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.health import report_nothing
 from evictd.infra.worker.supervisor import Process, Worker, WorkerSpec, run_workers
@@ -166,7 +166,7 @@ class Application:
             yield WorkerSpec(role=Role.EVALUATOR, build=Evaluator)
         if Role.EVICTOR in self.roles:
             from evictd.core import usage_history
-            from evictd.evictor import hold_store
+            from evictd.evictor.commands import hold_store
             from evictd.evictor.service import Evictor
 
             directory = state_directory_of(self.configuration)

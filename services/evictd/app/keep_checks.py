@@ -51,7 +51,8 @@ def find_keep_warnings(loaded: Loaded) -> tuple[ConfigProblem, ...]:
 
 async def _compare(address: str | None, step: str, entries: tuple[str, ...]) -> dict[str, str]:
     """Return a message for each entry that matches nothing."""
-    from evictd.runtimes.docker import Engine, container_to_pod, image_names  # noqa: PLC0415 - large
+    from evictd.runtimes.docker import Engine, container_to_pod  # noqa: PLC0415 - large
+    from evictd.runtimes.docker.reclaim import image_names  # noqa: PLC0415 - large
 
     if address is None:
         raise EvictdError("no container engine was found")

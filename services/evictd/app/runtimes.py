@@ -59,7 +59,8 @@ def runtimes(
 def _create_docker_runtime(
     configuration: Configuration, address: str, settings_for: SettingsFor
 ) -> Runtime:
-    from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine, image_usage_file
+    from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine
+    from evictd.runtimes.docker.reclaim import image_usage_file
     from evictd.runtimes.systemd import Manager, Systemctl
 
     sources = configuration.sources

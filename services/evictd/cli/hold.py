@@ -25,7 +25,7 @@ from evictd.core.formatting import sanitize_text
 from evictd.core.holds import CommandVerb
 from evictd.core.protocol.constants import CENTRAL_NODE, CLI_PARTICIPANT
 from evictd.core.signals.quantities import DurationError, DurationRangeError, parse_duration
-from evictd.evictor.operator_commands import describe_hold
+from evictd.evictor.commands.operator_commands import describe_hold
 from evictd.infra.concurrency import in_thread
 from evictd.operations.holds import (
     clear_holds,

@@ -22,7 +22,7 @@ from evictd.core.errors import HostError
 from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import RequestConditionType
 from evictd.core.workload_policy import allows_restore
-from evictd.evictor.operator_commands import describe_hold
+from evictd.evictor.commands.operator_commands import describe_hold
 from evictd.evictor.selection.explanation import explain_ranking
 from evictd.infra.runtime_directory import runtime_directory
 from evictd.views import history, workloads

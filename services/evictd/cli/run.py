@@ -27,9 +27,9 @@ from evictd.core.hosts import ALL_INTERFACES, LOOPBACK
 from evictd.gateway.worker import with_gateway
 from evictd.infra.broker import OwnedBroker
 from evictd.infra.concurrency import in_thread
-from evictd.infra.lazy_imports import call_in_child_process
 from evictd.infra.logs import is_startup_quiet
-from evictd.infra.process_protection import lower_oom_score
+from evictd.infra.tuning.lazy_imports import call_in_child_process
+from evictd.infra.tuning.process_protection import lower_oom_score
 from evictd_schemas.topics import WORKERS, Role
 
 log = structlog.get_logger(__name__)

@@ -5,16 +5,15 @@ from msgspec import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, observation_moment
-from evictd.evictor import eviction_pass, operator_commands, reclaim_recheck
 from evictd.evictor.attribution.disk import growth as disk_growth
+from evictd.evictor.commands import operator_commands
 from evictd.evictor.disk.losses import update_losses
-from evictd.evictor.forecast.disk_warnings import warn_of_disks
-from evictd.evictor.forecast.disks import update_disk_trends
-from evictd.evictor.forecast.update import update_forecasts
-from evictd.evictor.futility import check_beneficiaries
 from evictd.evictor.inputs import PassContext, PressureUpdate, build_context, observation_times
 from evictd.evictor.mode import effective_rules
-from evictd.evictor.process_fallback import check_attempts
+from evictd.evictor.pressure import eviction_pass, reclaim_recheck
+from evictd.evictor.pressure.futility import check_beneficiaries
+from evictd.evictor.pressure.process_fallback import check_attempts
+from evictd.evictor.pressure.steering import update_steering
 from evictd.evictor.requests import evicted_instances
 from evictd.evictor.requests.followers import evict_followers
 from evictd.evictor.requests.grace_cutoff import cut_grace_periods
@@ -24,10 +23,12 @@ from evictd.evictor.restore.context import RestoreContext
 from evictd.evictor.restore.orders import reconcile_restores
 from evictd.evictor.restore.plans import age_plans
 from evictd.evictor.state import EvictorState, Step, apply_restore_step, pressure_sort_key
-from evictd.evictor.steering import update_steering
 from evictd.evictor.usage import recording, verification
-from evictd.evictor.usage.leaks import check_for_leaks
-from evictd.evictor.usage.own_limits import check_own_limits
+from evictd.evictor.warnings.forecast.disk_warnings import warn_of_disks
+from evictd.evictor.warnings.forecast.disks import update_disk_trends
+from evictd.evictor.warnings.forecast.update import update_forecasts
+from evictd.evictor.warnings.leaks import check_for_leaks
+from evictd.evictor.warnings.own_limits import check_own_limits
 from evictd_schemas import Layout, Moment
 
 

@@ -13,13 +13,13 @@ from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, WakeAt
 from evictd.core.time import Now, add_seconds
-from evictd.evictor import operator_commands
 from evictd.evictor.attribution.causes import build_cause
-from evictd.evictor.decision import ROWS_MAX
+from evictd.evictor.commands import operator_commands
 from evictd.evictor.disk import reclaim
 from evictd.evictor.disk import selection as disk_selection
 from evictd.evictor.inputs import RecoveredState
-from evictd.evictor.process_attempts import ATTEMPTS_MAX
+from evictd.evictor.pressure.process_attempts import ATTEMPTS_MAX
+from evictd.evictor.reporting.decision import ROWS_MAX
 from evictd.evictor.requests import loops
 from evictd.evictor.requests.builder import recover_request
 from evictd.evictor.requests.progress import is_from_other_mode, retract_matching
@@ -30,9 +30,9 @@ from evictd.evictor.state.disk import PendingReclaim
 from evictd.evictor.state.failures import export_failures, recover_failures, recover_victims
 from evictd.evictor.state.records import export_records, import_records
 from evictd.evictor.state.restores import RestoreState, instance_reference
-from evictd.evictor.usage.leaks import LEAKS_MAX
-from evictd.evictor.usage.own_limits import recover_own_limits
 from evictd.evictor.usage.verification import RELIEFS_MAX
+from evictd.evictor.warnings.leaks import LEAKS_MAX
+from evictd.evictor.warnings.own_limits import recover_own_limits
 from evictd_schemas import Decision, PendingRestore, PodReference
 
 

@@ -23,9 +23,9 @@ from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.time import Now
 from evictd.core.validation.fields import participant_problems
 from evictd.core.validation_problem import Problem
-from evictd.evictor.events import EventReason
-from evictd.evictor.hold_store import HoldStore
-from evictd.evictor.holds import HoldKeeper
+from evictd.evictor.commands.hold_store import HoldStore
+from evictd.evictor.commands.holds import HoldKeeper
+from evictd.evictor.commands.operator_commands import CommandState, announce_holds
 from evictd.evictor.inputs import (
     CommandUpdate,
     EvictionUpdate,
@@ -41,7 +41,7 @@ from evictd.evictor.inputs import (
     StoppedUpdate,
 )
 from evictd.evictor.message_validation import validate_message
-from evictd.evictor.operator_commands import CommandState, announce_holds
+from evictd.evictor.reporting.events import EventReason
 from evictd.evictor.requests.outages import WorkerOutages
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide

@@ -12,12 +12,8 @@ from evictd.core.compiled_config import Rules
 from evictd.core.effects import Retract, Tick
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.time import Now
-from evictd.evictor import (
-    operator_commands,
-    phases,
-    reclaim_recheck,
-    recovery,
-)
+from evictd.evictor import phases, recovery
+from evictd.evictor.commands import operator_commands
 from evictd.evictor.disk import reclaim
 from evictd.evictor.inputs import (
     CommandUpdate,
@@ -33,7 +29,8 @@ from evictd.evictor.inputs import (
     StoppedUpdate,
     is_superseded,
 )
-from evictd.evictor.process_fallback import handle_refusal
+from evictd.evictor.pressure import reclaim_recheck
+from evictd.evictor.pressure.process_fallback import handle_refusal
 from evictd.evictor.requests import evicted_instances, followers, progress
 from evictd.evictor.restore import orders as restore_orders
 from evictd.evictor.state import (

@@ -17,7 +17,7 @@ from evictd.core.formatting import qualified_name
 from evictd.core.holds import CommandVerb
 from evictd.core.identity import is_pattern
 from evictd.core.protocol.constants import CLI_PARTICIPANT
-from evictd.evictor.operator_commands import FINAL_COMMAND_STATES, CommandState
+from evictd.evictor.commands.operator_commands import FINAL_COMMAND_STATES, CommandState
 from evictd.operations.name_lookup import (
     find_one,
     list_known_pods,

@@ -12,8 +12,8 @@ from evictd.core.orders import OrderKind
 from evictd.core.protocol.constants import ConditionStatus, Intent, RequestType
 from evictd.core.signals.names import SIGNALS
 from evictd.core.signals.quantities import Format, format_canonical, format_reading
-from evictd.evictor.decision import Action
 from evictd.evictor.eligibility import Verdict
+from evictd.evictor.reporting.decision import Action
 from evictd.simulation.pipeline import DecisionPipeline
 from evictd.simulation.pods import display_name
 from evictd.simulation.scenario import Scenario

@@ -10,7 +10,7 @@ from datetime import datetime
 
 from evictd.client import Cache
 from evictd.core.holds import CommandVerb, is_hold_active
-from evictd.evictor.operator_commands import CommandState, describe_hold, is_answer_to
+from evictd.evictor.commands.operator_commands import CommandState, describe_hold, is_answer_to
 from evictd.views.node_health import explain_unreachable
 from evictd_schemas import OperatorCommand, topics
 

@@ -6,7 +6,7 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.evictor.decision import Action
+from evictd.evictor.reporting.decision import Action
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
 from evictd.evictor.step import decide
 from evictd.views.formatting import Output

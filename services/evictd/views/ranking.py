@@ -15,6 +15,7 @@ from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, Resource
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.workload_kinds import BUILD_ENTRY, is_build
 from evictd.core.workload_processes import Scope, find_scope
+from evictd.evictor.commands.operator_commands import describe_hold
 from evictd.evictor.eligibility import (
     ELIGIBLE_VERDICTS,
     Verdict,
@@ -23,7 +24,6 @@ from evictd.evictor.eligibility import (
     is_evictable,
 )
 from evictd.evictor.mode import find_configured_mode, format_mode
-from evictd.evictor.operator_commands import describe_hold
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
 from evictd.evictor.selection.groups import ONLY_AS_CAUSE, SMALL_UNIT_MAX
 from evictd.evictor.selection.ranking import explain_order as ranking_explain_order

@@ -14,8 +14,8 @@ from evictd.core.pods import MEMORY, is_active
 from evictd.core.restart_level import describe_stop_signal
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
+from evictd.evictor.commands.operator_commands import describe_hold
 from evictd.evictor.eligibility import VerdictCode
-from evictd.evictor.operator_commands import describe_hold
 from evictd.views.disk_usage import WRITES_COLUMN, format_disk_usage, format_write_rates
 from evictd.views.evictions import build_message_document, end_time
 from evictd.views.formatting import (

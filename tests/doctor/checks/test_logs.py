@@ -8,7 +8,7 @@ from evictd.core.errors import HostError
 from evictd.doctor.checks.findings import Severity
 from evictd.doctor.checks.logs import LogFacts, check_logs
 from evictd.doctor.probes.logs import _is_writable
-from evictd.runtimes.docker.log_truncation import find_writable_root
+from evictd.runtimes.docker.reclaim.log_truncation import find_writable_root
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from evictd.doctor.checks.logs import LogFacts
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes.cgroup.mounts import try_read_text
 from evictd.runtimes.docker import Engine
-from evictd.runtimes.docker.log_truncation import (
+from evictd.runtimes.docker.reclaim.log_truncation import (
     MOUNTED_DATA_ROOT,
     PODMAN_LOGS,
     advise_log_access,

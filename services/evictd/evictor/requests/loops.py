@@ -5,7 +5,7 @@ from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit
 from evictd.core.formatting import qualified_name
 from evictd.core.time import Now
-from evictd.evictor.events import eviction_loop, process_loop
+from evictd.evictor.reporting.events import eviction_loop, process_loop
 from evictd.evictor.state.evictions import PROCESS_OWNER_PREFIX
 from evictd.evictor.state.records import EVICTION_WINDOW_SECONDS, WorkloadEvictions, record_key
 from evictd.evictor.state.restores import RestoreState

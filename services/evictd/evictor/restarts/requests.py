@@ -27,9 +27,9 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, add_seconds
 from evictd.core.workload_kinds import Kind
 from evictd.core.workload_policy import ACTION_ANNOTATION, RestorePolicy
-from evictd.evictor import events
-from evictd.evictor.events import EventReason
 from evictd.evictor.inputs import PassContext
+from evictd.evictor.reporting import events
+from evictd.evictor.reporting.events import EventReason
 from evictd.evictor.requests.annotations import restore_annotations
 from evictd.evictor.requests.builder import (
     build_restart_request,

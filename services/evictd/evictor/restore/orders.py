@@ -20,8 +20,8 @@ from evictd.core.effects import BusEffect, Publish, Retract
 from evictd.core.identity import index_by_name, is_started_again
 from evictd.core.orders import OrderKind, OrderState
 from evictd.core.time import Now, past_boot_seconds
-from evictd.evictor import events
 from evictd.evictor.disk.reclaim import is_order_done
+from evictd.evictor.reporting import events
 from evictd.evictor.requests import loops
 from evictd.evictor.restore.conditions import (
     PAUSE_SECONDS,

@@ -4,8 +4,8 @@ from msgspec import structs
 
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
-from evictd.evictor.decision import ROWS_MAX
 from evictd.evictor.inputs import PassContext
+from evictd.evictor.reporting.decision import ROWS_MAX
 from evictd.evictor.selection.candidates import next_victim
 from evictd.evictor.selection.policies import covering, disk_writer, kubelet
 from evictd.evictor.selection.policies.cause import policy as cause

@@ -1,1 +1,1 @@
-"""Record memory and PID usage, look up its causes, verify evictions and warn of leaks."""
+"""Record memory and PID usage, look up its causes and verify evictions."""

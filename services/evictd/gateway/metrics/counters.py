@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterator
 from datetime import datetime
 
-from evictd.evictor.decision import Action
+from evictd.evictor.reporting.decision import Action
 from evictd.gateway.metrics.gauges import Sample
 from evictd_schemas import Decision, Event
 

@@ -21,7 +21,6 @@ from evictd.core.bounded import drop_oldest, keep_newest
 from evictd.core.effects import Emit, OwnedMessage, SaveToHistory, without_revision
 from evictd.infra.bus.retained_loss_detection import Revision
 from evictd.infra.concurrency import cancel_and_wait, seconds_until_tick
-from evictd.infra.gc_tuning import pause_gc
 from evictd.infra.journal.interface import (
     ROW_DECODE_ERRORS,
     Codec,
@@ -30,6 +29,7 @@ from evictd.infra.journal.interface import (
     split_records,
 )
 from evictd.infra.journal.store import HISTORY_MAX, WRITE_ERRORS, HistoryEntry, Store
+from evictd.infra.tuning.gc_tuning import pause_gc
 from evictd_schemas import Eviction
 
 S = TypeVar("S")

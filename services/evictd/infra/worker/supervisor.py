@@ -29,13 +29,13 @@ from evictd.infra.bus.retained_loss_detection import Revision
 from evictd.infra.bus.unknown_topic_monitor import TopicMonitor
 from evictd.infra.clock import Clock, SystemClock
 from evictd.infra.concurrency import in_thread, leaf_exceptions, wait_for_stop_signal
-from evictd.infra.gc_tuning import raise_gc_threshold
 from evictd.infra.ignored_message_events import Notices
 from evictd.infra.journal.interface import Journal, MemoryJournal
 from evictd.infra.journal.sqlite import SqliteJournal
 from evictd.infra.logs import write_in_background
 from evictd.infra.reload_requests import Reloader, ReloadRequests
 from evictd.infra.revision_counter import Epoch, first_epoch
+from evictd.infra.tuning.gc_tuning import raise_gc_threshold
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.decoder import MessageDecoder
 from evictd.infra.worker.health import (

@@ -26,7 +26,6 @@ from evictd.runtimes.docker import container_to_pod, naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import is_instance_running
 from evictd.runtimes.docker.direct_stop import DirectStop, open_main_process
-from evictd.runtimes.docker.image_usage_file import ImageUsageStore
 from evictd.runtimes.docker.late_stops import LateStops
 from evictd.runtimes.docker.listing import (
     CONCURRENT_INSPECTIONS,
@@ -42,8 +41,9 @@ from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.networks import SharedNetworks
 from evictd.runtimes.docker.paths import DockerPaths
 from evictd.runtimes.docker.proxies import find_proxies
-from evictd.runtimes.docker.reclaim import EngineReclaimer
-from evictd.runtimes.docker.retention import RetentionReader
+from evictd.runtimes.docker.reclaim.image_usage_file import ImageUsageStore
+from evictd.runtimes.docker.reclaim.reclaimer import EngineReclaimer
+from evictd.runtimes.docker.reclaim.retention import RetentionReader
 from evictd.runtimes.docker.start import (
     ContainerStarter,
     find_by_name,

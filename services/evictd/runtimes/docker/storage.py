@@ -16,7 +16,7 @@ from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.listing import EngineCache
 from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary, DiskUsage, EngineInfo
 from evictd.runtimes.docker.paths import find_writable_layer, list_writable_mounts
-from evictd.runtimes.docker.retention import RetentionReader
+from evictd.runtimes.docker.reclaim.retention import RetentionReader
 from evictd.runtimes.storage import (
     EngineStorage,
     EngineUsage,

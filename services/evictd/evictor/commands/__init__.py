@@ -1,0 +1,1 @@
+"""Track the operator's holds, restores and forgets, and keep the holds across crashes."""

@@ -1,0 +1,1 @@
+"""Respond to a threshold breach. `eviction_pass` reclaims or selects the victim."""

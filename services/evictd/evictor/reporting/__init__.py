@@ -1,0 +1,1 @@
+"""Build the Decision and the events with which the evictor explains itself."""

@@ -1,0 +1,1 @@
+"""Warn of leaks, reached limits and coming pressure. Nothing here stops a workload."""

@@ -1,0 +1,84 @@
+"""Warn of a workload that its own memory or PID limit disables without killing it.
+
+The host is not short of anything, so no threshold is met. A warning never stops anything.
+"""
+
+from collections.abc import Iterable, Iterator
+
+from msgspec import structs
+
+from evictd.core.advice import Excess, Offender, build_offender, suggest_setting
+from evictd.core.causes import format_amount
+from evictd.core.formatting import qualified_name
+from evictd.core.pods import MEMORY, pod_reference
+from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
+from evictd.core.starvation import is_at_own_limit
+from evictd.core.time import Now
+from evictd.evictor.inputs import PassContext
+from evictd.evictor.reporting import events
+from evictd.evictor.state import EvictorState, Step
+from evictd.evictor.state.usage import LimitRecord
+from evictd_schemas import Pod
+from evictd_schemas.relief import StuckWorkload
+
+STUCK_SECONDS = 60.0
+"""A warning begins after this long at the limit, and ends after as long away from it."""
+STALL_PERCENT_MIN = 50.0
+"""At its memory limit, a workload is stuck if it waits for its pages this share of the time."""
+
+
+def check_own_limits(context: PassContext, state: EvictorState) -> Step:
+    """Emit `StuckAtLimit` once for each period in which an instance is stuck."""
+    pods = context.active_pods if context.rules.profile.checks_relief else ()
+    found = {(pod.uid, item[0].signal): item for pod in pods for item in _list_reached(pod)}
+    if not found and not state.own_limits:
+        return state, ()
+    running, now = {pod.uid for pod in pods}, context.now.boot_seconds
+    records, effects = {}, []
+    for key in sorted(found.keys() | state.own_limits):
+        known = state.own_limits.get(key) or LimitRecord(seconds=0, boot_seconds=now)
+        elapsed, reported = max(0, now - known.boot_seconds), known.reported
+        seconds = min(STUCK_SECONDS, known.seconds + (elapsed if key in found else -elapsed))
+        has_exited = key[0] not in running and context.update.observation.pods_complete
+        if key not in found and (seconds <= 0 or has_exited):
+            continue
+        if key in found and reported is None and seconds >= STUCK_SECONDS:
+            reported, offender = found[key]
+            effects.append(events.stuck_at_limit(context.rules, reported, offender, context.now))
+        records[key] = LimitRecord(seconds=seconds, boot_seconds=now, reported=reported)
+    return structs.replace(state, own_limits=records), tuple(effects)
+
+
+def recover_own_limits(
+    state: EvictorState, stuck: Iterable[StuckWorkload], now: Now
+) -> EvictorState:
+    """Continue the warnings of an earlier evictor, so that they are not repeated."""
+    record = LimitRecord(seconds=STUCK_SECONDS, boot_seconds=now.boot_seconds)
+    records = {
+        (item.pod.uid, item.signal): structs.replace(record, reported=item) for item in stuck
+    }
+    return structs.replace(state, own_limits=state.own_limits | records)
+
+
+def _list_reached(pod: Pod) -> Iterator[tuple[StuckWorkload, Offender]]:
+    if pod.stats is None:
+        return
+    memory, processes = pod.stats.memory, pod.stats.process_stats
+    percent = max(memory.starved_percent or 0, memory.stall_percent or 0) if memory else 0
+    if percent >= STALL_PERCENT_MIN and is_at_own_limit(pod):
+        effect = f"waits {percent:.0f}% of the time for pages that do not fit"
+        yield _describe(pod, MEMORY_AVAILABLE, int(pod.limits[MEMORY]), effect)
+    if processes and processes.reached_limit:
+        effect = "cannot start processes or threads; look for zombie processes in it"
+        yield _describe(pod, PID_AVAILABLE, processes.reached_limit, effect)
+
+
+def _describe(pod: Pod, signal: str, limit: int, effect: str) -> tuple[StuckWorkload, Offender]:
+    excess = Excess.PIDS if signal == PID_AVAILABLE else Excess.MEMORY
+    offender = build_offender(pod, excess, peak=limit, at_limit=True)
+    message = (
+        f"{qualified_name(pod)} is stuck at its own limit of {format_amount(signal, limit)}, and "
+        f"{effect}. If it needs more, {suggest_setting(offender)}"
+    )
+    stuck = StuckWorkload(pod=pod_reference(pod), signal=signal, limit=limit, message=message)
+    return stuck, offender

@@ -1,0 +1,1 @@
+"""Keep evictd's own process small, and alive while the host thrashes."""

@@ -1,0 +1,1 @@
+"""Free disk space through a container engine. `reclaimer` runs the steps."""

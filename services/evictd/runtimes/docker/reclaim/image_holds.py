@@ -1,0 +1,103 @@
+"""Decide which dangling images a build or a deployment may still need.
+
+Docker neither lists running builds and pulls nor protects their images. Two kinds have no tag and
+no container while they are needed: an image that arrived without a tag, as by digest, and a stage
+of the legacy builder. A build can take a stage of any age from its cache, and leaves no trace of
+that, so each build step holds the stages that existed when it began.
+
+Nothing here calls the engine or reads a clock. Times are in seconds since the Unix epoch.
+"""
+
+from collections.abc import Iterable
+from math import inf
+
+from msgspec import Struct
+
+from evictd.core.bounded import store_recent
+from evictd.runtimes.docker.reclaim.image_uses import IMAGES_MAX
+
+HOLD_SECONDS = 3600.0
+"""A stage that has been held for this long is not held by later steps, as builds may never end."""
+
+
+class DanglingImage(Struct, frozen=True, kw_only=True):
+    """An image without a tag."""
+
+    id: str
+    created: float
+    is_legacy_built: bool = False
+    was_tagged: bool = False
+    """Whether the engine remembers that it had a tag."""
+
+
+class BuildStep(Struct, frozen=True, kw_only=True):
+    """A step of the legacy builder. `ended` is infinite while its container runs."""
+
+    started: float
+    ended: float
+
+
+class ImageHolds:
+    """Remembers recent arrivals and build steps, and holds images for `grace_seconds` after one."""
+
+    def __init__(self, grace_seconds: float) -> None:
+        self.grace_seconds = grace_seconds
+        self._tagged: dict[str, None] = {}
+        self._arrivals: dict[str, float] = {}
+        self._held_since: dict[str, float] = {}
+        self._steps: list[BuildStep] = []
+        self._last_start = -inf
+        self._surveyed = -inf
+
+    def note_tag(self, image_id: str) -> None:
+        """Record that an image has a tag. If it is dangling later, it has been replaced."""
+        self._arrivals.pop(image_id, None)
+        store_recent(self._tagged, image_id, None, IMAGES_MAX)
+
+    def note_untagged_arrival(self, image_id: str, time: float) -> None:
+        """Record that an image was pulled, loaded or built without a tag."""
+        store_recent(self._arrivals, image_id, time, IMAGES_MAX)
+
+    def note_container(self, image_id: str) -> None:
+        """Record that an image has got the container that it was waiting for."""
+        self._arrivals.pop(image_id, None)
+
+    def note_step_start(self, time: float) -> None:
+        """Record that a step has begun. It counts as running until the next survey."""
+        self._last_start = time
+
+    def survey(
+        self, images: Iterable[DanglingImage], steps: Iterable[BuildStep], now: float
+    ) -> None:
+        """Record all dangling images, and the steps that have a container, as listed from `now` on.
+
+        Other steps, such as `COPY`, are known only by the stage that they have produced. A stage
+        that is dated far in the future comes from a wrong clock.
+        """
+        built = [image for image in images if image.is_legacy_built]
+        times = (item.created for item in built if not self._is_replaced(item))
+        newest = max((time for time in times if time < now + HOLD_SECONDS), default=-inf)
+        known = (*steps, BuildStep(started=newest, ended=newest))
+        self._steps = [step for step in known if self._is_recent(step.ended, now)]
+        earlier = self._held_since if self._steps and now - self._surveyed < HOLD_SECONDS else {}
+        self._held_since = {image.id: earlier.get(image.id, now) for image in built}
+        self._surveyed = now
+
+    def is_held(self, image: DanglingImage, now: float) -> bool:
+        """Return whether an image must stay. A replaced one does so only while a step runs."""
+        if self._is_recent(self._arrivals.get(image.id, -inf), now):
+            return True
+        limit = self._held_since.get(image.id, now) + max(HOLD_SECONDS, self.grace_seconds)
+        latest = BuildStep(started=self._last_start, ended=inf)
+        steps = (*self._steps, latest) if latest.started >= self._surveyed else self._steps
+        return image.is_legacy_built and any(
+            image.created <= step.started < limit
+            for step in steps
+            if step.ended == inf or not self._is_replaced(image)
+        )
+
+    def _is_replaced(self, image: DanglingImage) -> bool:
+        return image.was_tagged or image.id in self._tagged
+
+    def _is_recent(self, time: float, now: float) -> bool:
+        return now - time < self.grace_seconds
